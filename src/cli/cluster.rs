@@ -12,7 +12,7 @@ use crate::system::kept::{LocalCluster, LocalClusterError, Node, Plan};
 use super::exit::{Exit, Failure};
 use super::signals;
 
-/// How often is looked whether a node has ended.
+/// How often the nodes are polled for an exit.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Keep a cluster running on this machine until Ctrl-C

@@ -87,7 +87,7 @@ pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Surveys of different hosts are what people compare, so nothing stands against it.
+/// Compares two surveys. Different hosts are allowed, since comparing them is the usual purpose.
 fn compare_surveys(
     CompareArguments { base, new, html, common }: &CompareArguments,
 ) -> Result<Exit, Failure> {
@@ -104,15 +104,15 @@ fn compare_surveys(
     Ok(Exit::Done)
 }
 
-/// A stored result; what cannot be read cannot be used.
+/// Loads a stored result. An unreadable one is a usage error.
 pub fn load(path: &Path) -> Result<RunResult, Failure> {
     folder::load(path).map_err(|error| Failure::usage(&error))
 }
 
-/// What stands against the comparison and is allowed to.
+/// Returns the obstacles to the comparison that `allow` overrides.
 ///
-/// Errors: with the first obstacle of each kind that is not; another environment has an exit status
-/// of its own.
+/// Fails with the first obstacle of each other kind. A different environment has its own exit
+/// status.
 pub fn allowed(
     base: &RunResult,
     new: &RunResult,
@@ -138,7 +138,7 @@ pub fn allowed(
     Err(Failure { exit, message })
 }
 
-/// One JSON document on standard output.
+/// Prints `value` as one JSON document on standard output.
 pub fn print_json<T: serde::Serialize>(value: &T) -> Result<(), Failure> {
     let json = serde_json::to_string_pretty(value)
         .map_err(|error| Failure::invalid(format!("cannot write JSON: {error}")))?;

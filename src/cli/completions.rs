@@ -1,4 +1,4 @@
-//! `ackmark completions`: what a shell completes.
+//! `ackmark completions`: prints a shell completion script.
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;

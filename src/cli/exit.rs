@@ -1,4 +1,4 @@
-//! What the exit status says (spec/measurement.md M50).
+//! Exit statuses (spec/measurement.md M50).
 
 use std::error::Error;
 use std::process::ExitCode;
@@ -10,7 +10,7 @@ use crate::scenario::reason::with_sources;
 pub enum Exit {
     /// 0: done.
     Done,
-    /// 1: a bar was missed, or there is a regression.
+    /// 1: a target was missed, or there is a regression.
     Short,
     /// 2: arguments, a workload or a directory cannot be used.
     Usage,
@@ -18,11 +18,11 @@ pub enum Exit {
     Invalid,
     /// 4: measured in another environment, so there is nothing to compare.
     OtherEnvironment,
-    /// 5: too noisy to say, where that was asked to fail.
+    /// 5: the result is inconclusive, and the user asked for that to fail.
     Inconclusive,
     /// 6: a record was lost, or another promise about the data was broken.
     DataWrong,
-    /// 130: interrupted; what was measured until then is there.
+    /// 130: interrupted; the partial result is stored.
     Interrupted,
     /// As the node ended that was kept for another host.
     AsNode(u8),
@@ -49,7 +49,7 @@ impl From<Exit> for ExitCode {
 pub struct Failure {
     /// The status.
     pub exit: Exit,
-    /// What, why, and what would be allowed.
+    /// The error message, with the cause and the allowed values.
     pub message: String,
 }
 
@@ -59,7 +59,7 @@ impl Failure {
         Failure::unusable(with_sources(error))
     }
 
-    /// As [`Failure::usage`], in words.
+    /// As [`Failure::usage`], from a message.
     pub fn unusable(message: String) -> Failure {
         Failure { exit: Exit::Usage, message }
     }
@@ -69,7 +69,7 @@ impl Failure {
         Failure::invalid(with_sources(error))
     }
 
-    /// As [`Failure::failed`], in words.
+    /// As [`Failure::failed`], from a message.
     pub fn invalid(message: String) -> Failure {
         Failure { exit: Exit::Invalid, message }
     }

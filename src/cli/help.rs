@@ -14,7 +14,7 @@ const GROUPS: [(&str, &str); 6] = [
     ),
     ("Test correctness under faults", "simulate torture"),
 ];
-/// For the commands that no group lists.
+/// The heading of the commands that no group lists.
 const LAST_GROUP: &str = "Other commands";
 
 const TEMPLATE: &str = "\

@@ -15,7 +15,7 @@ use super::exit::Failure;
 const UNKNOWN_COMMIT: &str = "unknown";
 
 pub(super) struct Input {
-    /// At least one.
+    /// The results with their paths; never empty.
     pub(super) results: Vec<(PathBuf, RunResult)>,
     pub(super) is_survey: bool,
 }

@@ -12,7 +12,7 @@ pub(super) struct LinkDelays {
 }
 
 impl LinkDelays {
-    /// They apply while the result lives.
+    /// Installs the link delays, which apply until the returned guard is dropped.
     pub(super) fn install(&self) -> Installed {
         Installed::new(&self.link_delay)
     }

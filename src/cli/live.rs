@@ -1,4 +1,4 @@
-//! How a run is shown while it goes on: options of `run` and `drive`.
+//! The live display options of `run` and `drive`.
 
 use std::net::SocketAddr;
 

@@ -47,7 +47,7 @@ pub fn run(arguments: &MemberArguments) -> Result<Exit, Failure> {
     let stopped = signals::stopped()?;
     let no_thread = |error: std::io::Error| Failure::invalid(error.to_string());
     node::watch_input(arguments.stop_with_stdin, drop).map_err(no_thread)?;
-    // There is somebody to obey: the receiver is here.
+    // The send cannot fail, because the receiver is still in scope.
     let _ = orders.send(Order::Join(config.number));
     let finish = move || {
         if let (Ok(waker), Ok(())) = (woken.recv(), stopped.recv()) {

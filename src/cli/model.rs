@@ -58,6 +58,6 @@ pub fn run(arguments: &ModelArguments) -> Result<Exit, Failure> {
         parts.push(part);
     }
     super::print(&parts.join("\n"))?;
-    // After what the others tell.
+    // A refusal is reported last, after the other results have been printed.
     refused.map_or(Ok(exit), |refusal| Err(Failure::unusable(refusal)))
 }

@@ -120,10 +120,10 @@ fn write_cells(
     Ok(Exit::Done)
 }
 
-/// Of the draws behind what is compared within a run.
+/// The bootstrap seed for comparisons within a run.
 const SEED: u64 = 1;
 
-/// Every bar of a run, with its workload.
+/// Every target of a run, with its workload.
 fn bars_of(result: &RunResult) -> Vec<Bar> {
     let bars = rebalance::bars(&result.cells).into_iter().chain(replication::bars(result, SEED));
     let bars = bars

@@ -1,4 +1,4 @@
-//! `ackmark schema`: what a workload and a result look like, for editors and other programs.
+//! `ackmark schema`: prints the JSON schemas, for editors and other programs.
 
 use clap::{Args, ValueEnum};
 

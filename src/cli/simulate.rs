@@ -9,7 +9,7 @@ use crate::sim::{self, Profile, Simulation, invariants};
 
 use super::exit::{Exit, Failure};
 
-/// A line of progress after so many seeds.
+/// The number of seeds between progress lines.
 const PROGRESS_SEEDS: u64 = 1000;
 
 /// Run deterministic simulations with faults, checking the replication invariants after every step;

@@ -44,7 +44,7 @@ impl AlignedBytes {
         AlignedBytes { mapping: mapping.cast(), mapped_bytes, start, length }
     }
 
-    /// Bytes no device can compress or find twice (M35): a xorshift sequence from `seed`.
+    /// Bytes that no device can compress or deduplicate (M35): a xorshift sequence from `seed`.
     pub(super) fn random(length: usize, seed: u64) -> AlignedBytes {
         let mut bytes = AlignedBytes::zeroed(length);
         let mut state = seed | 1;

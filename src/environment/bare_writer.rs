@@ -17,7 +17,7 @@ use crate::types::{DurabilityMode, MonotonicTime, Preparation};
 
 const BLOCK_BYTES: u64 = 4096;
 const WRITE_BYTES_MAX: u64 = 2 << 20;
-/// For the threads to start.
+/// The time allowed for the threads to start.
 const LEAD: Duration = Duration::from_millis(2);
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! What else ran meanwhile: CPU time stolen by the hypervisor, stalls under pressure, throttling.
+//! Interference during a measurement: steal time, pressure stalls and CPU throttling.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub enum StealLevel {
     Noted,
     /// At most 15 %.
     Doubtful,
-    /// More.
+    /// More than 15 %.
     Bad,
 }
 
@@ -95,7 +95,7 @@ impl HostSample {
 }
 
 impl Contamination {
-    /// Grades the stolen share (M40); `None` if the host does not tell.
+    /// Grades the stolen share (M40); `None` if the host does not report it.
     pub fn steal_level(&self) -> Option<StealLevel> {
         let percent = self.steal_percent?;
         Some(if percent <= STEAL_PERCENT_NOTED {
@@ -160,7 +160,7 @@ fn throttled() -> Option<Duration> {
     parse_throttled(directories.filter_map(|group| text::read(group.join("cpu.stat"))))
 }
 
-/// The sum over the `cpu.stat` of a group and of all above it, each of which tells of its own quota
+/// The sum over the `cpu.stat` of a group and of all above it, each of which reports its own quota
 /// only: microseconds in version 2, nanoseconds in version 1.
 pub(super) fn parse_throttled(stats: impl Iterator<Item = String>) -> Option<Duration> {
     let of_group = |stat: String| {

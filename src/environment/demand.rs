@@ -19,7 +19,8 @@ impl Demand {
         Demand::of_threads(threads(pid))
     }
 
-    /// Of the threads of `pids` whose name contains `name`. The kernel keeps 15 bytes of a name.
+    /// The CPU demand of the threads of `pids` whose name contains `name`. The kernel keeps 15
+    /// bytes of a name.
     pub(crate) fn of_named(pids: impl Iterator<Item = u32>, name: &str) -> Demand {
         let is_named = |thread: &fs::DirEntry| {
             text::read(thread.path().join("comm")).is_some_and(|comm| comm.contains(name))

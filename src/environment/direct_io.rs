@@ -10,7 +10,7 @@ use super::system_calls;
 pub use crate::storage::DirectIo;
 use crate::storage::{self, StorageError};
 
-/// Why a directory has no O_DIRECT that means anything.
+/// Why O_DIRECT in a directory is unavailable, or would not reach a device.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{}: O_DIRECT is not available: {reason}: use durability page-cache or fsync, or a directory \
@@ -20,23 +20,23 @@ use crate::storage::{self, StorageError};
 pub struct DirectIoUnavailable {
     /// The directory.
     pub directory: PathBuf,
-    /// Why; part of the message, so not a source of its own.
+    /// The reason. It is part of the message, so it is not also the error's source.
     pub reason: DirectIoReason,
 }
 
 /// The reason in a [`DirectIoUnavailable`].
 #[derive(Debug, thiserror::Error)]
 pub enum DirectIoReason {
-    /// Memory, whatever `open` says.
+    /// The file system is in memory, even if `open` accepts O_DIRECT.
     #[error("it is on {0}: no device behind it")]
     Memory(&'static str),
-    /// A protocol stands between the file and any device.
+    /// The file is reached through a protocol, not on a local device.
     #[error("it is on {0}: its writes may not reach a device")]
     Remote(&'static str),
     /// What the check found, with the kind of file system.
     #[error("{found} ({kind})")]
     Refused {
-        /// In words.
+        /// A description of the finding.
         found: String,
         /// Its name, or its magic number.
         kind: String,
@@ -44,13 +44,13 @@ pub enum DirectIoReason {
     /// The check could not be made.
     #[error("{operation} failed: {source}")]
     Failed {
-        /// What was tried.
+        /// The operation that failed.
         operation: &'static str,
-        /// The answer.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// As `Failed`, in the storage's words.
+    /// The storage layer's trial of direct I/O failed.
     #[error(transparent)]
     Trial(#[from] StorageError),
 }
@@ -74,7 +74,7 @@ fn check(directory: &Path) -> Result<DirectIo, DirectIoReason> {
     })
 }
 
-/// Kinds that never have a device of their own to reach.
+/// Rejects the file system types that never have their own block device.
 pub(super) fn refuse_by_kind(
     kind: Option<(&'static str, StorageClass)>,
 ) -> Result<(), DirectIoReason> {

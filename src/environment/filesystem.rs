@@ -12,19 +12,19 @@ use super::scratch;
 use super::system_calls::{self, DioAlignment};
 use super::text;
 
-/// As this thread sees them: it may be in a mount namespace of its own.
+/// The calling thread's mount table. The thread may have its own mount namespace.
 pub(super) const MOUNTS: &str = "/proc/thread-self/mountinfo";
 
-/// Facts about a directory's file system; `None` means not told.
+/// Facts about a directory's file system; `None` means unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FilesystemFacts {
-    /// The directory asked about, absolute where it can be resolved.
+    /// The inspected directory, absolute if it can be resolved.
     pub directory: PathBuf,
-    /// What statfs(2) calls the kind of file system.
+    /// The file system's magic number from statfs(2).
     pub magic: Option<u64>,
     /// The kind's name, by magic number.
     pub kind: Option<&'static str>,
-    /// What is behind the files.
+    /// The kind of storage that backs the files.
     pub storage_class: StorageClass,
     /// The mount, from /proc/thread-self/mountinfo.
     pub mount: Option<Mount>,
@@ -34,15 +34,16 @@ pub struct FilesystemFacts {
     pub free_bytes: Option<u64>,
     /// Inodes free.
     pub free_inodes: Option<u64>,
-    /// Memory alignment O_DIRECT needs here (statx STATX_DIOALIGN); 0 if the file system says no.
+    /// Memory alignment O_DIRECT needs here (statx STATX_DIOALIGN); 0 if the file system does not
+    /// support it.
     pub direct_memory_align_bytes: Option<u32>,
-    /// Offset and length alignment O_DIRECT needs here; 0 if the file system says no.
+    /// Offset and length alignment O_DIRECT needs here; 0 if the file system does not support it.
     pub direct_offset_align_bytes: Option<u32>,
     /// Whether fallocate(2) reserves space here.
     pub preallocation: Option<bool>,
 }
 
-/// What holds the bytes of a file system, as far as its kind tells.
+/// The kind of storage that backs a file system, inferred from its type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StorageClass {
     /// A local file system on a block device.
@@ -64,7 +65,7 @@ pub struct Mount {
     pub mount_point: PathBuf,
     /// Kind, as the kernel names it.
     pub kind: String,
-    /// What is mounted.
+    /// The mounted device or other source.
     pub source: String,
     /// Options of this mount and of the file system, joined by commas.
     pub options: String,
@@ -80,9 +81,9 @@ pub struct Mount {
 pub struct NotEnoughSpace {
     /// The directory.
     pub directory: PathBuf,
-    /// Free for this user.
+    /// The bytes available to an unprivileged user.
     pub free_bytes: u64,
-    /// Planned, with the margin.
+    /// The planned bytes, including the margin.
     pub needed_bytes: u64,
 }
 
@@ -189,11 +190,10 @@ pub fn write_back(directory: &Path) -> std::io::Result<()> {
     system_calls::sync_file_system(&std::fs::File::open(directory)?)
 }
 
-/// Gives the memory back that caches the files below `folder`, as their removal would. A hint: what is not
-/// written back stays.
+/// Drops the files below `folder` from the page cache. This is only a hint: dirty pages stay.
 ///
 /// # Errors
-/// The system's reason, if something there cannot be opened.
+/// A file or directory cannot be opened.
 pub fn drop_cached(folder: &Path) -> std::io::Result<()> {
     for_each_file(folder, &mut |path| system_calls::drop_page_cache(&std::fs::File::open(path)?))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::engine::affinity;
 use crate::measure::threads::Periodic;
 
-/// Between two passes over the files.
+/// The pause between two passes over the files.
 const PAUSE: Duration = Duration::from_millis(20);
 const THREADS_PER_FOLDER_MAX: usize = 16;
 

@@ -1,7 +1,7 @@
-//! Whether syncs reach the device: what was asked for, against what the kernel counted there.
+//! Checks that syncs reach the device, by comparing them with the kernel's flush count.
 //!
-//! A sync that is answered without a flush (`nobarrier`, a library preloaded over `fsync`) looks
-//! fast and promises nothing. A device that says it has no volatile cache is owed none.
+//! A sync that returns without a flush (`nobarrier`, a library preloaded over `fsync`) is fast but
+//! not durable. A device that reports no volatile cache needs no flush.
 
 use std::path::Path;
 
@@ -11,14 +11,14 @@ use super::filesystem::StorageClass;
 use super::pattern::{Pattern, PatternFile};
 use super::{DeviceCounters, DeviceFacts, Environment, FilesystemFacts};
 
-/// Syncs of a trial, one after the other: each needs a flush of its own.
+/// The number of syncs in a trial. They are sequential, so each needs its own flush.
 const TRIAL_SYNCS: u64 = 16;
 const TRIAL_WRITE_BYTES: usize = 4096;
 
-/// What lies between a sync and the medium.
+/// The layers between a sync call and the storage medium.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncPath {
-    /// What holds the files.
+    /// The kind of storage that backs the files.
     pub storage_class: StorageClass,
     /// The kind of file system, or `unknown`.
     pub kind: String,
@@ -28,7 +28,7 @@ pub struct SyncPath {
     pub device: Option<CacheFacts>,
 }
 
-/// How a device keeps what it was sent.
+/// The properties of a device's write cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CacheFacts {
     /// Kernel name.
@@ -110,8 +110,8 @@ impl FilesystemFacts {
     }
 }
 
-/// Syncs a small file in `folder`, which is on the file system in question, and gives the doubt that
-/// leaves, as [`SyncPath::doubt`].
+/// Syncs a small file in `folder`, and returns any doubt that its flushes reach the device, as
+/// [`SyncPath::doubt`] does.
 pub fn try_flushes(folder: &Path) -> Option<String> {
     let path = SyncPath::capture(folder);
     let before = DeviceCounters::sample(folder);
@@ -137,8 +137,8 @@ fn sync_some(folder: &Path) -> std::io::Result<()> {
     synced.and(std::fs::remove_file(&trial))
 }
 
-/// Libraries that stand between the program and the system's own calls: `LD_PRELOAD` and
-/// /etc/ld.so.preload, in the order they are loaded.
+/// Preloaded libraries, which can intercept calls to libc: `LD_PRELOAD` and /etc/ld.so.preload, in
+/// the order they are loaded.
 pub(super) fn preloaded(variable: &str, file: &str) -> Vec<String> {
     let of_variable = variable.split([':', ' ']);
     let of_file = file
@@ -147,14 +147,14 @@ pub(super) fn preloaded(variable: &str, file: &str) -> Vec<String> {
     of_variable.chain(of_file).filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
-/// Those of this process, whose children inherit them.
+/// The libraries preloaded into this process, which its children inherit.
 pub(super) fn preloaded_here() -> Vec<String> {
     let variable = std::env::var("LD_PRELOAD").unwrap_or_default();
     preloaded(&variable, &super::text::read("/etc/ld.so.preload").unwrap_or_default())
 }
 
 impl Environment {
-    /// What lies between a sync and the medium here.
+    /// The layers between a sync call and the storage medium in this environment.
     pub fn sync_path(&self) -> SyncPath {
         SyncPath::of(&self.filesystem, self.device.clone())
     }

@@ -18,11 +18,12 @@ pub(crate) struct HostFacts {
     pub(crate) topology: Topology,
     /// Logical CPUs, or fewer under a quota.
     pub(crate) cpus: f64,
-    /// Installed, or less under a limit.
+    /// The installed memory, or the memory limit if that is lower.
     pub(crate) memory_bytes: u64,
-    /// As in a result.
+    /// The environment, as stored in a result.
     pub(crate) environment: Value,
-    /// Without those that depend on the build, the number of processes or their pinning.
+    /// The host's warnings, except those that depend on the build, the number of processes or their
+    /// pinning.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -73,7 +74,7 @@ pub(crate) struct Space {
 }
 
 impl Space {
-    /// `None` if the file system does not tell.
+    /// Reads the free space of `directory`; `None` if its file system does not report it.
     pub(crate) fn of(directory: &Path) -> Option<Space> {
         Some(Space {
             filesystem: (kernel_id().to_owned(), filesystem::device_number(directory)),

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::system_calls;
 use super::text::{self, chosen, field};
 
-/// Facts about the kernel; `None` means the host does not tell.
+/// Facts about the kernel; `None` means the host does not report the fact.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KernelFacts {
     /// Release, such as `6.18.1`.
@@ -16,9 +16,9 @@ pub struct KernelFacts {
     pub preemption: Option<String>,
     /// Scheduler ticks a second.
     pub tick_hz: Option<u64>,
-    /// Command-line words that move latency (isolation, mitigations, polling).
+    /// Boot options that affect latency (isolation, mitigations, polling).
     pub command_line: Option<String>,
-    /// What the monotonic clock counts by.
+    /// The clock source behind the monotonic clock.
     pub clocksource: Option<String>,
     /// Transparent huge pages: `always`, `madvise` or `never`.
     pub transparent_huge_pages: Option<String>,
@@ -119,7 +119,8 @@ fn in_parentheses(text: &str) -> Option<&str> {
     text.split_once('(')?.1.split_once(')').map(|(word, _)| word)
 }
 
-/// Boot options known to move latency; the rest of the line is nobody's business in a report.
+/// Selects the boot options known to affect latency. The others may be private and stay out of
+/// reports.
 fn latency_words(command_line: &str) -> String {
     const PREFIXES: [&str; 11] = [
         "isolcpus",

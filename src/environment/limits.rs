@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::text::{self, field};
 
-/// Limits of this process; `None` means unlimited where the field says so, else not told.
+/// Limits of this process; `None` means unlimited where the field says so, else unknown.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LimitFacts {
     /// Lockable memory, soft limit.
@@ -24,7 +24,7 @@ pub struct LimitFacts {
 /// A limit in the unit of its field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Limit {
-    /// At most this much.
+    /// A finite limit.
     At(u64),
     /// No limit; orders above every number.
     Unlimited,

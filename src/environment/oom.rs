@@ -1,9 +1,9 @@
-//! How many processes the kernel killed for want of memory.
+//! Counts the processes that the kernel's OOM killer has killed.
 
 use super::limits::cgroup_directories;
 use super::text;
 
-/// Counts since the group and the host began; `None` where they are not told.
+/// OOM kills since the control group was created and since boot; `None` where unavailable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OomKills {
     /// In this process's memory control group: `oom_kill` of memory.events (version 2) or of
@@ -14,7 +14,7 @@ pub struct OomKills {
 }
 
 impl OomKills {
-    /// As the kernel tells them now.
+    /// Reads the kernel's current counts.
     pub fn counted() -> OomKills {
         let groups = text::read("/proc/self/cgroup").unwrap_or_default();
         let files = [("", "memory.events"), ("memory", "memory.oom_control")];

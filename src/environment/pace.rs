@@ -6,8 +6,8 @@ use std::time::Duration;
 use crate::measure::clock;
 use crate::types::MonotonicTime;
 
-/// Wakes a thread at a steady rate. A tick missed while the thread was busy is dropped, not made up
-/// for: a burst would measure a rate nobody asked for.
+/// Wakes a thread at a steady rate. Ticks missed while it was busy are dropped, because a catch-up
+/// burst would exceed the requested rate.
 pub(super) struct Pace {
     next: MonotonicTime,
     interval: Duration,

@@ -15,7 +15,7 @@ use crate::types::{DurabilityMode, Preparation};
 pub(super) use super::aligned_bytes::AlignedBytes;
 use super::system_calls;
 
-/// Pieces in which files are filled with zeros.
+/// The write size for filling files with zeros.
 const FILL_BYTES: usize = 1 << 20;
 
 /// What to write, and where.
@@ -154,7 +154,7 @@ fn prepare(pattern: &Pattern) -> io::Result<()> {
         Preparation::Growing => put_on_device(&created(&pattern.path)?, &pattern.path),
         Preparation::Fallocate | Preparation::Recycle => {
             let file = created(&pattern.path)?;
-            // Reserving saves time later and nothing else, so a file system without it will do.
+            // Preallocation is only an optimisation, so its failure is ignored.
             let _ = system_calls::reserve(&file, pattern.file_bytes);
             if pattern.mode.is_synced() || pattern.mode.is_direct() {
                 // As the log does: a write then does not change the file's size.

@@ -20,16 +20,16 @@ pub struct ProcessUse {
     pub cpu_time: Option<Duration>,
     /// Bytes the process caused to be sent to storage, counted when pages are dirtied.
     pub written_bytes: Option<u64>,
-    /// How its threads have left their CPUs so far; those that have ended count no more.
+    /// The context switches of its live threads. Threads that have exited are not included.
     pub switches: Option<Switches>,
 }
 
 /// Context switches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Switches {
-    /// To wait for something, which woke the thread later.
+    /// Context switches because the thread blocked.
     pub voluntary: u64,
-    /// Since somebody else was to run.
+    /// Context switches because the thread was preempted.
     pub involuntary: u64,
 }
 
@@ -89,7 +89,7 @@ impl ProcessUse {
     }
 }
 
-/// Over all threads; `None` if there is none to be seen.
+/// Sums the context switches of all threads; `None` if none can be read.
 fn switches(threads: &[String]) -> Option<Switches> {
     let sum = |key: &str| {
         let counts = threads.iter().map(|status| field(status, key)?.parse::<u64>().ok());
@@ -104,9 +104,9 @@ fn kibibytes(status: &str, key: &str) -> Option<u64> {
     Some(amount * 1024)
 }
 
-/// User and kernel CPU time of all threads of process `pid` so far, by the scheduler's own count: /proc
-/// tells it to a hundredth of a second only, and takes longer. Kernel worker threads that finish I/O for
-/// the process are not in. `None` if the process is gone.
+/// User and kernel CPU time of all threads of process `pid`, from the scheduler's clock; /proc is
+/// slower and resolves only 10 ms. Excludes kernel workers that complete the process's I/O. `None`
+/// if the process is gone.
 pub fn cpu_time(pid: u32) -> Option<Duration> {
     system_calls::cpu_time(pid.try_into().ok()?)
 }

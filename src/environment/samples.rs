@@ -1,4 +1,4 @@
-//! Durations of one repeated act, and percentiles only as deep as their number allows.
+//! The durations of a repeated operation, with the percentiles that their number supports.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::text;
 
-/// Samples that must lie beyond a percentile before it is told.
+/// Samples that must lie beyond a percentile before it is reported.
 const SAMPLES_BEYOND_MIN: f64 = 10.0;
 
 /// Durations in nanoseconds, in ascending order.
@@ -39,7 +39,7 @@ impl Samples {
         self.quantile_ns(0.99)
     }
 
-    /// All samples of both.
+    /// Merges two sets of samples.
     pub fn merged(mut self, other: Samples) -> Samples {
         self.sorted_ns.extend(other.sorted_ns);
         self.sorted_ns.sort_unstable();

@@ -1,4 +1,5 @@
-//! What the disks under a set of replicas write without a broker, within a time and a size.
+//! Measures the sequential write throughput of the replicas' disks without a broker, within a time
+//! and size limit.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -25,7 +26,7 @@ pub(crate) struct Sequential {
     pub(crate) writers_per_replica: u64,
     pub(crate) write_bytes: u64,
     pub(crate) length: Duration,
-    /// For each replica. Every writer makes at least one write.
+    /// The size limit per replica. Every writer makes at least one write.
     pub(crate) bytes_max: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The system calls std has no wrapper for: the only `unsafe` of this room.
+//! Safe wrappers for the system calls that std lacks.
 
 use std::ffi::CString;
 use std::fs::File;
@@ -13,7 +13,7 @@ use std::time::Duration;
 pub(super) struct FileSystemStatus {
     pub magic: u64,
     pub total_bytes: u64,
-    /// Free for an unprivileged user.
+    /// The bytes available to an unprivileged user.
     pub free_bytes: u64,
     pub free_inodes: u64,
 }

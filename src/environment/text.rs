@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-/// What a report prints for a fact this host does not tell.
+/// The placeholder in reports for a fact that the host does not expose.
 pub(super) const UNKNOWN: &str = "unknown";
 
 /// The file's text without surrounding white space.
@@ -32,7 +32,7 @@ pub(super) fn json<T: Into<Value>>(fact: Option<T>) -> Value {
     fact.map_or_else(|| Value::from(UNKNOWN), Into::into)
 }
 
-/// A fact for a person: its value, or the word `unknown`.
+/// Formats a fact: its value, or the word `unknown`.
 pub(super) fn shown<T: ToString>(fact: Option<T>) -> String {
     fact.map_or_else(|| UNKNOWN.to_owned(), |value| value.to_string())
 }

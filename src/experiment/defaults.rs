@@ -6,13 +6,13 @@ use std::time::Duration;
 use super::replication::election::ElectionConfig;
 use crate::types::{CommitRoute, Compat, DurabilityMode, IsrExpand};
 
-/// Shards at most: a shard's number is one byte of every part of a request.
+/// The most shards per broker, since a request part identifies its shard in one byte.
 pub const SHARDS_MAX: u64 = 256;
 /// Highest `eligible.leader.replicas.version` under `compat = "kafka-4.2"`, and its default there.
 pub const ELR_LEVEL_KAFKA_42: i16 = 1;
 /// `node.id` of the first controller in an embedded cluster; brokers count from 1.
 pub const CONTROLLER_NODE_ID: i32 = 100;
-/// How often a repeated fault comes at most under `--quick`.
+/// The most occurrences of a repeated fault under `--quick`.
 pub const QUICK_FAULTS: u32 = 3;
 /// Measured time per cell under `--quick`.
 pub const QUICK_DURATION: Duration = Duration::from_millis(700);
@@ -21,7 +21,7 @@ pub const QUICK_WARMUP: Duration = Duration::from_millis(200);
 /// Warm-up and measured time under `--quick` where rates are shares of a saturation.
 pub const QUICK_SHARE: (Duration, Duration) =
     (Duration::from_millis(100), Duration::from_millis(300));
-/// Shares left by `--quick`: enough for a knee.
+/// The number of saturation shares that `--quick` keeps: enough to find a knee.
 pub const QUICK_SHARES: usize = 4;
 
 /// The commit routes a mode allows, the default first.

@@ -1,20 +1,20 @@
-//! What tells cells apart, as people see it: names, columns, words.
+//! The factors that distinguish cells, and their presentation in names, columns and sentences.
 
 use crate::types::cold::ColdSort;
 
-/// A factor as people see it: where it varies, in a cell's name and in reports.
+/// How a varied factor appears in a cell's name and in reports.
 pub struct Factor<F> {
     /// The key it comes from.
     pub key: &'static str,
-    /// Where its column stands.
+    /// The position of its column.
     pub level: Level,
-    /// Heads its column; `None` if it has none, or one of its own.
+    /// The column heading; `None` if the factor has no column or a dedicated one.
     pub heading: Option<&'static str>,
     /// Its value in the column.
     pub value: fn(&F) -> String,
-    /// How the cell's name has it.
+    /// How it appears in a cell's name.
     pub in_name: Said<F>,
-    /// How a sentence has it.
+    /// How it appears in a sentence.
     pub in_words: Said<F>,
 }
 
@@ -33,25 +33,25 @@ pub enum Level {
     Group,
 }
 
-/// How a factor is said.
+/// How a factor is written in a name or a sentence.
 pub enum Said<F> {
-    /// Not at all.
+    /// It is omitted.
     Never,
-    /// By its value alone.
+    /// Only its value is written.
     Plain,
     /// As `name=value`.
     Dotted(&'static str),
-    /// In words of its own.
+    /// A function formats it.
     Words(fn(&F) -> String),
 }
 
 impl<F> Factor<F> {
-    /// In words for a sentence; `None` if it is in none.
+    /// The factor as a phrase for a sentence; `None` if sentences omit it.
     pub fn words(&self, factors: &F) -> Option<String> {
         self.said(&self.in_words, factors)
     }
 
-    /// As part of a cell's name; `None` if it is in none.
+    /// The factor as part of a cell's name; `None` if names omit it.
     pub fn name(&self, factors: &F) -> Option<String> {
         self.said(&self.in_name, factors)
     }
@@ -78,7 +78,7 @@ pub const fn setting<F>(
     Factor { key, level, heading: Some(heading), value, in_name, in_words }
 }
 
-/// Those with a column of the table, from left to right.
+/// The factors that have a table column, from left to right.
 pub fn columns<'a, F: 'a>(factors: impl Iterator<Item = &'a Factor<F>>) -> Vec<&'a Factor<F>> {
     let with_column = factors.filter(|factor| factor.heading.is_some());
     let mut columns: Vec<&Factor<F>> = with_column.collect();

@@ -1,15 +1,15 @@
-//! Tables of keys: a struct of values as meant, and what its keys are, in one declaration.
+//! Declares a table's typed struct and its keys together.
 
 use serde_json::{Map, Value, json};
 
 use super::units::Scalar;
 use super::values::{self, Values};
 
-/// What may stand under a name, and what holds if nothing does.
+/// A key's allowed values and its default.
 pub struct Key<V: Values> {
-    /// Unless something is written.
+    /// The value if the key is not set.
     pub default: V::Value,
-    /// What may be.
+    /// The allowed values.
     pub values: V,
 }
 
@@ -18,28 +18,28 @@ pub const fn key<V: Values>(default: V::Value, values: V) -> Key<V> {
     Key { default, values }
 }
 
-/// A key of a table, as editors and people are told of it.
+/// A key's entry in the JSON schema and the reference.
 pub struct Row {
     /// Its name.
     pub name: &'static str,
-    /// What it means: plain text.
+    /// The key's description, in plain text.
     pub meaning: &'static str,
     /// JSON Schema, with the default and the meaning.
     pub schema: Value,
     /// The default, as the reference has it.
     pub default_shown: String,
-    /// What is allowed.
+    /// A description of the allowed values.
     pub allowed: String,
 }
 
 impl Row {
-    /// Of a key with one value.
+    /// Builds the row of a key with one value.
     pub fn one<V: Values>(name: &'static str, meaning: &'static str, key: &Key<V>) -> Row {
         let default = key.values.write(&key.default);
         Row::new(name, meaning, default, key.values.schema(), key.values.allowed())
     }
 
-    /// Of a key that lists values; a single value needs no brackets.
+    /// Builds the row of a key that lists values; a single value needs no brackets.
     pub fn several<V: Values>(name: &'static str, meaning: &'static str, key: &Key<V>) -> Row {
         Row::one(name, meaning, key).into_list(key.values.schema())
     }
@@ -79,24 +79,24 @@ impl Row {
     }
 }
 
-/// Who has the written values.
+/// A source of configured values.
 pub trait Read {
-    /// Why one was refused.
+    /// The error for an invalid value.
     type Error;
 
-    /// The meaning of what stands under `name`, or the default.
+    /// Parses the value of `name`, or returns the default.
     ///
     /// # Errors
     /// The value is not allowed.
     fn one<V: Values>(&self, name: &'static str, key: &Key<V>) -> Result<V::Value, Self::Error>;
 }
 
-/// Who has written lists of values.
+/// A source of configured lists of values.
 pub trait ReadLists {
-    /// Why one was refused.
+    /// The error for an invalid value.
     type Error;
 
-    /// The meanings of the values that `name` lists, or the default alone.
+    /// Parses the values that `name` lists, or returns only the default.
     ///
     /// # Errors
     /// A value is not allowed, is there twice, or the list is empty.
@@ -114,7 +114,7 @@ pub trait Table {
     /// Its keys, in order.
     const KEYS: &'static [&'static str];
 
-    /// Its keys for editors and people.
+    /// The table's keys, for the JSON schema and the reference.
     fn rows() -> Vec<Row>;
 }
 
@@ -161,7 +161,7 @@ macro_rules! keys {
                 }
             )*
 
-            /// Every key at its default; what is no key is empty.
+            /// Every key at its default. Fields that are not keys are empty.
             pub fn plain() -> $Table {
                 $Table {
                     $( $field: $Table::$field().default, )*
@@ -169,7 +169,7 @@ macro_rules! keys {
                 }
             }
 
-            /// What `reader` has; what is no key is empty.
+            /// Reads the table from `reader`. Fields that are not keys are left empty.
             ///
             /// # Errors
             /// The first value that is not allowed.
@@ -205,7 +205,7 @@ macro_rules! keys {
                 false
             }
 
-            /// Every key as a file has it.
+            /// Every key with its value, as written in a file.
             pub fn written(&self) -> Vec<(&'static str, $crate::experiment::units::Scalar)> {
                 use $crate::experiment::values::Values as _;
                 vec![$((
@@ -214,7 +214,7 @@ macro_rules! keys {
                 )),*]
             }
 
-            /// Every key as a result keeps it.
+            /// Every key with its value, as stored in a result.
             pub fn described(&self) -> $crate::experiment::keys::Described {
                 use $crate::experiment::values::Values as _;
                 let entries: Vec<(&str, serde_json::Value)> = vec![$((

@@ -24,11 +24,11 @@ use rebalance::Rebalance;
 use replication::Replication;
 use replication::factors::Factors;
 
-/// A kind of experiment: what a workload of it may say, and what tells its cells apart.
+/// A kind of experiment: its workload keys and the factors that distinguish its cells.
 pub trait Kind {
-    /// What a result says of a cell's factors.
+    /// A cell's factors, as stored in a result.
     type Factors: 'static;
-    /// In the order in which a cell's name has them.
+    /// The factors, in the order in which they appear in a cell's name.
     const FACTORS: &'static [Factor<Self::Factors>];
 
     /// The tables of a workload.
@@ -40,7 +40,7 @@ pub fn factors() -> impl Iterator<Item = &'static Factor<Factors>> {
     Replication::FACTORS.iter().chain(replication::later_factors::FACTORS).chain(Rebalance::FACTORS)
 }
 
-/// The tables of all kinds; what several have rows of is one table.
+/// The tables of all kinds of experiment. Rows of a shared table are merged.
 pub fn tables() -> Vec<TableRows> {
     let mut tables = Replication::tables();
     for table in Rebalance::tables() {
@@ -56,7 +56,7 @@ pub fn tables() -> Vec<TableRows> {
 pub struct TableRows {
     /// Its name in a file.
     pub name: &'static str,
-    /// What it is for.
+    /// A description of the table.
     pub about: &'static str,
     /// Its keys.
     pub rows: Vec<Row>,

@@ -1,10 +1,9 @@
-//! The reference page of a workload's keys: its tables of keys follow from the tables here, the
-//! words around them are its own.
+//! Generates the key tables of the workload reference page, and leaves its prose unchanged.
 
 use super::TableRows;
 use super::keys::Row;
 
-/// `page` with the first table below the heading of each of `tables` made anew.
+/// `page` with the first table below the heading of each of `tables` regenerated.
 pub fn filled(page: &str, tables: &[TableRows]) -> String {
     let mut filled = String::new();
     let mut due: Option<&TableRows> = None;

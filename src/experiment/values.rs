@@ -1,4 +1,4 @@
-//! What a key's value may be: read, written, described to an editor and to people.
+//! The types of key values: parsing, formatting, JSON schema and description.
 
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
@@ -13,22 +13,22 @@ pub trait Values {
     /// A value as meant.
     type Value: Clone + PartialEq;
 
-    /// The meaning of what was written.
+    /// Parses a configured value.
     ///
     /// # Errors
-    /// What would have been allowed.
+    /// A message that describes the allowed values.
     fn read(&self, written: &Scalar) -> Result<Self::Value, String>;
 
-    /// As it is written in a file; reads back as `value`.
+    /// Formats `value` for a file, so that it parses back unchanged.
     fn write(&self, value: &Self::Value) -> Scalar;
 
     /// Its JSON Schema, without a default.
     fn schema(&self) -> Value;
 
-    /// What is allowed, for a table of the reference.
+    /// Describes the allowed values for the reference.
     fn allowed(&self) -> String;
 
-    /// As a result keeps it.
+    /// Converts `value` to its form in a result.
     fn described(&self, value: &Self::Value) -> Value {
         json(&self.write(value))
     }
@@ -44,7 +44,7 @@ pub fn json(scalar: &Scalar) -> Value {
     }
 }
 
-/// A whole number of which `T` holds a part.
+/// An integer type that a key's value may have.
 pub trait Whole: Copy + PartialEq + TryFrom<u64> + TryInto<i64> + TryInto<u64> {}
 impl<T: Copy + PartialEq + TryFrom<u64> + TryInto<i64> + TryInto<u64>> Whole for T {}
 
@@ -102,7 +102,7 @@ impl<T: Whole> Values for Bytes<T> {
         Scalar::Text(units::show_size((*value).try_into().unwrap_or(u64::MAX)))
     }
 
-    /// Only of a plain number can a schema check the range.
+    /// A schema can check the range only of a plain number, not of text with a unit.
     fn schema(&self) -> Value {
         json!({
             "anyOf": [
@@ -230,10 +230,10 @@ impl<T: Copy + PartialEq> Values for Choice<T> {
     }
 }
 
-/// Text, with what it should be in words.
+/// Free text, with a description of what it should contain.
 pub struct Words(&'static str);
 
-/// Text that is `allowed`.
+/// Free text that `allowed` describes.
 pub const fn words(allowed: &'static str) -> Words {
     Words(allowed)
 }

@@ -1,4 +1,5 @@
-//! From a workload's faults to steps in time. Pure: no clock, no process, no unseeded chance.
+//! Turns a workload's faults into a schedule of steps. It reads no clock, does no I/O, and uses
+//! only seeded randomness.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -14,22 +15,22 @@ use crate::types::cold::ColdSort;
 /// One thing to do to a cluster. Times are since the measured part began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// When.
+    /// The step's time.
     pub at: Duration,
     /// Which of the workload's faults.
     pub fault: usize,
     /// Which of its injections, from 0.
     pub occurrence: u64,
-    /// What to do with it.
+    /// Whether the fault begins or ends.
     pub act: Act,
 }
 
 /// What a [`Step`] does with its fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Act {
-    /// It begins.
+    /// Starts the fault.
     Inject,
-    /// It is over.
+    /// Ends the fault.
     Recover,
 }
 
@@ -63,8 +64,8 @@ pub fn planned_at(fault: &Fault, occurrence: u64) -> Duration {
     fault.every.map_or(fault.at, |every| fault.at + every * periods)
 }
 
-/// `injection`, of `fault`, comes at `now` and not when it was planned: of `steps`, its recovery moves
-/// with it, so that the fault lasts as long as planned; in a measured part of `length`.
+/// Postpones the recovery in `steps` of an `injection` that happens late, at `now`, so that `fault`
+/// lasts as long as planned. `length` is that of the measured period.
 pub fn delay_recovery(
     steps: &mut VecDeque<Step>,
     fault: &Fault,
@@ -83,18 +84,19 @@ pub fn delay_recovery(
     }
 }
 
-/// What is over makes room for what begins at the same time.
+/// Sorts steps by time, with recoveries before simultaneous injections.
 fn in_order(steps: &mut [Step]) {
     steps.cold_sort_by_key(|step| (step.at, step.act == Act::Inject));
 }
 
-/// `injection` cannot be made yet: it comes again at `at`, which is before the load ends.
+/// Reschedules an `injection` that cannot be made yet for `at`, which is before the load ends.
 pub fn again(steps: &mut VecDeque<Step>, injection: Step, at: Duration) {
     steps.push_back(Step { at, ..injection });
     in_order(steps.make_contiguous());
 }
 
-/// One of `candidates`, by the seed and the injection alone; `None` if there is none.
+/// Picks one of `candidates`, determined only by the seed and the injection; `None` if there is
+/// none.
 pub fn pick<T: Copy>(candidates: &[T], seed: u64, step: &Step) -> Option<T> {
     if candidates.is_empty() {
         return None;

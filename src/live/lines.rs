@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use crate::scenario::progress::Update;
 
-/// Prints what is worth a line. Nothing is while a cell is measured, but for faults.
+/// Prints a progress line if `update` warrants one. During a measurement only faults do.
 pub(super) fn show(update: &Update, steps: usize) {
     if let Some(line) = line(update, steps) {
-        // Nobody reads it then.
+        // A failed write means that standard error has no reader.
         let _ = writeln!(io::stderr(), "{line}");
     }
 }

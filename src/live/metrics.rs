@@ -15,8 +15,10 @@ use super::state::State;
 
 type Labels = [(&'static str, String); 1];
 
+/// Renders the metrics of `state`.
+///
 /// # Errors
-/// Never, as far as is known: it writes to memory.
+/// None are expected, since it writes to memory.
 pub(super) fn render(state: &State) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
     totals(&mut registry, state);

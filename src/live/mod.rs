@@ -33,7 +33,7 @@ use self::terminal::Terminal;
 pub struct Settings {
     /// The workload's name.
     pub workload: String,
-    /// Cells of the run, repeats counted.
+    /// The number of cell measurements in the run, including repeats.
     pub steps: usize,
     /// Plain lines even on a terminal.
     pub plain: bool,
@@ -47,9 +47,9 @@ pub enum LiveError {
     /// The address for metrics cannot be had.
     #[error("--metrics-listen {address}: cannot listen there")]
     Metrics {
-        /// As asked.
+        /// The requested address.
         address: SocketAddr,
-        /// The system's reason.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
@@ -58,7 +58,7 @@ pub enum LiveError {
     Thread(#[source] io::Error),
 }
 
-/// A run that is shown. Dropping it shows what is left and gives the terminal back.
+/// A run's live display. Dropping it shows the pending updates and restores the terminal.
 #[derive(Debug)]
 pub struct Live {
     updates: Sender<Update>,
@@ -68,7 +68,7 @@ pub struct Live {
 }
 
 impl Live {
-    /// Begins to show.
+    /// Starts the display.
     ///
     /// # Errors
     /// [`LiveError`]; then the terminal is as it was.
@@ -106,7 +106,7 @@ impl Drop for Live {
     fn drop(&mut self) {
         let _ = self.updates.send(Update::Finished);
         if let Some(thread) = self.thread.take() {
-            // A thread that panicked has said so, and the terminal was given back.
+            // A panicked thread has already printed its message and restored the terminal.
             let _ = thread.join();
         }
     }

@@ -1,4 +1,4 @@
-//! What a run's updates add up to. Pure: the time is an argument.
+//! The live view's state, accumulated from a run's updates. It reads no clock.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -16,29 +16,29 @@ const KEPT_MAX: usize = 100;
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) workload: String,
-    /// Cells of the run, repeats counted.
+    /// The number of cell measurements in the run, including repeats.
     pub(super) steps: usize,
     pub(super) started: Instant,
     /// Where metrics are served.
     pub(super) metrics: Option<SocketAddr>,
-    /// What is done, or was last done, between cells.
+    /// The latest status message between cells.
     pub(super) note: String,
     /// The cell that runs.
     pub(super) cell: Option<CellId>,
-    /// Of the cell that runs, oldest first, as far back as the rate needs.
+    /// The current cell's snapshots, oldest first, as far back as the rate needs.
     snapshots: VecDeque<Snapshot>,
-    /// Of the cell that runs.
+    /// The current cell's partitions.
     pub(super) partitions: Vec<Partition>,
-    /// How the consumer group of the cell that runs stands; empty without one.
+    /// The status of the current cell's consumer group; empty without one.
     pub(super) group: String,
-    /// Newest last.
+    /// The finished cells, newest last.
     pub(super) finished: VecDeque<(CellId, Option<Duration>)>,
     /// Newest last, with the time since the run began.
     pub(super) events: VecDeque<(Duration, String)>,
     pub(super) totals: Totals,
 }
 
-/// Over the whole run; nothing of it ever falls. Records are those of measured parts.
+/// Counters over the whole run, which never decrease. Only records of measured periods count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub(super) cells_finished: u64,
@@ -73,7 +73,7 @@ impl State {
         }
     }
 
-    /// Takes in what the run told.
+    /// Applies an update from the run.
     pub(super) fn apply(&mut self, update: Update, now: Instant) {
         match update {
             Update::Note(text) => self.note = text,
@@ -94,7 +94,7 @@ impl State {
         }
     }
 
-    /// The cell that runs, as last told.
+    /// The current cell's latest snapshot.
     pub(super) fn snapshot_now(&self) -> Option<&Snapshot> {
         self.snapshots.back()
     }
@@ -132,7 +132,8 @@ impl State {
         }
     }
 
-    /// A change of a partition is an event: it is what a fault does.
+    /// Updates the partitions and lists each change as an event, since changes show a fault's
+    /// effect.
     fn partitions(&mut self, partitions: Vec<Partition>, now: Instant) {
         if self.cell.is_none() {
             return;

@@ -24,13 +24,13 @@ use rustix::termios::{
 use super::state::State;
 use super::view;
 
-/// How long the way back waits for a picture that is being drawn, perhaps by the thread that
-/// panicked.
+/// How long restoring the terminal waits for a frame that is being drawn, perhaps by a panicked
+/// thread.
 const DRAWING_TIME_MAX: Duration = Duration::from_millis(200);
 
 /// The terminal as it was, while the view has it.
 static BEFORE: Mutex<Option<Termios>> = Mutex::new(None);
-/// Held while a picture is drawn.
+/// Held while a frame is drawn.
 static DRAWING: Mutex<()> = Mutex::new(());
 /// Whether pictures may be drawn.
 static IS_TAKEN: AtomicBool = AtomicBool::new(false);
@@ -68,11 +68,11 @@ impl Terminal {
         inner.map(|inner| Terminal { inner })
     }
 
-    /// Draws one picture, unless the terminal was given back already.
+    /// Draws one frame, unless the terminal has been restored.
     pub(super) fn draw(&mut self, state: &State) {
         let _drawing = held(&DRAWING);
         if IS_TAKEN.load(Ordering::SeqCst) {
-            // A terminal that went away has nobody to tell.
+            // If the terminal is gone, there is nowhere to report the error.
             let _ = self.inner.draw(|frame| view::draw(frame, state, Instant::now()));
         }
     }
@@ -89,19 +89,19 @@ pub fn is_taken() -> bool {
     IS_TAKEN.load(Ordering::SeqCst)
 }
 
-/// Gives the terminal back; nothing if it is not taken. For every way out of the process.
+/// Restores the terminal, if the view has taken it over. Every exit path must call this.
 pub fn restore() {
     let before = held(&BEFORE).take();
     let Some(before) = before else { return };
     IS_TAKEN.store(false, Ordering::SeqCst);
     let _drawing = drawn();
-    // There is no better terminal to say on that this one failed.
+    // There is nowhere to report a failure of the terminal itself.
     let _ = execute!(io::stderr(), LeaveAlternateScreen, Show);
     let _ = tcsetattr(io::stderr(), OptionalActions::Now, &before);
     let _ = io::stderr().flush();
 }
 
-/// Waits until no picture is being drawn.
+/// Waits until no frame is being drawn.
 fn drawn() -> Option<MutexGuard<'static, ()>> {
     let deadline = Instant::now() + DRAWING_TIME_MAX;
     loop {

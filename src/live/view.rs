@@ -1,4 +1,4 @@
-//! The picture of a run on a terminal: what runs, how it does, and what happened. Knows no terminal.
+//! Draws a run's progress, figures and events, independently of the terminal backend.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use crate::scenario::progress::Snapshot;
 use super::lines::microseconds;
 use super::state::{State, show_ids, show_leader};
 
-/// Lines of the partitions' part beside the partitions: its title and the table's head.
+/// The lines that the partition panel needs for its title and table header.
 const PARTITIONS_FRAME: u16 = 2;
 /// Partitions shown at most, so that events keep their room.
 const PARTITIONS_SHOWN_MAX: usize = 6;

@@ -1,5 +1,5 @@
-//! What this broker has for replicas and connections: its open files and its disk. Whether that is
-//! enough is `protocol::controller`'s to say (`check_room`, `connections_max`).
+//! The broker's resources for replicas and connections: file descriptors and disk space.
+//! `protocol::controller` decides whether they suffice (`check_room`, `connections_max`).
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -16,7 +16,7 @@ use crate::protocol::controller::{
 use crate::storage::StorageError;
 use crate::types::{EngineKind, Preparation};
 
-/// What connections take of the files that this process may have open.
+/// The connections' share of the process's file descriptors.
 #[derive(Clone, Copy, Debug)]
 struct Connections {
     files_each: u64,
@@ -27,7 +27,7 @@ impl Connections {
     fn of(config: &BrokerConfig) -> Connections {
         let files_each = match config.engine {
             EngineKind::Uring => 1,
-            // Its own, and one for what glommio does not offer.
+            // The socket, and a second descriptor for operations that glommio lacks.
             EngineKind::Glommio => 2,
         };
         let is_asked = config.connections_max < i32::MAX as usize;
@@ -38,7 +38,7 @@ impl Connections {
         connections_max(open_files_max(), self.files_each, self.asked)
     }
 
-    /// What the limit on open files means to replicas.
+    /// The open-file limit that applies to replicas, allowing for connections.
     fn limit_beside(self) -> u64 {
         limit_beside(open_files_max(), self.most() * self.files_each)
     }
@@ -52,12 +52,12 @@ pub(crate) struct OpenReplicas {
     connections: Connections,
 }
 
-/// One of them, until it is dropped.
+/// A guard that counts one open replica until it is dropped.
 #[derive(Debug)]
 pub(super) struct OpenReplica(Arc<AtomicU64>);
 
 impl OpenReplicas {
-    /// None yet.
+    /// Starts with no open replicas.
     pub(crate) fn new(config: &BrokerConfig) -> OpenReplicas {
         OpenReplicas {
             open: Arc::default(),
@@ -66,7 +66,7 @@ impl OpenReplicas {
         }
     }
 
-    /// One more.
+    /// Counts one more open replica.
     pub(super) fn one(&self) -> OpenReplica {
         self.open.fetch_add(1, Ordering::Relaxed);
         OpenReplica(self.open.clone())
@@ -99,8 +99,8 @@ impl OpenReplicas {
         self.unserved.load(Ordering::Relaxed) == 0
     }
 
-    /// Connections that the broker takes: not more than the usual share if that would take files which
-    /// replicas have open.
+    /// The broker's connection limit. It exceeds the default share only as far as the open replicas
+    /// leave descriptors free.
     pub(crate) fn connections_most(&self) -> u64 {
         let Connections { files_each, .. } = self.connections;
         let usual = connections_max(open_files_max(), files_each, None);
@@ -124,11 +124,11 @@ fn open_files_max() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// What the broker has now; `None` if its data directory does not tell.
+/// The broker's current resources; `None` if its data directory cannot be queried.
 pub(crate) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Resources> {
     let replicas = open.count();
     let space = statvfs(&config.data_dir).ok()?;
-    // Device numbers are a host's own, and a host's boots are told apart by this.
+    // Device numbers are unique only within a host, so the boot id is hashed too.
     let mut disk = DefaultHasher::new();
     std::fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default().hash(&mut disk);
     stat(&config.data_dir).ok()?.st_dev.hash(&mut disk);

@@ -18,7 +18,7 @@ pub(super) const STRAY_DIRECTORY: &str = "stray";
 /// this broker was added below the highest such offset.
 const ADDED_PREFIX: &str = "replica-added-at.";
 
-/// One shard's list of them.
+/// One shard's list of stored logs.
 pub(super) struct StoredLogs {
     data_dir: PathBuf,
     directories: BTreeMap<TopicPartition, PathBuf>,

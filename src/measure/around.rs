@@ -1,34 +1,34 @@
-//! Latencies of what met a stall, and of what did not. Pure.
+//! Splits latencies by whether the records met a stall.
 
 use super::dues::Dues;
 use super::histogram::LatencyHistogram;
 use super::isr::{IsrEvent, IsrEventKind, StallReason};
 use crate::types::MonotonicTime;
 
-/// When a batch's records were due and when they got where they were going.
+/// When a batch's records were due, and when they reached an endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
     /// The intended send times.
     pub dues: Dues,
-    /// They got there.
+    /// When the records reached the endpoint.
     pub until: MonotonicTime,
 }
 
 /// The spans of measured batches, without records that were due before or after.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Spans {
-    /// To the acknowledgement.
+    /// The spans that end at the acknowledgement.
     pub acknowledged: Vec<Span>,
-    /// To the move of the high watermark past it.
+    /// The spans that end when the high watermark passes the batch.
     pub committed: Vec<Span>,
 }
 
-/// One latency, split.
+/// A latency, split by whether records met a stall.
 #[derive(Clone, Debug, Default)]
 pub struct Split {
-    /// Of records on their way while the high watermark of a partition stood still.
+    /// Records that were in flight while a partition's high watermark was stalled.
     pub met: LatencyHistogram,
-    /// Of all others.
+    /// All other records.
     pub outside: LatencyHistogram,
 }
 
@@ -49,15 +49,15 @@ impl Split {
         split
     }
 
-    /// Adds another's.
+    /// Adds the samples of `other`.
     pub fn merge(&mut self, other: &Split) {
         self.met.merge(&other.met);
         self.outside.merge(&other.outside);
     }
 }
 
-/// When the high watermark of any partition stood still because of its ISR: sorted, those that
-/// overlap as one. A new leader's first commit is not the ISR's doing.
+/// The sorted, merged periods in which an ISR stalled any partition's high watermark. The wait for
+/// a new leader's first commit does not count.
 pub fn stalls<'a>(events: impl IntoIterator<Item = &'a IsrEvent>) -> Vec<(u64, u64)> {
     let stall = |event: &IsrEvent| match event.kind {
         IsrEventKind::Stall { reason, since_ns, until_ns, .. } => {

@@ -48,7 +48,7 @@ pub fn wall_ms() -> i64 {
 pub struct BothClocks {
     /// Nanoseconds of the Unix epoch.
     pub wall_ns: i128,
-    /// At the same instant.
+    /// The monotonic time at the same instant.
     pub monotonic: MonotonicTime,
 }
 

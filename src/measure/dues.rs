@@ -18,7 +18,7 @@ enum Times {
 }
 
 impl Dues {
-    /// So many records, all due at `at`.
+    /// A batch of `records` records, all due at `at`.
     pub fn together(at: MonotonicTime, records: u32) -> Dues {
         Dues(Times::Together { at, records })
     }

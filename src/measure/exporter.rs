@@ -1,5 +1,5 @@
-//! Metrics over HTTP: `GET` and `HEAD` of `/metrics`, nothing else. In Prometheus' text format, or
-//! in OpenMetrics' to whoever accepts that. What the figures are is each process' own.
+//! Serves `GET` and `HEAD` of `/metrics`, in Prometheus' text format or, if the scraper accepts it,
+//! in OpenMetrics. Each process supplies its own metrics.
 
 use std::collections::{HashSet, VecDeque};
 use std::convert::Infallible;
@@ -22,19 +22,19 @@ use super::threads;
 
 /// A connection has this long from its first byte to the last one of its answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// So many connections are open at once; one more, and the oldest goes.
+/// The limit on open connections. Beyond it, the oldest is closed.
 const CONNECTIONS_MAX: usize = 32;
 /// Wait after a failed accept: file descriptors may have run out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// What a scraper that wants OpenMetrics accepts.
+/// The media type by which a scraper requests OpenMetrics.
 const OPEN_METRICS: &str = "application/openmetrics-text";
 
-/// Serves scrapes at `address` on a thread of its own, for as long as the process lives. Says
-/// where: port 0 picks one.
+/// Serves scrapes at `address` on a thread until the process exits. Returns the bound address; port
+/// 0 picks a free one.
 ///
 /// # Errors
-/// The address cannot be had, or no thread.
+/// The address cannot be bound, or the thread cannot be spawned.
 pub fn spawn(
     address: SocketAddr,
     render: impl Fn() -> Result<String, fmt::Error> + Send + 'static,
@@ -46,7 +46,7 @@ pub fn spawn(
     let scrapes = move || {
         threads::stand_back();
         LocalSet::new().block_on(&runtime, async move {
-            // It was a listener a moment ago.
+            // The socket is already listening, so the conversion is not expected to fail.
             let Ok(listener) = TcpListener::from_std(listener) else { return };
             serve(listener, render).await;
         });
@@ -56,8 +56,8 @@ pub fn spawn(
 }
 
 /// Serves scrapes for as long as it is polled, inside a [`LocalSet`]. Connections do not wait for
-/// each other, and the number open is bounded by closing the oldest: whoever connects and is silent
-/// keeps nobody out.
+/// each other, and the number open is bounded by closing the oldest: idle clients cannot lock out a
+/// scraper.
 pub async fn serve(
     listener: TcpListener,
     render: impl Fn() -> Result<String, fmt::Error> + 'static,
@@ -81,7 +81,7 @@ pub async fn serve(
     }
 }
 
-/// One request and its answer. A scraper that fails has to come again; nobody here can act on it.
+/// Serves one request. Errors are ignored, since the scraper will retry.
 async fn connection(
     stream: TcpStream,
     render: Rc<impl Fn() -> Result<String, fmt::Error> + 'static>,
@@ -135,8 +135,8 @@ fn answered(status: StatusCode, content_type: &'static str, text: String) -> Res
     response
 }
 
-/// OpenMetrics text as Prometheus' text format 0.0.4, the older one: there a counter's family has
-/// its sample's name (`_total`), and units and the end are not told.
+/// Converts OpenMetrics text to Prometheus' text format 0.0.4, in which a counter's family has its
+/// sample's name (`_total`), and there are no unit or EOF lines.
 ///
 /// Gauges with a deprecated `_count` suffix or `quantile` label become untyped, because this format
 /// reserves both for summaries and histograms.

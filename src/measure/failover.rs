@@ -1,14 +1,13 @@
-//! What follows the loss of a partition's leader: the instants, and the named intervals between
-//! them.
+//! The timestamps of a leader failover, and the named intervals between them.
 //!
-//! Owns what E1 to E3 (spec/kip966.md 5.2) mean here and what they are made of. Pure: who saw what
-//! when is told by the harness, the driver and the metadata log.
+//! Defines E1 to E3 (spec/kip966.md 5.2) and their parts. It does no I/O: the observations come
+//! from the harness, the driver and the metadata log.
 
 use std::time::Duration;
 
 use crate::types::{BrokerId, MonotonicTime};
 
-/// Where the next leader stood when the last one was lost.
+/// The new leader's status when the previous leader was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Successor {
     /// In the ISR.
@@ -20,7 +19,7 @@ pub enum Successor {
 }
 
 impl Successor {
-    /// As results say it.
+    /// The name used in results.
     pub fn name(self) -> &'static str {
         match self {
             Successor::Isr => "isr",
@@ -33,15 +32,15 @@ impl Successor {
 /// A record of the metadata log about a partition's leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// When the controller wrote it down, to the millisecond below.
+    /// When the controller appended the record, rounded down to a millisecond.
     pub decided: MonotonicTime,
     /// When it was committed and an observer had read it.
     pub seen: MonotonicTime,
-    /// What it says.
+    /// The content of the decision.
     pub what: Ruling,
 }
 
-/// What a [`Decision`] says.
+/// The content of a [`Decision`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ruling {
     /// A broker is fenced.
@@ -52,11 +51,11 @@ pub enum Ruling {
     Relieved(BrokerId),
     /// The partition has no leader.
     NoLeader,
-    /// The partition has this leader; when its own metadata was first seen to say so.
+    /// The partition has a new leader. `known` is when that broker's own metadata first showed it.
     Leader {
-        /// Who.
+        /// The elected broker.
         broker: BrokerId,
-        /// Where it stood.
+        /// Its status before the election.
         from: Successor,
         /// `None` if it was not seen in time.
         known: Option<MonotonicTime>,
@@ -66,9 +65,9 @@ pub enum Ruling {
 /// Something a client saw of a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// When.
+    /// The time of the observation.
     pub at: MonotonicTime,
-    /// Of whom.
+    /// The leader that the client observed.
     pub leader: BrokerId,
 }
 
@@ -79,7 +78,8 @@ pub struct Marks {
     pub learned: Vec<Mark>,
     /// The first acknowledgement over a connection, after those over another.
     pub answered: Vec<Mark>,
-    /// The first fetch answer over a connection that told a higher high watermark than any before.
+    /// The first fetch response on a connection that reported a higher high watermark than any
+    /// before.
     pub advanced: Vec<Mark>,
 }
 
@@ -88,9 +88,10 @@ pub struct Marks {
 pub struct Failover {
     /// The leader that was lost.
     pub lost: BrokerId,
-    /// When the harness took it away.
+    /// When the harness injected the fault.
     pub injected: MonotonicTime,
-    /// Its successor, and where that stood; `None` if there was none before the next loss or the end.
+    /// Its successor, with its status before the election; `None` if there was none before the next
+    /// loss or the end.
     pub successor: Option<(BrokerId, Successor)>,
     /// The controller wrote down that the leader is fenced, or no leader any more.
     pub decided: Option<MonotonicTime>,
@@ -110,9 +111,9 @@ pub struct Failover {
 }
 
 impl Failover {
-    /// What followed the loss of `lost` at `injected`; what is not before `until` belongs to the
-    /// next loss. Where no `decisions` are told at all, whoever serves next is the successor, and
-    /// where it stood is not known.
+    /// Traces the failover after `lost` failed at `injected`. Events from `until` on belong to the
+    /// next failover. Without `decisions`, the next broker to serve is the successor, and its
+    /// earlier status is unknown.
     pub fn trace(
         lost: BrokerId,
         injected: MonotonicTime,
@@ -154,8 +155,8 @@ impl Failover {
         failover.in_order()
     }
 
-    /// Whoever saw a later step knew that the earlier ones were over, even if their observer was
-    /// told a moment later.
+    /// Clamps each timestamp to the next step's: an earlier step must have finished by then, even
+    /// if it was observed later.
     fn in_order(mut self) -> Failover {
         let mut latest = self.answered;
         for instant in [&mut self.learned, &mut self.known, &mut self.elected, &mut self.decided] {
@@ -178,15 +179,15 @@ fn is_end_of(lost: BrokerId, ruling: Ruling) -> bool {
 /// A named interval of a [`Failover`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Interval {
-    /// Leader lost → fenced, or replaced without.
+    /// Leader lost → fenced, or replaced without being fenced.
     Detection,
-    /// → next leader committed.
+    /// Detection → next leader committed.
     Election,
-    /// → the next leader knows.
+    /// Election → the next leader learns of it.
     Propagation,
-    /// → the producer knows.
+    /// Propagation → the producer learns of the new leader.
     Client,
-    /// → the first acknowledgement.
+    /// The producer learns of the new leader → first acknowledgement.
     Answer,
     /// Leader lost → next leader committed.
     LeaderElected,
@@ -213,7 +214,7 @@ impl Interval {
         Interval::AllElected,
     ];
 
-    /// As results name it.
+    /// The name used in results.
     pub fn name(self) -> &'static str {
         match self {
             Interval::Detection => "detection",
@@ -228,7 +229,7 @@ impl Interval {
         }
     }
 
-    /// In words.
+    /// Describes the interval.
     pub fn meaning(self) -> &'static str {
         match self {
             Interval::Detection => {

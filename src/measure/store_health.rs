@@ -1,4 +1,4 @@
-//! What went wrong between a broker and the object store since the broker started.
+//! A broker's object store failures since it started.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};

@@ -1,26 +1,25 @@
-//! Threads, as the product starts them: one that cannot be started is an error that says which, and
-//! what to raise. `std::thread::spawn` and `Scope::spawn` panic instead, and a panic on one thread
-//! leaves the others waiting for it.
+//! Spawns threads, with an error that names the thread and the limit to raise. `std::thread::spawn`
+//! and `Scope::spawn` panic instead, which leaves other threads waiting.
 
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{Builder, JoinHandle, Scope, ScopedJoinHandle};
 use std::time::Duration;
 
-/// As far back as the scheduler lets a thread stand.
+/// The lowest scheduling priority.
 const NICENESS: i32 = 19;
 
-/// Lets the calling thread, which only looks on, stand back: where CPUs are short, whoever is
-/// measured goes first.
+/// Lowers the priority of the calling observer thread, so that measured threads run first when CPUs
+/// are scarce.
 pub fn stand_back() {
-    // Without it the thread is as good, and a little in the way.
+    // On failure the thread still works, at its normal priority.
     let _ = rustix::process::nice(NICENESS);
 }
 
 /// Starts a thread.
 ///
 /// # Errors
-/// The system gives none; the message names the thread and the limits.
+/// The thread cannot be spawned. The message names it and the relevant limits.
 pub fn start<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::store_health::StoreHealth;
 use crate::types::{Exchange, Purpose, Volume};
 
-/// What was exchanged with the processes of one zone.
+/// Traffic counters for one remote zone.
 #[derive(Debug, Default)]
 pub struct WithZone([[Counter; 2]; Purpose::ALL.len()]);
 
@@ -33,18 +33,18 @@ impl Counter {
 }
 
 impl WithZone {
-    /// A message of so many bytes came from there.
+    /// Counts a message of `bytes` bytes received from this zone.
     pub fn received(&self, purpose: Purpose, bytes: usize) {
         self.0[purpose as usize][0].add(bytes);
     }
 
-    /// A message of so many bytes went there.
+    /// Counts a message of `bytes` bytes sent to this zone.
     pub fn sent(&self, purpose: Purpose, bytes: usize) {
         self.0[purpose as usize][1].add(bytes);
     }
 }
 
-/// What a broker has exchanged since it started; all its shards count here.
+/// A broker's traffic since it started, shared by all its shards.
 #[derive(Debug, Default)]
 pub struct Traffic {
     zones: Mutex<BTreeMap<Option<String>, Arc<WithZone>>>,
@@ -52,7 +52,8 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// The count for a zone; `None` for those who name none, as clients and controllers.
+    /// The counters for `zone`. `None` is for peers that name no zone, such as clients and
+    /// controllers.
     pub fn with(&self, zone: Option<&str>) -> Arc<WithZone> {
         let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         zones.entry(zone.map(str::to_owned)).or_default().clone()

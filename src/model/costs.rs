@@ -1,4 +1,4 @@
-//! The prices of a run, and what follows for another load.
+//! Fits CPU prices to a run, and predicts the cost of other loads.
 
 use super::least_squares::{Explained, Sums};
 use super::load::{Demand, KEYS, Load};
@@ -6,11 +6,11 @@ use super::observed::Observed;
 use super::terms::{TERMS, Term};
 use crate::statistics::t_95;
 
-/// Cells beyond the number of prices: without them every price fits, and nothing tells how well.
+/// Cells required beyond the number of prices. Without them the fit is exact and its error unknown.
 const SPARE_CELLS: usize = 2;
-/// What two terms have to do with each other in the cells that were seen must hold this well elsewhere.
+/// The tolerance within which collinear terms must keep their fitted relation in a prediction.
 const SAME_RELATION: f64 = 0.1;
-/// Halvings of the range in which an answer is looked for.
+/// The number of bisection steps.
 const HALVINGS: usize = 60;
 
 /// Why there is no model, or no prediction.
@@ -22,7 +22,7 @@ pub enum Refusal {
          ({seen} cells were fitted)"
     )]
     OneRate {
-        /// Cells.
+        /// The number of training cells.
         seen: usize,
     },
     /// No cell has a request latency.
@@ -31,7 +31,7 @@ pub enum Refusal {
     /// There are too few cells for the number of terms.
     #[error("{seen} cells are too few for {prices} cost terms: at least {} are needed", prices + SPARE_CELLS)]
     TooFew {
-        /// Cells.
+        /// The number of training cells.
         seen: usize,
         /// Terms to fit.
         prices: usize,
@@ -39,9 +39,9 @@ pub enum Refusal {
     /// The load differs in a key that the cells did not vary.
     #[error("cannot separate the cost {what} from the others; vary {key}")]
     NotVaried {
-        /// A term.
+        /// The term's name.
         what: &'static str,
-        /// What has to be varied.
+        /// The workload key that must be varied.
         key: &'static str,
     },
 }
@@ -49,13 +49,13 @@ pub enum Refusal {
 /// How many CPUs are busy on average.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Busy {
-    /// With the brokers' processes.
+    /// CPUs used by the brokers.
     pub brokers: f64,
-    /// With all, those that make the load included.
+    /// CPUs used by all processes, including the driver.
     pub all: f64,
 }
 
-/// A figure, and between what it surely is.
+/// A figure with its confidence interval.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
     /// The best guess.
@@ -73,14 +73,14 @@ struct Prices {
     others: Vec<f64>,
 }
 
-/// Where requests meet each other.
+/// The parameters that determine how often requests overlap on an event loop.
 #[derive(Clone, Copy, Debug)]
 struct Way {
-    /// How long one is on it.
+    /// The time for which a request is in flight.
     seconds: f64,
-    /// That share them.
+    /// The number of brokers that share the requests.
     brokers: f64,
-    /// Event loops of each.
+    /// Event loops per broker.
     shards: f64,
 }
 
@@ -97,30 +97,31 @@ impl Way {
         Way { shards: (cpus / self.brokers).max(1.0), ..self }
     }
 
-    /// The share of requests that find nobody at work. By Little's law rate times time is how many are on
-    /// their way; if they come at random, none is with a probability of e to minus that.
+    /// The share of requests that find their event loop idle. By Little's law, rate times latency
+    /// is the mean number in flight, n. With Poisson arrivals, none is in flight with probability
+    /// exp(-n).
     fn asleep(self, demand: &Demand) -> f64 {
         (-demand.batches * self.seconds / self.shards).exp()
     }
 }
 
-/// What the cells of a run say of costs.
+/// The cost model fitted to a run's cells.
 #[derive(Clone, Debug)]
 pub struct Costs {
     way: Way,
     prices: Prices,
-    /// The same without each of the cells in turn: how much they differ tells how sure prices are.
+    /// The leave-one-out fits, whose spread gives the prices' uncertainty.
     without: Vec<Prices>,
     /// Terms that have a price of their own.
     apart: Vec<usize>,
     explained: Vec<Explained>,
-    /// Of the brokers' CPU time of a cell, relative.
+    /// The relative noise of a cell's broker CPU time.
     noise: f64,
     freedom: f64,
 }
 
 impl Costs {
-    /// From the cells that may be seen.
+    /// Fits the model to the training cells.
     ///
     /// # Errors
     /// [`Refusal`] if they are too few, or too much alike.
@@ -154,7 +155,7 @@ impl Costs {
         self.apart.iter().map(price).collect()
     }
 
-    /// Terms without one.
+    /// The terms that have no price of their own.
     pub fn untold(&self) -> impl Iterator<Item = &'static Term> {
         self.explained.iter().map(|one| &TERMS[one.column])
     }
@@ -180,8 +181,7 @@ impl Costs {
         Ok(rate)
     }
 
-    /// How many CPUs brokers need that are to be busy for the share `busy` of their time, an event loop on
-    /// each.
+    /// The CPUs that the brokers need at utilisation `busy`, with one event loop per CPU.
     ///
     /// # Errors
     /// [`Refusal::NotVaried`].
@@ -191,7 +191,7 @@ impl Costs {
         Ok(cpus)
     }
 
-    /// Whether terms that were not told apart have to do with the others what they had in the cells.
+    /// Checks that collinear terms have the same relation in `demand` as in the training cells.
     fn check(&self, demand: &Demand, asleep: f64) -> Result<(), Refusal> {
         for Explained { column, by } in &self.explained {
             let Term { name, count, key } = &TERMS[*column];
@@ -203,7 +203,8 @@ impl Costs {
         Ok(())
     }
 
-    /// `figure` of the prices, above zero; how sure it is by the jackknife, with so much noise on top.
+    /// Estimates the positive `figure` from the prices. Its uncertainty is the jackknife's, plus
+    /// `noise`.
     fn estimate(&self, noise: f64, figure: impl Fn(&Prices) -> f64) -> Estimate {
         let value = figure(&self.prices);
         let others: Vec<f64> = self.without.iter().map(&figure).collect();
@@ -245,7 +246,7 @@ impl Prices {
     }
 }
 
-/// Up to where `is_below` holds.
+/// Finds the point at which `is_below` stops holding.
 fn crossing(is_below: impl Fn(f64) -> bool) -> f64 {
     let (mut low, mut high) = (1e-6, 1e12);
     for _ in 0..HALVINGS {
@@ -255,7 +256,7 @@ fn crossing(is_below: impl Fn(f64) -> bool) -> f64 {
     low
 }
 
-/// CPU seconds of a second.
+/// The CPU seconds per second that `demand` costs.
 fn sum(prices: &[f64], demand: &Demand, asleep: f64) -> f64 {
     TERMS.iter().zip(prices).map(|(term, price)| (term.count)(demand, asleep) * price).sum()
 }
@@ -269,7 +270,7 @@ fn rows(cells: &[Observed], way: Way, part: fn(&Busy) -> f64) -> Vec<(Vec<f64>, 
     cells.iter().map(row).collect()
 }
 
-/// The keys in which `load` goes beyond all of `seen`, and how many times.
+/// The keys in which `load` exceeds every cell of `seen`, each with its factor.
 pub fn beyond(load: &Load, seen: &[Observed]) -> Vec<(&'static str, f64)> {
     let over = |key: &'static super::load::Key| {
         let most = seen.iter().map(|cell| (key.of)(&cell.load)).fold(0.0, f64::max);

@@ -1,34 +1,34 @@
-//! Prices that are not negative, by least squares of relative errors.
+//! Fits non-negative prices by least squares of relative errors.
 //!
-//! There are few terms, so every choice of them is tried: the best whose prices are all above zero is the
-//! answer, and the others cost nothing.
+//! There are few terms, so every subset is tried. The best fit with only positive prices wins, and
+//! the remaining terms cost nothing.
 
-/// A column is told apart from others if at least this share of it is left beside what they explain.
+/// A column is independent if the others leave at least this share of it unexplained.
 const TOLD_APART: f64 = 0.03;
-/// Below it a system of equations has no single answer.
+/// With a smaller pivot, a system of equations counts as singular.
 const PIVOT_MIN: f64 = 1e-9;
 
-/// Rows of counts, each divided by what they add up to, as the sums that least squares need.
+/// The sums for the normal equations, over rows that are each divided by their total.
 #[derive(Clone, Debug)]
 pub struct Sums {
-    /// Of products of two columns.
+    /// The sums of products for each pair of columns.
     products: Vec<Vec<f64>>,
-    /// Of columns.
+    /// The sum of each column.
     totals: Vec<f64>,
     rows: f64,
 }
 
-/// What a column is as far as others explain it: a price for each of them.
+/// A column expressed as a linear combination of the others.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Explained {
     /// The column.
     pub column: usize,
-    /// By column.
+    /// The coefficient of each column.
     pub by: Vec<f64>,
 }
 
 impl Sums {
-    /// Of `rows` of as many columns each, and what each row adds up to, above zero.
+    /// Computes the sums of `rows`. Each row has the same number of columns and a positive total.
     pub fn of(rows: &[(Vec<f64>, f64)]) -> Sums {
         let columns = rows.first().map_or(0, |(row, _)| row.len());
         let sum =
@@ -41,8 +41,8 @@ impl Sums {
         }
     }
 
-    /// Which columns can have a price of their own, and what the others are beside them. An earlier
-    /// column goes before a later one.
+    /// Splits the columns into independent ones and their linear combinations. Earlier columns take
+    /// precedence.
     pub fn apart(&self) -> (Vec<usize>, Vec<Explained>) {
         let (mut apart, mut explained) = (Vec::new(), Vec::new());
         for column in 0..self.totals.len() {
@@ -85,8 +85,8 @@ impl Sums {
         all
     }
 
-    /// The prices by which `columns` come closest to `target`, by Cholesky's decomposition; `None` if
-    /// there are several such. Columns count by their size, which differs by orders of magnitude.
+    /// Solves for the prices of `columns` that best fit `target`, by Cholesky decomposition; `None`
+    /// if they are not unique. Columns are scaled, since their sizes differ by orders of magnitude.
     fn solve(&self, columns: &[usize], target: &[f64]) -> Option<Vec<f64>> {
         let count = columns.len();
         let sizes: Vec<f64> = columns.iter().map(|&one| self.products[one][one].sqrt()).collect();

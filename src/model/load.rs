@@ -1,11 +1,11 @@
-//! What a cluster is asked to do: by the keys of a workload, and what that is a second.
+//! A cluster's load, as workload keys and as operations per second.
 
 use crate::experiment::units::{self, Scalar};
 use crate::report::numbers;
 
-/// Of a batch, before its first record.
+/// The size of a batch header.
 const BATCH_HEAD_BYTES: f64 = 61.0;
-/// Of a record, beside its value.
+/// A record's overhead besides its value.
 const RECORD_HEAD_BYTES: f64 = 16.0;
 
 /// A load by the keys of a workload, all as numbers, times in seconds.
@@ -17,7 +17,7 @@ pub struct Load {
     pub record_bytes: f64,
     /// Partitions that are written to, evenly.
     pub partitions: f64,
-    /// Those that are not.
+    /// Partitions that are not written to.
     pub idle_partitions: f64,
     /// Producer connections per leader.
     pub connections: f64,
@@ -30,7 +30,7 @@ pub struct Load {
 /// What a cluster does in a second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Demand {
-    /// Records.
+    /// Records per second.
     pub records: f64,
     /// Batches, each in a produce request of its own.
     pub batches: f64,
@@ -38,7 +38,7 @@ pub struct Demand {
     pub bytes: f64,
     /// Partitions that are written to.
     pub partitions: f64,
-    /// Those that are not.
+    /// Partitions that are not written to.
     pub idle_partitions: f64,
     /// Producer connections per leader.
     pub connections: f64,
@@ -52,7 +52,7 @@ impl Load {
         due.min(fit.floor()).max(1.0)
     }
 
-    /// What it comes to.
+    /// Converts the load to operations per second.
     pub fn demand(&self) -> Demand {
         Demand {
             records: self.rate,
@@ -67,17 +67,17 @@ impl Load {
 
 /// A key of a workload that a load has.
 pub struct Key {
-    /// As workloads write it, without its table.
+    /// The key's name in a workload, without its table.
     pub name: &'static str,
     /// Its table, where one list of values can be given.
     pub place: &'static str,
     /// Its value in a load.
     pub of: fn(&Load) -> f64,
-    /// Sets it.
+    /// Sets the key's value in a load.
     pub set: fn(&mut Load, f64),
-    /// What may be written.
+    /// Parses and validates a value.
     read: fn(&str) -> Result<f64, String>,
-    /// As it would be written.
+    /// Formats a value as a user would write it.
     pub show: fn(f64) -> String,
 }
 
@@ -143,7 +143,7 @@ pub const KEYS: [Key; 7] = [
     },
 ];
 
-/// The largest number of anything in a cluster that is asked about.
+/// The largest count that a query may contain.
 const COUNT_MAX: u64 = 1_000_000_000;
 
 fn count(text: &str, least: u64) -> Result<f64, String> {
@@ -159,10 +159,10 @@ fn whole(value: f64) -> String {
     format!("{value:.0}")
 }
 
-/// One `KEY=VALUE` as typed: the key's place in [`KEYS`], and the value.
+/// Parses `KEY=VALUE` into the key's index in [`KEYS`] and the value.
 ///
 /// # Errors
-/// What would have been allowed.
+/// A message that describes the allowed input.
 pub fn setting(text: &str) -> Result<(usize, f64), String> {
     let names = KEYS.map(|key| key.name).join(", ");
     let (name, value) =

@@ -14,7 +14,7 @@ use crate::results::schema::{Cell, Factors, Repeat, RunResult, Status};
 use super::costs::Busy;
 use super::load::{Demand, KEYS, Load};
 
-/// So many values of a key leave two to be seen.
+/// The fewest values of a key that leave two for fitting when one is held out.
 const VALUES_MIN: usize = 3;
 /// Keys of the cluster that change what a record causes.
 const CLUSTER_KEYS: [&str; 2] = ["brokers", "replication_factor"];
@@ -28,29 +28,29 @@ pub enum UnfitError {
          an open loop, numeric rates and no faults"
     )]
     NoCells {
-        /// Its name.
+        /// The workload's name.
         workload: String,
     },
-    /// They are of two machines or clusters.
+    /// The results come from different machines or clusters.
     #[error("{first} and {other} cannot be combined: {key} is {one} and {two}")]
     Differ {
-        /// A workload.
+        /// The first result's workload.
         first: String,
-        /// Another.
+        /// The other result's workload.
         other: String,
-        /// What differs.
+        /// The key that differs.
         key: String,
-        /// In the first.
+        /// Its value in the first result.
         one: String,
-        /// In the other.
+        /// Its value in the other result.
         two: String,
     },
     /// The environment has no number of CPUs.
     #[error("{workload}: environment.effective_cpus is {value}: must be a number above 0")]
     Cpus {
-        /// Its name.
+        /// The workload's name.
         workload: String,
-        /// What is there.
+        /// The value found.
         value: Value,
     },
 }
@@ -58,17 +58,17 @@ pub enum UnfitError {
 /// One cell, all repeats together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Observed {
-    /// What was asked for.
+    /// The requested load.
     pub load: Load,
-    /// What came of it.
+    /// The achieved operations per second.
     pub demand: Demand,
-    /// What it cost.
+    /// The CPU usage.
     pub busy: Busy,
-    /// CPUs there were.
+    /// The number of CPUs available.
     pub cpus: f64,
-    /// That shared the requests.
+    /// The number of brokers that share the requests.
     pub brokers: f64,
-    /// Event loops of each.
+    /// Event loops per broker.
     pub shards: f64,
     /// How long half of the requests were on their way at the least, in seconds, if enough were seen.
     pub way_s: Option<f64>,
@@ -79,22 +79,23 @@ pub struct Observed {
 pub struct Searched {
     /// The load it was, at that rate.
     pub load: Load,
-    /// CPUs there were.
+    /// The number of CPUs available.
     pub cpus: f64,
 }
 
 /// Cells that differ in their load only.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
-    /// What they agree in.
+    /// A label made of the factors that the cells share.
     pub name: String,
-    /// Those that prices are found from.
+    /// The training cells, to which prices are fitted.
     pub seen: Vec<Observed>,
-    /// The others: those beyond what is seen, and those whose rate is a share of the saturation.
+    /// The validation cells: those beyond the training range, and those whose rate is a share of
+    /// the saturation.
     pub held_out: Vec<Observed>,
-    /// By which keys they are.
+    /// The keys by which cells are held out.
     pub held_out_by: Vec<&'static str>,
-    /// Held out too.
+    /// The saturation searches, which are also held out.
     pub searched: Vec<Searched>,
 }
 
@@ -145,7 +146,7 @@ pub fn groups(results: &[RunResult]) -> Result<Vec<Group>, UnfitError> {
     Ok(names.into_iter().zip(groups).map(split).collect())
 }
 
-/// `key` by what people always want to know, and by what tells it from the others.
+/// Names the group `key` by acks, durability and the factors that distinguish it from the others.
 fn name(key: &Factors, groups: &[(Factors, Group)]) -> String {
     let is_told = |factor: &&Factor<Factors>| {
         let value = (factor.value)(key);
@@ -165,7 +166,7 @@ impl Group {
         }
     }
 
-    /// Takes out of what is seen whatever lies beyond the rest.
+    /// Holds out the cells that lie beyond the range of the others.
     fn split(mut self) -> Group {
         let most = |key: &super::load::Key| {
             let mut values: Vec<f64> = self.seen.iter().map(|cell| (key.of)(&cell.load)).collect();
@@ -207,7 +208,7 @@ fn belong_together(first: &RunResult, other: &RunResult) -> Result<(), UnfitErro
     }
 }
 
-/// What cells of one group agree in.
+/// The factors that the cells of one group share: all except the load.
 fn without_load(factors: &Factors) -> Factors {
     Factors {
         rate_per_s: None,
@@ -236,7 +237,7 @@ fn load(result: &RunResult, cell: &Cell) -> Option<Load> {
     })
 }
 
-/// `None` if a repeat does not tell how busy its processes were.
+/// Summarises `cell`; `None` if a repeat lacks its processes' CPU usage.
 fn observed(cell: &Cell, load: Load, cpus: f64) -> Option<Observed> {
     let repeats: Option<Vec<Busy>> = cell.repeats.iter().map(busy).collect();
     let repeats = repeats.filter(|repeats| !repeats.is_empty())?;

@@ -15,9 +15,9 @@ use crate::results::schema::{Cell, Node, RunResult};
 const STORED: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/results/v2/paced.json"));
 const CPUS: f64 = 2.0;
-/// Of the terms, for the brokers; the driver takes half as much of each.
+/// The brokers' true price for each term. The driver's are half as large.
 const TRUTH: [f64; 8] = [0.02, 8e-5, 2e-4, 1e-3, 4e-6, 1e-6, 0.0, 0.0];
-/// How long a request is on its way.
+/// The latency of a request.
 const WAY_NS: u64 = 250_000;
 /// Largest error of a made-up measurement.
 const NOISE: f64 = 0.03;
@@ -59,7 +59,7 @@ fn cell(known: &Cell, load: &Load, index: usize, factor: f64) -> Cell {
     cell
 }
 
-/// A run over all combinations; `factor` says how much more than its due a cell costs.
+/// A run over all combinations, in which `factor` multiplies each cell's true cost.
 fn run(rates: &[f64], partitions: &[f64], factor: fn(&Load) -> f64) -> RunResult {
     let mut result: RunResult = serde_json::from_str(STORED).expect("a result");
     result.workload.load.insert("linger".to_owned(), "10ms".into());
@@ -120,7 +120,7 @@ fn prices_are_found_through_noise_and_hold_beyond_what_was_seen() {
 
 #[test]
 fn a_wrong_prediction_is_said_to_be_wrong() {
-    // Something that no cell at lower rates tells of.
+    // Adds a cost that no cell at a lower rate reveals.
     let factor = |load: &Load| if load.rate > 9_000.0 { 1.6 } else { 1.0 };
     let (group, costs, predictions) = tried(run(&RATES, &PARTITIONS, factor));
     let wrong = predictions.iter().filter(|one| !one.is_right()).count();

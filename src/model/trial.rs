@@ -1,4 +1,4 @@
-//! What was predicted of cells that had no part in the prices, and what they turned out to be.
+//! Validates the model by comparing its predictions with held-out cells.
 
 use crate::report::bars::Bar;
 use crate::report::targets::{Measured, TARGETS};
@@ -11,19 +11,19 @@ use super::observed::{Group, groups};
 /// The largest error of a prediction that is of use.
 pub const ERROR_MAX: f64 = 0.25;
 
-/// Fewer predictions say little of a model.
+/// The fewest predictions by which a model is judged.
 const PREDICTIONS_MIN: usize = 12;
 
 /// One prediction.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Prediction {
-    /// Of what.
+    /// The load for which the prediction is made.
     pub load: Load,
-    /// Which figure of it.
+    /// The predicted figure.
     pub figure: Figure,
-    /// What was said, or why nothing was.
+    /// The estimate, or the reason for refusing one.
     pub said: Result<Estimate, Refusal>,
-    /// What it was.
+    /// The measured value.
     pub measured: f64,
 }
 
@@ -37,7 +37,7 @@ pub enum Figure {
 }
 
 impl Prediction {
-    /// By how much more than was measured, as a share of that; `None` if nothing was said.
+    /// The signed error relative to the measured value; `None` without an estimate.
     pub fn error(&self) -> Option<f64> {
         self.said.as_ref().ok().map(|said| said.value / self.measured - 1.0)
     }
@@ -48,7 +48,7 @@ impl Prediction {
     }
 }
 
-/// Of everything that `group` holds out.
+/// Predicts everything that `group` holds out.
 pub fn predictions(group: &Group, costs: &Costs) -> Vec<Prediction> {
     let cells = group.held_out.iter().map(|cell| Prediction {
         load: cell.load,
@@ -65,7 +65,7 @@ pub fn predictions(group: &Group, costs: &Costs) -> Vec<Prediction> {
     cells.chain(searched).collect()
 }
 
-/// Whether predictions are of use, of each group of `result` that holds out enough to tell.
+/// Evaluates the accuracy target for each group of `result` that holds out enough cells.
 pub fn bars(result: &RunResult) -> Vec<Bar> {
     let of_group = |group: Group| {
         let predictions = predictions(&group, &Costs::of(&group.seen).ok()?);
@@ -76,7 +76,7 @@ pub fn bars(result: &RunResult) -> Vec<Bar> {
         (count >= PREDICTIONS_MIN)
             .then(|| TARGETS.model.judge(&group.name, worst, format!("{right} of {count}")))
     };
-    // Most results are not made for this.
+    // Most results are unsuitable for the model, and get no targets.
     groups(std::slice::from_ref(result))
         .unwrap_or_default()
         .into_iter()

@@ -36,7 +36,7 @@ pub(super) const CONTROL_BIT: i16 = 1 << 5;
 /// How the records of a batch are compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Compression {
-    /// Not at all.
+    /// Uncompressed.
     None,
     /// gzip.
     Gzip,
@@ -232,8 +232,7 @@ fn check_alone(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
     })
 }
 
-/// What each codec's frames begin with. Snappy comes with a frame or without, which begins with any
-/// length.
+/// Checks the codec's magic bytes. Snappy is exempt, because its unframed form has none.
 fn check_codec(records: &[u8], compression: Compression) -> Result<(), BatchError> {
     let begins_with: &[u8] = match compression {
         Compression::None | Compression::Snappy => &[],

@@ -5,7 +5,7 @@ use thiserror::Error;
 use super::Compression;
 use crate::types::ErrorCode;
 
-/// Half of what there is, so that whoever counts on from an offset stays far from overflow.
+/// Half the range of an `i64`, so that offset arithmetic stays far from overflow.
 pub(super) const OFFSET_MAX: i64 = i64::MAX / 2;
 
 /// A fault in a record batch (spec/kafka-wire.md 1.4 item 10 and "Bad input").
@@ -17,7 +17,7 @@ pub enum BatchError {
     /// Fewer bytes than a batch header.
     #[error("{size_bytes} bytes: a record batch has at least 61")]
     TooShort {
-        /// What there is, or what the batch says it has.
+        /// The actual or declared size.
         size_bytes: usize,
     },
     /// The length in the header disagrees with the bytes.
@@ -25,13 +25,13 @@ pub enum BatchError {
     SizeMismatch {
         /// Whole size by the header; negative for a negative length.
         batch_bytes: i64,
-        /// What there is.
+        /// The number of bytes available.
         available_bytes: usize,
     },
     /// Another message format.
     #[error("batch magic {magic}: only 2 is supported")]
     Magic {
-        /// As found.
+        /// The batch's magic byte.
         magic: i8,
     },
     /// A second batch follows where one is allowed.
@@ -48,43 +48,43 @@ pub enum BatchError {
     /// The checksum does not match.
     #[error("batch CRC-32C is {stored:#010x} but its bytes give {computed:#010x}")]
     Crc {
-        /// As found in the header.
+        /// The CRC in the header.
         stored: u32,
-        /// Over the bytes from the attributes on.
+        /// The CRC computed over the bytes from the attributes on.
         computed: u32,
     },
-    /// No log gets there.
+    /// The base offset is outside the range of any log.
     #[error("batch at offset {base_offset}: 0 to {OFFSET_MAX} are possible")]
     Offset {
-        /// As found.
+        /// The batch's base offset.
         base_offset: i64,
     },
     /// The record count is not positive, or not the last offset delta plus one.
     #[error("batch of {record_count} records with last offset delta {last_offset_delta}")]
     RecordCount {
-        /// As found.
+        /// The batch's record count.
         record_count: i32,
-        /// As found.
+        /// The batch's last offset delta.
         last_offset_delta: i32,
     },
     /// A client sent a control batch.
     #[error("control batch from a client")]
     Control,
-    /// A batch of a transaction, of which there are none.
+    /// The batch is transactional, and transactions are not supported.
     #[error("transactional batch: transactions are not supported")]
     Transactional,
     /// The records are not compressed as the attributes say.
     #[error("the records of the batch are not {compression:?}")]
     NotCompressed {
-        /// As the attributes say.
+        /// The codec that the attributes declare.
         compression: Compression,
     },
     /// A producer id comes with a negative sequence number.
     #[error("producer id {producer_id} with base sequence {base_sequence}")]
     Sequence {
-        /// As found.
+        /// The batch's producer id.
         producer_id: i64,
-        /// As found.
+        /// The batch's base sequence.
         base_sequence: i32,
     },
     /// The compression bits name no codec.

@@ -1,6 +1,5 @@
-//! What a log's batches say of the idempotent producers that sent them. Whoever stores a log keeps
-//! one beside it, in step with every append and every cut; what follows for a produce is decided by
-//! `protocol::partition`.
+//! The state of a log's idempotent producers, derived from its batches. The log's owner updates it
+//! on every append and truncation, and `protocol::partition` uses it to judge produce requests.
 //!
 //! Hot path: [`Producers::append`] allocates for a producer's first batch only.
 
@@ -9,8 +8,8 @@ use std::collections::BTreeMap;
 use super::BatchHeader;
 use crate::types::{KnownProducer, LastBatches, Offset, ProducerEpoch, ProducerId, SequencedBatch};
 
-/// A producer is forgotten after so many [`Producers::age`] without a batch: at one an hour, after
-/// the day that Kafka's `producer.id.expiration.ms` gives it.
+/// A producer expires after this many calls of [`Producers::age`] without a batch. With hourly
+/// calls that is one day, as with Kafka's `producer.id.expiration.ms`.
 const AGE_MAX: u8 = 24;
 
 /// As `forgotten_below`: any producer may have been forgotten.
@@ -20,7 +19,7 @@ const UNBOUNDED: ProducerId = ProducerId(i64::MAX);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Producers {
     known: BTreeMap<ProducerId, Producer>,
-    /// Everything below is taken in.
+    /// All batches below this offset have been recorded.
     end_offset: Offset,
     /// Producers with smaller ids may have been forgotten.
     forgotten_below: ProducerId,
@@ -33,15 +32,15 @@ struct Producer {
 }
 
 impl Producers {
-    /// Those of a log that begins at `start`, of which nothing is taken in yet. Where it does not
-    /// begin with the first offset there is, others may have been before.
+    /// Creates the empty state of a log that begins at `start`. If that is above zero, any producer
+    /// may have had earlier batches.
     pub fn starting_at(start: Offset) -> Producers {
         let forgotten_below = if start > Offset::ZERO { UNBOUNDED } else { ProducerId(0) };
         Producers { known: BTreeMap::new(), end_offset: start, forgotten_below }
     }
 
-    /// As written down by whoever took them in up to `end_offset`: see
-    /// [`Producers::forgotten_below`] and [`Producers::batches`].
+    /// Restores a snapshot taken at `end_offset`: see [`Producers::forgotten_below`] and
+    /// [`Producers::batches`].
     pub fn restored(
         end_offset: Offset,
         forgotten_below: ProducerId,
@@ -51,7 +50,7 @@ impl Producers {
         Producers { known: known.collect(), end_offset, forgotten_below }
     }
 
-    /// Everything below is taken in.
+    /// All batches below this offset have been recorded.
     pub fn end_offset(&self) -> Offset {
         self.end_offset
     }
@@ -71,12 +70,12 @@ impl Producers {
         self.forgotten_below = self.forgotten_below.min(first_unissued);
     }
 
-    /// What is remembered of each producer, by id.
+    /// Each producer's latest batches, ordered by id.
     pub fn batches(&self) -> impl Iterator<Item = (ProducerId, &LastBatches)> {
         self.known.iter().map(|(&id, producer)| (id, &producer.last))
     }
 
-    /// What the log says of producer `id`.
+    /// The state of producer `id`.
     pub fn get(&self, id: ProducerId) -> KnownProducer {
         match self.known.get(&id) {
             Some(producer) => KnownProducer::Known(producer.last),
@@ -85,8 +84,7 @@ impl Producers {
         }
     }
 
-    /// Takes in the batch that the log has at `base_offset`; one that is taken in already says
-    /// nothing new.
+    /// Records the batch at `base_offset`, unless it is already recorded.
     pub fn append(&mut self, header: &BatchHeader, base_offset: Offset) {
         if base_offset < self.end_offset {
             return;
@@ -116,7 +114,7 @@ impl Producers {
         }
     }
 
-    /// Time has passed: whoever has sent nothing for long is forgotten.
+    /// Ages all producers by one step, and expires those that have been idle too long.
     pub fn age(&mut self) {
         let forgotten_below = &mut self.forgotten_below;
         self.known.retain(|id, producer| {
@@ -135,7 +133,7 @@ mod tests {
     use super::*;
     use crate::record::{BatchBuilder, parse_batch};
 
-    /// Appends a batch of one record; a negative `id` is nobody's.
+    /// Appends a batch of one record; a negative `id` makes it non-idempotent.
     fn append(producers: &mut Producers, id: i64, base_sequence: i32) {
         let mut builder = BatchBuilder::default();
         builder.start(0);

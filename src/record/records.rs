@@ -80,7 +80,7 @@ pub struct Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    /// Of the uncompressed bytes behind a batch header.
+    /// Iterates over the uncompressed bytes that follow a batch header.
     pub(super) fn new(plain: &'a [u8], count: usize) -> Records<'a> {
         Records { cursor: Cursor { rest: plain }, index: 0, count, failed: false }
     }
@@ -117,7 +117,7 @@ impl<'a> Iterator for Headers<'a> {
     }
 }
 
-/// Bounds-checked reading; problems are told in words for [`BatchError::Record`].
+/// A bounds-checked reader. Its errors are messages for [`BatchError::Record`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Cursor<'a> {
     rest: &'a [u8],

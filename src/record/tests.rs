@@ -1,4 +1,4 @@
-//! Tests of the whole room: it has one way in, bytes.
+//! Tests of the module through its only input, encoded bytes.
 
 use bytes::{BufMut, Bytes};
 use kafka_protocol::records::{
@@ -105,7 +105,7 @@ fn produce_checks_answer_kafkas_codes() {
     }
 }
 
-/// Report 1: nobody may believe such a count, even where delta and CRC agree with it.
+/// An impossible record count is rejected even if the offset delta and the CRC agree with it.
 #[test]
 fn a_count_that_its_bytes_cannot_hold_is_refused() {
     assert_eq!(code(&batch_around(i32::MAX, i32::MAX - 1, &[0; 700])), 87);

@@ -1,12 +1,12 @@
-//! The bars of an experiment: what was expected, what was measured, met or short.
+//! An experiment's targets (bars): the expectation, the measurement, and whether it was met.
 
 use super::document::{self, Table, WIDTH};
 use crate::results::schema::Cell;
 
-/// One expectation and what came of it.
+/// A target and its outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bar {
-    /// Whose: a cell's name, and an event's where it is for one.
+    /// The name of the cell, and of the event if the target concerns one.
     pub of: String,
     /// What is expected, with its limit.
     pub expected: String,
@@ -16,7 +16,8 @@ pub struct Bar {
     pub is_met: bool,
 }
 
-/// That of a cell, as whoever may lack a figure for it gives one.
+/// Builds a cell's target, wrapped in `Some` for callers that return `None` when a figure is
+/// missing.
 pub fn bar(cell: &Cell, expected: String, measured: String, is_met: bool) -> Option<Bar> {
     Some(Bar { of: cell.name.clone(), expected, measured, is_met })
 }

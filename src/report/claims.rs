@@ -11,12 +11,12 @@ pub(crate) fn is_informative((low, high): (f64, f64)) -> bool {
     high <= WIDTH_MAX * low
 }
 
-/// `1.02, 3.40`.
+/// Formats ratios as a list, such as `1.02, 3.40`.
 pub(crate) fn listed(ratios: &[f64]) -> String {
     ratios.iter().copied().map(numbers::significant).collect::<Vec<_>>().join(", ")
 }
 
-/// `2.5 %`.
+/// Formats a fraction as a percentage, such as `2.5 %`.
 pub(crate) fn share(share: f64) -> String {
     format!("{} %", (1e3 * share).round() / 10.0)
 }

@@ -16,9 +16,9 @@ const PRICES: &str = include_str!("prices.toml");
 const GIB: f64 = (1 << 30) as f64;
 const MIB_PER_GIB: f64 = 1024.0;
 const MONTH_S: f64 = 30.0 * 24.0 * 3600.0;
-/// What one object adds to the exchange between brokers, for each that hears of it.
+/// The inter-broker bytes that announce one object to one broker.
 const EVENT_BYTES: f64 = 400.0;
-/// How long an object is there, at most.
+/// The longest lifetime of an object.
 const OBJECT_LIFE_S: f64 = 60.0;
 
 /// Prices in dollars, and where they are from.
@@ -33,7 +33,7 @@ pub struct PriceList {
     standard: Prices,
 }
 
-/// Of one kind of store, and of crossing zones.
+/// The prices of one kind of store and of cross-zone traffic.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Prices {
@@ -61,48 +61,48 @@ impl PriceList {
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Load {
-    /// Over all leaders.
+    /// The ingest rate of all leaders together.
     ingest_mib_s: f64,
-    /// Replicas, the leader's with them.
+    /// The replication factor.
     rf: f64,
-    /// Those that lead.
+    /// The number of brokers that lead partitions.
     brokers: f64,
-    /// How long an object is open.
+    /// The upload interval.
     interval_ms: f64,
-    /// Its largest size.
+    /// The largest object size.
     object_mib: f64,
-    /// Those that read something of an object.
+    /// The number of brokers that read part of each object.
     follower_brokers: f64,
     /// Whether each reads all of it.
     #[serde(default)]
     whole_object: bool,
 }
 
-/// Dollars.
+/// A monthly bill, in dollars.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Bill {
-    /// For PUTs, by number.
+    /// The charge for PUT requests.
     pub put: f64,
-    /// For GETs, by number.
+    /// The charge for GET requests.
     pub get: f64,
-    /// For bytes stored.
+    /// The charge for uploaded bytes.
     pub upload: f64,
-    /// For bytes read.
+    /// The charge for retrieved bytes.
     pub retrieval: f64,
-    /// For the time that objects are there.
+    /// The charge for storing the objects.
     pub storage: f64,
-    /// For what brokers tell each other across zones.
+    /// The charge for cross-zone traffic between brokers.
     pub exchange: f64,
 }
 
 impl Bill {
-    /// All together.
+    /// The sum of all charges.
     pub fn total(&self) -> f64 {
         self.put + self.get + self.upload + self.retrieval + self.storage + self.exchange
     }
 }
 
-/// Requests and bytes of a second.
+/// Requests and bytes per second.
 #[derive(Clone, Copy, Debug)]
 struct Use {
     puts: f64,
@@ -113,7 +113,7 @@ struct Use {
 }
 
 impl Use {
-    /// What the model expects of a load through a store.
+    /// The modelled usage of a load that is replicated through an object store.
     fn expected(load: &Load) -> Use {
         let by_size = load.ingest_mib_s / load.brokers / load.object_mib;
         let puts = load.brokers * (1000.0 / load.interval_ms).max(by_size);
@@ -129,7 +129,7 @@ impl Use {
         }
     }
 
-    /// What was counted in so many seconds.
+    /// The measured usage per second of a cell that ran for `seconds`.
     fn counted(cell: &Cell, seconds: f64) -> Use {
         let gib = |bytes: u64| bytes as f64 / GIB / seconds;
         Use {
@@ -141,7 +141,7 @@ impl Use {
         }
     }
 
-    /// Of a month of such seconds.
+    /// The bill for a month at this usage.
     fn bill(&self, prices: &Prices) -> Bill {
         Bill {
             put: MONTH_S * self.puts / 1000.0 * prices.put_per_1000,
@@ -163,15 +163,15 @@ fn direct(load: &Load, prices: &Prices) -> f64 {
 /// A month of a cell's replication at the rate of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct Month {
-    /// From the requests and bytes that were counted.
+    /// The bill from the measured requests and bytes.
     pub counted: Bill,
-    /// What the model says of the same load.
+    /// The modelled cost of the same load.
     pub modelled: f64,
-    /// What it says of followers that fetch from their leaders.
+    /// The modelled cost if followers fetch from their leaders.
     pub direct: f64,
 }
 
-/// `None` where it is not known what was sent between zones, or what ran.
+/// The cell's monthly cost; `None` if its cross-zone traffic or its actual settings are unknown.
 pub fn month(result: &RunResult, cell: &Cell, list: &PriceList) -> Option<Month> {
     let (cluster, factors) = (&result.workload.cluster, &cell.factors);
     let number = |key: &str| cluster.get(key)?.as_f64();
@@ -207,7 +207,7 @@ pub fn month(result: &RunResult, cell: &Cell, list: &PriceList) -> Option<Month>
 }
 
 impl Month {
-    /// In words.
+    /// Describes the month's costs.
     pub fn words(&self) -> String {
         let Month { counted, modelled, direct } = self;
         let requests = counted.put + counted.get;
@@ -222,7 +222,7 @@ impl Month {
     }
 }
 
-/// What to know of such figures.
+/// States the assumptions behind the cost figures.
 pub fn premise(list: &PriceList) -> String {
     format!(
         "what a month of replication costs at the rate of the run, by list prices since {} ({}); \
@@ -240,7 +240,7 @@ mod tests {
     const VECTORS: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/vectors/remote-wal.json"));
 
-    /// To four decimals, as the vectors have it.
+    /// Rounds to four decimals, as the test vectors do.
     fn rounded(value: f64) -> Value {
         json!((value * 1e4).round() / 1e4)
     }

@@ -1,7 +1,7 @@
 //! How figures grow with the number of partitions, connections or event loops.
 //!
-//! Told by one number: the exponent of the power law that fits best (least squares of logarithms). At 0 a
-//! figure does not grow, at 1 it grows linearly.
+//! Growth is the exponent of the best-fitting power law (least squares of logarithms): 0 is
+//! constant, and 1 is linear.
 
 use crate::experiment::replication::factors::Factors;
 use crate::results::schema::{Cell, RunResult};
@@ -10,15 +10,15 @@ use crate::types::cold::ColdSort;
 use super::document::{self, Block, Table, WIDTH};
 use super::scale::{cpu_us, memory_bytes};
 
-/// Fewer values make no curve.
+/// The fewest values to which a curve is fitted.
 const VALUES_MIN: usize = 3;
 
-/// What there can be more of.
+/// A quantity that an experiment scales.
 struct Axis {
-    /// As a cell's name has it.
+    /// The quantity's name within a cell's name.
     name: &'static str,
     of: fn(&Factors) -> Option<f64>,
-    /// Makes cells equal that differ in nothing else.
+    /// Clears this factor, so that cells that differ only in it compare equal.
     drop: fn(&mut Factors),
 }
 
@@ -42,7 +42,7 @@ const AXES: [Axis; 3] = [
 
 /// A figure that may grow.
 pub struct Measure {
-    /// Heads its column, in two lines.
+    /// The two lines of the column heading.
     pub heading: [&'static str; 2],
     of: fn(&RunResult, &Cell) -> Option<f64>,
 }
@@ -55,15 +55,15 @@ pub const MEASURES: [Measure; 4] = [
     Measure { heading: ["memory", "a broker"], of: |_, cell| memory_bytes(cell) },
 ];
 
-/// Cells that differ in how many there are of one thing only.
+/// Cells that differ in only one scaled quantity.
 pub struct Growth<'a> {
-    /// Of which.
+    /// The name of the scaled quantity.
     pub over: &'static str,
-    /// What they agree in.
+    /// A label made of the factors that the cells share.
     pub name: String,
-    /// By how many, ascending; three at least.
+    /// At least three cells, each with its quantity, in ascending order.
     pub cells: Vec<(f64, &'a Cell)>,
-    /// By [`MEASURES`]; `None` where a cell lacks the figure.
+    /// The exponent for each of [`MEASURES`]; `None` where a cell lacks the figure.
     pub exponents: [Option<f64>; MEASURES.len()],
 }
 
@@ -71,7 +71,7 @@ fn percentile(cell: &Cell, name: &str) -> Option<f64> {
     cell.latency.acknowledged.percentiles_ns.get(name).map(|value_ns| *value_ns as f64)
 }
 
-/// Every such row of cells, in matrix order.
+/// Finds every series of cells that differ in one scaled quantity, in matrix order.
 pub fn growths(result: &RunResult) -> Vec<Growth<'_>> {
     AXES.iter().flat_map(|axis| along(result, axis)).collect()
 }
@@ -86,7 +86,7 @@ fn along<'a>(result: &'a RunResult, axis: &'static Axis) -> Vec<Growth<'a>> {
         let mut others = cell.factors.clone();
         (axis.drop)(&mut others);
         if others.rate_percent.is_some() {
-            // Of each cell's own saturation.
+            // The rate is a share of each cell's own saturation, so it may differ.
             others.rate_per_s = None;
         }
         match rows.iter_mut().find(|(known, _)| *known == others) {
@@ -111,7 +111,7 @@ fn name(cell: &Cell, axis: &Axis) -> String {
     cell.name.split(' ').filter(is_other).collect::<Vec<_>>().join(" ")
 }
 
-/// That of `x` in the power law through `points`, all above zero.
+/// The exponent of the power law fitted to `points`, which must be positive.
 fn exponent(points: &[(f64, f64)]) -> Option<f64> {
     let logs: Vec<(f64, f64)> = points.iter().map(|(x, y)| (x.ln(), y.ln())).collect();
     let count = logs.len() as f64;
@@ -124,13 +124,13 @@ fn exponent(points: &[(f64, f64)]) -> Option<f64> {
     Some(both / spread).filter(|exponent| exponent.is_finite())
 }
 
-/// As shown; `-` where there is none.
+/// Formats an exponent, or `-` if there is none.
 pub fn shown(exponent: Option<f64>) -> String {
-    // Adding a zero takes the sign from another.
+    // Adding 0.0 turns -0.0 into 0.0.
     exponent.map_or("-".to_owned(), |value| format!("{:.2}", (100.0 * value).round() / 100.0 + 0.0))
 }
 
-/// For people; empty where nothing varies enough.
+/// Renders the section as text; empty if nothing varies enough.
 pub fn text(result: &RunResult) -> String {
     document::text(&[section(result)], WIDTH)
 }

@@ -1,4 +1,4 @@
-//! What a report says of ISRs and stalls: figures taken together from several places of a cell.
+//! Derives a cell's ISR and stall figures for reports.
 
 use crate::results::isr::{AroundStalls, Interval, Isr, Stalls};
 use crate::results::schema::{Cell, Factors, Latency, RunResult};
@@ -14,7 +14,7 @@ pub fn cells(result: &RunResult) -> impl Iterator<Item = (&Cell, &Isr)> {
     result.cells.iter().filter_map(move |cell| Some((cell, cell.isr.as_ref().filter(has_any)?)))
 }
 
-/// Stalls that an ISR made; a new leader's first commit is none.
+/// The stalls caused by the ISR, which exclude a new leader's first commit.
 pub fn stalls(isr: &Isr) -> impl Iterator<Item = &Stalls> {
     isr.stalls.iter().filter(|stalls| stalls.reason != "new_leader")
 }
@@ -55,7 +55,8 @@ pub fn stall_ratio(result: &RunResult, cell: &Cell) -> Option<f64> {
     Some(stall_ns as f64 / least_ns.max(1) as f64)
 }
 
-/// From the stages of the cell, or of its twin whose acknowledgements wait for followers.
+/// The median fetch round trip, from the stages of the cell, or of its twin whose acknowledgements
+/// wait for followers.
 fn fetch_round_trip_p50(result: &RunResult, cell: &Cell) -> Option<u64> {
     let of = |cell: &Cell| {
         let stage = |name: &str| {

@@ -1,5 +1,5 @@
-//! Numbers for people: three significant digits, the unit that fits, the divisor stated by the
-//! unit's name (`MB` is 10^6 bytes, `MiB` 2^20).
+//! Formats numbers: three significant digits, the unit that fits, the divisor stated by the unit's
+//! name (`MB` is 10^6 bytes, `MiB` 2^20).
 
 /// A part in the unit that fits `whole_ns`, without the unit: for sums that state it once.
 pub fn part_of(whole_ns: u64, part_ns: u64) -> String {

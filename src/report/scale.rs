@@ -9,7 +9,8 @@ use super::{claims, numbers};
 use crate::experiment::units;
 use crate::results::schema::{Cell, Factors, RunResult};
 
-/// All bars that the result has figures for; none where no cell has many partitions or idle ones.
+/// All targets that the result has figures for; none where no cell has many partitions or idle
+/// ones.
 pub fn bars(result: &RunResult) -> Vec<Bar> {
     let of_cell = |cell: &Cell| {
         let twin = |factors: Factors| result.cells.iter().find(|other| other.factors == factors);
@@ -79,7 +80,7 @@ fn memory(cell: &Cell, quiet: &Cell) -> Option<Bar> {
     ))
 }
 
-/// What a broker's process holds at the end of a repeat, on average.
+/// The brokers' mean memory use at the end of a repeat.
 pub(super) fn memory_bytes(cell: &Cell) -> Option<f64> {
     let all = of_brokers(cell, "memory_bytes")?;
     Some(all.iter().sum::<f64>() / all.len() as f64)
@@ -156,7 +157,7 @@ mod tests {
         cell.repeats[0].nodes = vec![Node { name: "broker-1".to_owned(), process }];
     }
 
-    /// Whether each bar is met, in order.
+    /// Whether each target is met, in order.
     fn met(result: &RunResult) -> Vec<bool> {
         bars(result).iter().map(|bar| bar.is_met).collect()
     }

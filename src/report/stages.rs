@@ -22,7 +22,7 @@ impl Kind {
     pub const ALL: [Kind; 5] =
         [Kind::Driver, Kind::Network, Kind::Broker, Kind::Waiting, Kind::Disk];
 
-    /// As printed.
+    /// The display name.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Driver => "driver",

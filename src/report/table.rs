@@ -1,4 +1,4 @@
-//! Tables for people: columns two blanks apart, no rules.
+//! Plain-text tables, with two spaces between columns and no borders.
 
 use comfy_table::{CellAlignment, ContentArrangement, Row, Table};
 

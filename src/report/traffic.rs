@@ -1,4 +1,4 @@
-//! What a report says of bytes between zones.
+//! Derives cross-zone traffic figures for reports.
 
 use crate::results::schema::{Cell, RunResult};
 use crate::results::traffic::{Flow, Purpose};

@@ -1,8 +1,7 @@
-//! A cluster to keep: controllers and brokers as child processes on loopback, in a folder that
-//! stays, with node files a person may edit. What was started before in the folder goes on from
-//! there.
+//! A persistent cluster: controllers and brokers as child processes on loopback, with editable node
+//! files. A cluster that already exists in the folder resumes.
 //!
-//! Knows no rule and measures nothing; the clusters of an experiment are [`super::embedded`]'s.
+//! It measures nothing; experiments use [`super::embedded`].
 
 use std::fs;
 use std::io;
@@ -25,18 +24,18 @@ use crate::types::{BrokerId, DurabilityMode};
 
 use super::child::{Child, ChildError, Launch, START_TIMEOUT, free_addresses, stop_all};
 
-/// How long a broker may take to say who is there.
+/// The timeout of a metadata request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// Between two looks at who is there.
+/// The interval between metadata polls.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
-/// Controllers' ports begin so much after the brokers'.
+/// The offset of the controllers' ports from the brokers'.
 const CONTROLLER_PORTS_AFTER: u16 = 100;
 
-/// So that the last node still has a port.
+/// The highest base port that leaves a port for every node.
 const PORT_MAX: u16 = u16::MAX - 2 * CONTROLLER_PORTS_AFTER;
 
-/// What a new cluster consists of; one that is in the folder already stays as it is.
+/// The parameters of a new cluster. An existing cluster keeps its own.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// This program.
@@ -54,10 +53,10 @@ pub struct Plan {
 /// Why there is no cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum LocalClusterError {
-    /// Some other number than a quorum can be made of.
+    /// The number of controllers is neither 1 nor 3.
     #[error("controllers = {0}: must be 1 or 3")]
     Controllers(usize),
-    /// None, or more than there are ports for.
+    /// There are no brokers, or too many for the port range.
     #[error("brokers = {0}: must be 1 to {CONTROLLER_PORTS_AFTER}")]
     Brokers(usize),
     /// The last controller's port would be beyond the last port.
@@ -69,9 +68,9 @@ pub enum LocalClusterError {
     /// A folder or file of the cluster could not be made or read.
     #[error("cannot use {}", path.display())]
     Files {
-        /// What.
+        /// The affected path.
         path: PathBuf,
-        /// The system's reason.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
@@ -96,7 +95,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// `broker-1` …
+    /// The node's name, such as `broker-1`.
     pub fn name(&self) -> &str {
         self.child.name()
     }
@@ -179,7 +178,7 @@ impl LocalCluster {
         &self.nodes
     }
 
-    /// Nodes that have ended since the last look, each with its own words.
+    /// Removes and returns the nodes that have exited since the last call, each with its error.
     pub fn take_ended(&mut self) -> Vec<(Node, ChildError)> {
         let mut ended = Vec::new();
         let mut index = 0;
@@ -192,7 +191,7 @@ impl LocalCluster {
         ended
     }
 
-    /// Stops all nodes, brokers first. What did not stop in an orderly way is named in the answer.
+    /// Stops all nodes, brokers first. Returns a warning for each unclean exit.
     pub fn stop(self) -> Vec<String> {
         let (brokers, controllers): (Vec<Node>, Vec<Node>) =
             self.nodes.into_iter().partition(|node| node.role == "broker");
@@ -217,7 +216,7 @@ fn node_files(folder: &Path, role: &str) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Reads the file, so that what is wrong with it is said before anything starts.
+/// Parses the file, so that errors are reported before any node starts.
 fn check(role: &str, file: &Path) -> Result<(), ConfigError> {
     match role {
         "controller" => ControllerConfig::from_file(file).map(|_| ()),

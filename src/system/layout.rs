@@ -15,7 +15,7 @@ pub(crate) struct Slot {
     pub(crate) name: String,
     pub(crate) is_broker: bool,
     pub(crate) host: usize,
-    /// Among the host's nodes of its role, from 0.
+    /// The zero-based index among the host's nodes of the same role.
     pub(crate) rank: usize,
     /// Brokers on its host.
     pub(crate) brokers: usize,
@@ -31,7 +31,7 @@ impl Slot {
     }
 }
 
-/// All nodes of a cluster on so many `hosts`.
+/// Places a cluster's nodes on `hosts` hosts.
 pub(crate) fn slots(settings: &Settings, hosts: usize) -> Vec<Slot> {
     let slot = |index: usize, name, is_broker| {
         let host = index % hosts;

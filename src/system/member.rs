@@ -1,5 +1,4 @@
-//! One node of a cluster over several lives: its process, where it listens, whether it is meant to
-//! run.
+//! One node of a cluster across restarts: its process, its address and its intended state.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,11 +13,11 @@ use crate::types::{BrokerId, MonotonicTime};
 use super::child::keep::REPLACE_DISK;
 use super::child::{Child, ChildError, Launch};
 
-/// How long a node may take to obey an order.
+/// How long a node may take to execute a command.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a node whose disk was made to fail may take until it notices and ends.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two looks at one that is to end.
+/// How often a stopping node is polled.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 /// One node. Dropping it kills its process.
@@ -32,16 +31,16 @@ pub struct Member {
     state: State,
     /// Where it listens, or did when it last ran.
     address: Option<SocketAddr>,
-    /// Orders given while it was paused.
+    /// Commands issued while it was paused.
     missed: Vec<String>,
 }
 
 #[derive(Debug)]
 enum State {
     Running(Child),
-    /// By SIGSTOP.
+    /// Paused by SIGSTOP.
     Paused(Child),
-    /// Asked to stop, or made to fail; perhaps over.
+    /// The node was asked to stop or made to fail, and may have exited.
     Stopping(Child),
     Down,
 }
@@ -76,7 +75,7 @@ impl Member {
         })
     }
 
-    /// Waits until it says where it listens, if it runs and has not said so yet.
+    /// Waits for a running node to announce its address, unless it already has.
     pub fn listen(&mut self, patience: Duration) -> Result<(), ChildError> {
         if let (State::Running(child), None) = (&mut self.state, self.address) {
             self.address = Some(child.listening(patience)?);
@@ -84,7 +83,7 @@ impl Member {
         Ok(())
     }
 
-    /// Takes note of where it listens if it said so by now, and of the end of one that was to end.
+    /// Polls for the node's announced address, and for the exit of a stopping node.
     pub fn look(&mut self) {
         if let State::Stopping(child) = &mut self.state
             && child.check_running().is_err()
@@ -96,7 +95,7 @@ impl Member {
         }
     }
 
-    /// `broker-1` …
+    /// The node's name, such as `broker-1`.
     pub fn name(&self) -> &str {
         &self.launch.name
     }
@@ -111,7 +110,7 @@ impl Member {
         self.address.filter(|_| self.is_up())
     }
 
-    /// Whether it runs, as far as was done to it from here.
+    /// Whether the node should be running, given the harness's own actions.
     pub fn is_up(&self) -> bool {
         matches!(self.state, State::Running(_))
     }
@@ -123,7 +122,7 @@ impl Member {
         }
     }
 
-    /// What it has used since it started, if it runs and that is known.
+    /// Its resource usage since it started, if it is running and the usage is known.
     pub fn usage(&self) -> Option<ProcessUse> {
         self.child()?.usage()
     }
@@ -141,7 +140,7 @@ impl Member {
         }
     }
 
-    /// SIGKILL. Gives the instant.
+    /// SIGKILL. Returns the time of the action.
     pub fn kill(&mut self) -> MonotonicTime {
         let at = clock::now();
         // Dropping a child kills it and waits for its end.
@@ -170,7 +169,7 @@ impl Member {
         )
     }
 
-    /// SIGSTOP. Gives the instant.
+    /// SIGSTOP. Returns the time of the action.
     pub fn pause(&mut self) -> MonotonicTime {
         self.change(|state| match state {
             State::Running(mut child) => {
@@ -181,7 +180,7 @@ impl Member {
         })
     }
 
-    /// SIGCONT. Gives the instant.
+    /// SIGCONT. Returns the time of the action.
     pub fn resume(&mut self) -> MonotonicTime {
         self.change(|state| match state {
             State::Paused(mut child) => {
@@ -201,7 +200,7 @@ impl Member {
         Ok(at)
     }
 
-    /// SIGTERM; returns at once. Gives the instant.
+    /// SIGTERM; returns at once. Returns the time of the action.
     pub fn ask_to_stop(&mut self) -> MonotonicTime {
         self.resume();
         self.change(|state| match state {
@@ -218,8 +217,8 @@ impl Member {
         clock::now()
     }
 
-    /// Waits for the end of a node that was asked to stop, kills it at `deadline`; a complaint if
-    /// it did not end in an orderly way.
+    /// Waits for a stopping node, and kills it at `deadline`. Returns a warning unless it exited
+    /// cleanly.
     pub fn stopped(&mut self, deadline: Instant) -> Option<String> {
         let State::Stopping(child) = std::mem::replace(&mut self.state, State::Down) else {
             return None;
@@ -227,7 +226,7 @@ impl Member {
         child.stopped(deadline)
     }
 
-    /// Its process if there is one, on its way again if it was paused.
+    /// Takes the node's process, if any, and resumes it if it was paused.
     pub fn into_child(mut self) -> Option<Child> {
         self.resume();
         match self.state {
@@ -236,8 +235,8 @@ impl Member {
         }
     }
 
-    /// Gives the node an order and waits until it is obeyed. Gives the instant. One that was just
-    /// started says where it listens before it hears anything.
+    /// Sends a command, waits for its acknowledgement and returns the time. A node that has just
+    /// started must first announce its address.
     pub fn order(&mut self, line: &str) -> Result<MonotonicTime, ChildError> {
         self.listen(ORDER_TIMEOUT)?;
         match &mut self.state {
@@ -248,14 +247,14 @@ impl Member {
         Ok(clock::now())
     }
 
-    /// Orders what the node ends of, sooner or later; its end is expected from now on. Gives the
-    /// instant.
+    /// Sends a command that will make the node exit, and expects that exit from now on. Returns the
+    /// time.
     ///
     /// # Errors
-    /// [`ChildError`] if it refused the order, or cannot hear it.
+    /// [`ChildError`] if the node refused the command or cannot receive it.
     pub fn make_fail(&mut self, line: &str) -> Result<MonotonicTime, ChildError> {
         match self.order(line) {
-            // It may be over before the node gets to say that it has heard.
+            // The node may exit before it acknowledges the command.
             Ok(_) | Err(ChildError::Silent { .. }) => {}
             Err(error) => return Err(error),
         }
@@ -265,7 +264,7 @@ impl Member {
         }))
     }
 
-    /// How a node that was made to fail ended, in its own words; kills one that did not.
+    /// Describes how a node that was made to fail exited. Kills it if it is still running.
     pub fn failed(&mut self) -> String {
         let State::Stopping(mut child) = std::mem::replace(&mut self.state, State::Down) else {
             return "it was down".to_owned();
@@ -284,7 +283,8 @@ impl Member {
         }
     }
 
-    /// Starts a node that is down, on its old data; returns at once. Gives the instant.
+    /// Starts a node that is down, on its old data; returns at once. Returns the time of the
+    /// action.
     pub fn restart(&mut self) -> Result<MonotonicTime, ChildError> {
         let at = clock::now();
         if let State::Down = self.state {

@@ -35,9 +35,9 @@ use crate::types::SystemKind;
 /// A running system.
 #[derive(Debug)]
 pub enum System {
-    /// Processes of this one: its own nodes, or Kafka's.
+    /// A cluster that this process started, of ackmark's or Kafka's nodes.
     Embedded(Cluster),
-    /// Somebody else's.
+    /// An existing cluster that ackmark does not manage.
     External(External),
 }
 
@@ -50,7 +50,7 @@ impl System {
         }
     }
 
-    /// How it is spoken to.
+    /// The settings with which clients connect.
     pub fn access(&self) -> Access {
         match self {
             System::Embedded(_) => Access::default(),
@@ -58,7 +58,7 @@ impl System {
         }
     }
 
-    /// What can be told: whether topics may have the setting `key`.
+    /// Whether topics accept the setting `key`.
     pub fn knows(&self, key: &str) -> bool {
         match self {
             System::Embedded(cluster) => cluster.knows(key),
@@ -66,7 +66,7 @@ impl System {
         }
     }
 
-    /// Whose processes, files and metadata log can be seen.
+    /// The cluster, if its processes, files and metadata log are accessible.
     pub fn seen(&self) -> Option<&Cluster> {
         match self {
             System::Embedded(cluster) => Some(cluster),
@@ -74,12 +74,12 @@ impl System {
         }
     }
 
-    /// Whose log files can be read back: those of this program's nodes.
+    /// The cluster, if its log files can be audited, which requires ackmark's own nodes.
     pub fn audited(&self) -> Option<&Cluster> {
         self.seen().filter(|cluster| cluster.system() == SystemKind::Ackmark)
     }
 
-    /// What can be made to fail.
+    /// The cluster, if faults can be injected into it.
     pub fn seen_mut(&mut self) -> Option<&mut Cluster> {
         match self {
             System::Embedded(cluster) => Some(cluster),
@@ -95,7 +95,7 @@ impl System {
         self.seen_mut().map_or(Ok(()), Cluster::check_running)
     }
 
-    /// Stops what was started here. What did not stop in an orderly way is named in the answer.
+    /// Stops what was started here. Returns a warning for each unclean exit.
     pub fn stop(self) -> Vec<String> {
         match self {
             System::Embedded(cluster) => cluster.stop(),

@@ -1,5 +1,5 @@
-//! What stands in the node files of an experiment's cluster: the workload's settings, and what the
-//! harness itself fixes. Who starts when is [`super::embedded`]'s.
+//! Generates the node files of an experiment's cluster from the workload's settings and the
+//! harness's fixed ones. [`super::embedded`] starts the nodes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -18,10 +18,10 @@ use super::layout;
 /// none can take a controller's port while it is down.
 pub const CONTROLLER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 100);
 
-/// The same for brokers: whoever knows one finds it again after a restart.
+/// The brokers' loopback address, at which clients find them again after a restart.
 pub(super) const BROKER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 101);
 
-/// Where broker `id` tells what happens to ISRs, within the cluster's folder.
+/// The name of broker `id`'s ISR event log in the cluster's folder.
 pub(super) fn events_file(id: BrokerId) -> String {
     format!("broker-{id}.events.jsonl")
 }
@@ -31,7 +31,7 @@ fn cluster_id(plan: &Plan<'_>) -> String {
     format!("ackmark-{:08x}", crc::crc32c(plan.folder.as_os_str().as_encoded_bytes()))
 }
 
-/// What all controllers share; the first one's, alone, as it stands.
+/// The configuration that all controllers share. A single controller uses it unchanged.
 pub(super) fn controller_config(plan: &Plan<'_>) -> ControllerConfig {
     ControllerConfig {
         node_id: BrokerId(defaults::CONTROLLER_NODE_ID),
@@ -47,7 +47,7 @@ pub(super) fn controller_config(plan: &Plan<'_>) -> ControllerConfig {
     }
 }
 
-/// Addresses of one broker's: the nodes' own, or the relay's.
+/// One broker's addresses, either direct or through the relay.
 pub(super) struct Doors {
     pub(super) listen: SocketAddr,
     pub(super) controllers: Vec<SocketAddr>,

@@ -1,5 +1,5 @@
-//! A cluster that rests between rounds: a Java broker needs minutes of load until it is warm, so its
-//! processes are stopped in their tracks while others are measured, and go on where they were.
+//! Suspends a cluster between rounds. A Java broker needs minutes of load to warm up, so its
+//! processes are paused, not restarted, while others are measured.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::types::BrokerId;
 use super::embedded::{Cluster, ClusterError};
 use super::member::Member;
 
-/// How long brokers may take to be heard again by a controller that missed them.
+/// How long brokers may take to rejoin after the controller missed their heartbeats.
 const WAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// At most one cluster, whose processes take no CPU time.
@@ -16,7 +16,7 @@ const WAKE_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Rest(Option<Cluster>);
 
 impl Rest {
-    /// Stops `cluster` in its tracks.
+    /// Pauses all processes of `cluster`.
     pub fn put(&mut self, mut cluster: Cluster) {
         each(&mut cluster, |member| {
             member.pause();

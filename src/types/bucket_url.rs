@@ -1,10 +1,10 @@
-//! Where buckets are: in a folder, or at an S3-compatible service, which a line of text names.
+//! The location of buckets: a folder, or the URL of an S3-compatible service.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 const SCHEME: &str = "s3://";
-/// Where it stands in a URL, the name of the zone is put.
+/// The placeholder for the zone's name in a URL.
 const ZONE: &str = "{zone}";
 
 /// Where a cluster's buckets are.
@@ -16,15 +16,15 @@ pub enum StorePlace {
     S3(BucketUrl),
 }
 
-/// `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`, of which all but the bucket may be left out. Where
-/// `{zone}` stands, the name of the zone is put; if it stands nowhere, behind the prefix.
+/// `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`, of which only the bucket is required. The zone's
+/// name replaces `{zone}` or, without that placeholder, follows the prefix.
 ///
-/// Says nothing that must be kept secret: whoever asks there takes credentials from the environment.
+/// The URL holds no secrets: clients take credentials from the environment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketUrl {
     /// Its name.
     pub bucket: String,
-    /// What the names of all objects begin with; may be empty.
+    /// The prefix of all object keys; may be empty.
     pub prefix: String,
     /// The service, if it is not that of the environment or AWS' own.
     pub endpoint: Option<String>,
@@ -33,7 +33,7 @@ pub struct BucketUrl {
 }
 
 impl BucketUrl {
-    /// What a URL may be.
+    /// The error message for an invalid URL.
     pub const ALLOWED: &str = "must be s3://BUCKET/PREFIX?endpoint=URL&region=NAME, of which all but \
                                the bucket may be left out; credentials come from the environment";
 
@@ -77,18 +77,18 @@ impl BucketUrl {
         is_right.then(|| if has_zone { url } else { url.within(ZONE) })
     }
 
-    /// The same bucket, with all names in `folder`.
+    /// The same bucket, with `folder` appended to the prefix.
     fn within(&self, folder: &str) -> BucketUrl {
         let prefix = format!("{}/{folder}", self.prefix);
         BucketUrl { prefix: prefix.trim_matches('/').to_owned(), ..self.clone() }
     }
 
-    /// For the run that has `folder`: all names are in one called like it.
+    /// Appends the name of the run's `folder` to the prefix.
     pub fn of_run(&self, folder: &Path) -> BucketUrl {
         self.within(&folder.file_name().unwrap_or_default().to_string_lossy())
     }
 
-    /// For whoever has `folder` in that of a run.
+    /// Appends the names of the run's folder and of its subfolder `folder` to the prefix.
     pub fn in_run(&self, folder: &Path) -> BucketUrl {
         self.of_run(folder.parent().unwrap_or(folder)).of_run(folder)
     }

@@ -19,8 +19,7 @@ pub enum Idle {
     /// It sleeps until something happens.
     #[default]
     Sleep,
-    /// It looks for something to do for a moment before it sleeps, which spares the wake-up and costs
-    /// a CPU that nobody else may need.
+    /// It polls briefly before it sleeps, which saves the wake-up but needs a spare CPU.
     Spin,
 }
 
@@ -38,7 +37,8 @@ pub struct Flush {
 pub enum DurabilityMode {
     /// `page-cache`: written with pwrite(2). Survives a killed process; a lost page cache loses it.
     PageCache,
-    /// `page-cache-flush`: as `page-cache`, synced every so many records or so often.
+    /// `page-cache-flush`: as `page-cache`, with a sync after a set number of records or a set
+    /// time.
     PageCacheFlush(Flush),
     /// `fsync`: buffered write, then fdatasync(2). Survives power loss if the device honours a flush.
     Fsync,
@@ -59,10 +59,10 @@ pub enum FilePreparation {
     ZeroFilled,
 }
 
-/// What follows the bytes of one write.
+/// How a write is synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Sync {
-    /// Nothing.
+    /// No sync follows the write.
     None,
     /// The write itself carries RWF_DSYNC.
     Dsync,

@@ -11,7 +11,7 @@ pub(crate) enum Engine {
 }
 
 impl Engine {
-    /// In the order of the variants.
+    /// Every engine with its name, in declaration order.
     pub(crate) const ALL: [(&'static str, Engine); 3] =
         [("uring", Engine::Uring), ("glommio", Engine::Glommio), ("epoll", Engine::Epoll)];
 

@@ -93,9 +93,9 @@ error_codes! {
     InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE";
     /// Not authorised for the cluster.
     ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED";
-    /// Nobody logs in by this mechanism.
+    /// The SASL mechanism is not enabled.
     UnsupportedSaslMechanism = 33, "UNSUPPORTED_SASL_MECHANISM";
-    /// Nobody logs in here, or now.
+    /// The request is not valid in the connection's SASL state.
     IllegalSaslState = 34, "ILLEGAL_SASL_STATE";
     /// The API version is not supported.
     UnsupportedVersion = 35, "UNSUPPORTED_VERSION";
@@ -113,7 +113,8 @@ error_codes! {
     NotController = 41, "NOT_CONTROLLER";
     /// The request makes no sense.
     InvalidRequest = 42, "INVALID_REQUEST";
-    /// A rule of whoever runs the cluster forbids it: brokers could not hold the replicas.
+    /// The request violates a cluster policy, for example because the brokers could not hold the
+    /// replicas.
     PolicyViolation = 44, "POLICY_VIOLATION";
     /// An idempotent producer's batch is not the one that follows its last.
     OutOfOrderSequenceNumber = 45, "OUT_OF_ORDER_SEQUENCE_NUMBER";
@@ -123,7 +124,7 @@ error_codes! {
     InvalidTxnState = 48, "INVALID_TXN_STATE";
     /// The operation was not attempted.
     OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED";
-    /// User and password do not fit.
+    /// The credentials were rejected.
     SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED";
     /// The group has members.
     NonEmptyGroup = 68, "NON_EMPTY_GROUP";
@@ -139,7 +140,7 @@ error_codes! {
     StaleBrokerEpoch = 77, "STALE_BROKER_EPOCH";
     /// The latest offset is not known yet after an election.
     OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE";
-    /// Join again with the id that comes with this.
+    /// The member must rejoin with the id in this response.
     MemberIdRequired = 79, "MEMBER_ID_REQUIRED";
     /// The preferred leader cannot lead now.
     PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE";
@@ -171,7 +172,7 @@ error_codes! {
     IneligibleReplica = 107, "INELIGIBLE_REPLICA";
     /// The change was applied and moved leadership away from the sender.
     NewLeaderElected = 108, "NEW_LEADER_ELECTED";
-    /// Brokers were asked for of a controller, or controllers of a broker.
+    /// The request asked a controller for broker endpoints, or a broker for controller endpoints.
     MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE";
     /// The member speaks of another epoch than the coordinator has given it.
     FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH";

@@ -29,7 +29,7 @@ number!(
     PartitionEpoch(i32)
 );
 number!(
-    /// One life of a broker: the metadata offset of its registration record.
+    /// Identifies one incarnation of a broker: the metadata offset of its registration record.
     BrokerEpoch(i64)
 );
 number!(
@@ -65,7 +65,7 @@ impl Offset {
 pub struct TopicId(pub [u8; 16]);
 
 impl TopicId {
-    /// "Not given".
+    /// The id that means that none was given.
     pub const ZERO: TopicId = TopicId([0; 16]);
     /// The metadata log's topic (`__cluster_metadata`).
     pub const METADATA: TopicId = TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);

@@ -60,12 +60,12 @@ pub use traffic::{Exchange, Purpose, ToldTraffic, Volume};
 pub struct AlterPartitionPolicy {
     /// At most one request is in flight; off: a proposal leaves at once, whatever is unanswered.
     pub single_flight: bool,
-    /// Proposals that wait leave together; off: each has a request of its own.
+    /// Whether queued proposals share one request, instead of having one each.
     pub batched: bool,
 }
 
 impl Default for AlterPartitionPolicy {
-    /// As in Kafka: both.
+    /// Enables both, as in Kafka.
     fn default() -> AlterPartitionPolicy {
         AlterPartitionPolicy { single_flight: true, batched: true }
     }

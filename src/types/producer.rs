@@ -1,4 +1,4 @@
-//! What a log says of an idempotent producer: its newest batches.
+//! The state of an idempotent producer in a log: its newest batches.
 
 use super::{Offset, ProducerEpoch};
 
@@ -19,7 +19,7 @@ pub struct SequencedBatch {
     pub epoch: ProducerEpoch,
 }
 
-/// Fills the places that no batch has.
+/// The placeholder for unused slots.
 const NO_BATCH: SequencedBatch = SequencedBatch {
     base_offset: Offset::ZERO,
     base_sequence: 0,
@@ -33,7 +33,7 @@ impl SequencedBatch {
         self.base_offset.plus(self.record_count.into())
     }
 
-    /// Sequence number of the record after its last; 0 follows the largest there is.
+    /// The sequence number after the batch's last record. It wraps to 0 after `i32::MAX`.
     pub fn next_sequence(&self) -> i32 {
         self.base_sequence.wrapping_add(self.record_count) & i32::MAX
     }
@@ -46,18 +46,18 @@ impl SequencedBatch {
 pub struct LastBatches {
     batches: [SequencedBatch; BATCHES_KEPT],
     count: u8,
-    /// Epoch of the newest batch that is too old to be remembered, if there are such.
+    /// Epoch of the newest batch that is too old to be remembered, if any.
     older: Option<ProducerEpoch>,
 }
 
 impl LastBatches {
-    /// None yet. `older` is the epoch of the newest batch that is too old to be remembered, if
-    /// there are such.
+    /// Creates an empty list. `older` is the epoch of the newest batch that is too old to be
+    /// remembered, if any.
     pub fn after(older: Option<ProducerEpoch>) -> LastBatches {
         LastBatches { batches: [NO_BATCH; BATCHES_KEPT], count: 0, older }
     }
 
-    /// Remembered batches; none if all that were are cut off the log, and older ones are there.
+    /// The remembered batches. Empty if they were all truncated and only older ones remain.
     pub fn batches(&self) -> &[SequencedBatch] {
         &self.batches[..self.count.into()]
     }
@@ -67,12 +67,12 @@ impl LastBatches {
         self.batches().last().map(|batch| batch.epoch).or(self.older)
     }
 
-    /// Epoch of the newest batch that is too old to be remembered, if there are such.
+    /// Epoch of the newest batch that is too old to be remembered, if any.
     pub fn older(&self) -> Option<ProducerEpoch> {
         self.older
     }
 
-    /// Takes in the producer's next batch.
+    /// Records the producer's next batch.
     pub fn push(&mut self, batch: SequencedBatch) {
         if usize::from(self.count) == BATCHES_KEPT {
             self.older = Some(self.batches[0].epoch);
@@ -92,13 +92,13 @@ impl LastBatches {
     }
 }
 
-/// What a log says of a producer.
+/// A producer's state in a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum KnownProducer {
-    /// It never had a batch of it.
+    /// The log never had a batch from this producer.
     New,
-    /// It may have had some, which are deleted or older than what is remembered.
+    /// The log may have had batches from it that were deleted or have expired.
     Forgotten,
-    /// It has these.
+    /// The producer's latest batches.
     Known(LastBatches),
 }

@@ -1,5 +1,5 @@
-//! How a partition without an electable leader comes back: the words that configuration and
-//! controller share. Source: spec/kip966.md 2.9.
+//! The unclean recovery settings that the configuration and the controller share. Source:
+//! spec/kip966.md 2.9.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ impl Compat {
     }
 }
 
-/// `unclean.recovery.strategy`: what to prefer once nobody is left who surely holds every
+/// `unclean.recovery.strategy`: what to prefer once no remaining replica is known to hold every
 /// acknowledged record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum UncleanRecovery {

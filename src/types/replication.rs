@@ -1,5 +1,5 @@
-//! The variants of the replication rules that an experiment compares: the words that configuration
-//! and machines share. Source: spec/kip966.md 1.2 to 1.8, 5.3.
+//! The variants of the replication rules that an experiment compares: the types that the
+//! configuration and the state machines share. Source: spec/kip966.md 1.2 to 1.8, 5.3.
 
 /// When the leader's high watermark may advance (`hwm.gate`, spec/kip966.md 1.4), and how far the
 /// leader itself may shrink the ISR.
@@ -60,15 +60,16 @@ pub enum ProduceUnderMinIsr {
 /// When a follower sends its next fetch (`replica.fetch.pipeline`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FetchPipeline {
-    /// Once what the last one brought is durable: the fetch offset is the durable end.
+    /// The follower fetches again once the last response is durable, so the fetch offset is its
+    /// durable end.
     Classic,
     /// At once: the log grows while the last batches sync. The durable end travels in a field of
-    /// its own, and each move of it is told to the leader, so that an acknowledgement promises no
-    /// less than under `Classic`.
+    /// its own, and each advance of it is reported to the leader, so that an acknowledgement
+    /// promises no less than under `Classic`.
     Pipelined,
 }
 
-/// From when on an append is served to followers (`replica.serve.followers`).
+/// When an append becomes available to followers (`replica.serve.followers`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ServeFollowers {
     /// As soon as it is in the leader's log: its own sync and the followers' run side by side.

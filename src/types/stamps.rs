@@ -15,9 +15,9 @@ pub struct ClockId(pub u64);
 /// `appended`, `durable`, `answered`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokerStamps {
-    /// The clock the instants are on, but for the follower's own.
+    /// The clock the instants are on, except for the follower's own.
     pub clock: ClockId,
-    /// The read that completed the produce request's frame came back.
+    /// When the read that completed the produce request's frame returned.
     pub received: MonotonicTime,
     /// Validation is done and the copy into the log's memory begins.
     pub append_started: MonotonicTime,
@@ -30,13 +30,13 @@ pub struct BrokerStamps {
     pub follower_served: MonotonicTime,
     /// The clock of the follower's own instants, which are the next three.
     pub follower_clock: ClockId,
-    /// That follower had read the answer.
+    /// When that follower had read the fetch response.
     pub follower_received: MonotonicTime,
-    /// That follower had it in its log's memory.
+    /// When that follower had appended the batch in memory.
     pub follower_appended: MonotonicTime,
-    /// That follower's own durability mode held for it.
+    /// When the batch met that follower's durability mode.
     pub follower_durable: MonotonicTime,
-    /// That follower's next fetch, which acknowledges it, had been read by the leader.
+    /// When the leader had read that follower's next fetch, which acknowledges the batch.
     pub follower_acknowledged: MonotonicTime,
     /// The high watermark passed it.
     pub committed: MonotonicTime,
@@ -44,7 +44,7 @@ pub struct BrokerStamps {
     pub answered: MonotonicTime,
 }
 
-/// What a follower tells its leader, in its next fetch, about the batches it just acknowledged.
+/// The timestamps that a follower sends in its next fetch, for the batches that it acknowledges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerStamps {
     /// The clock the instants are on.

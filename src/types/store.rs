@@ -1,4 +1,4 @@
-//! How followers get what a leader appends, where it is not from the leader.
+//! The settings of replication through an object store.
 
 /// How a partition's records get to its followers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -7,19 +7,20 @@ pub enum Replication {
     Direct,
     /// The leader stores them as objects, and followers read those.
     RemoteWal,
-    /// The same, and a topic tells all brokers of every object, so that whoever leads next knows them.
+    /// As `RemoteWal`, and a topic announces every object to all brokers, so that the next leader
+    /// knows them.
     RemoteWalTopic,
 }
 
 impl Replication {
-    /// By name.
+    /// Every variant with its name.
     pub const ALL: [(&'static str, Replication); 3] = [
         ("direct", Replication::Direct),
         ("remote-wal", Replication::RemoteWal),
         ("remote-wal-topic", Replication::RemoteWalTopic),
     ];
 
-    /// As files and results have it.
+    /// The name used in configuration files and results.
     pub fn name(self) -> &'static str {
         match self {
             Replication::Direct => "direct",
@@ -34,21 +35,21 @@ impl Replication {
     }
 }
 
-/// What a new leader stores again, of what its followers may lack and no bucket has any more.
+/// Which records a new leader uploads again when followers may lack them and no bucket has them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Republish {
-    /// What followers lack; and all that its log has, if a bucket is lost.
+    /// The records that followers lack, and the whole log if a bucket is lost.
     Comprehensive,
-    /// The same, but for what the slow tier has.
+    /// As `Comprehensive`, except for records in the slow tier.
     Optimized,
-    /// What followers lack.
+    /// Only the records that followers lack.
     Minimal,
     /// Nothing: they fetch it from the leader.
     None,
 }
 
 impl Republish {
-    /// By name.
+    /// Every variant with its name.
     pub const ALL: [(&'static str, Republish); 4] = [
         ("minimal", Republish::Minimal),
         ("none", Republish::None),
@@ -56,26 +57,26 @@ impl Republish {
         ("optimized", Republish::Optimized),
     ];
 
-    /// As files and results have it.
+    /// The name used in configuration files and results.
     pub fn name(self) -> &'static str {
         Republish::ALL.iter().find(|(_, it)| *it == self).map_or("", |(name, _)| name)
     }
 
-    /// What is stored again as soon as a follower lacks it.
+    /// The policy that applies as soon as a follower lacks records.
     pub fn for_a_follower(self) -> Republish {
         if self == Republish::None { self } else { Republish::Minimal }
     }
 
-    /// Whether it is for leaders that hear of what earlier ones stored.
+    /// Whether the policy needs the topic that announces earlier leaders' objects.
     pub fn needs_topic(self) -> bool {
         matches!(self, Republish::Comprehensive | Republish::Optimized)
     }
 }
 
-/// Which service a bucket answers as fast as.
+/// The service whose latency a bucket emulates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StoreProfile {
-    /// None: as fast as it is.
+    /// No latency is added.
     None,
     /// A store of one zone, such as S3 Express One Zone.
     Express,
@@ -84,14 +85,14 @@ pub enum StoreProfile {
 }
 
 impl StoreProfile {
-    /// By name.
+    /// Every variant with its name.
     pub const ALL: [(&'static str, StoreProfile); 3] = [
         ("none", StoreProfile::None),
         ("express", StoreProfile::Express),
         ("standard", StoreProfile::Standard),
     ];
 
-    /// As files and results have it.
+    /// The name used in configuration files and results.
     pub fn name(self) -> &'static str {
         match self {
             StoreProfile::None => "none",

@@ -1,11 +1,11 @@
-//! A file of a log as it lies on disk: what a clean stop vouches for, and what a start finds.
+//! A log file's metadata, as recorded at a clean shutdown and compared at startup.
 
 use std::ops::Range;
 
 /// One file of a stored log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StoredFile {
-    /// In its log's directory.
+    /// The file's name in its log's directory.
     pub name: String,
     /// Its length.
     pub bytes: u64,

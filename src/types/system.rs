@@ -1,11 +1,11 @@
-//! Whose nodes are measured.
+//! The system under test.
 
 /// A system whose nodes a run can start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SystemKind {
-    /// This program's own.
+    /// ackmark's own nodes.
     Ackmark,
-    /// Apache Kafka's, in Java.
+    /// Apache Kafka's nodes.
     Kafka,
 }
 
@@ -14,7 +14,7 @@ impl SystemKind {
     pub const ALL: [(&'static str, SystemKind); 2] =
         [("ackmark", SystemKind::Ackmark), ("kafka", SystemKind::Kafka)];
 
-    /// As typed.
+    /// The name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             SystemKind::Ackmark => "ackmark",

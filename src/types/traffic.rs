@@ -1,25 +1,25 @@
-//! Bytes between the processes of a cluster, as brokers tell them.
+//! Traffic between a cluster's processes, as brokers report it.
 
 use super::BrokerEpoch;
 
-/// What messages are for.
+/// The purpose of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// Producers and what they are answered.
+    /// Produce requests and responses.
     Produce,
-    /// Followers and what they fetch.
+    /// Followers' fetch requests and responses.
     Replication,
-    /// Consumers and what they fetch.
+    /// Consumers' fetch requests and responses.
     Consume,
     /// Heartbeats, ISR proposals, the metadata log.
     Controller,
-    /// All else that clients ask.
+    /// All other client requests.
     Other,
     /// Objects stored in buckets.
     Put,
-    /// What was read of them.
+    /// Reads from the object store.
     Get,
-    /// Of that, what was refused: slices of damaged objects.
+    /// The reads that were rejected: slices of damaged objects.
     Damaged,
 }
 
@@ -36,7 +36,7 @@ impl Purpose {
         Purpose::Damaged,
     ];
 
-    /// As results and metrics have it.
+    /// The name used in results and metrics.
     pub fn name(self) -> &'static str {
         match self {
             Purpose::Produce => "produce",
@@ -51,17 +51,17 @@ impl Purpose {
     }
 }
 
-/// So many messages of so many bytes.
+/// A number of messages and their total size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Volume {
-    /// Requests or answers.
+    /// The number of requests or responses.
     pub messages: u64,
-    /// All together.
+    /// The total size of the messages.
     pub bytes: u64,
 }
 
 impl Volume {
-    /// What came since it was `before`.
+    /// The increase since `before`.
     pub fn since(self, before: Volume) -> Volume {
         Volume {
             messages: self.messages.saturating_sub(before.messages),
@@ -73,21 +73,22 @@ impl Volume {
 /// What a broker exchanged with one zone for one purpose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exchange {
-    /// Of the other end, if it named one.
+    /// The peer's zone, if it named one.
     pub zone: Option<String>,
-    /// What for.
+    /// The purpose of the messages.
     pub purpose: Purpose,
-    /// From there.
+    /// The traffic received from that zone.
     pub received: Volume,
-    /// To there.
+    /// The traffic sent to that zone.
     pub sent: Volume,
 }
 
-/// What a broker has exchanged since it started.
+/// A broker's report of its traffic since it started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ToldTraffic {
-    /// The broker's, once it is registered: with another one it has begun to count anew.
+    /// The broker's epoch, once it is registered. A new epoch means that the counters have
+    /// restarted.
     pub broker_epoch: Option<BrokerEpoch>,
-    /// By zone and purpose.
+    /// One entry per zone and purpose.
     pub exchanges: Vec<Exchange>,
 }

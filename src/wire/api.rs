@@ -1,4 +1,4 @@
-//! What an API's file says of it: its key, its versions, and which listener serves it.
+//! The description of an API: its key, its versions and the listener that serves it.
 
 use std::fmt;
 
@@ -93,7 +93,7 @@ impl Spec {
 }
 
 impl ApiKey {
-    /// From the key on the wire.
+    /// Looks up the API by its key on the wire.
     pub fn from_code(code: i16) -> Option<ApiKey> {
         ApiKey::ALL.iter().copied().find(|api| api.code() == code)
     }
@@ -125,7 +125,7 @@ impl ApiKey {
     /// The versions `listener` lists in ApiVersions.
     pub fn advertised_range(self, listener: Listener) -> Option<VersionRange> {
         let (served, listed_from) = (self.served_range(listener)?, self.spec().advertised_from?);
-        // Only where all that can be decoded is served does a file say that more is listed.
+        // The advertised range is extended only if the listener serves the codec's whole range.
         let is_whole = served == self.codec_range();
         let min = if is_whole { listed_from } else { served.min };
         Some(VersionRange { min, max: served.max })

@@ -19,7 +19,7 @@ pub(super) trait Message: Sized {
     fn write(&self, out: &mut Encoder) -> Result<(), WireError>;
 }
 
-/// A body about to be read, and what an error must say about it.
+/// A message body to decode, with the context for its errors.
 pub(super) struct Body<'a> {
     pub(super) reader: Reader<'a>,
     pub(super) api: ApiKey,

@@ -7,7 +7,7 @@
 use super::error::{Direction, Problem};
 use super::reader::Reader;
 
-/// The last version there will ever be.
+/// The upper bound of an open-ended version range.
 pub(super) const NEWEST: i16 = i16::MAX;
 
 /// The largest response that a node sends, except for a controller's snapshot.
@@ -20,7 +20,7 @@ const NAME_BYTES: usize = 256;
 /// better where it is allowed.
 #[derive(Debug)]
 pub(super) enum Shape {
-    /// So many bytes.
+    /// A field of this fixed size in bytes.
     Fixed(usize),
     /// A string.
     String,
@@ -83,7 +83,8 @@ impl Walk {
     fn array(self, reader: &mut Reader<'_>, element: &'static Shape) -> Result<(), Problem> {
         if let Shape::Fixed(size) = element {
             let count = reader.nullable_count(*size)?.unwrap_or(0);
-            // Numbers take the same memory decoded, but each of a request may get its own result.
+            // Numbers do not grow when decoded, but each one in a request may produce its own
+            // result.
             if self.is_request && *size > 1 {
                 reader.spend(count * self.weight)?;
             }

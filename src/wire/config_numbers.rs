@@ -1,4 +1,4 @@
-//! Kafka's numbers in requests and records about settings: whose a setting is, and who gave a value.
+//! Kafka's codes for configuration resource types and value sources.
 
 /// Resource type: a topic.
 pub const TOPIC: i8 = 2;
@@ -11,5 +11,5 @@ pub const SET_FOR_TOPIC: i8 = 1;
 pub const SET_FOR_CLUSTER: i8 = 3;
 /// Source of a value: the node's own file.
 pub const NODE_FILE: i8 = 4;
-/// Source of a value: nobody set one.
+/// The source of a value that was never set.
 pub const DEFAULT: i8 = 5;

@@ -1,5 +1,5 @@
-//! What members of a group tell each other through their coordinator: subscriptions and assignments
-//! as bytes, this product's and those of Kafka's consumer (spec/rebalancing.md 2).
+//! Encodes the subscriptions and assignments that group members exchange through their coordinator,
+//! in ackmark's format and that of Kafka's consumer (spec/rebalancing.md 2).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +48,8 @@ pub fn encode_subscription(protocol: EmbeddedProtocol, subscription: &Subscripti
     out.count(subscription.topics.len());
     subscription.topics.iter().for_each(|topic| out.string(topic));
     let generation = subscription.generation.map_or(-1, |generation| generation.0);
-    // An eager member owns nothing by then; what it had is for an assignor that gives it back.
+    // An eager member has released its partitions by now. It lists them in the user data for a
+    // sticky assignor.
     if protocol.is_eager() && generation >= 0 {
         let mut data = Writer::new(false, 64, 0);
         write_partitions(&mut data, Some(&subscription.owned));
@@ -96,7 +97,7 @@ fn subscription(
     let topics = reader.array_of(STRING_BYTES_MIN, |reader| {
         reader.string().map(|topic| Arc::from(topic.as_str()))
     })?;
-    // What is missing at the end has its default.
+    // Missing trailing fields take their defaults.
     let data = if reader.left() > 0 { reader.nullable_bytes()? } else { None };
     let data = data.filter(|_| protocol.is_eager());
     let mut read = Subscription { topics, ..Subscription::default() };

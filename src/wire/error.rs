@@ -1,4 +1,4 @@
-//! Why bytes are no message. On a server every [`WireError`] means: close the connection.
+//! Encoding and decoding errors. A server closes the connection on any [`WireError`].
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -9,15 +9,15 @@ use crate::record::varint::VarintError;
 
 use super::{ApiKey, VersionRange};
 
-/// What is wrong with the bytes at one place.
+/// The reason why bytes cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Problem {
     /// A value reaches beyond the end.
     #[error("{wanted} bytes are wanted and {left} are left")]
     Truncated {
-        /// By the value or its length.
+        /// The number of bytes that the value or its length requires.
         wanted: usize,
-        /// What is there.
+        /// The number of bytes available.
         left: usize,
     },
     /// A variable-length integer is cut off or too long.
@@ -29,9 +29,9 @@ pub enum Problem {
     /// More elements than the bytes left can hold.
     #[error("{count} elements are claimed in {left} bytes")]
     Count {
-        /// As claimed.
+        /// The declared number of elements.
         count: usize,
-        /// What is there.
+        /// The number of bytes available.
         left: usize,
     },
     /// More elements than any message may have: each takes memory many times its size on the wire.
@@ -51,18 +51,18 @@ pub enum Problem {
     Value {
         /// Its name.
         field: &'static str,
-        /// As found.
+        /// The invalid value.
         value: i64,
     },
     /// Bytes follow the end of a message or of a tagged field.
     #[error("{left} bytes are left after the end")]
     Trailing {
-        /// How many.
+        /// The number of trailing bytes.
         left: usize,
     },
 }
 
-/// Which way a message goes.
+/// Whether the message is a request or a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Direction {
     /// From the client.
@@ -80,17 +80,17 @@ impl fmt::Display for Direction {
     }
 }
 
-/// Why a frame is no message, or a message no frame.
+/// Why a frame could not be decoded, or a message encoded.
 #[derive(Debug, Error)]
 pub enum WireError {
     /// The header does not parse.
     #[error("{direction} header, byte {at}: {problem}")]
     Header {
-        /// Of which.
+        /// Whether the message is a request or a response.
         direction: Direction,
-        /// Where in the frame.
+        /// The byte position in the frame.
         at: usize,
-        /// What is wrong.
+        /// The decoding problem.
         problem: Problem,
     },
     /// No such API, or not on this listener.
@@ -102,9 +102,9 @@ pub enum WireError {
     UnsupportedVersion {
         /// The API.
         api: ApiKey,
-        /// As asked.
+        /// The requested version.
         version: i16,
-        /// What is served.
+        /// The supported versions.
         range: VersionRange,
     },
     /// The body does not parse.
@@ -116,9 +116,9 @@ pub enum WireError {
         direction: Direction,
         /// Its version.
         version: i16,
-        /// Where in the frame.
+        /// The byte position in the frame.
         at: usize,
-        /// What is wrong.
+        /// The decoding problem.
         problem: Problem,
     },
     /// The schema crate refused a body whose bounds are right.

@@ -8,7 +8,7 @@ use super::error::Problem;
 use super::reader::Reader;
 use super::writer::Writer;
 
-/// A partition's leader, told with an error so that the client need not ask.
+/// A partition's leader, sent with an error to save the client a metadata request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CurrentLeader {
     /// The leader; `None` if there is none.
@@ -26,7 +26,7 @@ pub(super) fn write_current_leader(writer: &mut Writer, leader: CurrentLeader) {
     writer.tag_count(0);
 }
 
-/// A leader of unknown epoch is none at all.
+/// Reads the current leader; `None` if its epoch is unknown.
 pub(super) fn read_current_leader(
     reader: &mut Reader<'_>,
 ) -> Result<Option<CurrentLeader>, Problem> {

@@ -31,7 +31,7 @@ const TOPIC_ID_VALUE: i16 = 4;
 const TOPIC_ID_TAG: u32 = 0;
 const SUBSCRIPTIONS_VALUE: i16 = 1;
 
-/// Why bytes are no record of the offsets topic.
+/// Why a record of the offsets topic could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum GroupRecordError {
     /// Neither an offset nor a group.
@@ -159,7 +159,7 @@ fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup, annotati
     }
 }
 
-/// What a record says.
+/// Decodes a record of the offsets topic.
 ///
 /// # Errors
 /// See [`GroupRecordError`].

@@ -23,11 +23,11 @@ pub struct RequestHead {
     pub client_id: Option<StrBytes>,
 }
 
-/// What the first eight bytes of a request say.
+/// The decoded first eight bytes of a request.
 pub(super) enum Preamble {
     /// A request that `listener` serves; the client id follows.
     Served(RequestHead),
-    /// An ApiVersions request of a version nobody knows: nothing more of it can be read.
+    /// An ApiVersions request of an unknown version, the rest of which cannot be decoded.
     UnsupportedApiVersions(RequestHead),
 }
 

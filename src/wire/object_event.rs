@@ -101,7 +101,7 @@ fn write_slice(value: &mut Writer, slice: &AddedSlice) {
     }
 }
 
-/// What a record's value says.
+/// Decodes a record's value.
 ///
 /// # Errors
 /// The bytes break the format, or are of another version or kind.

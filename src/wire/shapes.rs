@@ -1,5 +1,5 @@
-//! How an API's file writes down the shape of a message that the schema crate decodes, for
-//! [`super::bounds`]. Messages with codecs of this room have none: their decoders check as they go.
+//! The notation for the shapes of messages that the schema crate decodes, for [`super::bounds`].
+//! Messages with this module's own codecs need none, since those check bounds as they decode.
 //!
 //! A field reads `name first-version: shape`, or `name first-version to last-version: shape`.
 
@@ -12,7 +12,7 @@ pub(super) const I16: Shape = Fixed(2);
 pub(super) const I32: Shape = Fixed(4);
 pub(super) const I64: Shape = Fixed(8);
 pub(super) const UUID: Shape = Fixed(16);
-/// Bytes have an array's length, and its null.
+/// A byte string encodes its length, and null, as an array does.
 pub(super) const BYTES: Shape = Shape::Array(&Fixed(1));
 
 macro_rules! shape {

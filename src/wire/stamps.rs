@@ -23,7 +23,7 @@ pub(super) const HIGH_WATERMARK_TRACE: u32 = 10_004;
 /// what to send, not what is held; with `partition_max_bytes` 0 nothing is to be sent.
 pub(super) const DURABLE_OFFSET: u32 = 10_005;
 
-/// Fetch request, partition: the follower may be told where objects are instead of records. No value.
+/// Fetch request, partition: the follower accepts object locations instead of records. No value.
 pub(super) const TAKES_OBJECTS: u32 = 10_008;
 
 pub(super) const BROKER_STAMPS_BYTES: usize = 13 * 8;

@@ -1,9 +1,9 @@
-//! Sets the controller path against what this machine allows, in one run: a write and sync of the
-//! same bytes, and a loopback round trip of the same frames.
+//! Compares the controller path with its lower bound on this machine: a write and sync of the same
+//! bytes, and a loopback round trip of the same frames.
 //!
-//! Controllers are child processes of this program with real sockets and real files; one voter and
-//! three voters run at the same time, all on the same disk. The sides take turns, round by round,
-//! so that a change of the machine's mood hits all of them; a ratio is the median over the rounds.
+//! Controllers are child processes with real sockets and files. A single voter and a quorum of
+//! three run at the same time on one disk. The sides alternate in rounds, so that drift affects
+//! them alike, and a ratio is the median over the rounds.
 
 mod parts;
 mod render;
@@ -30,26 +30,26 @@ use self::parts::{Loopback, SyncedFile, cold_read, median_ratio, timed};
 
 pub use render::render;
 
-/// Most that an AlterPartition may take with one voter, in write+sync plus loopback.
+/// The target for AlterPartition with one voter, as a multiple of a write, sync and round trip.
 pub const ONE_VOTER_RATIO_MAX: f64 = 1.6;
-/// Most that it may take with three.
+/// The same target with three voters.
 pub const THREE_VOTERS_RATIO_MAX: f64 = 2.2;
-/// Least partition changes a second, batched.
+/// The target for batched partition changes per second.
 pub const CHANGES_PER_S_MIN: f64 = 5_000.0;
-/// Most that a start may take, in reads of the snapshot.
+/// The target for startup time, as a multiple of the time to read the snapshot.
 pub const START_RATIO_MAX: f64 = 5.0;
 
 const CLUSTER_ID: &str = "bench-controller";
-/// Each side's turn in a round.
+/// Operations per side in each round.
 const TURN: usize = 100;
-/// Turns before the first one that counts.
+/// Unmeasured rounds before the first measured one.
 const WARM_UP_ROUNDS: usize = 1;
-/// Partitions in one AlterPartition when throughput is asked for.
+/// Partitions per AlterPartition request in the throughput test.
 const BATCH_PARTITIONS: usize = 500;
 const THROUGHPUT_DURATION: Duration = Duration::from_secs(3);
-/// What a snapshot holds when starts are timed.
+/// Partitions in the snapshot with which startup is timed.
 pub const SNAPSHOT_PARTITIONS: usize = 100_000;
-/// Starts, and reads of the file, in turns.
+/// How many startups and snapshot reads are timed, alternately.
 const STARTS: usize = 15;
 /// What one AlterPartition of one partition appends (one record batch of one change), sends and
 /// gets: the larger of its two kinds, as system calls show them.
@@ -60,52 +60,54 @@ const ANSWER_BYTES: usize = 68;
 const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
 
-/// What was found. Times are medians over the rounds, of medians within a round.
+/// The benchmark's results. Times are medians over the rounds, of medians within a round.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BenchController {
-    /// Rounds that count.
+    /// The number of measured rounds.
     pub rounds: usize,
     /// Write and sync of as many bytes as one AlterPartition appends.
     pub write_sync_us: f64,
     /// Round trip of frames as large as AlterPartition's.
     pub loopback_us: f64,
-    /// AlterPartition of one partition.
+    /// The latency of an AlterPartition for one partition, with one voter.
     pub one_voter_us: f64,
     /// The same with three voters.
     pub three_voters_us: f64,
-    /// To write+sync plus loopback of the same round.
+    /// The latency with one voter, divided by the same round's write, sync and loopback round trip.
     pub one_voter_ratio: f64,
-    /// To write+sync plus loopback of the same round.
+    /// The latency with three voters, divided by the same round's write, sync and loopback round
+    /// trip.
     pub three_voters_ratio: f64,
     /// Partition changes a second with one voter.
     pub changes_per_s: f64,
-    /// The same with three voters.
+    /// Changes per second with three voters.
     pub three_voters_changes_per_s: f64,
     /// Size of the snapshot.
     pub snapshot_bytes: u64,
-    /// Reading the snapshot, its pages dropped from the page cache before.
+    /// The time to read the snapshot when it is not in the page cache.
     pub read_ms: f64,
-    /// From the start of the process to its first line, the snapshot's pages dropped before.
+    /// The time from process start to its first line of output, with the snapshot not in the page
+    /// cache.
     pub start_ms: f64,
-    /// The latter to the former, turn by turn.
+    /// The startup time divided by the snapshot's read time, pair by pair.
     pub start_ratio: f64,
 }
 
 /// The comparison could not be made.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchControllerError {
-    /// No rounds, no medians.
+    /// Zero rounds were requested.
     #[error("rounds = 0: must be at least 1")]
     NoRounds,
-    /// No folder for the files.
+    /// The scratch folder could not be created.
     #[error(transparent)]
     Scratch(#[from] ScratchError),
     /// A file or socket of the floor failed.
     #[error("{what}: {source}")]
     Floor {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// The system's reason.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// A node's configuration could not be written down.
@@ -128,7 +130,7 @@ pub enum BenchControllerError {
 type Result<T> = std::result::Result<T, BenchControllerError>;
 
 impl BenchController {
-    /// The bars that were missed, in words.
+    /// Describes each missed target.
     pub fn shortfalls(&self) -> Vec<String> {
         let above = |what: &str, ratio: f64, max: f64| {
             (ratio > max).then(|| format!("{what} {ratio:.2} above {max}"))
@@ -211,7 +213,7 @@ fn latencies(nodes: &Nodes<'_>, rounds: usize) -> Result<BenchController> {
     })
 }
 
-/// Whichever of three voters is the active controller; that takes an election.
+/// Waits for the voters' election, and prepares the active controller.
 fn prepare_any(voters: &mut [Child], addresses: &[SocketAddr]) -> Result<Workbench> {
     let deadline = Instant::now() + TIMEOUT;
     while Instant::now() < deadline {
@@ -268,7 +270,7 @@ impl Nodes<'_> {
             cluster_id: CLUSTER_ID.to_owned(),
             listen: own.unwrap_or(any),
             data_dir: PathBuf::from(name),
-            // Nobody sends heartbeats here.
+            // The benchmark sends no heartbeats, so sessions must not expire.
             session_timeout: Duration::from_secs(3600),
             voters,
             ..ControllerConfig::plain()

@@ -1,5 +1,5 @@
-//! What the controller path is made of, each part alone: an append with its sync, a round trip over
-//! loopback, a read of a file that is not in the page cache.
+//! Times each part of the controller path alone: an append with its sync, a loopback round trip,
+//! and a read of a file that is not in the page cache.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};
@@ -66,7 +66,7 @@ impl Loopback {
         let respond = move || {
             let Ok((mut stream, _)) = listener.accept() else { return };
             let _ = stream.set_nodelay(true);
-            // Ends with the other side.
+            // The loop ends when the client closes the connection.
             while stream.read_exact(&mut asked).is_ok() && stream.write_all(&answered).is_ok() {}
         };
         threads::start("loopback", respond).map_err(&failed)?;
@@ -81,7 +81,7 @@ impl Loopback {
     }
 }
 
-/// Reading a whole file that the page cache does not hold.
+/// Times a read of a whole file that is not in the page cache.
 pub(super) fn cold_read(file: &Path) -> Result<Duration> {
     drop_pages(file)?;
     let started = Instant::now();
@@ -89,7 +89,7 @@ pub(super) fn cold_read(file: &Path) -> Result<Duration> {
     Ok(started.elapsed())
 }
 
-/// Asks the kernel to forget a file's pages; they are clean, so it does.
+/// Drops a file's pages from the page cache, which works because they are clean.
 pub(super) fn drop_pages(path: &Path) -> Result<()> {
     let failed = |what| move |source: std::io::Error| BenchControllerError::Floor { what, source };
     let file = File::open(path).map_err(failed("open the snapshot"))?;

@@ -1,17 +1,15 @@
-//! Sets the log writer against fio on the same file pattern, mode by mode: the bar is at
-//! least 0.95 of fio's writes a second and at most 1.25 times its 99th percentile.
+//! Compares the log writer with fio on the same file pattern, in each mode. The target is at least
+//! 0.95 of fio's IOPS and at most 1.25 times its p99.
 //!
-//! One write at a time, as fast as it goes, in turns (ours, fio's, ours, ...), so that a change of
-//! the machine's mood hits both. Both write a new file with the mode's default preparation, as a
-//! broker does. fio runs its io_uring engine for the direct modes, psync for the buffered ones.
-//! Ours is a [`PartitionLog`](crate::storage::PartitionLog) under the `uring` engine: the append,
-//! its header checks and the copy into the log's memory are in its times. The same under glommio
-//! stands beside it, without a bar.
+//! Both run unthrottled at queue depth 1, and alternate so that drift affects them alike. Both
+//! write a new file with the mode's default preparation, as a broker does. fio uses io_uring for
+//! the direct modes and psync for the buffered ones. The log writer is a
+//! [`PartitionLog`](crate::storage::PartitionLog) on the `uring` engine, and its times include the
+//! header checks and the copy into the log's memory. glommio is shown without a target.
 //!
-//! The commit route is the user's to choose, so modes with a rival to their default route show
-//! both, and the bar is on the better one. (A helper thread keeps a shard's other partitions and
-//! connections going during a sync, at the price of two thread switches; fio has nothing else to
-//! keep going.)
+//! Users choose the commit route, so a mode with an alternative to its default shows both, and the
+//! target applies to the better one. A helper thread costs two context switches, but keeps the
+//! shard's other work going during a sync, which fio does not need.
 
 mod render;
 #[cfg(test)]
@@ -33,10 +31,10 @@ use crate::types::{CommitRoute, DurabilityMode, EngineKind, Preparation};
 pub use render::render;
 pub use writer::WriterError;
 
-/// Least share of fio's writes a second.
+/// The lowest acceptable ratio to fio's IOPS.
 pub const IOPS_RATIO_MIN: f64 = 0.95;
 
-/// Largest multiple of fio's 99th percentile.
+/// The highest acceptable ratio to fio's p99.
 pub const P99_RATIO_MAX: f64 = 1.25;
 
 const MODES: [DurabilityMode; 5] = [
@@ -49,11 +47,11 @@ const MODES: [DurabilityMode; 5] = [
 
 const WRITE_BYTES: [usize; 2] = [4 << 10, 64 << 10];
 
-/// How long each side of a pair is measured: a thousand writes and more on any disk worth it. A growing file
-/// may end earlier.
+/// How long each side of a pair is measured: enough for a thousand writes on a fast disk. A growing
+/// file may end earlier.
 const SIDE_DURATION: Duration = Duration::from_millis(350);
 
-/// It stands beside the others for orientation, without a bar.
+/// Rounds on glommio, which is shown for reference and has no target.
 const GLOMMIO_ROUNDS: usize = if cfg!(feature = "glommio") { 2 } else { 0 };
 
 /// Writes of a round below which it has no 99th percentile: ten must lie beyond it.
@@ -74,7 +72,7 @@ pub struct Side {
     pub p99_ns: Option<u64>,
 }
 
-/// One mode at one length by one route.
+/// The results for one durability mode, write size and commit route.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct BenchCell {
     /// The mode.
@@ -85,48 +83,48 @@ pub struct BenchCell {
     pub route: CommitRoute,
     /// The log writer under `uring`.
     pub uring: Side,
-    /// fio.
+    /// fio's figures.
     pub fio: Side,
     /// The log writer under `glommio`; with the default route only.
     pub glommio: Option<Side>,
-    /// Ours under `uring` by fio's, the median over the pairs.
+    /// The log writer's IOPS on `uring` divided by fio's, as the median over the pairs.
     pub iops_ratio: f64,
-    /// Ours under `uring` by fio's, the median over the pairs; `None` if either has no percentile.
+    /// The same ratio for the p99; `None` if either side has too few samples.
     pub p99_ratio: Option<f64>,
 }
 
-/// What the comparison found.
+/// The results of the comparison with fio.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BenchFloor {
-    /// By length, then mode, then route.
+    /// The cells, ordered by write size, mode and route.
     pub cells: Vec<BenchCell>,
     /// Rounds of ours, fio and glommio in each cell.
     pub pairs: usize,
     /// fio's version line.
     pub fio_version: String,
-    /// What else the host did meanwhile.
+    /// Interference on the host during the measurement.
     pub contamination: Contamination,
 }
 
 /// The comparison could not be made.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchFloorError {
-    /// No pairs, no medians.
+    /// Zero pairs were requested.
     #[error("pairs = 0: must be at least 1, and at least 5 for the bar to count")]
     NoPairs,
     /// The direct modes cannot run there.
     #[error(transparent)]
     Direct(#[from] DirectIoUnavailable),
-    /// No room for the files.
+    /// There is not enough free space for the files.
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
-    /// No folder for the files.
+    /// The scratch folder could not be created.
     #[error(transparent)]
     Scratch(#[from] ScratchError),
     /// fio gave no result.
     #[error(transparent)]
     Fio(#[from] FioError),
-    /// Our side gave no result.
+    /// The log writer's measurement failed.
     #[error(transparent)]
     Writer(#[from] WriterError),
 }
@@ -153,7 +151,7 @@ pub fn run(directory: &Path, pairs: usize) -> Result<BenchFloor, BenchFloorError
 }
 
 impl BenchCell {
-    /// What falls short of the bar, in words; empty if nothing does.
+    /// Describes each missed target.
     pub fn shortfalls(&self) -> Vec<String> {
         let (kibibytes, route) = (self.write_bytes >> 10, self.route.name());
         let name = format!("{} {kibibytes} KiB by {route}", self.mode);
@@ -174,8 +172,7 @@ impl BenchCell {
 }
 
 impl BenchFloor {
-    /// What falls short of the bar, in words; empty if the bar is met. Of a mode's routes at one
-    /// length the one that falls least short counts.
+    /// Describes each missed target. For each mode and write size, only the best route counts.
     pub fn shortfalls(&self) -> Vec<String> {
         let same =
             |a: &BenchCell, b: &BenchCell| (a.mode, a.write_bytes) == (b.mode, b.write_bytes);

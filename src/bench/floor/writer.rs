@@ -19,22 +19,22 @@ use crate::types::{
 
 use super::Side;
 
-/// What is measured.
+/// The parameters of one measurement.
 pub(super) struct Job<'a> {
-    /// For the log; must not be there, and is gone afterwards.
+    /// The log's directory. It must not exist yet, and is removed afterwards.
     pub folder: &'a Path,
     pub engine: EngineKind,
     pub mode: DurabilityMode,
     pub route: CommitRoute,
     /// Length of one batch.
     pub write_bytes: usize,
-    /// After this much the log is cut to nothing and begun again, outside the time measured.
+    /// After this many bytes the log is emptied and a new pass begins, outside the measured time.
     pub pass_bytes: u64,
-    /// Time measured.
+    /// The length of the measurement.
     pub duration: Duration,
 }
 
-/// Our side gave no result.
+/// The log writer's measurement failed.
 #[derive(Debug, thiserror::Error)]
 pub enum WriterError {
     /// The engine could not run.
@@ -48,17 +48,17 @@ pub enum WriterError {
     Drop {
         /// The log.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// The system gives no thread for the shard.
+    /// The shard's thread could not be spawned.
     #[error(transparent)]
     Thread(io::Error),
     /// The shard's thread ended without a result.
     #[error("the shard's thread panicked")]
     Panicked,
-    /// Not one write was done in the time.
+    /// No write completed in the allotted time.
     #[error("{0}: no write was done in time")]
     NoWrite(DurabilityMode),
 }
@@ -67,14 +67,13 @@ pub enum WriterError {
 /// grown once, whatever that takes: only then are its pages just freed ones, as fio's are.
 const WARM_UP_DURATION: Duration = Duration::from_millis(100);
 
-/// The log's memory where a write ends in memory itself: nobody fetches here, so all it has to hold
-/// is the write in flight, and this little stays in the CPU's cache, as the one buffer does that
-/// fio writes from.
+/// The log's memory for buffered writes. Without fetches it holds only the write in flight, so it
+/// can stay in the CPU cache, as fio's single buffer does.
 const MEMORY_BYTES_BUFFERED: usize = 256 << 10;
 /// The log's memory where the device takes the bytes: its chunks are long enough to cut no write.
 const MEMORY_BYTES_DEVICE: usize = 4 << 20;
 
-/// Latencies there is room for before the list must grow; more than a second of page-cache writes.
+/// The initial capacity of the latency list: more than a second of page-cache writes.
 const LATENCY_COUNT: usize = 1 << 20;
 
 /// Runs the log writer on a thread of its own.
@@ -107,13 +106,13 @@ struct Writer {
     pass_bytes: u64,
     duration: Duration,
     next_operation: u64,
-    /// First pass; nothing counts yet.
+    /// Whether this is the first pass, which is not measured.
     is_warm_up: bool,
     pass_started: MonotonicTime,
-    /// When the batch before was durable, or the pass began: each latency starts there, so that
-    /// nothing the writer does between two batches is left out, and one reading serves for both.
+    /// When the previous batch became durable, or the pass began. Each latency starts here, so it
+    /// includes all work between batches and needs only one clock read.
     append_started: MonotonicTime,
-    /// Time of the passes that count and are over.
+    /// The total time of the completed, measured passes.
     measured: Duration,
     latencies: Vec<Duration>,
     is_finished: bool,
@@ -128,8 +127,8 @@ impl Writer {
                 durability: job.mode,
                 commit_route: job.route,
                 commit_pipeline_depth: 1,
-                // The log has its next segment made once half of this one is used; in a pass that
-                // stays below, no preparation runs beside the writes. fio does none either.
+                // The log prepares its next segment once this one is half full. A pass stays below
+                // that, so that no preparation runs during the writes, as with fio.
                 segment_bytes: 2 * job.pass_bytes + (1 << 20),
                 memory_bytes: match job.mode {
                     DurabilityMode::PageCache => MEMORY_BYTES_BUFFERED,
@@ -153,7 +152,7 @@ impl Writer {
         }
     }
 
-    /// Keeps one batch in flight; goes round on the spot while the route completes inline.
+    /// Keeps one batch in flight, and loops while writes complete inline.
     fn advance(&mut self, io: &mut dyn Io) -> Result<(), WriterError> {
         let Some(mut log) = self.log.take() else { return Ok(()) };
         while log.in_flight() == 0 {
@@ -282,7 +281,7 @@ impl App for Writer {
     }
 }
 
-/// An empty list whose memory is there: a first touch costs microseconds in a virtual machine.
+/// An empty list with prefaulted memory: a page fault costs microseconds in a virtual machine.
 fn touched(capacity: usize) -> Vec<Duration> {
     let mut list = vec![Duration::MAX; capacity];
     list.clear();

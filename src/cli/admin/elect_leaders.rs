@@ -14,9 +14,9 @@ use crate::client::describe::Partition;
 use crate::types::{BrokerId, ErrorCode, PartitionId};
 use crate::wire::{ApiKey, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopic};
 
-/// KIP-966's.
+/// The ElectLeaders version that KIP-966 defines.
 const VERSION: i16 = 3;
-/// Between two looks at the partitions.
+/// How often the partitions are polled.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for an election at the last moment to be committed and to reach the broker.
 const PROPAGATION_TIME: Duration = Duration::from_secs(1);
@@ -87,7 +87,7 @@ impl ElectionType {
     }
 }
 
-/// What became of one partition.
+/// The election result for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Outcome {
     pub(super) topic: String,
@@ -238,7 +238,7 @@ fn timed_out(arguments: &ElectLeadersArguments) -> String {
     }
 }
 
-/// Whether the partition looks as the election leaves it.
+/// Whether the partition's metadata reflects the election.
 fn shows(arguments: &ElectLeadersArguments, partition: &Partition) -> bool {
     match arguments.election_type {
         ElectionType::Preferred => partition.leader == partition.replicas.first().copied(),

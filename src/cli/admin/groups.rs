@@ -42,7 +42,7 @@ struct Described {
     groups: Vec<Group>,
 }
 
-/// What was done, for programs.
+/// The command's JSON output.
 #[derive(Debug, Serialize)]
 struct Done<'a> {
     action: &'static str,

@@ -47,10 +47,10 @@ pub struct ClusterArguments {
 /// Why a command gave nothing.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
-    /// The broker cannot be spoken to, or says no.
+    /// The broker is unreachable or rejected the request.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// What was typed makes no sense.
+    /// The arguments are invalid.
     #[error("{0}")]
     Usage(String),
 }
@@ -70,7 +70,7 @@ impl ClusterArguments {
         Ok(Client::bootstrap(&access, &servers, ANSWER_TIME_MAX)?)
     }
 
-    /// The answer in the form that was asked for.
+    /// Renders `answer` as JSON with `--json`, and otherwise as text.
     fn render<T: Serialize>(&self, answer: &T, for_people: impl FnOnce(&T) -> String) -> String {
         match (self.json, serde_json::to_string_pretty(answer)) {
             (true, Ok(json)) => json + "\n",

@@ -29,7 +29,7 @@ impl SettingsArguments {
         self.set.is_empty() && self.delete.is_empty()
     }
 
-    /// The values to set; none may be removed where nothing is there yet.
+    /// The values to set on a new resource, for which deletions are an error.
     pub(super) fn only_values(&self) -> Result<&[(String, String)], AdminError> {
         match self.delete.first() {
             None => Ok(&self.set),

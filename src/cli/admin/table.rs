@@ -1,8 +1,8 @@
-//! Tables of words, and lists in them.
+//! Formats the admin commands' tables and the lists in their cells.
 
 use crate::report::table::laid_out;
 
-/// Shown where there is nothing.
+/// The placeholder for an empty value.
 pub(super) const NONE: &str = "-";
 
 /// The rows under their headings, lines ended with `\n`.

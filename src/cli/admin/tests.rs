@@ -1,4 +1,4 @@
-//! The commands against a broker that says what a test wants, and what people see.
+//! Tests the admin commands and their output against a scripted broker.
 
 use std::io::{Read, Write};
 use std::net::TcpListener;

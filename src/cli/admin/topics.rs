@@ -72,7 +72,7 @@ pub(super) fn assignment(text: &str) -> Result<Assignment, String> {
     partitions.map(Assignment).ok_or_else(|| "must be broker ids such as 1:2:3,2:3:1".to_owned())
 }
 
-/// What was done, for programs.
+/// The command's JSON output.
 #[derive(Debug, Serialize)]
 struct Done<'a> {
     action: &'static str,

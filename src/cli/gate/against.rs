@@ -1,5 +1,5 @@
-//! Two programs in turns: A B, B A, A B, … each as `ackmark run` of its own program, on the same
-//! workload file, data directory and machine, so that what the machine does to one it does to both.
+//! Runs two programs alternately (A B, B A, A B, …), each through its own `ackmark run`. They share
+//! the workload file, data directory and machine, so drift affects both alike.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -25,10 +25,10 @@ use super::super::exit::{Exit, Failure};
 use super::super::workloads::Overrides;
 use super::super::{run, say, share};
 
-/// Between two looks at a run that goes on.
+/// How often a running child is polled.
 const POLL: Duration = Duration::from_millis(50);
 
-/// Lines of a failed run's own words that are repeated.
+/// The number of lines quoted from a failed run's error output.
 const LAST_WORDS: usize = 5;
 
 /// Only with --against
@@ -58,9 +58,9 @@ pub struct Arguments {
     inject_slowdown: Option<f64>,
 }
 
-/// What was run.
+/// The runs of both programs.
 pub struct Session {
-    /// Where everything is.
+    /// The folder that holds all runs.
     pub folder: PathBuf,
     /// The results, (other program, this program).
     pub rounds: Vec<(RunResult, RunResult)>,
@@ -160,9 +160,10 @@ impl Arguments {
         if let Some(share) = self.inject_slowdown.filter(|_| side == Side::New) {
             command.args(["--inject-slowdown", &format!("{}%", 100.0 * share)]);
         }
-        // In a group of its own: an interrupt from the terminal reaches it once, through here.
+        // In its own process group, the child gets a terminal interrupt only once, forwarded from
+        // here.
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr);
-        // It keeps what it has and goes, should this process be killed.
+        // If this process is killed, the child saves its partial result and exits.
         end_with_parent(&mut command, SIGTERM);
         let child = command.spawn().map_err(unusable("start", program))?;
         let status = wait(child, stop).map_err(failed("wait for a run"))?;

@@ -19,7 +19,7 @@ fn single(cpu: usize) -> (usize, String) {
     (0, cpu.to_string())
 }
 
-/// So many performance cores with SMT, and then eight efficiency cores without.
+/// A topology of `fast` performance cores with SMT, and then eight efficiency cores without.
 pub(crate) fn laptop(fast: usize) -> Topology {
     let (first, last) = (2 * fast, 2 * fast + 7);
     let core = |cpu: usize| {

@@ -1,4 +1,4 @@
-//! Whether this is a virtual machine. x86 has a CPU flag; elsewhere only the firmware tells.
+//! Whether this is a virtual machine. x86 has a CPU flag; elsewhere only the firmware reports it.
 
 use std::path::Path;
 
@@ -22,7 +22,8 @@ const VIRTUAL_PRODUCTS: [&str; 14] = [
     "vServer",
 ];
 
-/// `None` if nothing tells: a hypervisor need not announce itself in the firmware.
+/// Returns `None` without evidence either way: a hypervisor need not announce itself in the
+/// firmware.
 pub(super) fn detect(cpuinfo: &str, sysfs: &Path) -> Option<bool> {
     if let Some(flags) = field(cpuinfo, "flags") {
         return Some(flags.split_whitespace().any(|flag| flag == "hypervisor"));

@@ -1,4 +1,4 @@
-//! The processors: what they are, which of them this process may use, and what hides below them.
+//! The processors: their model, the ones this process may use, and whether they are virtual.
 
 mod arm;
 #[cfg(test)]
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::text::{self, field, list_count};
 
-/// Facts about the processors; `None` means the host does not tell.
+/// Facts about the processors; `None` means the host does not report the fact.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CpuFacts {
     /// Model name of the first CPU.

@@ -94,7 +94,7 @@ impl Placement {
         Confinement::to(broker.map_or(&plan.driver[..], |index| plan.broker(index)))
     }
 
-    /// Of the broker at `index`, from 0.
+    /// The CPUs of the broker at the zero-based `index`.
     pub(crate) fn broker(&self, index: usize) -> &[usize] {
         self.brokers.get(index).map_or(&[], Vec::as_slice)
     }

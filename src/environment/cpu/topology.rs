@@ -38,11 +38,11 @@ struct IdleState {
 /// The processors as placement and sizing see them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Topology {
-    /// Those that may be used, ordered by NUMA node and CPU number.
+    /// The usable cores, ordered by NUMA node and CPU number.
     pub(crate) cores: Vec<Core>,
     /// All isolated CPUs of the machine.
     isolated: Vec<usize>,
-    /// Those that are enabled on the first CPU.
+    /// The idle states that are enabled on the first CPU.
     idle_states: Vec<IdleState>,
 }
 
@@ -99,7 +99,8 @@ impl Topology {
         })
     }
 
-    /// What will show in the figures. Each warning has its gist before the colon.
+    /// Warns of CPU settings that will affect the figures. Each warning has its gist before the
+    /// colon.
     pub(crate) fn warnings(&self, is_pinned: bool) -> Vec<String> {
         let mut warnings = Vec::new();
         let isolated = cpu_list::show(&self.isolated);
@@ -180,7 +181,7 @@ pub(crate) fn process_cpus(pid: u32) -> Option<Vec<usize>> {
 /// The CPUs of a run's processes on this host.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Affinities {
-    /// By process; all controllers are one entry.
+    /// The CPUs of each process. All controllers share one entry.
     pub(crate) cpus: BTreeMap<String, Vec<usize>>,
     /// Physical cores that any of them may run on.
     pub(crate) cores: usize,

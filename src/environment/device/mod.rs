@@ -1,4 +1,4 @@
-//! The block device behind a directory: what it is, how the kernel drives it, what it was sent.
+//! The block device behind a directory: its identity, its queue settings and its I/O counters.
 
 mod stack;
 pub(super) mod telemetry;
@@ -22,7 +22,7 @@ const PARAVIRTUAL_DRIVERS: [&str; 6] =
 const EMULATED_MODELS: [&str; 4] =
     ["QEMU HARDDISK", "VBOX HARDDISK", "Virtual disk", "VMware Virtual S"];
 
-/// Facts about a block device from /sys; `None` means not told.
+/// Facts about a block device from /sys; `None` means unknown.
 ///
 /// Driver, model and firmware of a mapped, RAID or multipath device are those of the drives at the
 /// bottom of its stack, separated by commas where they differ.
@@ -52,7 +52,7 @@ pub struct DeviceFacts {
     pub logical_block_bytes: Option<u64>,
     /// Smallest unit written without a read first.
     pub physical_block_bytes: Option<u64>,
-    /// Largest write that power loss cannot tear, by the device's word; 0 if it gives none.
+    /// The largest write that the device reports as atomic under power loss; 0 if it reports none.
     pub atomic_write_bytes_max: Option<u64>,
     /// Requests the queue takes.
     pub request_count_max: Option<u64>,
@@ -149,7 +149,7 @@ impl DeviceFacts {
             .or_else(|| self.write_cache.clone())
     }
 
-    /// Whether a hypervisor or another layer of software stands for the medium.
+    /// Whether the device is provided by a hypervisor or another software layer.
     pub fn is_virtual(&self) -> bool {
         self.is_virtual_in(Sysfs::mounted())
     }
@@ -174,18 +174,18 @@ impl DeviceFacts {
     }
 }
 
-/// What a device was sent since boot (/sys/block/NAME/stat).
+/// A device's I/O counters since boot (/sys/block/NAME/stat).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeviceCounters {
     /// Writes completed.
     pub writes: u64,
     /// Bytes written.
     pub written_bytes: u64,
-    /// Time all writes together took.
+    /// The total time spent on writes.
     pub write_time: Duration,
     /// Flushes completed; `None` on kernels before 5.5.
     pub flushes: Option<u64>,
-    /// Time all flushes together took.
+    /// The total time spent on flushes.
     pub flush_time: Option<Duration>,
 }
 
@@ -240,7 +240,7 @@ impl DeviceCounters {
         })
     }
 
-    /// What was sent between `earlier` and this sample.
+    /// The increase of the counters since `earlier`.
     pub fn since(&self, earlier: &DeviceCounters) -> DeviceCounters {
         let both = |now: Option<u64>, then: Option<u64>| Some(now?.saturating_sub(then?));
         DeviceCounters {

@@ -1,4 +1,4 @@
-//! On sysfs trees that `make test-nvme` recorded.
+//! Tests on sysfs trees that `make test-nvme` recorded.
 
 use super::*;
 use crate::environment::tests::sysfs_tree;

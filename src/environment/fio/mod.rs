@@ -1,4 +1,4 @@
-//! Runs the same file patterns through `fio`, the measure everybody knows, where it is installed.
+//! Runs the same file patterns through `fio`, as a well-known reference.
 //!
 //! fio keeps the latency of a write and of the fdatasync after it in two histograms. Percentiles of
 //! the sum are found by adding the two as if they were independent. If slow writes and slow syncs
@@ -21,8 +21,8 @@ use super::scratch::{Scratch, ScratchError};
 
 pub use output::{FioLatency, FioResult, parse};
 
-/// Piece and total of [`sequential_buffered_bandwidth`]: the batch of a throughput run, and enough
-/// to be over neither in a blink nor only after write-back has begun.
+/// The write size and total of [`sequential_buffered_bandwidth`]. The size is a throughput run's
+/// batch. The total is large enough to time, but ends before write-back begins.
 const SEQUENTIAL_WRITE_BYTES: usize = 64 << 10;
 const SEQUENTIAL_FILE_BYTES: u64 = 384 << 20;
 const SEQUENTIAL_RUNS: usize = 3;
@@ -41,18 +41,18 @@ pub struct FioPattern {
     pub file_bytes: u64,
     /// When the job ends.
     pub end: FioEnd,
-    /// Writes a second; `None` is as fast as it goes.
+    /// Writes per second; `None` means unthrottled.
     pub rate_per_second: Option<u32>,
 }
 
 /// When a job ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FioEnd {
-    /// After this time, writing the file over and over.
+    /// Overwrites the file repeatedly for this long.
     Time(Duration),
-    /// After this time or so many bytes, whichever comes first.
+    /// Stops at this duration or byte count, whichever comes first.
     TimeOrBytes(Duration, u64),
-    /// When a file that was not there has grown to its length, in space reserved for it before.
+    /// Stops when a new file has grown to its full length, in preallocated space.
     FileGrown,
 }
 
@@ -62,12 +62,12 @@ pub enum FioError {
     /// No such program.
     #[error("fio is not installed: install it (Debian: apt-get install fio), or leave it out")]
     NotInstalled,
-    /// The file it was to write is not there.
+    /// The file that fio should write does not exist.
     #[error("{}: there is no such file for fio to write", path.display())]
     NoFile {
         /// The file.
         path: PathBuf,
-        /// The answer.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
@@ -81,16 +81,16 @@ pub enum FioError {
         path: PathBuf,
         /// How it ended.
         status: String,
-        /// What it said last.
+        /// The end of fio's error output.
         message: String,
     },
     /// Its output is not what fio 3 writes.
     #[error("fio's output is not understood: {0}")]
     Output(String),
-    /// No folder for the files.
+    /// The scratch folder could not be created.
     #[error(transparent)]
     Scratch(#[from] ScratchError),
-    /// No room for the files.
+    /// There is not enough free space for the files.
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
     /// The file could not be filled.
@@ -98,7 +98,7 @@ pub enum FioError {
     Fill {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
@@ -247,7 +247,7 @@ fn arguments(job: &FioPattern) -> Vec<String> {
     arguments
 }
 
-/// fio takes a colon for the end of a file name.
+/// Escapes colons, which fio treats as separators between file names.
 fn escaped(path: &Path) -> String {
     path.display().to_string().replace(':', "\\:")
 }

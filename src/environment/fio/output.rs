@@ -12,7 +12,7 @@ pub struct FioLatency {
     bins: BTreeMap<u64, u64>,
 }
 
-/// What one job did.
+/// The result of one fio job.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FioResult {
     /// Writes a second.

@@ -39,9 +39,9 @@ use super::text;
 /// How floors are measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FloorSettings {
-    /// Acts a second in each part; the run's rate. At least 1.
+    /// Operations per second in each part: the run's rate, and at least 1.
     pub rate_per_second: u32,
-    /// Payload of one act; the run's record or batch size.
+    /// The payload of one operation: the run's record or batch size.
     pub record_bytes: usize,
     /// Writers at once for acks=all: the brokers that share the directory's device.
     pub broker_count: usize,
@@ -67,27 +67,27 @@ pub struct Floors {
     pub timer_overshoot: Samples,
 }
 
-/// D of one mode.
+/// The durable write times (D) of one mode.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DurableFloor {
     /// The mode.
     pub mode: DurabilityMode,
     /// Length of one write: the record rounded up to whole blocks.
     pub write_bytes: usize,
-    /// D(1).
+    /// D(1): a durable write by one writer.
     pub alone: Samples,
-    /// D(brokers).
+    /// D(brokers): simultaneous durable writes, one per broker.
     pub together: Samples,
 }
 
 /// The parts that one bound needs, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FloorParts {
-    /// R.
+    /// R: the round trip to one peer.
     pub round_trip_ns: u64,
-    /// R(followers).
+    /// R(followers): the round trip to all followers.
     pub followers_round_trip_ns: u64,
-    /// W.
+    /// W: a write to the page cache.
     pub page_cache_write_ns: u64,
     /// D(brokers); unused by the page-cache modes.
     pub durable_together_ns: u64,
@@ -96,10 +96,10 @@ pub struct FloorParts {
 /// A floor could not be measured.
 #[derive(Debug, thiserror::Error)]
 pub enum FloorError {
-    /// No folder for the files.
+    /// The scratch folder could not be created.
     #[error(transparent)]
     Scratch(#[from] ScratchError),
-    /// It was asked to stop.
+    /// The measurement was interrupted.
     #[error("stopped while measuring the floor")]
     Stopped,
     /// The rate is zero.
@@ -110,9 +110,9 @@ pub enum FloorError {
     Io {
         /// Which part.
         part: String,
-        /// Where.
+        /// The directory under test.
         directory: std::path::PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },

@@ -1,4 +1,4 @@
-//! Measures the parts of the floor, each by the simplest code that does the act, at a steady pace.
+//! Measures each part of the floor with the simplest possible code, at a steady rate.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -19,7 +19,7 @@ use super::{DurableFloor, FloorSettings};
 /// A produce answer for one partition is about this long.
 const ANSWER_BYTES: usize = 64;
 
-/// Acts at the start of each part whose times do not count: connections, caches and extents warm.
+/// Unmeasured operations at the start of each part, which warm connections, caches and extents.
 const WARM_UP_COUNT: u64 = 10;
 
 /// Block of writes in a mode that needs no alignment: the page, since that is what a sync writes.
@@ -120,7 +120,8 @@ pub(super) fn durable(
 /// coming to the barrier, so that the others are not left waiting there.
 fn write_together(settings: &FloorSettings, files: Vec<PatternFile>) -> io::Result<Samples> {
     let ticks = WARM_UP_COUNT + act_count(settings);
-    // Held until every thread is there: without one of them the barrier would never open.
+    // The lock is held until all threads have started, because the barrier would never open with
+    // one missing.
     let all_there = RwLock::new(false);
     let mut waits = all_there.write().unwrap_or_else(PoisonError::into_inner);
     let all_there = &all_there;

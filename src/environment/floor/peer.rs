@@ -43,7 +43,7 @@ impl Drop for Peer {
     }
 }
 
-/// The peer's whole life.
+/// The peer process's main loop.
 fn answer_forever(fd: i32, request_bytes: usize, answer_bytes: usize, buffer: &mut [u8]) -> ! {
     // SAFETY: prctl with this option takes no pointer; the peer then dies with its parent.
     unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) };

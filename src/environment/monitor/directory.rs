@@ -14,7 +14,7 @@ use crate::environment::scratch::trial_path;
 use crate::environment::{DeviceFacts, FilesystemFacts, Samples, system_calls, text, try_flushes};
 use crate::types::{DurabilityMode, Preparation};
 
-/// Each write size is timed for this long, or for so many writes.
+/// Each write size is timed until this duration or the write limit is reached.
 const PROBE_TIME: Duration = Duration::from_millis(200);
 const PROBE_WRITES: u64 = 32;
 
@@ -34,7 +34,7 @@ pub(crate) struct Directory {
     pub(crate) copies_on_write: bool,
     /// Why trial syncs were not shown to reach the medium.
     pub(crate) doubt: Option<String>,
-    /// For the result.
+    /// The facts to store in the result.
     pub(crate) facts: Value,
 }
 

@@ -43,7 +43,7 @@ pub(crate) enum Request {
 pub(crate) struct Sample {
     /// Dirty or under write-back, on all file systems.
     pub(crate) dirty_bytes: Option<u64>,
-    /// By kernel name.
+    /// Each device's reading, by kernel name.
     pub(crate) devices: BTreeMap<String, Reading>,
 }
 

@@ -1,4 +1,4 @@
-//! Long sequential writes: into the page cache, through it, and past it.
+//! Measures sequential write bandwidth: buffered, buffered with a sync, and direct.
 
 use std::io;
 
@@ -11,10 +11,10 @@ use super::super::pattern::{Pattern, PatternFile};
 use super::super::text;
 use super::{ProbeError, Site};
 
-/// What each part writes.
+/// The bytes that each part of the probe writes.
 pub(super) const WRITTEN_BYTES: u64 = 192 << 20;
 
-/// One write: the largest most devices take whole.
+/// The write size: the largest that most devices accept without splitting.
 const WRITE_BYTES: usize = 1 << 20;
 
 /// Bytes a second of sequential 1 MiB writes.

@@ -1,4 +1,4 @@
-//! One mode at one length: a tight loop, fio beside it in turn, and the same at a modest pace.
+//! Probes one mode at one write size: in a tight loop, alternating with fio, and at a modest rate.
 
 use std::io;
 use std::time::Duration;
@@ -59,13 +59,13 @@ pub struct PacedCell {
     pub mode: DurabilityMode,
     /// Length of one write.
     pub write_bytes: usize,
-    /// Writes a second asked for.
+    /// The requested writes per second.
     pub rate_per_second: u32,
     /// Each write with its sync.
     pub total: Samples,
 }
 
-/// Measures a tight loop, three times in turn with fio if it is to run beside.
+/// Measures a tight loop. If fio is enabled, alternates with it three times.
 pub(super) fn measure(
     site: &Site<'_>,
     mode: DurabilityMode,
@@ -238,7 +238,7 @@ impl PacedCell {
     }
 }
 
-/// Nanoseconds for a person, in microseconds; a percentile the sample is too small for is `n/a`.
+/// Formats nanoseconds as microseconds, or `n/a` for a percentile with too few samples.
 pub(super) fn microseconds(ns: Option<u64>) -> String {
     match ns {
         Some(ns) if ns < 100_000 => format!("{:.1}", ns as f64 / 1e3),

@@ -52,16 +52,16 @@ const CELL_BYTES_MAX: u64 = 64 << 20;
 const PACED_RATE_PER_SECOND: u32 = 500;
 const PACED_DURATION: Duration = Duration::from_millis(500);
 
-/// Rounds of each cell when fio runs beside; the median of three drops one outlier.
+/// Rounds of each cell when alternating with fio; the median of three drops one outlier.
 const ROUNDS_WITH_FIO: usize = 3;
 
-/// Files at the largest moment: the tight loops' file and the growing one of the bandwidth part.
+/// The peak disk use: the tight loops' file and the growing one of the bandwidth part.
 const SPACE_BYTES: u64 = FILE_BYTES + bandwidth::WRITTEN_BYTES;
 
 /// What `probe` found.
 #[derive(Debug)]
 pub struct Probe {
-    /// Where.
+    /// The host, file system and device that were probed.
     pub environment: Environment,
     /// Tight loops, by length and mode.
     pub cells: Vec<ProbeCell>,
@@ -71,21 +71,21 @@ pub struct Probe {
     pub bandwidth: Bandwidth,
     /// Modes left out, each with the reason.
     pub skipped: Vec<(DurabilityMode, String)>,
-    /// fio's version line, if it ran beside.
+    /// fio's version line, if fio was run.
     pub fio_version: Option<String>,
-    /// What the device was sent meanwhile.
+    /// The device's I/O during the probe.
     pub device_counters: Option<DeviceCounters>,
-    /// What else the host did meanwhile.
+    /// Interference on the host during the measurement.
     pub contamination: Contamination,
 }
 
 /// A directory could not be probed.
 #[derive(Debug, thiserror::Error)]
 pub enum ProbeError {
-    /// No folder for the files.
+    /// The scratch folder could not be created.
     #[error(transparent)]
     Scratch(#[from] ScratchError),
-    /// No room for the files.
+    /// There is not enough free space for the files.
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
     /// fio was asked for and gave no result.
@@ -94,17 +94,17 @@ pub enum ProbeError {
     /// A write failed.
     #[error("{}: probing {part} failed", directory.display())]
     Io {
-        /// Where.
+        /// The directory under test.
         directory: PathBuf,
-        /// At what.
+        /// The part of the probe that failed.
         part: String,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
 }
 
-/// Probes `directory`, with fio beside if `with_fio`.
+/// Probes `directory`, and compares with fio if `with_fio` is set.
 pub fn probe(directory: &Path, with_fio: bool) -> Result<Probe, ProbeError> {
     let fio_version = match with_fio {
         true => Some(fio::version().ok_or(FioError::NotInstalled)?),
@@ -171,7 +171,7 @@ impl Probe {
         })
     }
 
-    /// All findings for a person, ending with a newline.
+    /// All findings as text, ending with a newline.
     pub fn to_text(&self) -> String {
         text::render(self)
     }

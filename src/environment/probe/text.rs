@@ -1,4 +1,4 @@
-//! A probe for a person: facts, then figures, then what to make of them.
+//! Renders a probe as text: facts, figures, and their interpretation.
 
 use super::super::text::shown;
 use super::super::{DeviceFacts, Environment};

@@ -98,7 +98,7 @@ impl MemberRole {
 /// One action on one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// From the beginning of the measured period.
+    /// The time since the start of the measured period.
     pub at: Duration,
     /// The index of its event.
     pub event: usize,

@@ -1,4 +1,4 @@
-//! What the groups of a matrix differ in: keys of `[group]` that `[matrix]` may list values of.
+//! The keys of `[group]` that `[matrix]` may vary.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ macro_rules! varied {
         }
 
         impl Varied {
-            /// What `reader` has.
+            /// Reads the lists from `reader`.
             ///
             /// # Errors
             /// The first value that is not allowed.
@@ -47,7 +47,7 @@ macro_rules! varied {
                 counts.iter().any(|&(key, count)| key == name && count > 1)
             }
 
-            /// Every key as a result keeps it.
+            /// Every key with its value, as stored in a result.
             pub fn described(&self) -> Described {
                 let mut described = Described::new();
                 $(
@@ -72,7 +72,7 @@ macro_rules! varied {
             }
         }
 
-        /// In the order in which a cell's name has them.
+        /// The factors, in the order in which they appear in a cell's name.
         pub(super) const FACTORS: &[Factor<Factors>] = &[$(
             Factor {
                 $( in_name: Said::$said, in_words: Said::$said, )?
@@ -95,7 +95,7 @@ varied! {
     policy: Policy = "policy" said Plain;
 }
 
-/// What tells `group` from the others of its matrix, as results keep it.
+/// The values that distinguish `group` within its matrix, as stored in results.
 pub fn factors(group: &Group) -> std::collections::BTreeMap<String, String> {
     let written = group.written().into_iter().filter(|(key, _)| Varied::KEYS.contains(key));
     written.map(|(key, value)| (key.to_owned(), plain(&value))).collect()

@@ -6,7 +6,7 @@ use crate::experiment::units::{self, Scalar};
 use crate::experiment::values::Values;
 use crate::types::BucketUrl;
 
-/// Reads the URL of buckets; nothing stands for folders.
+/// Parses a bucket URL. An empty value selects local folders.
 pub struct BucketUrls;
 
 impl Values for BucketUrls {

@@ -1,4 +1,4 @@
-//! What a result says of a cell's factors: all of them, varied or not.
+//! A cell's factors as stored in a result, whether varied or not.
 
 use std::collections::BTreeMap;
 
@@ -98,7 +98,7 @@ pub struct Factors {
     pub zone_rtt: String,
 }
 
-/// What held in results written before the factor could be varied.
+/// Defaults for results that were written before a factor could be varied.
 mod unvaried {
     pub(super) fn system() -> String {
         "ackmark".to_owned()
@@ -162,7 +162,7 @@ mod unvaried {
 }
 
 impl Factors {
-    /// Of a cell whose cluster takes `route`.
+    /// The factors of `cell`, whose cluster commits by `route`.
     pub fn of(cell: &Cell, route: CommitRouteChoice) -> Factors {
         Factors {
             acks: cell.acks.to_string(),
@@ -198,7 +198,7 @@ impl Factors {
     }
 }
 
-/// In the order in which a cell's name has them.
+/// The factors, in the order in which they appear in a cell's name.
 pub const FACTORS: [Factor<Factors>; 26] = [
     Factor {
         key: "acks",

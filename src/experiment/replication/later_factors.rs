@@ -15,7 +15,7 @@ use crate::experiment::factor::{Factor, Level, setting};
 
 const OVERRIDES: &str = "preset_overrides";
 
-/// They follow the released ones in a cell's name.
+/// These factors follow the released ones in a cell's name.
 pub(crate) const FACTORS: &[Factor<Factors>] =
     &[setting(PRESET, Level::Block, PRESET, PRESET, |factors| {
         factors.preset().unwrap_or(Preset::Default.name()).to_owned()

@@ -15,7 +15,7 @@ use crate::types::Flush;
 /// Longest measured time: a day, so that sums of times stay far from overflow.
 const DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// What a count goes up to if it has no bound of its own: TOML's largest whole number.
+/// The upper bound of an otherwise unbounded count: TOML's largest integer.
 const UNBOUNDED: u64 = i64::MAX as u64;
 
 keys! {
@@ -145,7 +145,7 @@ keys! {
 }
 
 impl FlushTable {
-    /// As the types have it.
+    /// Converts the table to a [`Flush`].
     pub fn flush(&self) -> Flush {
         Flush { messages: self.messages, interval: self.interval }
     }
@@ -159,11 +159,11 @@ impl FlushTable {
 /// `load.mode`: what a record waits for before it is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// Its time.
+    /// Open loop: a record waits only for its scheduled time.
     Open,
     /// The answer to the one before.
     Closed,
-    /// Room in the window.
+    /// A record waits only for a free slot in the request window.
     Max,
 }
 
@@ -257,7 +257,7 @@ impl Retry {
 /// When records are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pacing {
-    /// By schedule, whatever the answers do. Latency starts at the scheduled time.
+    /// Open loop: sends on schedule, regardless of responses. Latency starts at the scheduled time.
     Open {
         /// Records per second over all partitions.
         rate_per_s: u64,

@@ -1,4 +1,4 @@
-//! The `[matrix]` table: what is varied, and the cells that makes.
+//! The `[matrix]` table: the varied keys, and the cells that they produce.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ macro_rules! matrix {
             )*
         }
     ) => {
-        /// What nodes are started with and a matrix varies, beside engine and durability mode.
+        /// The node settings that a matrix varies, besides engine and durability mode.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub struct ClusterVariant {
             $( $(#[doc = $cd])+ pub $cluster: $C, )*
@@ -55,7 +55,7 @@ macro_rules! matrix {
             /// Position in the matrix, from 0; names the cell in results.
             pub index: usize,
             $( $(#[doc = $bd])+ pub $block: $B, )*
-            /// What else its cluster is started with.
+            /// The other settings of its cluster.
             pub cluster: ClusterVariant,
             $( $(#[doc = $doc])+ pub $cell: $T, )*
             /// The consumer group that reads the topic, in an experiment that has one.
@@ -89,7 +89,7 @@ macro_rules! matrix {
             $field:ident $(as $name:literal)? in $list:ident: $T:ty = $key:expr;
         )*
     ) => {
-        /// What is varied. Every list holds at least one value and none twice.
+        /// The values of each varied key. Every list holds at least one value and none twice.
         #[derive(Clone, Debug, PartialEq)]
         pub struct Matrix {
             $( $(#[doc = $doc])+ pub $list: Vec<$T>, )*
@@ -105,7 +105,7 @@ macro_rules! matrix {
                 }
             )*
 
-            /// Cells of all combinations.
+            /// The number of cells, one per combination.
             pub fn cell_count(&self) -> usize {
                 1 $( * self.$list.len() )*
             }
@@ -116,7 +116,7 @@ macro_rules! matrix {
                 counts.iter().any(|&(key, count)| key == name && count > 1)
             }
 
-            /// What `reader` has, but for the thresholds.
+            /// Reads the matrix from `reader`, except for the flush thresholds.
             ///
             /// # Errors
             /// The first value that is not allowed.
@@ -127,7 +127,7 @@ macro_rules! matrix {
                 })
             }
 
-            /// Every key as a result keeps it.
+            /// Every key with its value, as stored in a result.
             pub fn described(&self) -> Described {
                 let mut described = Described::new();
                 $(
@@ -229,10 +229,10 @@ matrix! {
     }
 }
 
-/// Where the workload names none.
+/// The default rate.
 const RATE: Pacing = Pacing::Open { rate_per_s: 1_000, arrival: Arrival::Uniform };
 
-/// Rates of an open loop; its gaps are another key's.
+/// Parses open-loop rates. Another key sets the arrival process.
 struct Rates;
 
 impl Values for Rates {
@@ -291,7 +291,7 @@ impl Values for AcksChoice {
     }
 }
 
-/// Durability modes by name; the thresholds of `page-cache-flush` are other keys'.
+/// Parses durability modes. Other keys set the thresholds of `page-cache-flush`.
 pub struct Modes;
 
 impl Modes {

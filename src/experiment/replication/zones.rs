@@ -19,7 +19,7 @@ const ALLOWED: &str = "must be names of zones with commas between them, such as 
 pub(crate) enum Site {
     Driver,
     Broker(BrokerId),
-    /// From 0, in order of their ids.
+    /// A controller, by its zero-based index in id order.
     Controller(usize),
 }
 
@@ -27,7 +27,7 @@ pub(crate) enum Site {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Zones {
     names: Vec<String>,
-    /// Where the load is, unless that is in the first.
+    /// The driver's zone, if it is not the first.
     load: Option<String>,
     /// Stored here for the cluster, which cannot gain a field: see [`super::later_settings`].
     pub(super) later: Holder,
@@ -37,8 +37,8 @@ impl Zones {
     /// No zones.
     pub const NONE: Zones = Zones { names: Vec::new(), load: None, later: Holder::EMPTY };
 
-    /// Those of nodes on hosts of their own, which brokers and controllers take in turn, and of the load
-    /// on another.
+    /// The zones of a multi-host run. Brokers and controllers are assigned to `names` round-robin,
+    /// and the driver is in `load`.
     pub fn of_hosts(names: Vec<String>, load: String) -> Zones {
         Zones { names, load: Some(load), later: Holder::EMPTY }
     }
@@ -93,19 +93,19 @@ impl Zones {
         if self.are_apart(one, other) { zone_rtt } else { Duration::ZERO }
     }
 
-    /// Where broker `id` is; the first has id 1.
+    /// The zone of broker `id`. Ids start at 1.
     pub fn of(&self, id: BrokerId) -> Option<&str> {
         let index = usize::try_from(id.0 - 1).ok()?.checked_rem(self.names.len())?;
         self.names.get(index).map(String::as_str)
     }
 
-    /// Where the load is.
+    /// The driver's zone.
     pub fn home(&self) -> Option<&str> {
         let chosen = Some(self.later.get().driver_zone.as_str()).filter(|it| !it.is_empty());
         self.load.as_deref().or(self.first().map(|first| chosen.unwrap_or(first)))
     }
 
-    /// Where the `count` controllers are; `None` if that is not one zone.
+    /// The zone of all `count` controllers; `None` unless they share one.
     pub fn of_controllers(&self, count: usize) -> Option<&str> {
         let is_one_zone = self.load.is_none() && self.names.iter().all(|it| *it == self.names[0]);
         let first = self.first().filter(|_| count == 1 || is_one_zone);

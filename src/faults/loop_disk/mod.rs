@@ -1,15 +1,15 @@
-//! A file system of its own for one broker's logs, on a loop device, that can lose the page cache.
+//! A file system on a loop device for one broker's logs, which can simulate power loss.
 //!
-//! The file system's shutdown ioctl without a log flush drops everything the kernel had not yet
-//! written: unsynced data and metadata are gone, as after a power cut. What it does not lose is the
-//! device's own volatile cache: the loop device writes with direct I/O to a file, whose device goes
-//! on. A killed process loses none of this; that is why it is never called power loss.
+//! The shutdown ioctl without a log flush drops all data and metadata that the kernel has not yet
+//! written, as a power cut does. The drive's volatile cache is not lost, because the loop device
+//! writes with direct I/O to a file on a device that keeps running. Killing a process loses none of
+//! this, and is therefore never called power loss.
 //!
-//! Everything is taken away again on every way out: dropping a disk unmounts it, its loop device
-//! frees itself with the last use (autoclear), and mounts live in a mount namespace of the thread
-//! that made them, so that even SIGKILL leaves none behind.
+//! Nothing is left behind, even after SIGKILL: dropping a disk unmounts it, the loop device
+//! detaches after its last use (autoclear), and mounts are private to their thread's mount
+//! namespace.
 //!
-//! One of the few files that say `unsafe`: two system calls without a safe wrapper.
+//! `unsafe` is needed for two system calls without a safe wrapper.
 //!
 //! Source: spec/io.md section 4, "Power loss, honest simulation".
 
@@ -30,43 +30,43 @@ const SHUTDOWN: libc::Ioctl = 0x8004_587d_u32 as libc::Ioctl;
 const NO_LOG_FLUSH: u32 = 2;
 /// A process that was killed may keep files open until the kernel has ended its io_uring.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Enough for a file system.
+/// The size of the trial disk, enough for a file system.
 const TRIED_BYTES: u64 = 16 << 20;
 const UNMOUNT_AGAIN: Duration = Duration::from_millis(5);
 
-/// Why such a disk cannot be had, or failed.
+/// Why a loop disk could not be created, or failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LoopDiskError {
-    /// Mounting needs a mount namespace of its own.
+    /// A private mount namespace could not be created.
     #[error("page-cache loss needs root: a mount namespace of its own")]
     Namespace(#[source] io::Error),
-    /// Trying it needs a thread of its own.
+    /// The thread for the trial could not be spawned.
     #[error("page-cache loss: {0}")]
     Thread(#[source] io::Error),
     /// A program failed or is not there.
     #[error("page-cache loss: `{command}` failed: {reason}")]
     Command {
-        /// As typed.
+        /// The command line.
         command: String,
-        /// What it said.
+        /// The error message.
         reason: String,
     },
     /// A file or folder could not be made or opened.
     #[error("page-cache loss: {}", path.display())]
     File {
-        /// Which.
+        /// The affected path.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
 }
 
-/// Whether this user and machine can make such disks in `folder`: one is made there and cut, on a
-/// thread of its own.
+/// Checks that loop disks work in `folder`, by creating one and cutting its power on a separate
+/// thread.
 ///
 /// # Errors
-/// Why not.
+/// The step that failed.
 pub fn try_in(folder: &Path) -> Result<(), LoopDiskError> {
     let scratch = folder.join(format!("loop-disk-{}", std::process::id()));
     let tried = thread::scope(|scope| {
@@ -79,7 +79,7 @@ pub fn try_in(folder: &Path) -> Result<(), LoopDiskError> {
         let made = threads::start_in(scope, "loop disk", make).map_err(LoopDiskError::Thread)?;
         made.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     });
-    // It may not have come to be.
+    // The directory and image may never have been created.
     let _ = (fs::remove_dir(&scratch), fs::remove_file(scratch.with_extension("image")));
     tried
 }
@@ -138,7 +138,7 @@ impl LoopDisk {
     }
 
     /// Drops what was not synced: from now on every call on a file fails until
-    /// [`LoopDisk::remount`]. Gives the instant.
+    /// [`LoopDisk::remount`]. Returns the time of the action.
     ///
     /// # Errors
     /// [`LoopDiskError::File`].
@@ -154,7 +154,7 @@ impl LoopDisk {
         }
     }
 
-    /// Mounts it anew: what is seen then is what the device has. Nobody may have a file open.
+    /// Remounts the disk, so that only data on the device remains visible. No file may be open.
     ///
     /// # Errors
     /// [`LoopDiskError`].
@@ -167,7 +167,7 @@ impl LoopDisk {
         let shown = run("losetup", &["--find", "--show", "--direct-io=on", &text(&self.image)])?;
         let device = String::from_utf8_lossy(&shown.stdout).trim().to_owned();
         let mounted = run("mount", &["-t", "ext4", &device, &text(&self.mount_point)]);
-        // In use by the mount: it frees itself when that is gone. Else it goes now.
+        // A mounted loop device is detached when it is unmounted, and an unmounted one at once.
         let detached = run("losetup", &["--detach", &device]);
         mounted?;
         self.is_mounted = true;
@@ -190,7 +190,7 @@ impl LoopDisk {
 impl Drop for LoopDisk {
     fn drop(&mut self) {
         if self.unmount().is_err() {
-            // Gone from the tree at once, from the kernel with its last user.
+            // A lazy unmount detaches at once, and completes when the last user is gone.
             let _ = run("umount", &["--lazy", &text(&self.mount_point)]);
         }
         let _ = fs::remove_file(&self.image);
@@ -206,7 +206,7 @@ fn run(program: &str, arguments: &[&str]) -> Result<Output, LoopDiskError> {
         command: format!("{program} {}", arguments.join(" ")),
         reason,
     };
-    // Where distributions keep them, whatever the caller's PATH.
+    // These tools are usually in sbin, which the caller's PATH may lack.
     let path = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin";
     let output = Command::new(program).args(arguments).env("PATH", path).output();
     let output = output.map_err(|error| failed(error.to_string()))?;

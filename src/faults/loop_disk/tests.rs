@@ -1,4 +1,4 @@
-//! What a cut leaves is exactly what was synced, or more of what was written, and nothing else.
+//! Checks that a power cut keeps all synced data, and leaves nothing that was not written.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -8,7 +8,7 @@ use super::*;
 
 const MIB: u64 = 1 << 20;
 
-/// A disk in a folder of its own; `None`, said aloud, where it cannot be had.
+/// Creates a disk in a temporary folder. Prints SKIPPED and returns `None` if that is impossible.
 fn disk() -> Option<(tempfile::TempDir, LoopDisk)> {
     if let Err(error) = enter_mount_namespace() {
         eprintln!("SKIPPED: {error}");

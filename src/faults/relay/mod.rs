@@ -1,15 +1,15 @@
-//! The harness's own TCP relay: every connection between nodes, and from clients to brokers, runs
-//! through it, and each directed link can be cut or slowed by itself.
+//! A TCP relay for the connections between nodes and from clients to brokers. Each direction of a
+//! link can be cut or delayed separately.
 //!
-//! A cut link passes no byte, and no connection is made over it; like packets that are dropped and
-//! sent again, what was on its way arrives when the link is whole again. Nothing tells the ends.
-//! What a real network does besides (resets, a window that closes because acknowledgements are
-//! lost) is not imitated.
+//! A cut link passes no bytes and no new connections, and neither end is notified. Bytes in flight
+//! arrive once it is restored, as retransmitted packets would. Resets and the effect of lost ACKs
+//! on the window are not emulated.
 //!
-//! Who dials is known from the door for the controllers' doors, of which each broker has its own, and
-//! from the client id in the first request for the brokers' doors, which all share.
+//! A *door* is a relay port that forwards to one node. Each broker has its own door to a
+//! controller, which identifies the caller. A broker's door is shared, so there the client id of
+//! the first request does.
 //!
-//! It also carries the distance between Kafka's nodes.
+//! The relay also emulates the network delay between Kafka's nodes.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -27,45 +27,46 @@ use crate::measure::delay::{Hold, Link, Timer};
 use crate::measure::{clock, threads};
 use crate::types::{BrokerId, MonotonicTime};
 
-/// Doors listen on a loopback address of their own: no connection starts from it and takes a port.
+/// The relay's ports (doors) have their own loopback address, so that no outgoing connection takes
+/// one.
 const DOORS_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 200);
 /// Bytes read at a time.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Chunks held per connection and direction; beyond, the sender feels it.
+/// Chunks buffered per connection and direction before the sender gets backpressure.
 const CHUNKS_MAX: usize = 256;
 /// What precedes the node id in a node's client id: in this program's brokers, then in Kafka's
 /// replica fetchers, Raft clients and channels to the controller.
 const NODE_CLIENT_IDS: [&str; 4] = ["ackmark-broker-", "broker-", "raft-client-", ""];
 /// Length prefix, API key, version, correlation id, length of the client id.
 const HEAD_BYTES: usize = 14;
-/// Longer client ids are nobody's here.
+/// No node or driver uses a longer client id.
 const CLIENT_ID_BYTES_MAX: usize = 256;
 /// The API keys that begin a connection of heartbeats: BrokerRegistration, BrokerHeartbeat.
 const HEARTBEAT_APIS: [[u8; 2]; 2] = [[0, 62], [0, 63]];
-/// Where a request's API key is: behind its length.
+/// The position of a request's API key, after the length prefix.
 const API_KEY: std::ops::Range<usize> = 4..6;
-/// Before a target that refuses is tried again.
+/// The delay before retrying a refused connection.
 const DIAL_AGAIN: Duration = Duration::from_millis(20);
 const DIAL_ATTEMPTS: u32 = 3;
-/// Connections that wait to be let in.
+/// The listen backlog.
 const BACKLOG: u32 = 1024;
 
-/// Somebody connections start from or lead to.
+/// An endpoint of a relayed connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum End {
     /// A broker or a controller: node ids are unique.
     Node(BrokerId),
-    /// Everybody else: the load.
+    /// All clients, such as the driver.
     Clients,
 }
 
-/// What a directed link does to bytes.
+/// The faults that apply to one direction of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LinkState {
-    /// Nothing passes.
+    /// Whether all traffic is blocked.
     pub is_cut: bool,
-    /// Nothing passes that a broker asks a controller on the connection of its heartbeats: they, its
-    /// registration, its ISR proposals. The metadata log has a connection of its own.
+    /// Whether a broker's heartbeat connection to a controller is blocked. It also carries the
+    /// registration and ISR proposals, but not the metadata log.
     pub cuts_heartbeats: bool,
     /// Everything arrives this much later.
     pub delay: Duration,
@@ -75,7 +76,7 @@ pub struct LinkState {
 #[derive(Clone, Default)]
 struct Switches(Arc<Mutex<Links>>);
 
-/// By sender and receiver.
+/// The links, keyed by sender and receiver.
 type Links = HashMap<(End, End), Switch>;
 
 #[derive(Default)]
@@ -108,7 +109,7 @@ struct Door {
 
 /// The relay. Dropping it closes every door and connection.
 pub struct Relay {
-    /// Of the event loop, which runs on a thread of its own until `_running` is dropped.
+    /// A handle to the event loop, which runs on a thread of its own until `_running` is dropped.
     runtime: tokio::runtime::Handle,
     _running: oneshot::Sender<()>,
     switches: Switches,
@@ -122,12 +123,12 @@ impl std::fmt::Debug for Relay {
 }
 
 impl Relay {
-    /// A relay without doors, on a thread of its own.
+    /// Starts a relay without ports on its own thread.
     ///
     /// # Errors
-    /// The system's, if there is no thread or event loop to be had.
+    /// The thread or its event loop cannot be created.
     pub fn start() -> io::Result<Relay> {
-        // Not the runtime's own threads: it panics where the system gives it none.
+        // The thread is spawned here, because the runtime panics if it cannot spawn its own.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (running, ended) = oneshot::channel::<()>();
@@ -140,11 +141,11 @@ impl Relay {
         })
     }
 
-    /// A new door to `to`, for `from` alone or, without it, for everybody. Nobody is let in until
-    /// [`Relay::lead`] says where `to` listens.
+    /// Reserves a port (a door) that forwards to `to`, for `from` alone or for all callers. It
+    /// refuses connections until [`Relay::lead`] sets the target.
     ///
     /// # Errors
-    /// No port can be had.
+    /// No port is available.
     pub fn door(&mut self, from: Option<End>, to: End) -> io::Result<SocketAddr> {
         let reserved = bind(SocketAddr::from((DOORS_ADDRESS, 0)))?;
         let address = reserved.local_addr()?;
@@ -152,11 +153,11 @@ impl Relay {
         Ok(address)
     }
 
-    /// The doors to `to` lead to `target` from now on; without one they are closed, and whoever
-    /// comes is refused as by a host without a listener.
+    /// Forwards the ports of `to` to `target`. Without a target they are closed, and connections
+    /// are refused.
     ///
     /// # Errors
-    /// The system's.
+    /// A socket operation failed.
     pub fn lead(&mut self, to: End, target: Option<SocketAddr>) -> io::Result<()> {
         for door in self.doors.iter_mut().filter(|door| door.to == to) {
             if door.open.as_ref().map(|(target, _)| *target) == target {
@@ -181,7 +182,8 @@ impl Relay {
         self.doors.iter().find(|door| door.to == to && door.from.is_none()).map(|door| door.address)
     }
 
-    /// Changes the link from `from` to `to`: the bytes that `from` sends, whoever dialled.
+    /// Changes the link from `from` to `to`: the bytes that `from` sends, whichever end opened the
+    /// connection.
     pub fn switch(&self, from: End, to: End, change: impl FnOnce(&mut LinkState)) {
         self.switches.with(from, to, |switch| switch.state.send_modify(change));
     }
@@ -194,17 +196,18 @@ impl Relay {
     }
 }
 
-/// A socket that shares its port with others of this user: a door's reserve with its listener.
+/// Binds with SO_REUSEPORT, so that a door's placeholder socket and its listener can share a port.
 fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
-    // Set before a port is picked, it would allow one that another door has.
+    // With port 0, SO_REUSEPORT is set after the bind, or the kernel might pick another door's
+    // port.
     socket.set_reuseport(address.port() != 0)?;
     socket.bind(address)?;
     socket.set_reuseport(true)?;
     Ok(socket)
 }
 
-/// What connections through one door have in common.
+/// The state shared by the connections through one relay port.
 #[derive(Clone)]
 struct Passage {
     switches: Switches,
@@ -223,7 +226,7 @@ async fn accept(listener: TcpListener, passage: Passage) {
     }
 }
 
-/// One connection, from its first byte to its end.
+/// Relays one connection until it closes.
 async fn carry(mut caller: TcpStream, passage: Passage) {
     let Passage { switches, from, to, target } = passage;
     let mut first = Vec::new();
@@ -235,24 +238,24 @@ async fn carry(mut caller: TcpStream, passage: Passage) {
         },
     };
     let (mut there, mut back) = (switches.watch(from, to), switches.watch(to, from));
-    // A connection is made by packets in both directions.
+    // A TCP handshake needs both directions of the link.
     let passes = |link: &LinkState| !link.is_cut;
     if there.0.wait_for(passes).await.is_err() || back.0.wait_for(passes).await.is_err() {
         return;
     }
     let Some(callee) = dial(target).await else { return };
-    // Answers must not wait for more of their kind.
+    // Disables Nagle's algorithm, which would delay responses.
     let _ = (caller.set_nodelay(true), callee.set_nodelay(true));
     let (caller_reads, caller_writes) = caller.into_split();
     let (callee_reads, callee_writes) = callee.into_split();
-    // The end of either direction ends both: nobody here half-closes.
+    // The end of either direction ends both: no peer uses half-close.
     tokio::select! {
         () = pump(caller_reads, callee_writes, there, first) => {}
         () = pump(callee_reads, caller_writes, back, Vec::new()) => {}
     }
 }
 
-/// Reads the head of the first request into `first`; the client id in it says who calls.
+/// Reads the head of the first request into `first`; the client id in it identifies the caller.
 async fn identify(caller: &mut TcpStream, first: &mut Vec<u8>) -> io::Result<End> {
     first.resize(HEAD_BYTES, 0);
     caller.read_exact(first).await?;
@@ -284,7 +287,7 @@ async fn dial(target: SocketAddr) -> Option<TcpStream> {
 }
 
 /// Carries one direction until it ends. Chunks wait in `queue` until they are due and the link is
-/// whole.
+/// not cut.
 async fn pump(
     mut reads: OwnedReadHalf,
     mut writes: OwnedWriteHalf,
@@ -293,7 +296,7 @@ async fn pump(
 ) {
     let mut queue: VecDeque<(Hold, Vec<u8>)> = VecDeque::new();
     let mut timer = Timer::default();
-    // Known with the first bytes; until then some are read.
+    // The first bytes show whether this is a heartbeat connection.
     let mut is_of_heartbeats = None;
     if !first.is_empty() {
         is_of_heartbeats = Some(begins_heartbeats(&first));

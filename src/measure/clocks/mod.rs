@@ -12,22 +12,22 @@ use crate::types::{BrokerStamps, ClockId, MonotonicTime};
 
 /// An offset is assumed to age by 100 ppm, the tolerance of a common oscillator.
 const NS_PER_DRIFTED_NS: u128 = 10_000;
-/// Two clocks that are being slewed agree on a duration to within one part in so many.
+/// Two clocks that are being slewed agree on a duration to within one part in this many.
 const RATES_AGREE_TO: u64 = 1_000;
 
-/// What another clock showed once.
+/// One reading of a remote clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sighting {
-    /// Which.
+    /// The clock that was read.
     pub clock: ClockId,
-    /// By how much it was ahead of this host's.
+    /// The clock's offset from this host's; positive if it is ahead.
     pub ahead_ns: i64,
-    /// How long the answer took.
+    /// The round-trip time of the reading.
     pub round_trip_ns: u64,
 }
 
 impl Sighting {
-    /// The clock `clock` showed `shown` after this host's showed `asked` and before it showed
+    /// Builds a sighting from `clock`'s reading `shown`, taken between the local times `asked` and
     /// `answered`.
     pub fn new(
         clock: ClockId,
@@ -67,7 +67,7 @@ impl PartialEq for Clocks {
 impl Eq for Clocks {}
 
 impl Clocks {
-    /// Those of `sightings`; of several of one clock the most certain counts.
+    /// Keeps the sighting with the shortest round trip for each clock.
     pub fn new(sightings: impl IntoIterator<Item = Sighting>) -> Clocks {
         let mut known: Vec<Sighting> = sightings.into_iter().collect();
         known.sort_by_key(|one| (one.clock.0, one.round_trip_ns));
@@ -90,7 +90,7 @@ impl Clocks {
         self.offset(clock).map(|offset| offset.load(Ordering::Relaxed))
     }
 
-    /// What this host's clock showed when `clock` showed `at`; `None` if that one is not known.
+    /// Converts `at` from `clock` to this host's clock; `None` if `clock` is unknown.
     /// [`MonotonicTime::ZERO`] stays zero.
     pub fn here(&self, clock: ClockId, at: MonotonicTime) -> Option<MonotonicTime> {
         Some(set_back(at, self.ahead_ns(clock)?))

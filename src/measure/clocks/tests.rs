@@ -12,7 +12,7 @@ fn sighting(clock: ClockId, ahead_ns: i64, round_trip_ns: u64) -> Sighting {
     Sighting { clock, ahead_ns, round_trip_ns }
 }
 
-/// With offsets that are wrong by so much.
+/// Clocks whose offsets have the given errors.
 fn clocks(leader_error_ns: i64, follower_error_ns: i64) -> Clocks {
     Clocks::new([
         sighting(LEADERS, 7_000, 90),

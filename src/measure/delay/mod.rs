@@ -111,7 +111,7 @@ impl FromStr for Route {
 pub(crate) struct Hold {
     since: MonotonicTime,
     length_ns: u64,
-    /// When to pass it on.
+    /// When to deliver the frame.
     pub(crate) until: MonotonicTime,
 }
 
@@ -211,7 +211,8 @@ fn mix(seed: u64) -> u64 {
 pub(crate) struct Installed(Vec<(SocketAddr, Arc<Link>)>);
 
 impl Installed {
-    /// For event loops that start from now on. Routes without a delay are left out.
+    /// Installs the routes for event loops that start from now on. Routes without a delay are left
+    /// out.
     pub(crate) fn new(routes: &[Route]) -> Installed {
         let delayed = routes.iter().filter(|route| !route.delay.round_trip.is_zero());
         let own: Vec<_> = delayed.map(|it| (it.address, Arc::new(Link::new(it.delay)))).collect();

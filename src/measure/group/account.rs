@@ -1,4 +1,5 @@
-//! A whole repeat: its events one by one, the promises about records, and what the rounds cost.
+//! Accounts for a whole repeat: each event's cost, the delivery guarantees, and the cost of the
+//! rebalance rounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +10,10 @@ use super::window::{PartitionPause, Window, stopped_world_ns};
 /// How long after the last change of the group its effects are looked for.
 const SETTLED_NS: u64 = 1_000_000_000;
 
-/// Something that was done to the group or its coordinator.
+/// An event injected into the group or its coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Happening {
-    /// What, by a name that machines know.
+    /// The event's machine-readable name.
     pub kind: String,
     /// When it began.
     pub at_ns: u64,
@@ -24,42 +25,42 @@ pub struct Happening {
 /// What one event cost.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cost {
-    /// Of the event.
+    /// The kind of event.
     pub kind: String,
-    /// The time it is looked for.
+    /// The period in which its effects are measured.
     pub window: Window,
-    /// What each partition felt, by index.
+    /// Each partition's pause, by partition index.
     pub felt: Vec<PartitionPause>,
     /// The same measure for a time of the same length before it, if nothing happened then.
     pub quiet_ns: Vec<u64>,
-    /// Generations that were put into force.
+    /// The number of generations whose assignments were applied.
     pub rounds: u64,
-    /// Members that put the last of them into force.
+    /// The number of members that applied the last of them.
     pub members: u64,
     /// Partitions that went from a member that stayed to another.
     pub transfers: u64,
-    /// Partitions that members were told to stop.
+    /// The number of partitions revoked from members.
     pub revocations: u64,
-    /// While every partition was in a pause.
+    /// The time during which all partitions were paused.
     pub stopped_world_ns: u64,
     /// Bytes of JoinGroup and SyncGroup, or of heartbeats that name partitions, both ways.
     pub round_bytes: u64,
-    /// Of them subscriptions and assignments.
+    /// The part of those bytes that is subscriptions and assignments.
     pub embedded_bytes: u64,
     /// Sum over the members that were away of the time and the partitions they had.
     pub away_partition_ns: u64,
 }
 
-/// What a repeat came to.
+/// The rebalance costs of one repeat.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Account {
-    /// By time.
+    /// Each event's cost, in time order.
     pub costs: Vec<Cost>,
     /// Records processed more than once.
     pub duplicates: u64,
     /// Records processed by a member after another had begun their partition.
     pub double_processed: u64,
-    /// Committed records that nobody processed.
+    /// Committed records that no member processed.
     pub skipped: u64,
     /// Owned partitions that an assignment did not name.
     pub violations: u64,
@@ -70,7 +71,8 @@ pub struct Account {
 }
 
 impl Account {
-    /// Of what was `observed`, in order of time, with `readings` made of it.
+    /// Computes the account from `observed`, which is in time order, and the `readings` derived
+    /// from it.
     pub fn of(
         observed: &[Observed],
         readings: &[Reading],
@@ -114,7 +116,7 @@ impl Account {
     }
 }
 
-/// From each happening to a while after the last change before the next one.
+/// Each event's window, which ends shortly after the group's last change before the next event.
 fn windows(observed: &[Observed], happenings: &[Happening], until_ns: u64) -> Vec<Window> {
     let window = |(index, happening): (usize, &Happening)| {
         let from_ns = happening.at_ns;
@@ -157,7 +159,8 @@ fn cost(
                 frame_bytes,
                 embedded_bytes: embedded,
                 ..
-                // Without rounds what hands partitions over is a heartbeat like others.
+                // Under KIP-848, only the heartbeats that hand over partitions count as rebalance
+                // traffic.
             }) if api != GroupApi::Reconcile || embedded > 0 => {
                 round_bytes += u64::from(frame_bytes);
                 embedded_bytes += u64::from(embedded);

@@ -1,8 +1,8 @@
-//! What a rebalance does to the readers of partitions: from what members saw to pauses.
+//! Derives the partitions' pauses in a rebalance from the members' observations.
 //!
-//! Reading order: [`observed`] (what members note), [`reading`] (one partition: who had it, when it
-//! was read, when not), [`window`] (one event and what each partition felt of it), [`account`] (a
-//! whole repeat: events, promises, costs).
+//! Reading order: [`observed`] (the members' events), [`reading`] (one partition's owners and
+//! gaps), [`window`] (one event's effect on each partition), [`account`] (a whole repeat's events,
+//! guarantees and costs).
 //!
 //! Source of the definitions: spec/rebalancing.md 9.
 

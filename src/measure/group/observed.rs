@@ -1,40 +1,41 @@
-//! What members of a group note while they run. All instants are of the one clock.
+//! The events that group members record. All timestamps come from one clock.
 
 use serde::{Deserialize, Serialize};
 
-/// One thing that a member, or whoever watches it, saw.
+/// An event recorded by a member or its supervisor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Observed {
     /// The member's number in its experiment; a member that comes back keeps it.
     pub member: u32,
-    /// When.
+    /// The time of the observation.
     pub at_ns: u64,
-    /// What.
+    /// The event.
     pub what: Sight,
 }
 
-/// What was seen.
+/// A kind of member event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sight {
     /// A batch was processed.
     Processed(Batch),
     /// It began to read a partition.
     Started {
-        /// Which.
+        /// The partition index.
         partition: u32,
-        /// By the assignment of which generation.
+        /// The generation that assigned the partition.
         generation: i32,
     },
-    /// It reads a partition no more.
+    /// The member stopped reading a partition.
     Stopped {
-        /// Which.
+        /// The partition index.
         partition: u32,
-        /// Whether it was told to give it up, or gave it up to join; not if it lost its lease.
+        /// Whether the partition was revoked or released for a rejoin, as opposed to lost with the
+        /// lease.
         is_revoked: bool,
     },
-    /// It put an assignment into force.
+    /// The member applied an assignment.
     Applied {
-        /// Of which generation.
+        /// The assignment's generation.
         generation: i32,
         /// Whether it computed it.
         is_leader: bool,
@@ -45,14 +46,14 @@ pub enum Sight {
     Answered(Exchange),
     /// Offsets below this were acknowledged as committed.
     Committed {
-        /// Of which partition.
+        /// The partition index.
         partition: u32,
         /// The offset.
         offset: i64,
     },
     /// It cannot be in the group, and gives up.
     Failed(Trouble),
-    /// It left, was killed, or failed: whatever it had it has no more.
+    /// The member left, was killed or failed, and owns no partitions now.
     Gone,
 }
 
@@ -63,14 +64,14 @@ pub enum Trouble {
     Refused(i16),
     /// It leads the group, whose members do not all read the same topics.
     Subscriptions,
-    /// Kafka's protocol has no room for what it has to say.
+    /// Its message cannot be encoded in Kafka's protocol.
     Unsayable,
 }
 
 /// Records that were processed together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
-    /// Of which partition.
+    /// The partition index.
     pub partition: u32,
     /// First offset.
     pub from: i64,
@@ -80,24 +81,24 @@ pub struct Batch {
     pub generation: i32,
     /// When the first record should have been sent.
     pub due_ns: u64,
-    /// When the high watermark passed the batch; absent if the leader did not tell.
+    /// When the high watermark passed the batch; absent if the leader did not report it.
     pub visible_ns: Option<u64>,
 }
 
 /// A request to the coordinator and its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exchange {
-    /// Of which kind.
+    /// The request's API.
     pub api: GroupApi,
-    /// From sent to answered.
+    /// The time from request to response.
     pub took_ns: u64,
     /// Bytes of both frames.
     pub frame_bytes: u32,
-    /// Of them subscriptions and assignments.
+    /// The part of those bytes that is subscriptions and assignments.
     pub embedded_bytes: u32,
 }
 
-/// What members ask their coordinator.
+/// The requests that members send to their coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum GroupApi {
     /// JoinGroup.

@@ -1,4 +1,5 @@
-//! One partition over a repeat: who had it, and when there was something to read and nobody read.
+//! One partition over a repeat: its owners, and the gaps in which records were available but not
+//! read.
 
 use super::observed::{Observed, Sight};
 
@@ -9,11 +10,11 @@ pub struct Tenure {
     pub member: u32,
     /// The generation that gave it the partition.
     pub generation: i32,
-    /// From its start.
+    /// When the member started reading.
     pub from_ns: u64,
-    /// To its stop; `u64::MAX` if there was none.
+    /// When the member stopped reading; `u64::MAX` if it never did.
     pub until_ns: u64,
-    /// Whether it was told to stop, or stopped to join.
+    /// Whether the partition was revoked or released for a rejoin.
     pub is_revoked: bool,
 }
 
@@ -38,14 +39,14 @@ impl Gap {
     }
 }
 
-/// One partition.
+/// The consumption history of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Reading {
-    /// In order of their starts.
+    /// The periods of ownership, ordered by start.
     pub tenures: Vec<Tenure>,
-    /// In order; only those that are longer than nothing.
+    /// The gaps of non-zero length, in order.
     pub gaps: Vec<Gap>,
-    /// From committed to processed, by the time of the latter.
+    /// The delays from commit to processing, ordered by processing time.
     pub delays_ns: Vec<(u64, u64)>,
     /// Records that were processed more than once, counted each further time.
     pub duplicates: u64,
@@ -54,15 +55,15 @@ pub struct Reading {
     pub double_processed: u64,
     /// The highest offset that was acknowledged as committed.
     pub committed: i64,
-    /// Offsets that nobody processed and that lie before one that was.
+    /// Unprocessed offset ranges below a processed offset.
     pub(super) holes: Vec<(i64, i64)>,
-    /// Behind the last record that was processed.
+    /// The offset after the last processed record.
     pub(super) end: i64,
     pub(super) last_read_ns: u64,
 }
 
 impl Reading {
-    /// Each of `partitions` partitions from what was `observed`, in order of time.
+    /// Builds the history of each partition from `observed`, which is in time order.
     pub fn of_all(observed: &[Observed], partitions: usize) -> Vec<Reading> {
         let mut readings = vec![Reading::default(); partitions];
         for one in observed {
@@ -85,14 +86,14 @@ impl Reading {
         readings
     }
 
-    /// Records below the last committed offset that nobody processed.
+    /// Records below the last committed offset that no member processed.
     pub fn skipped(&self) -> u64 {
         let in_holes: i64 =
             self.holes.iter().map(|&(from, to)| (to.min(self.committed) - from).max(0)).sum();
         (in_holes + (self.committed - self.end).max(0)).unsigned_abs()
     }
 
-    /// Who had it at an instant.
+    /// The partition's owner at `at_ns`.
     pub fn owner_at(&self, at_ns: u64) -> Option<&Tenure> {
         self.tenures.iter().rev().find(|one| one.from_ns <= at_ns && at_ns < one.until_ns)
     }
@@ -140,7 +141,8 @@ impl Reading {
         }
     }
 
-    /// Takes offsets as processed; how many of them were so before, and whether any was not.
+    /// Marks offsets as processed. Returns the number of duplicates, and whether any offset was
+    /// new.
     fn fill(&mut self, from: i64, to: i64) -> (u64, bool) {
         let mut new = 0;
         if from > self.end {

@@ -3,25 +3,25 @@
 use super::PAUSE_NOTED_NS;
 use super::reading::{Gap, Reading};
 
-/// What became of a partition in a window.
+/// How a partition's ownership changed in a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// Its member never stopped.
     Untouched,
     /// Its member had to stop and got it back.
     Returned,
-    /// It went from a member that stayed to another.
+    /// It moved from a member that stayed in the group to another member.
     Transferred,
     /// Its member was gone.
     Lost,
 }
 
 impl Class {
-    /// In order of severity.
+    /// All classes, in order of severity.
     pub const ALL: [Class; 4] =
         [Class::Untouched, Class::Returned, Class::Transferred, Class::Lost];
 
-    /// As in results.
+    /// The name used in results.
     pub fn name(self) -> &'static str {
         match self {
             Class::Untouched => "untouched",
@@ -35,7 +35,7 @@ impl Class {
 /// From an event until the group had settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
-    /// The event.
+    /// The time of the event.
     pub from_ns: u64,
     /// A little after the group had settled.
     pub until_ns: u64,
@@ -44,7 +44,7 @@ pub struct Window {
 /// The pauses of one partition in a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionPause {
-    /// What became of it.
+    /// How the partition's ownership changed.
     pub class: Class,
     /// Its longest pause.
     pub pause_ns: u64,
@@ -70,14 +70,14 @@ impl Window {
         }
     }
 
-    /// How often a member was told to give the partition up.
+    /// How often the partition was revoked.
     pub fn revocations(&self, reading: &Reading) -> u64 {
         let ends_here = |until_ns| (self.from_ns..self.until_ns).contains(&until_ns);
         let revoked = reading.tenures.iter().filter(|one| one.is_revoked);
         revoked.filter(|one| ends_here(one.until_ns)).count() as u64
     }
 
-    /// How often it went from a member that stayed to another.
+    /// How often the partition moved from a member that stayed in the group to another member.
     pub fn transfers(&self, reading: &Reading) -> u64 {
         let moves = reading.tenures.windows(2).filter(|pair| {
             let began = (self.from_ns..self.until_ns).contains(&pair[1].from_ns);

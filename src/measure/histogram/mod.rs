@@ -28,22 +28,22 @@ use crate::types::MonotonicTime;
 /// Decimal digits a bucket resolves: values within 0.1 % of each other may share one.
 const SIGNIFICANT_DIGITS: u8 = 3;
 
-/// Most samples of a stored histogram: thousands of them can be added up.
+/// The most samples in a stored histogram, low enough to merge thousands without overflow.
 const COUNT_MAX: u64 = 1 << 48;
 
-/// HdrHistogram's V2 format compressed: this, how many bytes follow, and they.
+/// The magic number of HdrHistogram's compressed V2 format. A length and the data follow it.
 const COMPRESSED_COOKIE: [u8; 4] = 0x1c84_9314_u32.to_be_bytes();
 
-/// Before the counts of a V2 histogram: cookie, their bytes, and four fields more.
+/// The size of a V2 header: the cookie, the payload length and four more fields.
 const HEADER_BYTES: usize = 40;
 
-/// More than the counts of the largest histogram take.
+/// An upper bound on the encoded counts of any histogram.
 const COUNTS_BYTES_MAX: u64 = 1 << 20;
 
 /// Ticks per halving of the distance to 100 % in an `.hgrm`, as HdrHistogram's own tools use.
 const HGRM_TICKS_PER_HALF_DISTANCE: u32 = 5;
 
-/// A percentile reports may name, and how many samples it takes to say anything about it.
+/// A reportable percentile, and the number of samples that it requires.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Percentile {
     /// As printed: `p99.9`.
@@ -95,7 +95,7 @@ pub enum HistogramError {
     /// Not HdrHistogram's V2 format.
     #[error("histogram is not in HdrHistogram's V2 format")]
     Format(#[from] hdrhistogram::serialization::DeserializeError),
-    /// More samples than anybody has taken.
+    /// The sample count is implausibly large.
     #[error("histogram holds more than {COUNT_MAX} samples")]
     Counts,
     /// Holds values this product never records.
@@ -148,8 +148,8 @@ impl LatencyHistogram {
         self.add(value_ns, n);
     }
 
-    /// Counts samples that are one event together, as those of a batch's records are: values and
-    /// how many samples have each. Nothing if there are none.
+    /// Records (value, count) pairs as one independent event, such as a batch. Empty input records
+    /// nothing.
     pub fn record_event_ns(&mut self, samples: impl Iterator<Item = (u64, u64)>) {
         let mut is_any = false;
         // Equal neighbours are added at once: the records of a lingering batch share their lag.
@@ -303,13 +303,13 @@ impl LatencyHistogram {
         self.value_at_quantile(percentile.quantile)
     }
 
-    /// Independent events that the samples come from: the records of one batch are one. How deep
-    /// a percentile may be named goes by them.
+    /// The number of independent events behind the samples; a batch counts once. It limits which
+    /// percentiles are reported.
     pub fn event_count(&self) -> u64 {
         self.event_count
     }
 
-    /// The same samples, known to come from so many events: a stored histogram does not tell.
+    /// Sets the number of independent events, which a stored histogram does not include.
     pub fn with_event_count(mut self, event_count: u64) -> LatencyHistogram {
         self.event_count = event_count;
         self
@@ -390,7 +390,7 @@ fn inflated(bytes: &[u8]) -> Result<Vec<u8>, DeserializeError> {
     ZlibDecoder::new(compressed).take(COUNTS_BYTES_MAX).read_to_end(&mut plain)?;
     let field = |at: usize| plain.get(at..)?.first_chunk().map(|field| u32::from_be_bytes(*field));
     let counts = plain.get(HEADER_BYTES..).ok_or(DeserializeError::InvalidParameters)?;
-    // A number of so many bytes is no count, and the reader cannot negate the largest.
+    // A varint this long is no plausible count, and the decoder cannot negate the largest value.
     let is_endless = |number: &[u8]| number.iter().all(|byte| byte & 0x80 != 0);
     if field(4) != u32::try_from(counts.len()).ok()
         || field(12) != Some(SIGNIFICANT_DIGITS.into())

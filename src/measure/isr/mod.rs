@@ -1,9 +1,9 @@
-//! What happened to a partition's ISR and high watermark, as the broker that led it saw it: events
-//! with their instants on the one clock, and the intervals, stalls and flaps they add up to.
+//! A partition's ISR and high watermark events as its leader timed them, and the intervals, stalls
+//! and flaps derived from them.
 //!
-//! Owns the names of the intervals (spec/kip966.md 5.2) and the events' form, one JSON object a
-//! line. Does not know how the instants were learned, nor of faults: what begins with a fault (a
-//! leader's death, a follower's stop) is put together from these instants and the fault's own.
+//! Defines the intervals' names (spec/kip966.md 5.2) and the event format, one JSON object per
+//! line. Intervals that begin with a fault, such as a leader's death, are computed elsewhere from
+//! these timestamps and the fault's.
 
 use std::collections::BTreeMap;
 
@@ -136,7 +136,7 @@ pub enum StallReason {
 }
 
 impl StallReason {
-    /// As in results.
+    /// The name used in results.
     pub fn name(self) -> &'static str {
         match self {
             StallReason::UnderMinIsr => "under_min_isr",
@@ -172,7 +172,7 @@ macro_rules! intervals {
                 }
             }
 
-            /// From where to where, in words.
+            /// Describes where the interval starts and ends.
             pub fn meaning(self) -> &'static str {
                 match self {
                     $(IsrInterval::$variant => $meaning,)*
@@ -223,7 +223,7 @@ intervals! {
 }
 
 impl IsrEvent {
-    /// Its earliest instant but for the detection that led to a change.
+    /// Its earliest instant except for the detection that led to a change.
     pub fn began_ns(&self) -> u64 {
         match self.kind {
             IsrEventKind::Led { known_ns, .. } => known_ns,
@@ -234,7 +234,7 @@ impl IsrEvent {
         }
     }
 
-    /// Its latest instant but for the move of the high watermark that follows a change.
+    /// Its latest instant except for the move of the high watermark that follows a change.
     pub fn ended_ns(&self) -> u64 {
         let instants = match self.kind {
             IsrEventKind::Led { known_ns, first_append_ns, first_commit_ns } => {
@@ -249,7 +249,7 @@ impl IsrEvent {
         instants.into_iter().flatten().max().unwrap_or(0)
     }
 
-    /// The intervals this event tells, in nanoseconds.
+    /// The intervals that this event's timestamps define, in nanoseconds.
     pub fn intervals(&self) -> Vec<(IsrInterval, u64)> {
         let mut found = Vec::new();
         let mut tell = |interval, from: Option<u64>, to: Option<u64>| {
@@ -305,7 +305,7 @@ impl IsrEvent {
         found
     }
 
-    /// Sets all instants back by `ahead_ns`: so much the clock was ahead that they were read on.
+    /// Converts all timestamps from a clock that is `ahead_ns` ahead of the local one.
     pub fn set_back(&mut self, ahead_ns: i64) {
         let instants: [Option<&mut u64>; 5] = match &mut self.kind {
             IsrEventKind::Led { known_ns, first_append_ns, first_commit_ns } => {
@@ -356,14 +356,14 @@ pub struct PartitionChanges {
     pub shrinks: u64,
     /// Changes that were dropped.
     pub dropped: u64,
-    /// Times a member left that had joined before: in and out again.
+    /// How often a replica left the ISR after having joined it.
     pub flaps: u64,
 }
 
 /// All stalls of one reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StallTotal {
-    /// How many.
+    /// The number of stalls.
     pub count: u64,
     /// Records held up in them.
     pub records: u64,
@@ -372,14 +372,14 @@ pub struct StallTotal {
     pub held_record_ns: u64,
 }
 
-/// What a list of events adds up to.
+/// Totals over a list of ISR events.
 #[derive(Debug, Default)]
 pub struct IsrTotals {
     /// Samples by interval; those without any are missing.
     pub intervals: BTreeMap<IsrInterval, LatencyHistogram>,
-    /// By partition.
+    /// The ISR changes of each partition.
     pub partitions: BTreeMap<i32, PartitionChanges>,
-    /// By reason.
+    /// The stall totals for each reason.
     pub stalls: BTreeMap<StallReason, StallTotal>,
     /// Events that were lost.
     pub lost: u64,

@@ -105,7 +105,7 @@ struct Session {
     heard: MonotonicTime,
     metadata_end: Offset,
     controlled_shutdown_offset: Option<Offset>,
-    /// As last reported.
+    /// The resources that the broker last reported.
     resources: Option<Resources>,
 }
 

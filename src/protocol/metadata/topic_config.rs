@@ -68,7 +68,7 @@ pub enum ConfigError {
     /// The key is not supported.
     #[error("{key}: unknown configuration key: allowed are {}", all_keys().join(", "))]
     UnknownKey {
-        /// As given.
+        /// The rejected key.
         key: String,
     },
     /// The key is known, the value is not one of its values.
@@ -76,7 +76,7 @@ pub enum ConfigError {
     Value {
         /// The key.
         key: &'static str,
-        /// As given.
+        /// The rejected value.
         value: String,
         /// What is allowed, in words.
         allowed: &'static str,

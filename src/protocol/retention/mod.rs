@@ -147,7 +147,7 @@ mod tests {
 
     const NOW: MonotonicTime = MonotonicTime(1);
 
-    /// Of ten records and 100 bytes each.
+    /// Builds segments of ten records and 100 bytes each.
     fn segments(timestamps_ms: &[i64]) -> Vec<Segment> {
         let segment = |(number, &largest_timestamp_ms): (i64, &i64)| Segment {
             end_offset: Offset(10 * number),

@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn a_growing_log_is_checked_when_its_oldest_segment_can_go() {
-        // Of 100 records with ten bytes each.
+        // Each segment has 100 records of ten bytes.
         let segment = |number: i64| Segment {
             end_offset: Offset(100 * number),
             bytes: 1_000,

@@ -15,10 +15,10 @@ use super::batch::{
 use super::varint;
 use crate::types::{ProducerEpoch, ProducerId, crc};
 
-/// Producer id, epoch and base sequence of a batch that is nobody's in particular.
+/// The producer id, epoch and base sequence of a non-idempotent batch.
 const NOT_IDEMPOTENT: (ProducerId, ProducerEpoch, i32) = (ProducerId(-1), ProducerEpoch(-1), -1);
 
-/// A buffer is used on while it has room for this many batches like the last one.
+/// A buffer stays in use while it has room for this many batches of the last one's size.
 const ROOM_FACTOR: usize = 4;
 
 /// Builds one uncompressed batch after the other.

@@ -18,7 +18,7 @@ pub(crate) struct Table {
 pub(super) struct Column {
     /// May have several lines.
     pub(super) heading: String,
-    /// Stands once above neighbouring columns that share it.
+    /// A heading that spans the neighbouring columns that share it.
     pub(super) group: String,
     pub(super) kind: Kind,
 }

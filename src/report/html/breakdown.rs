@@ -90,7 +90,7 @@ fn stack(parts: &[(String, u64)], longest: u64) -> Entry {
     Entry { hint, ..Bar::Stacked(parts.collect()).into() }
 }
 
-/// What each stage that occurs is, by its label, in path order.
+/// The label and description of each stage that occurs, in path order.
 pub fn meanings(cells: &[Cell]) -> Vec<(String, String)> {
     let mut meanings: Vec<(String, String)> = Vec::new();
     for stage in cells.iter().flat_map(|cell| &cell.stages) {

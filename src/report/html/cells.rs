@@ -142,7 +142,7 @@ fn repeats(cell: &Cell) -> Block {
 
 fn counts(cell: &Cell) -> Block {
     let counts = &cell.counts;
-    // What went well is always said; what did not happen is left out.
+    // The first three counts are always shown, and the others only if they are not zero.
     let always = 3;
     let all = [
         ("due", counts.due_records, "due_records"),

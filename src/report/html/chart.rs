@@ -14,18 +14,18 @@ const SIDE: f64 = 1000.0;
 /// Labels closer than this share of the plot's width are left out.
 const X_LABELS_APART: f64 = 0.13;
 
-/// The same for the flags of marks, and rows they may stand in.
+/// The least distance between the labels of marks in one row.
 const FLAGS_APART: f64 = 0.09;
 const FLAG_LEVELS: usize = 3;
 
-/// Decades up to which 2 and 5 get a label, too.
+/// On an axis of at most this many decades, the ticks at 2 and 5 are labelled too.
 const DECADES_FINE_MAX: f64 = 2.4;
 
 /// A chart, ready to be drawn.
 #[derive(Debug, Template)]
 #[template(path = "chart.html")]
 pub struct Chart {
-    /// What it shows, for who does not see it.
+    /// The chart's alternative text for screen readers.
     pub description: String,
     /// Above the y axis, with the unit.
     pub y_title: String,
@@ -37,7 +37,7 @@ pub struct Chart {
     pub x_ticks: Vec<Tick>,
     /// Drawn in order, later ones above.
     pub lines: Vec<Line>,
-    /// What happened, along x.
+    /// The events marked along the x axis.
     pub marks: Vec<Mark>,
 }
 
@@ -61,7 +61,7 @@ pub struct Line {
     pub values: String,
 }
 
-/// A time, or a span of time, that stands out.
+/// A highlighted instant or period.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mark {
     /// Share of the x axis.
@@ -70,7 +70,7 @@ pub struct Mark {
     pub to: f64,
     /// Short; the text below the chart explains it. Empty for a mere divider.
     pub label: String,
-    /// How far down the label stands, 0 to 2: see [`stagger`].
+    /// The label's row, from 0 to 2; see [`stagger`].
     pub level: usize,
 }
 
@@ -180,7 +180,7 @@ fn mantissa(round: f64) -> u32 {
     (round / power).round() as u32
 }
 
-/// Places between `low` and `high` on a logarithmic axis that ends just beyond them.
+/// Maps values between `low` and `high` onto a logarithmic axis that ends just beyond them.
 pub fn between(low: f64, high: f64) -> impl Fn(f64) -> f64 {
     move |value| 0.03 + 0.94 * (value / low).ln() / (high / low).ln()
 }

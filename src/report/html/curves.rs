@@ -1,4 +1,4 @@
-//! Latency by percentile, one line per series: how much slower the unlucky are.
+//! Charts of latency by percentile, with one line per series.
 
 use crate::report::document::{self, Block, Picture, Table};
 use crate::report::entries;

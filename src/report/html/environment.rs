@@ -1,4 +1,4 @@
-//! Where it was measured, and what was asked for.
+//! The page's sections on the environment and the workload.
 
 use std::collections::BTreeMap;
 

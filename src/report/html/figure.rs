@@ -2,7 +2,7 @@
 
 use crate::report::numbers;
 
-/// As [`numbers::latency`], in the typographer's unit.
+/// As [`numbers::latency`], with the micro sign.
 pub fn micros(value_ns: u64) -> String {
     numbers::latency(value_ns).replace(" us", "\u{a0}µs").replace(' ', "\u{a0}")
 }

@@ -1,13 +1,13 @@
-//! Which cells stand on one chart.
+//! Groups cells into charts.
 //!
-//! A run's factors are dealt out: one makes the lines of a chart (durability if it varies, else
-//! whatever does), the offered rate makes the load curve, and what is left makes the groups.
+//! One factor distinguishes a chart's lines (durability if it varies, or else another that does).
+//! The offered rate forms the load curve, and the remaining factors form the groups.
 
 use crate::experiment::factors;
 use crate::experiment::replication::factors::Factors;
 use crate::results::schema::Cell;
 
-/// What tells cells apart.
+/// A factor that distinguishes cells.
 type Factor = crate::experiment::factor::Factor<Factors>;
 
 /// Cells that differ in rate and series only.
@@ -22,7 +22,7 @@ pub struct Group<'a> {
 
 /// One line of every chart of a group.
 pub struct Series {
-    /// As printed.
+    /// The display name.
     pub name: String,
     /// CSS classes of its colour and dash; the same for a durability mode on every page.
     pub class: String,
@@ -50,7 +50,7 @@ pub struct Slice<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Offered {
     Unpaced,
-    /// Percent of what each line sustains, whose rates differ.
+    /// A percentage of each series' own saturation rate.
     Share(u32),
     /// Records per second.
     Rate(u64),
@@ -66,7 +66,8 @@ impl Offered {
     }
 }
 
-/// Colour and dash of the durability modes: hue says how bytes are written, dash tells kin apart.
+/// The line style of each durability mode. The colour shows how bytes are written, and the dash
+/// pattern distinguishes related modes.
 const MODES: [(&str, &str); 6] = [
     ("page-cache", "c0"),
     ("page-cache-flush", "c0 d1"),
@@ -76,16 +77,16 @@ const MODES: [(&str, &str); 6] = [
     ("direct-dsync", "c3 d1"),
 ];
 
-/// Colours, and dashes to multiply them by, for other series.
+/// The number of colours for other series, which are combined with dash patterns.
 const COLOURS: usize = 4;
 const DASHES: usize = 3;
 
 /// The factor that makes the lines of a chart if it varies.
 const DURABILITY: &str = "durability";
-/// Said of every group, even where all cells share them.
+/// The factors that every group's label names, even if all cells share them.
 const ALWAYS: [&str; 2] = ["acks", DURABILITY];
 
-/// Deals the cells of one run out to groups, in matrix order.
+/// Divides a run's cells into groups, in matrix order.
 pub fn of(cells: &[Cell]) -> Vec<Group<'_>> {
     let first = cells.first();
     let varies = |factor: &Factor| {
@@ -96,7 +97,7 @@ pub fn of(cells: &[Cell]) -> Vec<Group<'_>> {
     let in_series =
         |factor: &Factor| varies(factor) && (!by_durability || factor.key == DURABILITY);
     let series: Vec<&Factor> = factors().filter(|factor| in_series(factor)).collect();
-    // What all cells share is said once above; acks and durability are always said.
+    // Labels omit the factors that all cells share, except acks and durability.
     let in_label =
         |factor: &&Factor| !in_series(factor) && (varies(factor) || ALWAYS.contains(&factor.key));
     let label: Vec<&Factor> = factors().filter(in_label).collect();

@@ -31,9 +31,9 @@ use self::groups::Group;
 /// A result and where it was read from.
 #[derive(Clone, Copy, Debug)]
 pub struct Source<'a> {
-    /// As the reader knows it: a path.
+    /// The result's path, as shown to the reader.
     pub name: &'a str,
-    /// What was measured.
+    /// The run's result.
     pub result: &'a RunResult,
 }
 

@@ -9,9 +9,9 @@ use super::chart::{Chart, Line, LinearScale, LogScale, Mark, Tick, path, stagger
 const PARTITIONS_MAX: usize = 32;
 /// Colours of members.
 const COLOURS: u32 = 8;
-/// Share of a partition's row that its delay may rise over.
+/// The share of a partition's row height that its delay curve may use.
 const DELAY_ROOM: f64 = 0.45;
-/// Between two values of a partition's delay, seconds.
+/// The interval between samples of a partition's delay, in seconds.
 const DELAY_STEP_S: f64 = 0.25;
 
 /// The first repeat of `cell` that has one.

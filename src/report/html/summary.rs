@@ -11,7 +11,7 @@ use crate::report::numbers;
 /// Stages named in the sentence on where the time went.
 const STAGES_NAMED: usize = 2;
 
-/// Below this share of the median a stage is not worth its name.
+/// A stage below this share of the median is not mentioned.
 const STAGE_SHARE_MIN: f64 = 0.1;
 
 /// Two to four sentences: what it costs, where that goes, how far it scales, what went wrong.

@@ -31,7 +31,7 @@ pub struct TimelineView {
     pub chart: Chart,
     /// Marks of the chart by their flags.
     pub events: Vec<EventView>,
-    /// What a point stands for, and the worst of them.
+    /// A caption that explains the points and names the worst.
     pub caption: String,
     /// Class and name of each kind of storage mark that is drawn.
     pub storage_legend: Vec<(&'static str, &'static str)>,
@@ -39,17 +39,17 @@ pub struct TimelineView {
 
 /// One event.
 pub struct EventView {
-    /// As on the chart's flag.
+    /// The label of its flag on the chart.
     pub flag: String,
-    /// When, in words.
+    /// The formatted time.
     pub when: String,
-    /// What.
+    /// The event's description.
     pub what: String,
-    /// For machines.
+    /// The event's machine-readable name.
     pub kind: String,
     /// Its place in result.json.
     pub at: String,
-    /// As stored.
+    /// The time as stored in the result.
     pub at_us: u64,
 }
 
@@ -208,7 +208,7 @@ fn values(points: &[Vec<Point>]) -> impl Iterator<Item = u64> + '_ {
     points.iter().flatten().flat_map(|point| [point.p50, point.p99, point.max]).flatten()
 }
 
-/// Between repeats.
+/// The dividers between repeats.
 pub(super) fn dividers<'a>(
     starts: &'a [f64],
     x: &'a LinearScale,

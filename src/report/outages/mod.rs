@@ -14,7 +14,7 @@ const TITLE: &str = "The cost of each event";
 const CONTROLS: &str = ", with and without the min-ISR gate and the wait for the controller";
 
 const CLIENTS: [&str; 3] = ["writes", "reads", "worst\nwait"];
-/// In the order of `Causes::parts_ns`.
+/// The causes' labels, in the order of `Causes::parts_ns`.
 const CAUSES: [&str; 6] = [
     "detection",
     "broker\nreturn",

@@ -1,4 +1,4 @@
-//! The bars of a rebalance experiment: what was expected, what was measured, met or short.
+//! Evaluates the targets of a rebalance experiment.
 
 use super::{EventRow, quantile, repeats, rows, waits};
 use crate::report::bars::Bar;
@@ -10,7 +10,7 @@ use crate::statistics::median::lower_median;
 /// Policies under which every member gives up everything.
 const EAGER: [&str; 3] = ["eager", "eager-sticky", "static"];
 
-/// All bars that the result has figures for.
+/// All targets that the result has figures for.
 pub fn bars(cells: &[Cell]) -> Vec<Bar> {
     let rows = rows(cells);
     let untouched = rows.iter().flat_map(|row| untouched(row, &rows));
@@ -98,8 +98,8 @@ fn transferred(cell: &Cell) -> Option<Bar> {
     Some(TARGETS.group.transferred.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
-/// For the policy that waits for members to come back. Against `eager` only where they go without a
-/// word: what a member leaves in order has another owner at once there, and loses nothing.
+/// The targets of `coop-deferred` in rolling events. It is compared with `eager` only if members
+/// leave silently: after a clean leave, `eager` reassigns at once and loses nothing.
 fn rolling(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
     if !row.kind.starts_with("rolling") || policy(row.cell) != "coop-deferred" {
         return Vec::new();
@@ -153,7 +153,7 @@ fn coordinator(row: &EventRow<'_>) -> Option<Bar> {
     Some(target.judge(&of, Measured::Exact(rounds), format!("{longest}, {allowed} allowed")))
 }
 
-/// What holds for records and offsets whatever happens to the group.
+/// The targets for records and offsets, which apply to every group event.
 fn kept(cell: &Cell) -> Vec<Bar> {
     if cell.group.is_none() {
         return Vec::new();

@@ -12,7 +12,7 @@ use crate::results::schema::{Cell, EventCost, FeltPause, GroupRepeat};
 /// Shown where a value does not exist.
 const NONE: &str = "-";
 
-/// What the figures of an [`EventRow`] are.
+/// The column headings of an [`EventRow`].
 pub const COLUMNS: [&str; 12] = [
     "quiet\nmax",
     "untouched\np50/max",
@@ -61,7 +61,7 @@ pub fn repeats(cell: &Cell) -> impl Iterator<Item = &GroupRepeat> {
     cell.repeats.iter().filter_map(|repeat| repeat.group.as_ref())
 }
 
-/// What the members did to records and offsets, a line for each cell with a group.
+/// Reports skipped and duplicated records, with a line for each cell that has a group.
 pub(super) fn delivery(cells: &[Cell]) -> Vec<String> {
     let line = |cell: &Cell| {
         let skipped: u64 = repeats(cell).map(|repeat| repeat.skipped_records).sum();
@@ -75,7 +75,7 @@ pub(super) fn delivery(cells: &[Cell]) -> Vec<String> {
 }
 
 impl EventRow<'_> {
-    /// In the order of [`COLUMNS`].
+    /// The formatted figures, in the order of [`COLUMNS`].
     pub fn figures(&self) -> Vec<String> {
         let pause = |class: &str| {
             let pauses = self.felt_us(Some(class), |felt| felt.pause_us);

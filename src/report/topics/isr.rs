@@ -16,10 +16,10 @@ const CHANGES: [&str; 6] = [
     "stall behind a\nfollower p50",
     "stall under\nmin ISR p50",
 ];
-/// Those of the last columns.
+/// The intervals shown in the last columns.
 const INTERVALS: [&str; 4] = ["alter_commit", "expand_wait", "lagging_member_stall", "gate_stall"];
 
-/// Of the cells that the table of outages does not cover.
+/// The ISR changes of the cells that the table of outages does not cover.
 pub(super) fn changes(result: &RunResult) -> Block {
     let figures = |seen: &Isr| {
         let (expands, shrinks, _) = isr::changes(seen);

@@ -13,7 +13,8 @@ use crate::results::schema::{Cell, RunResult, Stage};
 /// Stages below this share of the p50 are summed as `rest`.
 const STAGE_SHARE_MIN: f64 = 0.04;
 
-/// Medians of stages need not add up to the median of the whole; from here on the line says so.
+/// Medians of stages need not add up to the median of the whole; a note points out differences from
+/// this size on.
 const MEDIANS_OFF_PERCENT: f64 = 5.0;
 
 /// The symbols of floor formulas and their meanings.

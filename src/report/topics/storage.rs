@@ -1,4 +1,4 @@
-//! What the brokers' logs did.
+//! The report's section on the brokers' storage activity.
 
 use crate::report::document::{Block, Table};
 use crate::report::numbers;

@@ -1,4 +1,4 @@
-//! Bytes that crossed zones, a row a cell; what was asked of the object store; what that costs.
+//! The report's section on cross-zone bytes, object store requests and their cost.
 
 use crate::report::document::{Block, Entry, Table};
 use crate::report::{cost, entries, numbers, traffic};
@@ -17,11 +17,11 @@ const COLUMNS: [&str; 7] = [
     "replication/\nproduce",
 ];
 
-/// Those that a column of their own is for.
+/// The purposes that have their own column.
 const CROSSING: [Purpose; 5] =
     [Purpose::Produce, Purpose::Replication, Purpose::Consume, Purpose::Controller, Purpose::Other];
 
-/// Nothing where brokers have no zones.
+/// The traffic section; empty if brokers have no zones.
 pub(super) fn section(result: &RunResult) -> Block {
     let rows = traffic::cells(result).map(|cell| (cell, figures(cell))).collect();
     let note = "The ratio sets them against all that was produced.";

@@ -24,40 +24,41 @@ use crate::measure::threads;
 use super::lease::{self, Lease};
 use super::{end, end_with_parent, nat, signal};
 
-/// Between two beats.
+/// The interval between heartbeats.
 const BEAT_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a keeper hears nothing before it gives the connection up.
+/// How long a keeper waits without input before it considers the connection lost.
 pub const SILENCE_MAX: Duration = Duration::from_secs(15);
 
-/// Says only that the line stands.
+/// The heartbeat line, which only shows that the connection is alive.
 pub(in crate::system) const BEAT: &str = ":";
-/// Before the number of a question for what the node has used so far, and before the answer: that number, a
-/// blank, JSON.
+/// The prefix of a usage request and its response. The request's number follows and, in the
+/// response, a space and JSON.
 pub(super) const USE: &str = ":use ";
-/// Before a signal's number.
+/// The prefix of a signal command, which the signal's number follows.
 pub(in crate::system) const SIGNAL: &str = ":signal ";
 /// Kills the node and empties its data directory. The response is the same line, or the error.
 pub(in crate::system) const REPLACE_DISK: &str = ":replace-disk";
 /// The last message of a keeper or monitor that gave the connection up.
 pub(in crate::system) const LOST: &str = "the connection is lost";
 
-/// Below the folder that a host holds for a run: the nodes' own.
+/// The nodes' subfolder in a host's run folder.
 pub const NODES: &str = "nodes";
 
-/// Has the node sent a signal.
+/// The command that makes the keeper send signal `number` to its node.
 pub(super) fn signal_line(number: libc::c_int) -> String {
     format!("{SIGNAL}{number}")
 }
 
-/// A child's standard input, open as long as this is.
+/// A child's standard input, which closes on drop.
 #[derive(Debug)]
 pub(super) struct Line(Option<Arc<Mutex<ChildStdin>>>);
 
 impl Line {
-    /// To a child; to a keeper if it is to be told a `kept` file, which it then hears beats from.
+    /// Wraps a child's standard input. With `kept`, the child is a keeper, which is sent that file
+    /// and then heartbeats.
     ///
     /// # Errors
-    /// The child is gone, or the system gives no thread.
+    /// The child is gone, or a thread cannot be spawned.
     pub(super) fn to(stdin: Option<ChildStdin>, kept: Option<&str>) -> io::Result<Line> {
         let line = Line(stdin.map(|stdin| Arc::new(Mutex::new(stdin))));
         if let (Some(file), Some(stdin)) = (kept, &line.0) {
@@ -68,13 +69,15 @@ impl Line {
         Ok(line)
     }
 
-    /// The child sees the end of its input.
+    /// Closes the child's standard input.
     pub(super) fn close(&mut self) {
         self.0 = None;
     }
 
+    /// Sends a line to the child.
+    ///
     /// # Errors
-    /// Nobody reads it any more.
+    /// The pipe is closed.
     pub(super) fn say(&self, words: &str) -> io::Result<()> {
         let stdin = self.0.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
         say(&mut held(stdin), words)
@@ -89,7 +92,7 @@ fn say(stdin: &mut ChildStdin, words: &str) -> io::Result<()> {
     stdin.write_all(format!("{words}\n").as_bytes())
 }
 
-/// Until the line is closed or breaks.
+/// Sends heartbeats until the pipe is closed or breaks.
 fn beat(stdin: &Weak<Mutex<ChildStdin>>) {
     while let Some(line) = stdin.upgrade() {
         if say(&mut held(&line), BEAT).is_err() {
@@ -100,20 +103,20 @@ fn beat(stdin: &Weak<Mutex<ChildStdin>>) {
     }
 }
 
-/// What a keeper is started with.
+/// A keeper's parameters.
 #[derive(Clone, Debug)]
 pub struct Keeper {
     /// This program.
     pub executable: PathBuf,
     /// `controller` or `broker`.
     pub role: String,
-    /// `broker-1` …
+    /// The node's name, such as `broker-1`.
     pub name: String,
-    /// What this host holds for the run.
+    /// The run's folder on this host.
     pub run: PathBuf,
     /// The node's folder among [`NODES`].
     pub folder: PathBuf,
-    /// How long it may hear nothing: [`SILENCE_MAX`], but in tests.
+    /// The heartbeat timeout: [`SILENCE_MAX`], except in tests.
     pub silence_max: Duration,
 }
 
@@ -126,13 +129,13 @@ pub(in crate::system) enum Event {
 }
 
 impl Keeper {
-    /// Starts the node with the file that standard input begins with, and keeps it until it ends.
-    /// Gives the exit status to end with.
+    /// Reads the node's file from standard input, starts the node and supervises it until it exits.
+    /// Returns the status to exit with.
     ///
     /// Call it on the main thread: the kernel kills the node when the calling thread ends.
     ///
     /// # Errors
-    /// The system's: no file can be made, or no process.
+    /// A file cannot be created, or the process cannot be spawned.
     pub fn keep(&self) -> io::Result<u8> {
         let mut first = String::new();
         io::stdin().lock().read_line(&mut first)?;
@@ -178,7 +181,7 @@ impl Keeper {
         command.spawn()
     }
 
-    /// Passes on what is said until the node ends; whether the connection was lost instead.
+    /// Forwards commands until the node exits. Returns true if the connection was lost first.
     fn serve(&self, node: &mut Process, told: &Receiver<Event>) -> bool {
         loop {
             let line = match told.recv_timeout(self.silence_max) {
@@ -190,7 +193,7 @@ impl Keeper {
             } else if let Some(number) = line.strip_prefix(USE) {
                 let used = serde_json::to_string(&ProcessUse::of(node.id()));
                 let mut out = io::stdout().lock();
-                // Whoever asked is gone then, which the line will tell.
+                // A failed write means that the driver is gone, which the reader will detect.
                 let _ = writeln!(out, "{USE}{number} {}", used.unwrap_or_default())
                     .and_then(|()| out.flush());
             } else if line == REPLACE_DISK {
@@ -204,21 +207,22 @@ impl Keeper {
                 return false;
             } else if let Some(number) = line.strip_prefix(SIGNAL) {
                 if let Ok(number) = number.parse() {
-                    // Not waited for yet, so that its id is still its own.
+                    // The child has not been reaped, so its pid cannot have been reused.
                     signal(node.id(), number);
                     if number == libc::SIGKILL {
-                        // It ends by this, however long that takes; what it has is for its next life.
+                        // SIGKILL will end the node eventually. Its data is kept for its restart.
                         return false;
                     }
                 }
             } else if let Some(stdin) = &mut node.stdin {
-                // It fails if the node is ending.
+                // The write fails if the node is exiting.
                 let _ = say(stdin, &line);
             }
         }
     }
 
-    /// Its exit status as ours; what a signal has ended says so in words, since no status can.
+    /// Returns the node's exit status as the keeper's. Death by a signal is also explained in a
+    /// message, since a status cannot express it.
     fn explained(&self, status: ExitStatus, before: OomKills) -> u8 {
         if let Some(number) = status.signal() {
             let how = end::explain(status, false, before, OomKills::counted());
@@ -229,17 +233,17 @@ impl Keeper {
     }
 }
 
-/// Hands on the lines of standard input.
+/// Forwards the lines of standard input to `tells`.
 pub(in crate::system) fn listen(tells: Sender<Event>) -> io::Result<()> {
     let listen = move || {
         let lines = io::stdin().lock().lines().map_while(Result::ok);
-        // Nobody listens any more once the node has ended.
+        // The receiver is dropped once the node has exited.
         lines.map(Event::Said).chain([Event::Closed]).try_for_each(|event| tells.send(event))
     };
     threads::start("line", listen).map(drop)
 }
 
-/// Waits for the end of child `pid`, whose status is left to be asked for.
+/// Watches for the exit of child `pid` without reaping it.
 fn watch(pid: u32, tells: Sender<Event>) -> io::Result<()> {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidData)?;
     let watch = move || {

@@ -49,7 +49,7 @@ fn remove(folder: &Path, lock: fn(&File) -> bool) {
     if lock(&file) && is_current(&file, folder) {
         // Deleting takes long, and a driver that comes back makes the folder again.
         let aside = folder.with_extension("deleted");
-        // What cannot be removed has the run's name on it.
+        // Anything that cannot be removed still carries the run's name.
         let _ = fs::remove_dir_all(fs::rename(folder, &aside).map_or(folder, |()| &aside));
     }
 }

@@ -1,14 +1,13 @@
-//! One node as a child process: a port found, started, announced, stopped by signal, ended at the
-//! latest when its parent ends.
+//! Runs one node as a child process, which never outlives its parent.
 //!
-//! Two things see to the last: the kernel's parent-death signal, which is at once; and the child's
-//! standard input, which only the parent holds open: exec(2) of a set-user-ID program or one with
-//! file capabilities clears the signal, but nothing clears the end of a pipe.
+//! Two mechanisms ensure that. The kernel's parent-death signal acts at once, but exec(2) of a
+//! set-user-ID program or one with file capabilities clears it. The child therefore also watches
+//! its standard input, which only the parent holds open.
 //!
-//! `stdout` and `words` read its standard output and error, `end` explains its exit. Of a node on another
-//! host the child is an `ssh`, and `keep` is its other end: see [`Launch::kept`].
+//! `stdout` and `words` read its standard output and error, and `end` explains its exit. For a
+//! remote node the child is an `ssh`, and `keep` is its other end: see [`Launch::kept`].
 //!
-//! The only file of this room that says `unsafe`: two system calls std does not offer.
+//! `unsafe` is needed for system calls that std does not offer.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -35,7 +34,7 @@ pub const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a node may take to stop: it closes each of its logs with some syncs, and thousands of
 /// partitions on a slow disk take their time.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(120);
-/// How often a stopping child is looked at. No figure depends on it.
+/// How often a stopping child is polled. No figure depends on it.
 const POLL: Duration = Duration::from_millis(2);
 /// How long a keeper may take to end after its node was killed, and to say what the node has used.
 const KEEPER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,50 +42,50 @@ const KEEPER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Why a node could not be started, or ended.
 #[derive(Debug, thiserror::Error)]
 pub enum ChildError {
-    /// The process could not be made.
+    /// The process could not be spawned.
     #[error("cannot start {name}")]
     Start {
         /// The node.
         name: String,
-        /// The system's reason.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// It did not say where it listens.
+    /// The child did not announce its address, or acknowledge a command, in time.
     #[error("{name} did not listen within {}{said}", seconds(*waited))]
     Silent {
         /// The node.
         name: String,
-        /// How long.
+        /// The time waited.
         waited: Duration,
-        /// The end of its error output, led by a colon, or nothing.
+        /// The end of its error output, prefixed with a colon; may be empty.
         said: String,
     },
-    /// It said something else than where it listens.
+    /// The child printed something other than its address.
     #[error("{name} announced `{line}`: must be {{\"listening\":\"ip:port\"}}")]
     Announcement {
         /// The node.
         name: String,
-        /// What it said.
+        /// The line that it printed.
         line: String,
     },
-    /// It took no order.
+    /// The child did not accept a command.
     #[error("{name} cannot be sent a command on standard input")]
     Order {
         /// The node.
         name: String,
-        /// The system's reason.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// It ended by itself.
+    /// The child exited unexpectedly.
     #[error("{name} {how}{said}")]
     Ended {
         /// The node.
         name: String,
-        /// `ended with exit status: 3`, `was ended by SIGXFSZ: …`.
+        /// How it ended, such as `ended with exit status: 3`.
         how: String,
-        /// The end of its error output, led by a colon, or nothing.
+        /// The end of its error output, prefixed with a colon; may be empty.
         said: String,
     },
 }
@@ -94,20 +93,20 @@ pub enum ChildError {
 /// How a child is started.
 #[derive(Clone, Debug)]
 pub struct Launch {
-    /// `controller`, `broker-1` …
+    /// The node's name, such as `broker-1`.
     pub name: String,
     /// The program.
     pub executable: PathBuf,
-    /// What it is told.
+    /// The command-line arguments.
     pub arguments: Vec<OsString>,
-    /// Where its error output is kept, as far as the disk takes it; appended to.
+    /// The file to which its standard error is appended, as far as disk space allows.
     pub log: PathBuf,
-    /// Whether it takes orders on standard input: see [`Child::order`].
+    /// Whether it accepts commands on standard input: see [`Child::order`].
     pub takes_orders: bool,
     /// Its exit status after an orderly stop by SIGTERM.
     pub stopped_status: i32,
-    /// Of a node on another host, its file. The process here is then an `ssh` that runs
-    /// `ackmark keep` there, which is given the file first and signals in words.
+    /// The configuration of a remote node. The local process is then an `ssh` that runs `ackmark
+    /// keep`, which receives this file first, and then signals as text lines.
     pub kept: Option<String>,
 }
 
@@ -133,7 +132,7 @@ impl Launch {
 pub struct Child {
     launch: Launch,
     process: Process,
-    /// Its standard input, open as long as this is.
+    /// Its standard input, which closes on drop.
     line: Line,
     stdout: Stdout,
     words: LastWords,
@@ -175,14 +174,14 @@ impl Child {
                 Ok(Child { launch, process, line, stdout, words, oom_kills, was_killed: false })
             }
             Err(source) => {
-                // Without a Child nobody else would.
+                // There is no `Child` yet whose drop would kill and reap the process.
                 let _ = process.kill().and_then(|()| process.wait());
                 Err(failed(source))
             }
         }
     }
 
-    /// `broker-1` …
+    /// The node's name, such as `broker-1`.
     pub fn name(&self) -> &str {
         &self.launch.name
     }
@@ -197,7 +196,7 @@ impl Child {
         self.launch.kept.is_none()
     }
 
-    /// What it has used so far; `None` if its keeper does not say.
+    /// Its resource usage so far; `None` if its keeper does not respond.
     pub fn usage(&self) -> Option<ProcessUse> {
         if self.is_here() {
             return Some(ProcessUse::of(self.pid()));
@@ -205,10 +204,10 @@ impl Child {
         self.stdout.usage(&self.line, KEEPER_TIMEOUT)
     }
 
-    /// Waits until it says where it listens.
+    /// Waits for the child to announce its address.
     ///
     /// # Errors
-    /// [`ChildError`] if it ends, says something else, or says nothing until `patience` is over.
+    /// [`ChildError`] if it exits, prints something else, or stays silent for `patience`.
     pub fn listening(&mut self, patience: Duration) -> Result<SocketAddr, ChildError> {
         match self.stdout.lines.recv_timeout(patience) {
             Ok(line) => address(&line)
@@ -230,16 +229,16 @@ impl Child {
         }
     }
 
-    /// Where it listens, if it said so by now and [`Child::listening`] has not taken it.
+    /// The announced address, if it has arrived and [`Child::listening`] has not consumed it.
     pub fn has_announced(&mut self) -> Option<SocketAddr> {
         address(&self.stdout.lines.try_recv().ok()?)
     }
 
-    /// Gives it an order, one line, and waits until it says the line back: it is obeyed then.
+    /// Sends a one-line command, and waits for the echo that confirms its execution.
     ///
     /// # Errors
-    /// [`ChildError`] if it takes no orders, says something else, or nothing until `patience` is
-    /// over.
+    /// [`ChildError`] if the child accepts no commands, prints something else, or stays silent for
+    /// `patience`.
     pub fn order(&mut self, line: &str, patience: Duration) -> Result<(), ChildError> {
         let name = self.launch.name.clone();
         let written = match self.launch.takes_orders {
@@ -276,18 +275,18 @@ impl Child {
         }
     }
 
-    /// Asks it to stop (SIGTERM); returns at once. One that ended is left alone: once it was waited
-    /// for, its id may be another process's.
+    /// Sends SIGTERM without waiting. A reaped child is skipped, because its pid may have been
+    /// reused.
     pub fn ask_to_stop(&mut self) {
         self.signal(libc::SIGTERM);
     }
 
-    /// Takes the CPU from it (SIGSTOP) until [`Child::resume`]; sockets and files stay open.
+    /// Suspends the process (SIGSTOP) until [`Child::resume`]; sockets and files stay open.
     pub fn pause(&mut self) {
         self.signal(libc::SIGSTOP);
     }
 
-    /// Lets it go on (SIGCONT).
+    /// Resumes the process (SIGCONT).
     pub fn resume(&mut self) {
         self.signal(libc::SIGCONT);
     }
@@ -301,8 +300,8 @@ impl Child {
         }
     }
 
-    /// Waits for the end of a child that was asked to stop; kills it when `deadline` passes first.
-    /// A complaint if it did not end in an orderly way.
+    /// Waits for a stopping child, and kills it at `deadline`. Returns a warning unless it exited
+    /// cleanly.
     pub fn stopped(mut self, deadline: Instant) -> Option<String> {
         loop {
             match self.process.try_wait() {
@@ -358,8 +357,7 @@ impl Drop for Child {
     }
 }
 
-/// Asks all to stop, then waits for each. What did not end in an orderly way is named in the
-/// answer.
+/// Asks all children to stop, then waits for each. Returns a warning for each unclean exit.
 pub fn stop_all(children: impl IntoIterator<Item = Child>) -> Vec<String> {
     let mut children: Vec<Child> = children.into_iter().collect();
     let deadline = Instant::now() + STOP_TIMEOUT;
@@ -367,11 +365,11 @@ pub fn stop_all(children: impl IntoIterator<Item = Child>) -> Vec<String> {
     children.into_iter().filter_map(|child| child.stopped(deadline)).collect()
 }
 
-/// Addresses for nodes that others must know before they listen, and that are theirs again after a
-/// restart. They were free a moment ago, and differ: each is held until all are found.
+/// Finds `count` distinct free addresses, for nodes whose address must be known in advance and
+/// survive a restart. The ports are released on return.
 ///
 /// # Errors
-/// The system's, if no port is left.
+/// No port is available.
 pub fn free_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {
     let held: io::Result<Vec<_>> = (0..count).map(|_| TcpListener::bind((ip, 0))).collect();
     held?.iter().map(TcpListener::local_addr).collect()
@@ -409,7 +407,7 @@ pub fn end_with_parent(command: &mut Command, number: libc::c_int) {
     unsafe { command.pre_exec(before_exec) };
 }
 
-/// Sends a signal to a child that has not been waited for yet, so that its id is still its own.
+/// Signals a child. It must not have been reaped, or its pid might belong to another process.
 fn signal(pid: u32, number: libc::c_int) {
     let Ok(pid) = libc::pid_t::try_from(pid) else { return };
     // SAFETY: kill takes two integers; the process is this one's unreaped child.

@@ -1,4 +1,4 @@
-//! On shell scripts instead of nodes.
+//! Tests child processes with shell scripts in place of nodes.
 
 use std::fs;
 use std::path::Path;

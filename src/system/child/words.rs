@@ -1,5 +1,5 @@
-//! What a child says on standard error: read from a pipe, so that neither a full disk nor a limit
-//! on its files keeps its last words from the message about its end.
+//! Captures a child's standard error through a pipe, so that its last lines reach the error message
+//! even with a full disk or a file size limit.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use crate::measure::threads;
 
-/// Bytes of its words that are kept; a message repeats less.
+/// The bytes of error output that are kept. An error message quotes fewer.
 const KEPT_BYTES: usize = 16 << 10;
-/// Lines that a message repeats.
+/// The most lines that an error message quotes.
 const LINES_MAX: usize = 12;
-/// How long the words of a child that has ended are waited for: its pipe may be held open by a
-/// process that it started.
+/// How long to wait for an exited child's remaining output. A process that it started may hold the
+/// pipe open.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The end of a child's standard error.
@@ -36,11 +36,10 @@ struct Heard {
 }
 
 impl LastWords {
-    /// Listens on a thread of its own until the other end is closed, and copies what it hears to
-    /// `log`.
+    /// Reads `output` on a thread until it closes, and copies it to `log`.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// The thread cannot be spawned.
     pub(super) fn keep(output: Option<ChildStderr>, log: File) -> io::Result<LastWords> {
         let shared = Arc::new(Shared::default());
         let listener = shared.clone();
@@ -54,12 +53,12 @@ impl LastWords {
         Ok(LastWords { shared })
     }
 
-    /// Its last lines until now, led by `:\n`; empty if it said nothing.
+    /// The latest lines, prefixed with `:\n`; empty if there was no output.
     pub(super) fn so_far(&self) -> String {
         last_lines(&self.shared.held().text)
     }
 
-    /// As [`LastWords::so_far`] for a child that has ended: all it said is waited for.
+    /// As [`LastWords::so_far`], but first waits for the rest of an exited child's output.
     pub(super) fn at_the_end(&self) -> String {
         let heard = self.shared.held();
         let over = self.shared.has_ended.wait_timeout_while(heard, END_TIMEOUT, |it| !it.is_over);
@@ -87,8 +86,8 @@ impl Shared {
             let surplus = heard.text.len().saturating_sub(KEPT_BYTES);
             heard.text.drain(..surplus);
             drop(heard);
-            // The disk may be full, which may be what the child is telling; the words are kept
-            // above.
+            // The disk may be full, which the child may be reporting. Its output is also kept in
+            // memory.
             let _ = log.write_all(said);
         }
     }

@@ -59,7 +59,7 @@ impl Cluster {
         self.distance().map(|distance| distance.arguments(site, controllers)).unwrap_or_default()
     }
 
-    /// The relay's address for everybody who connects to node `id`; `None` without a relay.
+    /// The relay address that all connections to node `id` share; `None` without a relay.
     pub(super) fn shared_door(&mut self, id: BrokerId) -> io::Result<Option<SocketAddr>> {
         let to = End::Node(id);
         let door = |relay: &mut Relay| relay.address(to).map_or_else(|| relay.door(None, to), Ok);

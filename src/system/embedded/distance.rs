@@ -19,7 +19,7 @@ use crate::types::BrokerId;
 pub(crate) struct Distance {
     pub(crate) zones: Zones,
     zone_rtt: Duration,
-    /// As advertised, in order of their ids.
+    /// The brokers' advertised addresses, in id order.
     brokers: Vec<SocketAddr>,
     driver: Installed,
     relayed: Vec<Arc<Link>>,
@@ -49,7 +49,8 @@ impl Distance {
         self.driver = Installed::new(&self.routes(Site::Driver, &[]));
     }
 
-    /// For the node at `from`, which reaches the controllers at these addresses.
+    /// The link delay arguments of the node at `from`, which reaches the controllers at these
+    /// addresses.
     pub(super) fn arguments(&self, from: Site, controllers: &[SocketAddr]) -> Vec<OsString> {
         self.routes(from, controllers).into_iter().flat_map(Route::arguments).collect()
     }

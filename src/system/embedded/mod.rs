@@ -1,7 +1,7 @@
-//! Controllers and their brokers as child processes on loopback, in a folder of their own, or on
+//! Runs controllers and brokers as child processes, on loopback in their own folder or on
 //! [`super::hosts`].
 //!
-//! What stands in their node files is `node_files`'.
+//! `node_files` generates their configuration.
 
 use std::ffi::OsString;
 use std::fs;
@@ -38,9 +38,9 @@ pub use plan::Plan;
 
 /// How long Kafka's nodes may take to listen: quiet cores take ten seconds for all four.
 const KAFKA_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long a broker may take to say who is there.
+/// The timeout of a metadata request.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
-/// Between two looks at who is there.
+/// The interval between metadata polls.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
 /// Why a cluster could not be started, or failed.
@@ -49,9 +49,9 @@ pub enum ClusterError {
     /// A folder or file of the cluster could not be made.
     #[error("cannot create {}", path.display())]
     Files {
-        /// What.
+        /// The affected path.
         path: PathBuf,
-        /// The system's reason.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
@@ -64,13 +64,13 @@ pub enum ClusterError {
     /// A node failed.
     #[error(transparent)]
     Child(#[from] ChildError),
-    /// A disk that can lose its page cache cannot be had.
+    /// A loop disk, which can simulate power loss, could not be set up.
     #[error(transparent)]
     LoopDisk(#[from] LoopDiskError),
-    /// The relay cannot be had.
+    /// The relay could not be set up.
     #[error("the harness's TCP relay")]
     Relay(#[source] io::Error),
-    /// There is no Kafka to start.
+    /// Kafka's jars were not found.
     #[error("{} holds no Apache Kafka: `ackmark fetch-kafka` or `make kafka` fetches it", folder.display())]
     NoKafka {
         /// Where its jars should be.
@@ -82,11 +82,11 @@ pub enum ClusterError {
     /// Brokers did not come back.
     #[error("{seen} of {brokers} brokers are in the cluster after {} s", waited.as_secs())]
     Incomplete {
-        /// Unfenced ones.
+        /// The number of unfenced brokers.
         seen: usize,
-        /// Those there should be.
+        /// The expected number of brokers.
         brokers: usize,
-        /// How long.
+        /// The time waited.
         waited: Duration,
     },
 }
@@ -96,14 +96,14 @@ pub enum ClusterError {
 pub struct Cluster {
     system: SystemKind,
     folder: PathBuf,
-    /// Of the brokers; absolute, or relative to `folder`.
+    /// The brokers' data directories, absolute or relative to `folder`.
     data_dirs: Box<[PathBuf]>,
     controllers: Vec<Member>,
     brokers: Vec<Member>,
     relay: Option<Relay>,
     distance: Option<Box<Distance>>,
     placement: Box<Placement>,
-    /// After the members: they go first, and with them their open files.
+    /// Declared after the members, so that their processes and open files are dropped first.
     disks: Vec<(BrokerId, LoopDisk)>,
 }
 
@@ -121,7 +121,7 @@ impl Cluster {
         Cluster::start_beside(plan, 1)
     }
 
-    /// As [`Cluster::start`]; pinning leaves cores for so many producer threads.
+    /// As [`Cluster::start`]; pinning leaves cores for `threads` producer threads.
     pub(crate) fn start_beside(plan: &Plan<'_>, threads: usize) -> Result<Cluster, ClusterError> {
         let folder = &plan.folder;
         let data_dirs = plan.create_folders()?;
@@ -175,7 +175,7 @@ impl Cluster {
         }
         cluster.look()?;
         if plan.hosts.is_some() {
-            // Their clocks are asked for before the first record.
+            // All brokers must be up, because their clocks are read before the first record.
             cluster.await_complete(START_TIMEOUT)?;
         }
         Ok(cluster)
@@ -213,27 +213,27 @@ impl Cluster {
         Confinement::to(&self.placement.driver).map_err(cannot_pin)
     }
 
-    /// Whose nodes it has.
+    /// Whether the nodes are ackmark's or Kafka's.
     pub fn system(&self) -> SystemKind {
         self.system
     }
 
-    /// What a topic is told so that its acknowledged records have reached what `durability` says:
-    /// nodes of this program know from their start.
+    /// The topic setting that gives Kafka this `durability`. ackmark's brokers need none, since
+    /// they are started with their mode.
     pub fn durability_settings(&self, durability: DurabilityMode) -> Option<(String, String)> {
         let is_told = self.system == SystemKind::Kafka && durability.is_synced();
         is_told.then(|| (kafka::FLUSH_KEY.to_owned(), "1".to_owned()))
     }
 
-    /// Whether its topics can be told `key`.
+    /// Whether topics accept the setting `key`.
     pub fn knows(&self, key: &str) -> bool {
         self.system == SystemKind::Ackmark
             || kafka::TOPIC_KEYS.contains(&key)
             || key == kafka::RETENTION_KEY
     }
 
-    /// All controllers, listening, in order of their ids. The first one names the voters and stands
-    /// as their leader at once: it starts last, when the others are there to vote.
+    /// Starts all controllers and waits until they listen. The first one names the voters and
+    /// campaigns at once, so it starts last, when the others can vote.
     fn start_controllers(&mut self, plan: &Plan<'_>) -> Result<(), ClusterError> {
         let count = plan.settings.controllers;
         let ids = (defaults::CONTROLLER_NODE_ID..).map(BrokerId);
@@ -282,7 +282,7 @@ impl Cluster {
     pub fn bootstrap(&self) -> SocketAddr {
         let nobody = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let up = self.brokers.iter().find(|broker| broker.address().is_some());
-        // Only Kafka's own nodes use its doors.
+        // With Kafka, only the nodes use the relay, and clients connect directly.
         let relayed = up.zip(self.relay.as_ref()).filter(|_| self.system == SystemKind::Ackmark);
         let door = relayed.and_then(|(broker, relay)| relay.address(End::Node(broker.id)));
         door.or(up.and_then(Member::address)).unwrap_or(nobody)
@@ -298,7 +298,7 @@ impl Cluster {
         self.brokers.iter().find(|broker| broker.id == id)
     }
 
-    /// Holds a broker's partitions.
+    /// The directory that holds a broker's partitions.
     pub fn data_dir(&self, broker: BrokerId) -> PathBuf {
         let name = PathBuf::from(format!("broker-{broker}"));
         self.folder.join(self.data_dirs.iter().find(|it| it.ends_with(&name)).unwrap_or(&name))
@@ -319,7 +319,7 @@ impl Cluster {
         self.controllers.iter_mut().chain(&mut self.brokers).find(|member| member.id == id)
     }
 
-    /// The files in which its brokers tell what happens to ISRs; Kafka's tell nothing.
+    /// The brokers' ISR event logs. Kafka's brokers write none.
     pub fn events_files(plan: &Plan<'_>) -> Vec<PathBuf> {
         if plan.kafka.is_some() {
             return Vec::new();
@@ -349,7 +349,7 @@ impl Cluster {
         members.try_for_each(Member::check_running)
     }
 
-    /// Takes note of where restarted nodes listen, and has the relay lead there.
+    /// Polls restarted nodes for their addresses, and points the relay at them.
     ///
     /// # Errors
     /// [`ClusterError::Relay`].
@@ -388,7 +388,7 @@ impl Cluster {
         }
     }
 
-    /// What brokers say of `topic`, if all of them say the same.
+    /// The description of `topic`, if all brokers agree on it.
     pub fn ask_all(&self, topic: &str) -> Option<Description> {
         let ask = |broker: &Member| describe(broker.address()?, Some(topic), REQUEST_TIMEOUT);
         let mut answers = self.brokers.iter().map(ask);
@@ -396,13 +396,13 @@ impl Cluster {
         answers.all(|answer| answer.as_ref() == Some(&first)).then_some(first)
     }
 
-    /// What the first broker that answers says of the cluster and of `topic`.
+    /// The description of the cluster and `topic` from the first broker that responds.
     pub fn ask(&self, topic: Option<&str>) -> Option<Description> {
         let mut addresses = self.brokers.iter().filter_map(Member::address);
         addresses.find_map(|address| describe(address, topic, REQUEST_TIMEOUT))
     }
 
-    /// Stops all nodes, brokers first. What did not stop in an orderly way is named in the answer.
+    /// Stops all nodes, brokers first. Returns a warning for each unclean exit.
     pub fn stop(self) -> Vec<String> {
         let mut complaints = stop_all(self.brokers.into_iter().filter_map(Member::into_child));
         complaints.extend(stop_all(self.controllers.into_iter().filter_map(Member::into_child)));

@@ -1,4 +1,4 @@
-//! What a cluster is started from, and where its nodes are to listen.
+//! A cluster's launch parameters and its nodes' addresses.
 
 use std::fs;
 use std::io;
@@ -15,40 +15,40 @@ use crate::system::layout;
 use crate::system::node_files::{BROKER_ADDRESS, CONTROLLER_ADDRESS};
 use crate::types::{DurabilityMode, EngineKind};
 
-/// What a cluster is started from.
+/// A cluster's launch parameters.
 #[derive(Clone, Debug)]
 pub struct Plan<'a> {
     /// This program.
     pub executable: &'a Path,
     /// The cluster's own folder; made here, must not exist.
     pub folder: PathBuf,
-    /// As the workload says.
+    /// The workload's cluster settings.
     pub settings: &'a Settings,
     /// Event loop of the brokers. `Uring` means `epoll` if that is the first engine of `settings`.
     pub engine: EngineKind,
     /// Durability mode of the brokers.
     pub durability: DurabilityMode,
-    /// What else the matrix varies.
+    /// The other settings that the matrix varies.
     pub variant: ClusterVariant,
     /// Whether connections run through the harness's relay, so that links can be cut.
     pub relayed: bool,
-    /// Whether brokers take orders that make their disks fail.
+    /// Whether brokers accept commands that make their disks fail.
     pub fault_control: bool,
-    /// Whether brokers serve groups without rounds.
+    /// Whether brokers serve KIP-848 groups.
     pub reconciles: bool,
     /// Size of the loop disk each broker gets, so that its page cache can be lost; `None` for none.
     pub loop_disk_bytes: Option<u64>,
-    /// The nodes serve metrics on the ports that follow, if it is there.
+    /// If set, the nodes serve metrics on the ports after this one.
     pub metrics: Option<SocketAddr>,
-    /// Starts Kafka's nodes from these instead of this program's. Of the rest they take the folder
-    /// and the settings.
+    /// If set, Kafka's nodes are started from these jars instead of ackmark's. They use the plan's
+    /// folder and settings.
     pub kafka: Option<&'a Jars>,
-    /// Where the nodes run, if not on this machine; the folder then holds what they say.
+    /// The remote hosts of the nodes, if any. The local folder then holds the nodes' output.
     pub hosts: Option<&'a Hosts>,
 }
 
 impl<'a> Plan<'a> {
-    /// The cluster of a workload's first cell, which nothing harms or watches.
+    /// The cluster of a workload's first cell, without fault injection or metrics.
     pub fn plain(workload: &'a Workload, executable: &'a Path, folder: PathBuf) -> Plan<'a> {
         let cell = workload.cells()[0];
         Plan {
@@ -84,7 +84,7 @@ impl<'a> Plan<'a> {
         Ok((1..=self.settings.brokers).map(|id| self.data_dir(&format!("broker-{id}"))).collect())
     }
 
-    /// Where its brokers are to listen.
+    /// The brokers' listen addresses.
     pub(in crate::system) fn broker_seats(&self) -> io::Result<Vec<SocketAddr>> {
         let count = self.settings.brokers;
         match self.hosts {
@@ -93,7 +93,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Where its controllers are to listen.
+    /// The controllers' listen addresses.
     pub(in crate::system) fn controller_seats(&self) -> io::Result<Vec<SocketAddr>> {
         let count = self.settings.controllers;
         match self.hosts {

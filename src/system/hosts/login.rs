@@ -14,8 +14,8 @@ use crate::config::hosts::Host;
 use crate::system::child::keep::NODES;
 use crate::system::child::{Launch, banner, end_with_parent};
 
-/// Nobody is there to type a password; a connection that is silent for 15 s is lost; and none may
-/// stay behind to be shared.
+/// Options of ssh: no password prompt, a connection counts as lost after 15 s of silence, and no
+/// shared connection persists.
 const OPTIONS: [&str; 5] = [
     "BatchMode=yes",
     "ConnectTimeout=10",
@@ -40,12 +40,12 @@ impl Login {
         Login { host: host.clone(), ssh_config: ssh_config.map(Path::to_owned), folders }
     }
 
-    /// The copy of this program, as a word of a shell.
+    /// The shell-quoted path of this program's remote copy.
     pub(super) fn program(&self) -> String {
         quoted(&self.folders[0].join("ackmark"))
     }
 
-    /// `name` in each distinct folder, as words of a shell.
+    /// The shell-quoted paths of `name` in each distinct folder.
     fn in_each(&self, name: &str) -> String {
         let folders = BTreeSet::from_iter(&self.folders);
         Vec::from_iter(folders.iter().map(|folder| quoted(&folder.join(name)))).join(" ")
@@ -173,7 +173,7 @@ fn why_not_executed(directory: &Path, status: i32, stderr: &str) -> String {
     if said.is_empty() { cause } else { format!("{cause} ({said})") }
 }
 
-/// As one word of a shell.
+/// Quotes `path` as one shell word.
 pub(super) fn quoted(path: &Path) -> String {
     format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"))
 }

@@ -34,7 +34,7 @@ use crate::environment::host_facts::HostFacts;
 use crate::measure::threads;
 use crate::types::BrokerId;
 
-/// Controllers' ports begin so much after the brokers'.
+/// The offset of the controllers' ports from the brokers'.
 const CONTROLLER_PORTS_AFTER: u16 = 100;
 /// How long a run waits for a host whose connection was lost.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
@@ -74,7 +74,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Ports {
     reserved: Vec<Weak<u16>>,
-    /// Shown to be reachable.
+    /// The addresses that passed the reachability check.
     reached: BTreeSet<SocketAddr>,
 }
 
@@ -137,7 +137,7 @@ impl Hosts {
         self.shared.clear()
     }
 
-    /// In the order of the host file.
+    /// The hosts, in the order of the host file.
     pub(crate) fn machines(&self) -> &[Machine] {
         &self.shared.machines
     }
@@ -162,7 +162,7 @@ impl Hosts {
         self.send(request).into_iter().try_for_each(|pending| pending.wait_for(doing))
     }
 
-    /// One for each host whose connection was lost.
+    /// A warning for each host whose connection was lost.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         self.machines().iter().filter_map(|machine| machine.remote.warning())
     }
@@ -321,7 +321,7 @@ impl Hosts {
         let doing = format!("read the log of broker {id}");
         let failed = |error: io::Error| HostError::new(&login.host.ssh, &doing, error);
         let (theirs, mut ours) = io::pipe().map_err(failed)?;
-        // Less than a pipe holds, so that nobody needs to read it yet.
+        // The input fits the pipe's buffer, so this write does not block.
         ours.write_all(question).map_err(failed)?;
         drop(ours);
         login.run(&doing, &script, theirs.into())

@@ -1,4 +1,4 @@
-//! What the driver has done and measured on a remote host, other than running nodes.
+//! Performs the driver's operations and measurements on a remote host, other than running nodes.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -41,7 +41,8 @@ pub(crate) enum HostRequest {
     NoDirect {
         folder: usize,
     },
-    /// Greets whoever connects to `address`. Responds with whether it is on no interface.
+    /// Listens at `address` and greets each connection. The response says whether the address is on
+    /// no local interface.
     Listen {
         address: SocketAddr,
         greeting: String,
@@ -122,7 +123,7 @@ impl Agent {
         }
     }
 
-    /// Stops everything else.
+    /// Stops everything except the device monitor, which it returns.
     pub(super) fn into_devices(self) -> Monitor {
         self.devices
     }

@@ -66,7 +66,7 @@ fn respond(agent: &mut Agent) -> io::Result<()> {
         Ok(Event::Said(line)) => Ok(line),
         _ => Err(io::Error::other(LOST)),
     };
-    // In place of a node's file.
+    // Skips the line that would carry a node's file.
     next()?;
     loop {
         let line = next()?;

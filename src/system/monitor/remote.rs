@@ -19,7 +19,7 @@ use crate::system::hosts::login::Login;
 
 /// Writing back a large page cache takes minutes; ssh notices a lost host much sooner.
 const TIMEOUT: Duration = Duration::from_secs(600);
-/// Between two checks of an idle connection.
+/// How often an idle connection is checked.
 const POLL: Duration = Duration::from_millis(200);
 /// After a failed attempt to connect, requests fail at once for this long.
 const BACKOFF: Duration = Duration::from_secs(1);
@@ -42,9 +42,9 @@ enum Message {
 #[derive(Debug, Default)]
 struct Health {
     losses: usize,
-    /// Set while it is lost.
+    /// When the connection was lost; `None` while it is up.
     lost_at: Option<Instant>,
-    /// Why the last request that got no response did not.
+    /// The error of the last request that got no response.
     failure: Option<HostError>,
 }
 
@@ -93,7 +93,7 @@ impl Remote {
         locked(&self.health).lost_at.map_or(Duration::ZERO, |at| at.elapsed())
     }
 
-    /// What a result must say if the connection was ever lost.
+    /// The result's warning if the connection was ever lost.
     pub(in crate::system) fn warning(&self) -> Option<String> {
         let health = locked(&self.health);
         let lost = format!("the connection to the monitor on {} was lost", self.host);

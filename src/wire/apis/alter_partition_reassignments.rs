@@ -1,5 +1,5 @@
-//! AlterPartitionReassignments (45): other replicas for partitions, or an end to a move.
-//! `kafka-reassign-partitions` sends it.
+//! AlterPartitionReassignments (45): starts or cancels reassignments. `kafka-reassign-partitions`
+//! sends it.
 
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,

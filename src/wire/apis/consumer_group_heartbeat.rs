@@ -1,6 +1,6 @@
-//! ConsumerGroupHeartbeat (68): a member of a group without rounds (KIP-848) says what it processes
-//! and is told what to process. A member of this product says in a tagged field when it is missed,
-//! which Kafka has as a setting of the broker.
+//! ConsumerGroupHeartbeat (68): a member of a KIP-848 group reports its partitions and receives its
+//! assignment. ackmark's members send their session timeout in a tagged field; in Kafka it is a
+//! broker setting.
 
 use std::time::Duration;
 

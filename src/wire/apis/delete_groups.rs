@@ -1,4 +1,4 @@
-//! DeleteGroups (42): forgets groups and their offsets.
+//! DeleteGroups (42): deletes groups and their offsets.
 
 use kafka_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 

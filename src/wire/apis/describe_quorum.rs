@@ -9,7 +9,7 @@ pub(super) type Response = DescribeQuorumResponse;
 
 pub(super) const SPEC: Spec = Spec::new(55, versions(0, 2), 0, Served::Both);
 
-/// The client id under which a voter asks another: whoever is asked so asks nobody else.
+/// The client id of requests between voters. Such a request is not forwarded again.
 pub const QUORUM_VOTER_CLIENT_ID: &str = "ackmark-voter";
 
 const QUORUM_REPLICA: Shape = shape!({

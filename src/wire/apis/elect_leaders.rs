@@ -23,9 +23,9 @@ pub struct ElectLeadersRequest {
     /// 0 preferred, 1 unclean, 2 longest log (balanced), 3 longest log (proactive), 4 designated;
     /// as sent, known or not.
     pub election_type: i8,
-    /// For which partitions; `None` is all.
+    /// The partitions to elect leaders for; `None` means all.
     pub topics: Option<Vec<ElectLeadersTopic>>,
-    /// How long the asking side is ready to wait, in milliseconds.
+    /// The request's timeout, in milliseconds.
     pub timeout_ms: i32,
 }
 
@@ -43,7 +43,7 @@ pub struct ElectLeadersTopic {
 /// An ElectLeaders response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ElectLeadersResponse {
-    /// For the request as a whole; versions before 1 do not carry it.
+    /// The top-level error (from version 1).
     pub error: ErrorCode,
     /// The outcomes by topic.
     pub topics: Vec<ElectLeadersTopicResponse>,
@@ -58,14 +58,14 @@ pub struct ElectLeadersTopicResponse {
     pub partitions: Vec<ElectLeadersOutcome>,
 }
 
-/// What became of one partition.
+/// The election result for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ElectLeadersOutcome {
-    /// Which.
+    /// The partition index.
     pub partition: PartitionId,
-    /// Why not, or none.
+    /// The partition's error code.
     pub error: ErrorCode,
-    /// In words.
+    /// The error message.
     pub message: Option<StrBytes>,
 }
 

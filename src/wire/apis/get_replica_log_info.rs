@@ -14,14 +14,14 @@ pub(super) const SPEC: Spec = Spec::new(93, versions(0, 0), 0, Served::Broker).u
 /// A GetReplicaLogInfo request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaLogInfoRequest {
-    /// About which replicas; `None` is all that the broker has.
+    /// The replicas to describe; `None` means all that the broker has.
     pub topics: Option<Vec<(TopicId, Vec<PartitionId>)>>,
 }
 
 /// A GetReplicaLogInfo response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaLogInfoResponse {
-    /// The life of the broker that answers; `None` if it is not registered.
+    /// The responding broker's epoch; `None` if it is not registered.
     pub broker_epoch: Option<BrokerEpoch>,
     /// Replicas were left out because there are too many for one response.
     pub has_more_data: bool,
@@ -40,7 +40,7 @@ pub struct ReplicaLogInfo {
     pub current_leader_epoch: Option<LeaderEpoch>,
     /// Log end offset.
     pub log_end_offset: Offset,
-    /// Why the rest is meaningless, or none.
+    /// The error code. After an error, the other fields are meaningless.
     pub error: ErrorCode,
 }
 

@@ -1,5 +1,5 @@
-//! Heartbeat (12): a member tells its coordinator that it lives. The answer may say, in a tagged
-//! field of this product, that the member's JoinGroup has arrived and waits for the others
+//! Heartbeat (12): a member renews its session with its coordinator. The response may say, in a
+//! tagged field of this product, that the member's JoinGroup has arrived and waits for the others
 //! (spec/rebalancing.md 6.3).
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! LeaveGroup (13): members go, or are removed by name.
+//! LeaveGroup (13): members leave a group, or are removed by name.
 
 use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 

@@ -77,7 +77,7 @@ use super::api::Spec;
 use super::body::{Body, Encoder, Message};
 use super::error::WireError;
 
-/// What every API's file needs.
+/// The imports that all API files share.
 mod prelude {
     pub(super) use crate::wire::api::{Served, Spec, versions};
     pub(super) use crate::wire::body::{Body, Encoder, Message};
@@ -135,7 +135,7 @@ macro_rules! apis {
         }
 
         impl Request {
-            /// Whose request it is.
+            /// The request's API.
             pub fn api(&self) -> ApiKey {
                 match self {
                     $(Request::$name(_) => ApiKey::$name,)*
@@ -178,7 +178,7 @@ macro_rules! apis {
         }
 
         impl Response {
-            /// Whose response it is.
+            /// The response's API.
             pub fn api(&self) -> ApiKey {
                 match self {
                     $(Response::$name(_) => ApiKey::$name,)*
@@ -240,27 +240,27 @@ apis! {
     ListOffsets in list_offsets;
     /// Brokers, topics, leaders.
     Metadata in metadata;
-    /// How far a group has got.
+    /// Commits a group's offsets.
     OffsetCommit in offset_commit;
-    /// Where groups go on.
+    /// Reads a group's committed offsets.
     OffsetFetch in offset_fetch;
     /// Which broker coordinates a group.
     FindCoordinator in find_coordinator;
     /// A member takes part in its group's next generation.
     JoinGroup in join_group;
-    /// A member lives.
+    /// A group member renews its session.
     Heartbeat in heartbeat;
-    /// Members go.
+    /// Members leave a group.
     LeaveGroup in leave_group;
-    /// An assignment is handed in, and each member gets its part.
+    /// The group leader submits the assignment, and each member receives its part.
     SyncGroup in sync_group;
     /// Groups with their members.
     DescribeGroups in describe_groups;
     /// The groups one broker coordinates.
     ListGroups in list_groups;
-    /// How a client wants to log in.
+    /// Negotiates the SASL mechanism.
     SaslHandshake in sasl_handshake;
-    /// What a listener serves.
+    /// Lists the APIs and versions that a listener serves.
     ApiVersions in api_versions;
     /// Creates topics.
     CreateTopics in create_topics, forwarded Request;
@@ -274,19 +274,19 @@ apis! {
     DescribeConfigs in describe_configs;
     /// How much replicas have on disk.
     DescribeLogDirs in describe_log_dirs;
-    /// One message of a login.
+    /// One step of a SASL exchange.
     SaslAuthenticate in sasl_authenticate;
-    /// Forgets groups.
+    /// Deletes groups.
     DeleteGroups in delete_groups;
     /// Asks for elections; version 3, with elections by log and by name, is KIP-966's.
     ElectLeaders in elect_leaders, forwarded Request;
     /// Changes single settings of topics and of the cluster.
     IncrementalAlterConfigs in incremental_alter_configs, forwarded Request;
-    /// Other replicas for partitions.
+    /// Starts or cancels partition reassignments.
     AlterPartitionReassignments in alter_partition_reassignments, forwarded Request;
     /// Replicas that are being moved.
     ListPartitionReassignments in list_partition_reassignments;
-    /// Forgets a group's offsets.
+    /// Deletes a group's offsets.
     OffsetDelete in offset_delete;
     /// The metadata log's voters and how far each is.
     DescribeQuorum in describe_quorum, forwarded Request;
@@ -298,11 +298,11 @@ apis! {
     DescribeCluster in describe_cluster;
     /// A broker introduces itself to the controller.
     BrokerRegistration in broker_registration;
-    /// A broker tells the controller that it lives.
+    /// A broker renews its session with the controller.
     BrokerHeartbeat in broker_heartbeat;
     /// A block of producer ids for one broker.
     AllocateProducerIds in allocate_producer_ids;
-    /// A member of a group without rounds lives, and is told what to process (KIP-848).
+    /// A group member renews its session and receives its assignment (KIP-848).
     ConsumerGroupHeartbeat in consumer_group_heartbeat;
     /// Topics page by page, with eligible leader replicas.
     DescribeTopicPartitions in describe_topic_partitions;

@@ -1,4 +1,4 @@
-//! OffsetCommit (8): how far a group has got.
+//! OffsetCommit (8): commits a group's offsets.
 
 use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 

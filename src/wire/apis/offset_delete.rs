@@ -1,4 +1,4 @@
-//! OffsetDelete (47): forgets a group's offsets of some partitions.
+//! OffsetDelete (47): deletes a group's offsets of some partitions.
 
 use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 

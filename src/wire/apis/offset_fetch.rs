@@ -1,4 +1,4 @@
-//! OffsetFetch (9): where groups go on; several groups at once from version 8.
+//! OffsetFetch (9): reads committed offsets; several groups at once from version 8.
 
 use kafka_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 

@@ -1,4 +1,4 @@
-//! Produce (0): appends batches. By hand: records are never copied.
+//! Produce (0): appends batches. It has its own codec, so that records are never copied.
 //!
 //! Hot path: encoding makes one buffer for everything but the records, and one list of pieces.
 
@@ -27,7 +27,7 @@ pub(super) const SPEC: Spec = Spec::new(0, versions(3, 12), 9, Served::Broker).a
 /// The least size of a topic and of a partition in a request.
 const ELEMENT_BYTES_MIN: [usize; 2] = [2, 5];
 
-/// Appends batches. Versions 3 to 12 carry the same fields, but for `wants_stamps`.
+/// Appends batches. Versions 3 to 12 carry the same fields, except for `wants_stamps`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceRequest {
     /// Set by transactional producers, which this product does not serve.
@@ -57,7 +57,7 @@ pub struct ProduceTopic {
 pub struct ProducePartition {
     /// The partition index.
     pub partition: PartitionId,
-    /// One record batch, not yet looked at; empty if the client sent null. Shares the frame's
+    /// One record batch, not yet validated; empty if the client sent null. Shares the frame's
     /// memory after decoding.
     pub records: Bytes,
 }
@@ -74,7 +74,7 @@ pub(crate) struct FlatProduce {
 /// The response to a [`ProduceRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceResponse {
-    /// By topic, in request order.
+    /// The results for each topic, in request order.
     pub topics: Vec<ProduceTopicResponse>,
 }
 
@@ -83,7 +83,7 @@ pub struct ProduceResponse {
 pub struct ProduceTopicResponse {
     /// Its name.
     pub name: StrBytes,
-    /// By partition.
+    /// The results for each partition.
     pub partitions: Vec<ProducePartitionResponse>,
 }
 
@@ -100,7 +100,7 @@ pub struct ProducePartitionResponse {
     pub log_start_offset: Option<Offset>,
     /// A description of the error (from version 8).
     pub error_message: Option<StrBytes>,
-    /// Who leads instead, if this broker does not (from version 10).
+    /// The current leader, if it is another broker (from version 10).
     pub current_leader: Option<CurrentLeader>,
     /// The batch's stage timestamps (flexible versions, this product only).
     pub stamps: Option<BrokerStamps>,

@@ -22,10 +22,10 @@ use super::writer::Writer;
 /// The only frame version there is. (A comment in Kafka says 0, its code writes 1.)
 const FRAME_VERSION: u32 = 1;
 
-/// Why bytes are no metadata record.
+/// Why a metadata record could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum MetadataRecordError {
-    /// Written in a way this product does not know.
+    /// The frame version is unknown.
     #[error("metadata record frame version {0}: only 1 is known")]
     FrameVersion(u32),
     /// A record this product does not apply.
@@ -33,7 +33,7 @@ pub enum MetadataRecordError {
     UnknownType {
         /// Its api key.
         api: u32,
-        /// As found.
+        /// The version found in the record.
         version: u32,
     },
     /// A newer version of a known record.
@@ -41,7 +41,7 @@ pub enum MetadataRecordError {
     UnknownVersion {
         /// Its api key.
         api: u32,
-        /// As found.
+        /// The version found in the record.
         version: u32,
         /// The newest known.
         version_max: u32,
@@ -49,9 +49,9 @@ pub enum MetadataRecordError {
     /// The bytes break the schema.
     #[error("metadata record, byte {at}: {problem}")]
     Malformed {
-        /// Where in the value.
+        /// The byte position in the value.
         at: usize,
-        /// What is wrong.
+        /// The decoding problem.
         problem: Problem,
     },
 }
@@ -235,7 +235,7 @@ fn read_preamble(reader: &mut Reader<'_>) -> Result<(u32, u32, u32), Problem> {
 
 fn read_body(reader: &mut Reader<'_>, api: Api, version: u32) -> Result<Record, Problem> {
     let record = match api {
-        // These end with tagged fields that they know.
+        // These readers consume their own tagged fields.
         Api::RegisterBroker => {
             return registration::read(reader, version).map(Record::RegisterBroker);
         }

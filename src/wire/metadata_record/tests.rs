@@ -1,4 +1,4 @@
-//! Bytes of metadata records, by hand and there and back.
+//! Tests metadata records against explicit byte vectors and by round trips.
 
 use proptest::prelude::*;
 

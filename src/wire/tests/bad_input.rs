@@ -25,7 +25,7 @@ fn frame(api: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// Report 1: counts from the wire used as capacities.
+/// A count from the wire must not be used as an allocation size.
 #[test]
 fn a_claimed_count_allocates_nothing() {
     let huge_fetch = [
@@ -79,7 +79,7 @@ fn a_frame_of_many_tiny_elements_is_refused() {
     );
 }
 
-/// Report 2: an unknown ApiVersions version is answered, whatever follows, and the connection kept.
+/// An unknown ApiVersions version is answered, whatever follows, and the connection kept.
 #[test]
 fn api_versions_of_an_unknown_version_is_answered_in_version_0() {
     let known = api_versions_response(
@@ -201,7 +201,7 @@ fn a_tagged_field_beyond_the_end_or_of_the_wrong_size_is_refused() {
     );
 }
 
-/// Report 16: only ApiVersions answers with a header that is not flexible.
+/// Only ApiVersions answers with a header that is not flexible.
 #[test]
 fn an_api_versions_response_has_no_tagged_fields_in_its_header() {
     let response = super::samples::response(ApiKey::ApiVersions, 3);

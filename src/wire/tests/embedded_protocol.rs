@@ -14,7 +14,7 @@ use crate::protocol::group::{Generation, GroupPartition};
 use crate::types::PartitionId;
 use crate::wire::{encode_assignment, encode_subscription, read_assignment, read_subscription};
 
-/// The protocol of this version; a newer one is read by who knows the newest.
+/// The protocol for `version`. An unknown newer version is read as the newest known one.
 fn protocol(version: &Value) -> EmbeddedProtocol {
     match version.as_i64() {
         Some(0) => EmbeddedProtocol::Eager,

@@ -146,7 +146,7 @@ pub(in crate::wire) fn fetch_request(version: i16) -> FetchRequest {
     }
 }
 
-/// Of a stored slice.
+/// The location of a stored slice.
 fn location() -> Location {
     Location {
         zone: Some("a".to_owned()),

@@ -1,4 +1,5 @@
-//! No bytes panic or take memory: valid frames cut, flipped, spliced, with their lengths changed.
+//! Checks that truncated, bit-flipped and spliced frames, and false lengths, cause no panic or
+//! large allocation.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -36,7 +37,7 @@ enum Change {
     Truncate(prop::sample::Index),
     Insert(prop::sample::Index, Vec<u8>),
     Remove(prop::sample::Index, usize),
-    /// Four bytes of a length or count that lies, or a variable-length one.
+    /// A false length or count, as four bytes or a varint.
     Lie(prop::sample::Index, Vec<u8>),
 }
 
@@ -101,7 +102,7 @@ proptest! {
         let (api, version) = all[which.index(all.len())];
         let frame = changed(&request_frame(api, version), &changes);
         for listener in [Listener::Broker, Listener::Controller] {
-            // What is still a request can be answered in kind, so it must encode again.
+            // A mutated frame that still parses as a request must encode again.
             if let Ok((head, request)) = parse_request(listener, frame.clone()) {
                 prop_assert!(head.api == request.api());
                 if request != Request::UnsupportedApiVersions {

@@ -8,7 +8,7 @@ use crate::protocol::remote_wal::event::{AddedSlice, Event, Ranges, Tiered};
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionId, TopicId, TopicPartition};
 use crate::wire::{Problem, decode_object_event, encode_object_event};
 
-/// Those whose kinds this program writes.
+/// The vectors for the event kinds that ackmark writes.
 fn vectors() -> Vec<Value> {
     let all =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/vectors/remote-wal.json"));
@@ -20,7 +20,7 @@ fn vectors() -> Vec<Value> {
     found
 }
 
-/// As the vectors have it.
+/// Converts `event` to the vectors' JSON form.
 fn told(event: &Event) -> Value {
     let topic_id = |id: &TopicPartition| hex(&id.topic.0);
     let epoch = |&(epoch, start): &(LeaderEpoch, Offset)| json!([epoch.0, start.0]);

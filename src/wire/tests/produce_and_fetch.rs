@@ -253,7 +253,7 @@ fn fetch_responses_equal_the_schema_crates() {
     }
 }
 
-/// What this room reads over must not throw it off: everything the schema has, filled in.
+/// Fills in every field of the schema, to check that the codecs skip the unused ones.
 #[test]
 fn fields_without_use_here_are_read_over() {
     use schema::fetch_response::{AbortedTransaction, NodeEndpoint, SnapshotId};
@@ -314,7 +314,7 @@ fn null_records_in_a_request_or_response_are_empty() {
     assert!(parsed.topics[0].partitions[1].records.is_empty());
 }
 
-/// Report 4: an idle partition and an error answer with zero-length records, never null.
+/// An idle partition and an error answer with zero-length records, never null.
 #[test]
 fn fetch_records_are_empty_never_null() {
     for version in fetch_versions() {
@@ -376,7 +376,7 @@ fn records_are_passed_through_not_copied() {
     assert!(shares_memory(&found[0], &frame));
 }
 
-/// Report 14: payload sizes around 16 bits come back equal in both encodings.
+/// Payloads with sizes around the 16-bit limits survive a round trip in both encodings.
 #[test]
 fn payloads_around_sixteen_bits_keep_their_length() {
     for version in [8, 12] {

@@ -1,4 +1,4 @@
-//! Every message of every version, out and back; the headers; who serves what.
+//! Round-trips every message at every version, and checks the headers and each listener's APIs.
 
 use bytes::Bytes;
 use expect_test::expect_file;
@@ -44,7 +44,7 @@ fn every_response_of_every_version_comes_back_equal() {
     }
 }
 
-/// Whoever has spoken to this release understands the next: `UPDATE_EXPECT=1` only for what is meant.
+/// Guards wire compatibility between releases. Use `UPDATE_EXPECT=1` only for an intended change.
 #[test]
 fn frames_are_byte_for_byte_as_recorded() {
     let mut frames = Vec::new();
@@ -120,7 +120,7 @@ fn what_brokers_forward_is_served_by_both_kinds_of_port() {
     }
 }
 
-/// Up to version 2 the crate has the same message: this room's codec writes its bytes.
+/// Up to version 2 the crate has the same message: this module's codec writes its bytes.
 #[test]
 fn elect_leaders_is_the_schema_crates_up_to_version_2() {
     use kafka_protocol::messages::elect_leaders_request::TopicPartitions;

@@ -24,7 +24,7 @@ pub(in crate::wire) fn nodes() -> Vec<BrokerId> {
     vec![BrokerId(1), BrokerId(2), BrokerId(3)]
 }
 
-/// Each API at each version this room knows.
+/// Each API at each version this module knows.
 pub(super) fn versions() -> impl Iterator<Item = (ApiKey, i16)> {
     ApiKey::ALL.iter().flat_map(|&api| {
         let range = api.codec_range();

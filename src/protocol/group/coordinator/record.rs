@@ -78,6 +78,6 @@ pub(crate) enum Annotation {
     None,
     /// The topic for which an offset was committed.
     Topic(TopicId),
-    /// Of a KIP-848 group, in the order of its members.
+    /// The subscriptions of a KIP-848 group, in member order.
     Subscriptions(Vec<reconcile::Subscription>),
 }

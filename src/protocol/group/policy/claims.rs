@@ -19,7 +19,7 @@ pub(super) enum Claim {
 /// The claims of one rebalance.
 #[derive(Debug)]
 pub(super) struct Claims {
-    /// By partition.
+    /// The outcome for each partition.
     pub(super) outcomes: Vec<Claim>,
     /// By member: the partitions that it claims, each once, ascending.
     pub(super) by_member: Vec<Vec<usize>>,

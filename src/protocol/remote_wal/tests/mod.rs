@@ -623,7 +623,7 @@ fn another_zone_s_objects_count_once_its_bucket_was_read() {
     assert_eq!(later, Found::Unsure("az2", &100), "it may be back");
 }
 
-/// Of a log from 0 to 100 that earlier leaders wrote up to 90; segments of ten.
+/// A leader's log from 0 to 100 that earlier leaders wrote up to 90; segments of ten.
 fn led(republish: Republish) -> Led<'static> {
     static EPOCHS: [(LeaderEpoch, Offset); 2] =
         [(LeaderEpoch(1), Offset(0)), (LeaderEpoch(2), Offset(90))];

@@ -1,4 +1,4 @@
-//! BrokerHeartbeat (63): a broker tells the controller that it lives.
+//! BrokerHeartbeat (63): a broker renews its session with the controller.
 
 mod resources;
 

@@ -1,4 +1,5 @@
-//! What a broker has for replicas, as a tagged field of its heartbeat that Kafka's controllers skip.
+//! A broker's resources for replicas, as a tagged field of its heartbeat that Kafka's controllers
+//! skip.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::BrokerHeartbeatRequest;
@@ -21,7 +22,7 @@ pub fn with_resources(
     request.with_unknown_tagged_field(RESOURCES, value.freeze())
 }
 
-/// What the sender of `request` has; `None` if it does not say so in this form.
+/// The sender's resources; `None` if the field is absent or malformed.
 pub fn resources(request: &BrokerHeartbeatRequest) -> Option<Resources> {
     let value: &Bytes = request.unknown_tagged_fields.get(&RESOURCES)?;
     let (numbers, rest) = value.as_chunks::<8>();

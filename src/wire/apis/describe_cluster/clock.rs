@@ -1,4 +1,4 @@
-//! What a broker's clock shows, for whoever asks in a tagged field that Kafka's brokers skip.
+//! A reading of the broker's clock, requested in a tagged field that Kafka's brokers skip.
 
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
@@ -6,8 +6,8 @@ use crate::types::{ClockId, MonotonicTime};
 use crate::wire::reader::Reader;
 use crate::wire::writer::Writer;
 
-/// Empty in the request. In the response which clock, and what it showed once the request had been read,
-/// each uint64.
+/// Empty in the request. The response has the clock's id and its time once the request had been
+/// read, each a uint64.
 const CLOCK: i32 = 10_009;
 
 /// `request`, asking for it too.
@@ -30,7 +30,7 @@ pub fn tell_clock(
     response.with_unknown_tagged_field(CLOCK, writer.into_bytes())
 }
 
-/// What was told; `None` if nothing was, or not in this form.
+/// The clock reading; `None` if the field is absent or malformed.
 pub fn told_clock(response: &DescribeClusterResponse) -> Option<(ClockId, MonotonicTime)> {
     let mut reader = Reader::new(response.unknown_tagged_fields.get(&CLOCK)?);
     let told = (ClockId(reader.u64().ok()?), MonotonicTime(reader.u64().ok()?));

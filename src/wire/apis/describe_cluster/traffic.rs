@@ -1,5 +1,4 @@
-//! What a broker has exchanged with others, for whoever asks in a tagged field that Kafka's brokers
-//! skip.
+//! A broker's traffic counters, requested in a tagged field that Kafka's brokers skip.
 
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
@@ -20,7 +19,7 @@ pub fn ask_traffic(request: DescribeClusterRequest) -> DescribeClusterRequest {
     request.with_unknown_tagged_field(TRAFFIC, Default::default())
 }
 
-/// Whether it is asked for.
+/// Whether `request` asks for the traffic counters.
 pub fn asks_traffic(request: &DescribeClusterRequest) -> bool {
     request.unknown_tagged_fields.contains_key(&TRAFFIC)
 }
@@ -44,7 +43,7 @@ pub fn tell_traffic(
     response.with_unknown_tagged_field(TRAFFIC, writer.into_bytes())
 }
 
-/// What was told; `None` if nothing was, or not in this form.
+/// The traffic counters; `None` if the field is absent or malformed.
 pub fn told_traffic(response: &DescribeClusterResponse) -> Option<ToldTraffic> {
     let mut reader = Reader::new(response.unknown_tagged_fields.get(&TRAFFIC)?);
     reader.set_flexible(true);

@@ -13,7 +13,7 @@ use crate::wire::writer::Writer;
 /// CRC32C of a slice (uint32 each), and the end of what the leader has of it (int64), in order of their
 /// offsets.
 pub(super) const OBJECTS: u32 = 10_009;
-/// Null zone, empty key, numbers.
+/// The smallest encoded location: a null zone, an empty key and the fixed-size fields.
 const OBJECT_BYTES_MIN: usize = 22;
 
 pub(super) fn write_objects(writer: &mut Writer, objects: &[Location]) {

@@ -1,4 +1,4 @@
-//! Fetch requests and their codec, by hand.
+//! Fetch requests and their dedicated codec.
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -48,7 +48,7 @@ pub struct FetchRequest {
     pub session_id: i32,
     /// Position in the session; -1 is "no session", 0 asks for a new one (from version 7).
     pub session_epoch: i32,
-    /// What the session no longer reads (from version 7).
+    /// The partitions to remove from the fetch session (from version 7).
     pub forgotten: Vec<ForgottenTopic>,
     /// What to read, by topic.
     pub topics: Vec<FetchTopic>,
@@ -139,14 +139,14 @@ impl FetchRequest {
 }
 
 impl TopicRef {
-    /// By id alone.
+    /// Refers to a topic by its id alone.
     pub fn by_id(id: TopicId) -> TopicRef {
         TopicRef { name: StrBytes::new(), id }
     }
 }
 
 impl FetchPartition {
-    /// A consumer's, which says nothing of what it knows.
+    /// A consumer's fetch of one partition, without epochs or follower state.
     pub fn plain(partition: PartitionId, from: Offset, max_bytes: i32) -> FetchPartition {
         FetchPartition {
             partition,

@@ -1,4 +1,4 @@
-//! Fetch responses, by hand: records are never copied.
+//! Fetch responses and their dedicated codec, which never copies records.
 //!
 //! Hot path: encoding makes one buffer for everything but the records, and one list of pieces.
 
@@ -31,11 +31,11 @@ const CURRENT_LEADER_TAG: u32 = 1;
 /// The response to a fetch. Snapshot ids and node endpoints are neither written nor kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchResponse {
-    /// What is wrong with the request as a whole (from version 7).
+    /// The top-level error (from version 7).
     pub error: ErrorCode,
     /// The fetch session; 0 declines one (from version 7).
     pub session_id: i32,
-    /// By topic.
+    /// The results for each topic.
     pub topics: Vec<FetchTopicResponse>,
 }
 
@@ -53,7 +53,7 @@ impl FetchResponse {
 pub struct FetchTopicResponse {
     /// The topic.
     pub topic: TopicRef,
-    /// By partition.
+    /// The results for each partition.
     pub partitions: Vec<FetchPartitionResponse>,
 }
 
@@ -72,7 +72,7 @@ pub struct FetchPartitionResponse {
     /// Set when the follower's log diverges: the largest epoch the leader has at or below the
     /// follower's, and where it ends (flexible versions).
     pub diverging: Option<(LeaderEpoch, Offset)>,
-    /// Who leads instead, if this broker does not (flexible versions).
+    /// The current leader, if it is another broker (flexible versions).
     pub current_leader: Option<CurrentLeader>,
     /// Record batches in order, in as many chunks as the log read gave; never null on the wire.
     /// One chunk, or none, after decoding, sharing the frame's memory.

@@ -179,7 +179,7 @@ fn set_config(world: &mut World, step: &Value, key: &str, value: Option<String>)
     error_of(world.ask(Request::AlterConfigs(AlterConfigs { resources, validate_only: false })))
 }
 
-/// Of the broker named, else of the leader, else of the first replica.
+/// Assigns a directory on the named broker, or else on the leader, or else on the first replica.
 fn assign_directory(world: &mut World, step: &Value) -> ErrorCode {
     refuse_unknown(step, &["type", "b", "elrFlagPassed"]);
     let partition = world.partition(0);
