@@ -43,7 +43,7 @@ MISSING = "No result is published yet.\n"
 TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "default": ("baselines/*/default baselines/default", rows.durability_modes),
     "engines": ("experiments/engines", rows.engines),
-    "gate": ("experiments/isr-events-1-followers", rows.gate),
+    "gate": ("experiments/isr-events-[134]-*", rows.gate),
     "zone-rtt": ("experiments/zone-rtt*", rows.distances),
     "last-replica-standing": ("experiments/last-replica-standing-*", rows.last_replica_standing),
     "unclean-recovery": ("experiments/unclean-recovery-*", rows.unclean_recovery),
@@ -139,6 +139,8 @@ def render(name: str, results: Path) -> str | None:
     if not loaded:
         return None
     caption = provenance(*loaded)
+    if name == "gate":
+        caption = caption.replace("1 repeat", "medians of the events in one run")
     return markdown(row for result in loaded for row in rows_of(result)) + caption + ".\n"
 
 

@@ -21,8 +21,16 @@ NANOSECONDS = {"ns": 1, "us": 1e3, "ms": 1e6, "s": 1e9}
 # By `hwm_gate` and `isr_wait`.
 RULES = {
     ("kip966", "controller"): "KIP-966",
-    ("legacy", "controller"): "no gate",
+    ("legacy", "controller"): "no min-ISR gate",
     ("kip966", "none"): "no wait",
+}
+# The README's rows, by workload: its controller, and the rules that differ in each event.
+ONE, TWO = "one follower stops", "two followers stop"
+DIES = f"{ONE} and the active controller dies"
+GATE_ROWS: dict[str, tuple[str, dict[str, list[str]]]] = {
+    "isr-events-1-followers": ("no linger", {ONE: [], TWO: ["no min-ISR gate"]}),
+    "isr-events-3-failover": ("no linger", {DIES: ["no wait"]}),
+    "isr-events-4-distance": ("Kafka's linger, 2 ms away", {ONE: ["no wait"]}),
 }
 
 
@@ -170,6 +178,7 @@ def outage_time(outages: list[Json], part: str, key: str) -> str:
 
 def gate(result: Json) -> Rows:
     """The README's part of the table of events: fsync, with and without each rule."""
+    controller, events = GATE_ROWS[result["workload"]["name"]]
     table: dict[tuple[str, str], dict[str, object]] = {}
     for cell in result["cells"]:
         factors = cell["factors"]
@@ -178,13 +187,17 @@ def gate(result: Json) -> Rows:
             continue
         windows = cell.get("steady_state", {}).get("windows", [])
         outages = [it for window in windows for it in window.get("outages", [])]
-        for event in {it["event"] for it in outages}:
+        for event in events.keys() & {it["event"] for it in outages}:
+            if rules not in ["KIP-966", *events[event]]:
+                continue
             alike = [it for it in outages if it["event"] == event]
-            row = table.setdefault((event, rules), {"Event": event, "Rules": rules})
+            labels: dict[str, object] = {"Event": event, "Controller": controller, "Rules": rules}
+            row = table.setdefault((event, rules), labels)
             writes = outage_time(alike, "writes", "held_ns") + caveat(cell, OUTAGE)
             row[f"`acks={factors['acks']}` writes"] = writes
             if factors["acks"] == "all":
-                row["Of that, the controller's commit"] = outage_time(alike, "causes", "commit_ns")
+                row["Of that: finding a controller"] = outage_time(alike, "causes", "queue_ns")
+                row["its commit"] = outage_time(alike, "causes", "commit_ns")
             else:
                 row["`acks=1` reads"] = outage_time(alike, "reads", "held_ns")
     yield from (table[key] for key in sorted(table))

@@ -211,15 +211,15 @@ class Results(unittest.TestCase):
             self.assertIn(NOTE, " ".join(report.split()))
 
     def test_the_readmes_figures_on_the_gate_are_those_of_the_report(self) -> None:
-        folder = PUBLISHED / "experiments/isr-events-1-followers"
-        report = subprocess.check_output([program(), "report", folder], text=True)
-        table = list(rows.gate(load(folder)))
-        self.assertEqual(len(table), 6)
+        folders = [PUBLISHED / "experiments" / name for name in rows.GATE_ROWS]
+        report = subprocess.check_output([program(), "report", *folders], text=True)
+        table = [row for folder in folders for row in rows.gate(load(folder))]
+        self.assertEqual(len(table), 7)
         for row in table:
-            _, rules, writes, reads, all_writes, commit = (
-                re.escape(str(it).partition(" (")[0]) for it in row.values()
+            _, _, rules, writes, reads, all_writes, queue, commit = (
+                re.escape(str(it).partition(" (")[0].replace("min-ISR ", "")) for it in row.values()
             )
-            line = rf"{rules} {writes} {reads} \S+ {all_writes}( \S+){{7}} {commit} "
+            line = rf"{rules} {writes} {reads} \S+ {all_writes}( \S+){{6}} {queue} {commit} "
             self.assertRegex(" ".join(report.split()), line)
 
     def test_an_experiment_that_was_not_measured_keeps_its_result(self) -> None:

@@ -26,8 +26,8 @@ keys! {
     /// The keys of `[cluster]` that are not fields of [`Cluster`].
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterSettings in "cluster" {
-        /// default behaves as Kafka does. fast selects the fastest settings with the same guarantees
-        /// for each durability mode; keys that the workload sets override it.
+        /// default behaves as Kafka does, except for metadata_append_linger. fast helps the synced modes
+        /// most and keeps the guarantees of each durability mode; keys that the workload sets override it.
         preset: Preset = key(Preset::Default, choice(&Preset::ALL));
         /// Round-trip time added between zones. Without zones, each broker is its own zone.
         zone_rtt: Duration = key(Duration::ZERO, RoundTrip);
