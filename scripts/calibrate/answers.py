@@ -35,7 +35,9 @@ def fio_per_replica(folder: str) -> float:
         "--time_based --runtime=400ms --iomem=mmaphuge --hugepage-size=2m"
     )
     os.sync()
-    return float(sum(thread["bw_bytes"] for thread in fio(Path(folder), job))) / REPLICAS
+    return (
+        float(sum(thread["bw_bytes"] for thread in fio(Path(folder), job))) / REPLICAS
+    )
 
 
 def disk(harness: Harness) -> Iterator[Row]:
@@ -49,10 +51,15 @@ def disk(harness: Harness) -> Iterator[Row]:
             first.append(own[0] / before)
             last.append(own[-1] / after)
             rows = survey.table("throughput")
-            shares.append(max(rows[mode][1]["median"] for mode in ("fsync", "O_DIRECT")))
+            shares.append(
+                max(rows[mode][1]["median"] for mode in ("fsync", "O_DIRECT"))
+            )
     for name, ratio in [("first", median(first)), ("last", median(last))]:
         yield Row(
-            f"own disk, {name} round", "fio's speed", f"{ratio:.2f}x that", 0.85 <= ratio <= 1.15
+            f"own disk, {name} round",
+            "fio's speed",
+            f"{ratio:.2f}x that",
+            0.85 <= ratio <= 1.15,
         )
     share = median(shares)
     yield Row(
@@ -78,7 +85,9 @@ def burn(seed: int) -> None:
 
 def noise(harness: Harness) -> Iterator[Row]:
     cpus = os.sched_getaffinity(0)
-    burners = [multiprocessing.Process(target=burn, args=(1,), daemon=True) for _ in cpus]
+    burners = [
+        multiprocessing.Process(target=burn, args=(1,), daemon=True) for _ in cpus
+    ]
     for burner in burners:
         burner.start()
     try:
@@ -86,7 +95,12 @@ def noise(harness: Harness) -> Iterator[Row]:
     finally:
         for burner in burners:
             burner.terminate()
-    figures = [it for row in survey.table("p50_ms").values() for it in row if it and it["range"]]
+    figures = [
+        it
+        for row in survey.table("p50_ms").values()
+        for it in row
+        if it and it["range"]
+    ]
     is_named, sharp = (
         "`burner`" in survey.screen,
         sum(not figure["too_noisy"] for figure in figures),
@@ -105,11 +119,23 @@ def outage(harness: Harness) -> Iterator[Row]:
         survey = harness.survey([harness.data], f"--only isr --budget 30s {options}")
         return survey.table("rejoin_ms")["page cache"][0]
 
-    plain, longer, slower = map(headline, ["", "--outage 400ms", "--set commit_delay=5ms"])
+    plain, longer, slower = map(
+        headline, ["", "--outage 400ms", "--set commit_delay=5ms"]
+    )
     width = plain["range"][1] - plain["range"][0]
     moved = [it["median"] - plain["median"] for it in (longer, slower)]
-    yield Row("twice the outage", "the same rejoin", f"{moved[0]:+.2f} ms", abs(moved[0]) < width)
-    yield Row("commit_delay of 5 ms", "rejoin +5 ms", f"{moved[1]:+.2f} ms", 4.5 <= moved[1] <= 6.5)
+    yield Row(
+        "twice the outage",
+        "the same rejoin",
+        f"{moved[0]:+.2f} ms",
+        abs(moved[0]) < width,
+    )
+    yield Row(
+        "commit_delay of 5 ms",
+        "rejoin +5 ms",
+        f"{moved[1]:+.2f} ms",
+        4.5 <= moved[1] <= 6.5,
+    )
 
 
 def check(harness: Harness) -> Iterator[Row]:

@@ -16,6 +16,7 @@ from random import Random
 
 import answers
 import drives
+import kafka
 import limits
 import stalls
 import verdicts
@@ -28,6 +29,8 @@ PARTS = {
     "cgroups": limits.check_groups,
     "stalls": stalls.check,
     "answers": answers.check,
+    "kafka": kafka.check_survey,
+    "cluster": kafka.check_drive,
 }
 
 
@@ -36,7 +39,9 @@ def main() -> int:
     parser.add_argument("--parts", nargs="*", choices=PARTS, help="default: all")
     parser.add_argument("--seed", type=int, default=1, help="draws the drives' values")
     parser.add_argument("--ackmark", default="target/release/ackmark")
-    parser.add_argument("--data", type=Path, default=Path(), help="a directory on a real disk")
+    parser.add_argument(
+        "--data", type=Path, default=Path(), help="a directory on a real disk"
+    )
     parser.add_argument(
         "--screens", action="store_true", help="copy each survey's output to stderr"
     )
@@ -44,14 +49,21 @@ def main() -> int:
     parts = options.parts or list(PARTS)
     if os.geteuid() != 0:
         parser.error("loop devices and control groups need root")
-    if {"drives", "verdicts", "answers"}.intersection(parts) and not shutil.which("fio"):
+    if {"drives", "verdicts", "answers"}.intersection(parts) and not shutil.which(
+        "fio"
+    ):
         parser.error("the reference measurements need fio: apt-get install fio")
+    if {"kafka", "cluster"}.intersection(parts) and not Path(kafka.JARS).is_dir():
+        parser.error("the parts kafka and cluster need Apache Kafka: make kafka")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     missed = 0
     for part in parts:
         # A part draws the same values whether it runs alone or not.
         harness = Harness(
-            options.ackmark, options.data, Random(f"{part} {options.seed}"), options.screens
+            options.ackmark,
+            options.data,
+            Random(f"{part} {options.seed}"),
+            options.screens,
         )
         print(
             f"### {part}, seed {options.seed}\n\n| Condition | Truth | Reported | Target |\n|---|---|---|---|"

@@ -30,7 +30,10 @@ def speeds(harness: Harness) -> Iterator[Row]:
         yield Row(condition, f"fio syncs in {sync_ms:.2f} ms", f"{shown:g} ms", is_met)
         shown = survey.shown("writes # MB/s unsynced")
         yield Row(
-            condition, f"{megabytes} MB/s", f"{shown:g} MB/s", abs(shown / megabytes - 1) <= 0.1
+            condition,
+            f"{megabytes} MB/s",
+            f"{shown:g} MB/s",
+            abs(shown / megabytes - 1) <= 0.1,
         )
 
 
@@ -46,9 +49,9 @@ def slowdowns(harness: Harness) -> Iterator[Row]:
         ),
     ]:
         with drive(behaviour) as mount:
-            found = harness.survey([mount], "--only throughput --budget 20s").stored["summary"][
-                "slowdown"
-            ]
+            found = harness.survey([mount], "--only throughput --budget 20s").stored[
+                "summary"
+            ]["slowdown"]
         loss = 1 - found["to_bytes_per_s"] / found["from_bytes_per_s"] if found else 0.0
         truth, reported = (
             f"loses {100 * share:.0f} %" if share else "no loss"

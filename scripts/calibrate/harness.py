@@ -28,7 +28,12 @@ class Survey(NamedTuple):
     def table(self, name: str) -> dict[str, list[Any]]:
         """The entries of each row."""
         sections = self.stored["summary"]["sections"]
-        found = next(table for part in sections for table in part["tables"] if table["id"] == name)
+        found = next(
+            table
+            for part in sections
+            for table in part["tables"]
+            if table["id"] == name
+        )
         return {row["label"]: row["entries"] for row in found["rows"]}
 
     def shown(self, pattern: str) -> float:
@@ -39,7 +44,9 @@ class Survey(NamedTuple):
     def deciding_mode(self) -> Any:
         verdict = self.stored["summary"]["verdict"]
         return next(
-            mode for mode in verdict["modes"] if mode["durability"] in verdict["need"]["durability"]
+            mode
+            for mode in verdict["modes"]
+            if mode["durability"] in verdict["need"]["durability"]
         )
 
 
@@ -57,10 +64,21 @@ class Harness:
         options: str,
         wrapper: Sequence[str] = (),
         meanwhile: Callable[[int], None] | None = None,
+        subcommand: str = "survey",
     ) -> Survey:
         """`meanwhile` is called every 10 ms with the survey's process id."""
-        with tempfile.TemporaryDirectory() as out, tempfile.TemporaryFile("w+") as output:
-            command = [*wrapper, self.ackmark, "survey", *map(str, directories), "--out", out]
+        with (
+            tempfile.TemporaryDirectory() as out,
+            tempfile.TemporaryFile("w+") as output,
+        ):
+            command = [
+                *wrapper,
+                self.ackmark,
+                subcommand,
+                *map(str, directories),
+                "--out",
+                out,
+            ]
             started = time.monotonic()
             with subprocess.Popen(
                 command + options.split(), stdout=output, stderr=output
@@ -78,16 +96,22 @@ class Harness:
             output.seek(0)
             screen = output.read()
             if process.returncode not in (0, 1, 5):
-                sys.exit(f"survey {options} ended with status {process.returncode}:\n{screen}")
+                sys.exit(
+                    f"{subcommand} {options} ended with status {process.returncode}:\n{screen}"
+                )
             if self.shows_screens:
-                print(f"$ survey {options}\n{screen}", file=sys.stderr)
+                print(f"$ {subcommand} {options}\n{screen}", file=sys.stderr)
             stored = next(Path(out).glob("survey/*/survey.json"))
             return Survey(screen, json.loads(stored.read_text()), took_s)
 
 
 def fio(folder: Path, job: str) -> list[Any]:
     """What each thread of a job of sequential writes did."""
-    command = ["fio", f"--directory={tempfile.mkdtemp(dir=folder)}", "--output-format=json"]
+    command = [
+        "fio",
+        f"--directory={tempfile.mkdtemp(dir=folder)}",
+        "--output-format=json",
+    ]
     command += ["--name=reference", "--thread", "--rw=write", *job.split()]
     done = subprocess.run(command, capture_output=True, check=True)
     return [thread["write"] for thread in json.loads(done.stdout)["jobs"]]
@@ -95,4 +119,6 @@ def fio(folder: Path, job: str) -> list[Any]:
 
 def fio_sync_ms(folder: Path) -> float:
     """One writer's append of 4 KiB with its fdatasync."""
-    return 1e3 / float(fio(folder, "--bs=4k --size=64m --fdatasync=1 --runtime=2")[0]["iops"])
+    return 1e3 / float(
+        fio(folder, "--bs=4k --size=64m --fdatasync=1 --runtime=2")[0]["iops"]
+    )

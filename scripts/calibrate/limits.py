@@ -26,7 +26,9 @@ def settings(case: str, data: Path) -> dict[str, str]:
     if case == "disk" and IS_V2:
         return {"io.max": f"{whole_device(data)} wbps={DISK_BYTES_PER_S}"}
     if case == "disk":
-        return {"blkio.throttle.write_bps_device": f"{whole_device(data)} {DISK_BYTES_PER_S}"}
+        return {
+            "blkio.throttle.write_bps_device": f"{whole_device(data)} {DISK_BYTES_PER_S}"
+        }
     if IS_V2:
         return {"cpu.max": f"{QUOTA_US} {PERIOD_US}"}
     return {"cpu.cfs_period_us": str(PERIOD_US), "cpu.cfs_quota_us": str(QUOTA_US)}
@@ -48,7 +50,9 @@ def is_loaded_broker_1(pid: int) -> bool:
     """Whether it has a log open. Starving its start-up would only cost time."""
     if b"broker-1.toml" not in Path(f"/proc/{pid}/cmdline").read_bytes():
         return False
-    return any("/cell-" in str(file.readlink()) for file in Path(f"/proc/{pid}/fd").iterdir())
+    return any(
+        "/cell-" in str(file.readlink()) for file in Path(f"/proc/{pid}/fd").iterdir()
+    )
 
 
 def place_nodes(case: str, survey: int, group: Path, placed: set[int]) -> None:
@@ -63,7 +67,9 @@ def place_nodes(case: str, survey: int, group: Path, placed: set[int]) -> None:
             placed.add(pid)
 
 
-def named(condition: str, survey: Survey, modes: Sequence[str], right: Sequence[str]) -> Row:
+def named(
+    condition: str, survey: Survey, modes: Sequence[str], right: Sequence[str]
+) -> Row:
     rows = survey.table("throughput")
     limits = {mode: str(rows[mode][2]).partition(" in ")[0] for mode in modes}
     reported = "; ".join(f"{mode}: {limit}" for mode, limit in limits.items())
@@ -95,12 +101,17 @@ def check_groups(harness: Harness) -> Iterator[Row]:
 def check(harness: Harness) -> Iterator[Row]:
     megabytes, flush_ms = harness.random.randint(30, 100), harness.random.randint(7, 10)
     with drive(Behaviour(1e6 * megabytes)) as mount:
-        yield named(f"{megabytes} MB/s", harness.survey([mount], FLAT_OUT), MODES, BANDWIDTH)
+        yield named(
+            f"{megabytes} MB/s", harness.survey([mount], FLAT_OUT), MODES, BANDWIDTH
+        )
     with drive(Behaviour(200e6, flush_ms / 1e3)) as mount:
         # Clusters take seconds to start on this drive.
         survey = harness.survey([mount], "--only throughput --budget 30s")
         yield named(f"200 MB/s, flush {flush_ms} ms", survey, SYNCED, ["disk syncs"])
     with memory_drive() as mount:
         yield named(
-            "loop device over tmpfs", harness.survey([mount], FLAT_OUT), MODES, ["broker CPU"]
+            "loop device over tmpfs",
+            harness.survey([mount], FLAT_OUT),
+            MODES,
+            ["broker CPU"],
         )

@@ -52,7 +52,11 @@ class Behaviour:
 
 class Medium:
     def __init__(self, size_bytes: int, behaviour: Behaviour, formatted: Event) -> None:
-        self.size_bytes, self.behaviour, self.formatted = size_bytes, behaviour, formatted
+        self.size_bytes, self.behaviour, self.formatted = (
+            size_bytes,
+            behaviour,
+            formatted,
+        )
         self.contents = os.memfd_create("medium")
         os.ftruncate(self.contents, size_bytes)
         self.written_bytes, self.busy_until = 0, 0.0
@@ -72,7 +76,8 @@ class Medium:
                 body = self.respond(operation, buffer[REQUEST.size : length])
                 status, body = (-errno.ENOSYS, b"") if body is None else (0, body)
                 os.write(
-                    channel, RESPONSE.pack(RESPONSE.size + len(body), status, identifier) + body
+                    channel,
+                    RESPONSE.pack(RESPONSE.size + len(body), status, identifier) + body,
                 )
 
     def respond(self, operation: int, arguments: memoryview) -> bytes | None:
@@ -93,10 +98,14 @@ class Medium:
             case Operation.INIT:
                 pages = WRITE_BYTES_MAX // os.sysconf("SC_PAGE_SIZE")
                 flags = BIG_WRITES | MAX_PAGES
-                return struct.pack("=II4xI4xI4xH34x", *VERSION, flags, WRITE_BYTES_MAX, pages)
+                return struct.pack(
+                    "=II4xI4xI4xH34x", *VERSION, flags, WRITE_BYTES_MAX, pages
+                )
             case Operation.GETATTR:
                 valid_s, inode, mode, links = 86_400, 1, 0o100600, 1
-                return struct.pack("=Q8xQQ44xII20x", valid_s, inode, self.size_bytes, mode, links)
+                return struct.pack(
+                    "=Q8xQQ44xII20x", valid_s, inode, self.size_bytes, mode, links
+                )
             case Operation.OPEN:
                 return struct.pack("=8xI4x", OPEN_DIRECT_IO)
             case Operation.RELEASE:
@@ -106,7 +115,9 @@ class Medium:
     def transfer_s(self, count: int) -> float:
         self.written_bytes += count
         behaviour = self.behaviour
-        loss = behaviour.cliff_loss if self.written_bytes > behaviour.cliff_bytes else 0.0
+        loss = (
+            behaviour.cliff_loss if self.written_bytes > behaviour.cliff_bytes else 0.0
+        )
         return count / (behaviour.bytes_per_s * (1 - loss))
 
     def occupy(self, earliest: float, seconds: float) -> None:

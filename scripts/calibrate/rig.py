@@ -49,7 +49,10 @@ def drive(behaviour: Behaviour) -> Iterator[Path]:
     """A loop device over a file that behaves as told."""
     processes = multiprocessing.get_context("fork")
     formatted = processes.Event()
-    with tempfile.TemporaryDirectory() as folder, open("/dev/fuse", "r+b", buffering=0) as fuse:
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        open("/dev/fuse", "r+b", buffering=0) as fuse,
+    ):
         image, channel = Path(folder, "image"), fuse.fileno()
 
         def serve() -> None:
@@ -85,13 +88,19 @@ def own_group(controller: str) -> Path:
 def whole_device(directory: Path) -> str:
     number = directory.stat().st_dev
     node = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve()
-    return ((node.parent if (node / "partition").exists() else node) / "dev").read_text().strip()
+    return (
+        ((node.parent if (node / "partition").exists() else node) / "dev")
+        .read_text()
+        .strip()
+    )
 
 
 @contextmanager
 def new_group(controller: str) -> Iterator[Path]:
     # In version 2, only the root group may have both processes and limited children.
-    group = (CGROUPS if IS_V2 else own_group(controller)) / f"ackmark-calibrate-{os.getpid()}"
+    group = (
+        CGROUPS if IS_V2 else own_group(controller)
+    ) / f"ackmark-calibrate-{os.getpid()}"
     group.mkdir()
     try:
         yield group

@@ -55,7 +55,8 @@ class Rig:
             int(pid)
             for pid in (self.cpu_group / "cgroup.procs").read_text().split()
             if any(
-                name.read_text() == "shard 0\n" for name in Path("/proc", pid).glob("task/*/comm")
+                name.read_text() == "shard 0\n"
+                for name in Path("/proc", pid).glob("task/*/comm")
             )
         ]
 
@@ -83,7 +84,11 @@ def freeze(rig: Rig, _number: int) -> None:
 
 def stop_broker(rig: Rig, number: int) -> None:
     brokers = rig.brokers()
-    hold(lambda sent: os.kill(brokers[number % len(brokers)], sent), signal.SIGSTOP, signal.SIGCONT)
+    hold(
+        lambda sent: os.kill(brokers[number % len(brokers)], sent),
+        signal.SIGSTOP,
+        signal.SIGCONT,
+    )
 
 
 def limit_cpu(rig: Rig, _number: int) -> None:
@@ -94,7 +99,11 @@ def limit_cpu(rig: Rig, _number: int) -> None:
 def limit_disk(rig: Rig, _number: int) -> None:
     device = whole_device(rig.mount)
     if IS_V2:
-        hold((rig.io_group / "io.max").write_text, f"{device} wbps=20000", f"{device} wbps=max")
+        hold(
+            (rig.io_group / "io.max").write_text,
+            f"{device} wbps=20000",
+            f"{device} wbps=max",
+        )
     else:
         file = rig.io_group / "blkio.throttle.write_bps_device"
         hold(file.write_text, f"{device} 20000", f"{device} 0")
@@ -103,7 +112,9 @@ def limit_disk(rig: Rig, _number: int) -> None:
 def write_ballast(rig: Rig) -> None:
     for number in range(INJECTIONS):
         target, count = f"of={rig.mount}/ballast-{number}", f"count={DELETED_MIB}"
-        call("dd", "if=/dev/zero", target, "bs=1M", count, "oflag=direct", "status=none")
+        call(
+            "dd", "if=/dev/zero", target, "bs=1M", count, "oflag=direct", "status=none"
+        )
 
 
 def delete(rig: Rig, number: int) -> None:
@@ -134,7 +145,9 @@ def measure(ackmark: str, cause: str) -> list[Json]:
         log = folder / "log"
         with (
             log.open("w") as output,
-            subprocess.Popen(rig.confined(command), stdout=output, stderr=output) as run,
+            subprocess.Popen(
+                rig.confined(command), stdout=output, stderr=output
+            ) as run,
         ):
             try:
                 while not any("cell-0-0" in path for path, _, _ in os.walk(rig.mount)):
@@ -149,7 +162,9 @@ def measure(ackmark: str, cause: str) -> list[Json]:
                     time.sleep(PERIOD_S - HOLD_S)
             finally:
                 run.send_signal(signal.SIGINT)
-        cell = json.loads(next(folder.glob("out/**/result.json")).read_text())["cells"][0]
+        cell = json.loads(next(folder.glob("out/**/result.json")).read_text())["cells"][
+            0
+        ]
     return [worst_stall(cell, *span) for span in spans]
 
 
@@ -166,7 +181,8 @@ def worst_stall(cell: Json, from_ns: int, until_ns: int) -> Json:
 def check(harness: Harness) -> Iterator[Row]:
     for cause in CAUSES:
         named = Counter(
-            stall["cause"] if stall else "no stall" for stall in measure(harness.ackmark, cause)
+            stall["cause"] if stall else "no stall"
+            for stall in measure(harness.ackmark, cause)
         )
         wrong = INJECTIONS - named[cause] - named["unknown"] - named["no stall"]
         is_met = named[cause] >= 0.9 * INJECTIONS and wrong <= 0.1 * INJECTIONS

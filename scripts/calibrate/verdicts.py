@@ -22,8 +22,12 @@ Drives = list[Behaviour]
 # What the rig does for advice that is not a flag.
 REMEDIES: dict[str, Callable[[Drives], Drives]] = {
     "a drive for each broker": lambda drives: drives[:1] * REPLICAS,
-    "a faster drive": lambda drives: [max(drives, key=lambda one: one.bytes_per_s)] * len(drives),
-    "a drive with faster syncs": lambda drives: [replace(one, flush_s=0) for one in drives],
+    "a faster drive": lambda drives: (
+        [max(drives, key=lambda one: one.bytes_per_s)] * len(drives)
+    ),
+    "a drive with faster syncs": lambda drives: [
+        replace(one, flush_s=0) for one in drives
+    ],
     "check the volume's limits, or use a faster drive": lambda drives: [
         replace(one, pause_s=0) for one in drives
     ],
@@ -42,40 +46,59 @@ class Trial:
         # A later flag replaces an earlier one.
         flags = dict(zip(words[::2], words[1::2], strict=True))
         with ExitStack() as stack:
-            mounts = [stack.enter_context(drive(behaviour)) for behaviour in self.drives]
+            mounts = [
+                stack.enter_context(drive(behaviour)) for behaviour in self.drives
+            ]
             return harness.survey(
                 mounts, " ".join(f"{flag} {value}" for flag, value in flags.items())
             )
 
 
-def by_rate(name: str, drives: Drives, megabytes: float, options: str) -> Iterator[Trial]:
+def by_rate(
+    name: str, drives: Drives, megabytes: float, options: str
+) -> Iterator[Trial]:
     for truth, need in [("holds", megabytes / MARGIN), ("fails", megabytes * MARGIN)]:
         yield Trial(name, drives, f"--need {need:.1f}MB/s {options}", truth)
 
 
-def by_limit(name: str, behaviour: Behaviour, least_ms: float, most_ms: float) -> Iterator[Trial]:
+def by_limit(
+    name: str, behaviour: Behaviour, least_ms: float, most_ms: float
+) -> Iterator[Trial]:
     for truth, limit in [("holds", most_ms * MARGIN), ("fails", least_ms / MARGIN)]:
-        yield Trial(name, [behaviour], f"--need 200/s --partitions 1 --p99 {limit:.0f}ms", truth)
+        yield Trial(
+            name, [behaviour], f"--need 200/s --partitions 1 --p99 {limit:.0f}ms", truth
+        )
 
 
 def trials(harness: Harness) -> Iterator[Trial]:
     draw = harness.random.randint
     # The page cache gets no limit on latency: how long its rolls stall depends on the file system.
-    for options in ["--p99 2s", "--p99 2s --durability O_DIRECT", "--durability page-cache"]:
+    for options in [
+        "--p99 2s",
+        "--p99 2s --durability O_DIRECT",
+        "--durability page-cache",
+    ]:
         megabytes = draw(20, 60)
         yield from by_rate(
-            f"{megabytes} MB/s", [Behaviour(1e6 * megabytes)], megabytes / REPLICAS, options
+            f"{megabytes} MB/s",
+            [Behaviour(1e6 * megabytes)],
+            megabytes / REPLICAS,
+            options,
         )
 
     megabytes, drives = draw(6, 12), [Behaviour(60e6)] * REPLICAS
     drives[draw(0, REPLICAS - 1)] = Behaviour(1e6 * megabytes)
-    yield from by_rate(f"one of three at {megabytes} MB/s", drives, megabytes, "--p99 2s")
+    yield from by_rate(
+        f"one of three at {megabytes} MB/s", drives, megabytes, "--p99 2s"
+    )
 
     slow_syncs = Behaviour(100e6, draw(5, 10) / 1e3)
     with drive(slow_syncs) as mount:
         sync_ms = fio_sync_ms(mount)
     # At worst a record waits for every replica's sync in progress, and then for each one's next.
-    yield from by_limit(f"sync {sync_ms:.0f} ms", slow_syncs, sync_ms, 2 * REPLICAS * sync_ms)
+    yield from by_limit(
+        f"sync {sync_ms:.0f} ms", slow_syncs, sync_ms, 2 * REPLICAS * sync_ms
+    )
 
     pause_ms, period_ms = draw(200, 500), draw(1_300, 2_000)
     pausing = Behaviour(100e6, pause_s=pause_ms / 1e3, period_s=period_ms / 1e3)
@@ -99,14 +122,18 @@ def follow(harness: Harness, trial: Trial, survey: Survey, advice: str) -> Row:
         return Row(condition, "helps", "does not apply to this drive", False)
     before, after = survey.deciding_mode(), changed.run(harness).deciding_mode()
     then, now = (
-        mode["p99_ms"]["median"] if mode["p99_ms"] else float("nan") for mode in (before, after)
+        mode["p99_ms"]["median"] if mode["p99_ms"] else float("nan")
+        for mode in (before, after)
     )
     if before["outcome"] == "inconclusive":
         has_helped = after["outcome"] == trial.truth
     else:
         has_helped = after["outcome"] == "holds" or now <= HELPED_SHARE * then
     return Row(
-        condition, "helps", f"{after['outcome']}; p99 from {then:.0f} to {now:.0f} ms", has_helped
+        condition,
+        "helps",
+        f"{after['outcome']}; p99 from {then:.0f} to {now:.0f} ms",
+        has_helped,
     )
 
 
@@ -117,7 +144,11 @@ def check(harness: Harness) -> Iterator[Row]:
         survey = trial.run(harness)
         outcome = survey.deciding_mode()["outcome"]
         undecided += outcome == "inconclusive"
-        is_met = undecided <= UNDECIDED_MAX if outcome == "inconclusive" else outcome == trial.truth
+        is_met = (
+            undecided <= UNDECIDED_MAX
+            if outcome == "inconclusive"
+            else outcome == trial.truth
+        )
         yield Row(f"{trial.name}, `{trial.options}`", trial.truth, outcome, is_met)
         for advice in pieces_of_advice(survey):
             kind = re.sub(r"[\d.]", "", advice)

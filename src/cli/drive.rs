@@ -1,7 +1,9 @@
 //! `ackmark drive`: the load alone, against a cluster that runs elsewhere.
 
-use std::net::ToSocketAddrs;
-use std::path::PathBuf;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
@@ -9,32 +11,42 @@ use clap::Args;
 use crate::client::access::Access;
 use crate::client::blocking::Client;
 use crate::client::run_topics::RunTopics;
-use crate::config::workload::Preset;
+use crate::config::workload::{Preset, Workload};
+use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::scenario::run::{self, RunError, Settings};
+use crate::scenario::session::Method;
 use crate::scenario::subject::{self, Subject};
+use crate::survey::plan::Sizes;
+use crate::survey::run::Options;
+use crate::survey::run::existing::PlannedVerdict;
+use crate::survey::system::{Cluster, System};
+use crate::survey::{settings, stored};
 
 use super::access::AccessArguments;
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
-use super::signals;
+use super::survey::flags::{self, NeedFlags};
 use super::workloads::Overrides;
+use super::{signals, survey};
 
 /// How long each address of the bootstrap broker may take to be connected to.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Leaves room for the rest of a name within Kafka's 249 characters.
 const PREFIX_LENGTH_MAX: usize = 150;
 
-/// Run a workload against an existing Kafka or ackmark cluster
+/// Judge an existing Kafka cluster with --need, or run a workload against it
 ///
-/// The workload must name one engine and one durability mode: those ackmark's brokers run with.
-/// Kafka's topics get the mode as flush.messages and flush.ms.
-/// Every cell gets a new topic. These topics are deleted when the run ends or is interrupted.
+/// With --need, one topic gets that load, and the verdict is that of `ackmark survey`.
+/// A workload must name one engine and one durability mode: those ackmark's brokers run with.
+/// Kafka's topics get the mode as flush.messages and flush.ms. Every cell gets a new topic.
+/// The topics are deleted when the run ends or is interrupted.
 #[derive(Debug, Args)]
 pub struct DriveArguments {
     /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
-    #[arg(value_name = "WORKLOAD")]
-    workload: PathBuf,
+    #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
+    #[arg(conflicts_with_all = ["NeedFlags", "budget", "max_write", "driver_threads"])]
+    workload: Option<PathBuf>,
     #[command(flatten)]
     overrides: Overrides,
     /// Directory for results, stored as OUT/NAME/TIME
@@ -50,6 +62,17 @@ pub struct DriveArguments {
     access: AccessArguments,
     #[command(flatten)]
     live: LiveArguments,
+    #[command(flatten)]
+    need: NeedFlags,
+    /// Total time, 10s to 2h
+    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = survey::budget)]
+    budget: Duration,
+    /// The most that all replicas together may write [default: 250GB]
+    #[arg(long, value_name = "SIZE", value_parser = flags::size)]
+    max_write: Option<u64>,
+    /// Producers, each with its own thread and connections [default: by the cores]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
+    driver_threads: Option<u8>,
 }
 
 fn topic_prefix(text: &str) -> Result<String, String> {
@@ -80,52 +103,143 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
             super::say(&not_deleted(&name, "interrupted twice"));
         }
     })?;
-    let workload = arguments.overrides.read(&arguments.workload)?.0.for_running_cluster();
-    let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
-    check_resolvable(&servers)?;
-    folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
-    subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;
-    if workload.cluster.presets() != [Preset::Default] {
-        return Err(Failure::unusable(format!(
-            "preset: must be \"default\", since the cluster at {servers} was started elsewhere; \
+    let driver = Driver { arguments, topics, stop };
+    match &arguments.workload {
+        Some(file) => driver.run_workload(file),
+        None => driver.judge(),
+    }
+}
+
+struct Driver<'a> {
+    arguments: &'a DriveArguments,
+    topics: RunTopics,
+    stop: Arc<AtomicBool>,
+}
+
+/// A cluster that has responded.
+struct Target {
+    access: Access,
+    bootstrap: SocketAddr,
+    brokers: Vec<String>,
+}
+
+impl Target {
+    fn connect(servers: &str, access: Access) -> Result<Target, Failure> {
+        let (bootstrap, brokers) = Client::bootstrap(&access, servers, CONNECT_TIMEOUT)
+            .and_then(|mut client| Ok((client.peer(), client.broker_addresses()?)))
+            .map_err(|error| Failure::failed(&error))?;
+        Ok(Target { access, bootstrap, brokers })
+    }
+}
+
+impl Driver<'_> {
+    fn judge(&self) -> Result<Exit, Failure> {
+        let DriveArguments { out, budget, access, .. } = self.arguments;
+        let options = self.verdict_options()?;
+        let need = options
+            .need
+            .as_ref()
+            .ok_or_else(|| Failure::unusable("name a WORKLOAD, or --need".to_owned()))?;
+        let (servers, access) = access.resolve().map_err(Failure::unusable)?;
+        check_resolvable(&servers)?;
+        folder::prepare(out, stored::NAME).map_err(|error| Failure::usage(&error))?;
+        let target = Target::connect(&servers, access)?;
+        let cluster = Cluster { bootstrap: servers, brokers: target.brokers.len() as u32 };
+        let planned =
+            PlannedVerdict::new(cluster, need, &options, *budget).map_err(survey::failure)?;
+        let time = time::folder_name(SystemTime::now());
+        let conclude = |outcome| {
+            survey::conclude(outcome, out, &time, *budget, self.stop.load(Ordering::Relaxed))
+        };
+        let Some((workload, method)) = planned.load() else {
+            return conclude(planned.finish(None));
+        };
+        super::say(&planned.cost());
+        self.drive(target, workload, Some(method), |result| conclude(planned.finish(Some(result))))
+    }
+
+    /// The brokers are not the run's, so only the producers can be set.
+    fn verdict_options(&self) -> Result<Options, Failure> {
+        let DriveArguments { overrides, need, max_write, driver_threads, .. } = self.arguments;
+        let setting = |text: String| match flags::setting(&text) {
+            Ok(pair)
+                if settings::is_of_load(&pair.0) && !settings::OF_KAFKA.contains(&&*pair.0) =>
+            {
+                Ok(pair)
+            }
+            _ => Err(Failure::unusable(format!(
+                "--set {text}: with --need, must set a key of the producers, such as in_flight_max=1 or partitioner=key-random"
+            ))),
+        };
+        let typed = overrides.set.iter().map(|set| format!("{}={}", set.key, set.value));
+        let settings = typed.map(setting).collect::<Result<_, _>>()?;
+        Ok(Options {
+            write_bytes_max: *max_write,
+            sizes: Sizes { shards: None, driver_threads: *driver_threads },
+            ..need.options(System::Existing, settings)?
+        })
+    }
+
+    fn run_workload(&self, file: &Path) -> Result<Exit, Failure> {
+        let arguments = self.arguments;
+        let workload = arguments.overrides.read(file)?.0.for_running_cluster();
+        let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
+        check_resolvable(&servers)?;
+        folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
+        subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;
+        if workload.cluster.presets() != [Preset::Default] {
+            return Err(Failure::unusable(format!(
+                "preset: must be \"default\", since the cluster at {servers} was started elsewhere; \
              a preset needs `ackmark run`"
-        )));
-    }
-    if workload.has_distance() {
-        return Err(Failure::unusable(format!(
-            "zone_rtt and controller_rtt: must be 0, since the cluster at {servers} was started \
+            )));
+        }
+        if workload.has_distance() {
+            return Err(Failure::unusable(format!(
+                "zone_rtt and controller_rtt: must be 0, since the cluster at {servers} was started \
              elsewhere; emulated distance needs `ackmark run`"
-        )));
+            )));
+        }
+        let target = Target::connect(&servers, access)?;
+        let time = time::folder_name(SystemTime::now());
+        self.drive(target, workload, None, |result| {
+            super::run::finish(&arguments.out, &time, &result)
+        })
     }
-    let (bootstrap, brokers) = Client::bootstrap(&access, &servers, CONNECT_TIMEOUT)
-        .and_then(|mut client| Ok((client.peer(), client.broker_addresses()?)))
-        .map_err(|error| Failure::failed(&error))?;
-    workload.notes.iter().for_each(|note| super::say(note));
-    let run_id = uuid::Uuid::new_v4().to_string();
-    super::say(&format!("topics of this run are named {}*-{run_id}", topics.prefix()));
-    let live = arguments.live.start(&workload)?;
-    let started = SystemTime::now();
-    let subject = Subject::External(bootstrap, access.clone());
-    let settings = Settings { workload, subject, run_id };
-    let outcome = run::run_with_topics(&settings, &topics, &stop, &mut live.progress());
-    drop(live);
-    if let Err(RunError::Driver(error)) = &outcome
-        && let Some(topic) = error.uncreated_topic()
-    {
-        topics.forget(topic);
+
+    /// Runs `workload`, passes its result to `finish`, and deletes the topics whatever happened.
+    fn drive(
+        &self,
+        Target { access, bootstrap, brokers }: Target,
+        workload: Workload,
+        unbroken: Option<Method>,
+        finish: impl FnOnce(RunResult) -> Result<Exit, Failure>,
+    ) -> Result<Exit, Failure> {
+        let Driver { arguments, topics, stop } = self;
+        workload.notes.iter().for_each(|note| super::say(note));
+        let run_id = uuid::Uuid::new_v4().to_string();
+        super::say(&format!("topics of this run are named {}*-{run_id}", topics.prefix()));
+        let live = arguments.live.start(&workload)?;
+
+        let subject = Subject::External(bootstrap, access.clone());
+        let settings = Settings { workload, subject, run_id };
+        let outcome = run::run_with_topics(&settings, topics, unbroken, stop, &mut live.progress());
+        drop(live);
+        if let Err(RunError::Driver(error)) = &outcome
+            && let Some(topic) = error.uncreated_topic()
+        {
+            topics.forget(topic);
+        }
+        // Stored first: the clean-up may be slow, or be interrupted.
+        let exit = outcome.map_err(super::run::failure).and_then(finish);
+        if arguments.keep_topics {
+            topics.names().iter().for_each(|name| super::say(&format!("kept topic {name}")));
+        } else {
+            let mut servers = vec![bootstrap.to_string()];
+            servers.extend(brokers.into_iter().filter(|broker| *broker != bootstrap.to_string()));
+            delete(topics, &access, &servers.join(","));
+        }
+        exit
     }
-    // Stored first: the clean-up may be slow, or be interrupted.
-    let exit = outcome.map_err(super::run::failure).and_then(|result| {
-        super::run::finish(&arguments.out, &time::folder_name(started), &result)
-    });
-    if arguments.keep_topics {
-        topics.names().iter().for_each(|name| super::say(&format!("kept topic {name}")));
-    } else {
-        let mut servers = vec![bootstrap.to_string()];
-        servers.extend(brokers.into_iter().filter(|broker| *broker != bootstrap.to_string()));
-        delete(&topics, &access, &servers.join(","));
-    }
-    exit
 }
 
 fn delete(topics: &RunTopics, access: &Access, servers: &str) {

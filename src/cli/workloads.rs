@@ -26,7 +26,7 @@ pub(super) struct Overrides {
     /// Override a workload key, such as load.duration=30s or rate=1k/s,5k/s; an empty value removes
     /// it; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
-    set: Vec<Override>,
+    pub(super) set: Vec<Override>,
 }
 
 impl Overrides {

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use crate::config::workload::{ConsumerThread, LingerScope, Load, Partitioner};
 use crate::driver::load::LoadMode;
@@ -35,6 +36,8 @@ pub(crate) struct Options {
     pub(crate) warmup_ns: Arc<AtomicU64>,
     pub(crate) tap: Arc<Tap>,
     pub(crate) topic: Arc<StandingTopic>,
+    /// If set, the records that take longer are counted for each leader.
+    pub(crate) late_limit: Option<Duration>,
 }
 
 impl Default for Options {
@@ -52,6 +55,7 @@ impl Default for Options {
             topic: Arc::default(),
             tap: Arc::default(),
             warmup_ns: Arc::default(),
+            late_limit: None,
         }
     }
 }
@@ -76,6 +80,7 @@ impl Options {
             topic: Arc::default(),
             tap: Arc::default(),
             warmup_ns: Arc::default(),
+            late_limit: None,
         }
     }
 

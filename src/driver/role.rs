@@ -33,6 +33,7 @@ pub(super) struct Shared {
     pub(super) began: OnceLock<MonotonicTime>,
     pub(super) tap: Arc<Tap>,
     pub(super) topic: Arc<StandingTopic>,
+    pub(super) late_limit: Option<Duration>,
     warmup_ns: Arc<AtomicU64>,
     connecting: AtomicUsize,
 }
@@ -73,6 +74,7 @@ impl Role {
             partitioning: Partitioning::new(spec, options),
             other_brokers: options.other_brokers.clone(),
             assignment: options.assignment.clone(),
+            late_limit: options.late_limit,
             has_topic: AtomicBool::new(options.topic.exists()),
             topic: Arc::clone(&options.topic),
             has_failed: AtomicBool::new(false),

@@ -30,6 +30,7 @@ pub mod probe;
 pub mod process;
 pub mod samples;
 pub mod scratch;
+pub(crate) mod send_queues;
 pub(crate) mod sequential;
 pub(crate) mod stall_sampler;
 mod system_calls;

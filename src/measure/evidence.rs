@@ -1,7 +1,9 @@
 //! What the driver saw of its own load during one repeat, beside latencies and record counts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+
+use crate::types::BrokerId;
 
 /// Counts cover the measured part unless they say otherwise.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,6 +31,11 @@ impl LoadEvidence {
         own.lacks_write_permission |= producer.lacks_write_permission;
         own.in_flight_batches_max += producer.in_flight_batches_max;
         own.throttle.merge(producer.throttle);
+        for (leader, counts) in producer.by_leader {
+            let sum = own.by_leader.entry(leader).or_default();
+            sum.records += counts.records;
+            sum.late_records += counts.late_records;
+        }
 
         let own = &mut self.consumer;
         own.committed_per_s =
@@ -89,6 +96,15 @@ pub(crate) struct ProducerEvidence {
     pub(crate) lacks_write_permission: bool,
     /// Includes the warm-up and the drain.
     pub(crate) throttle: Throttle,
+    /// Empty unless the load has a limit on its latency.
+    pub(crate) by_leader: BTreeMap<BrokerId, LateCounts>,
+}
+
+/// The records that a leader acknowledged, and those of them that exceeded the limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LateCounts {
+    pub(crate) records: u64,
+    pub(crate) late_records: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]

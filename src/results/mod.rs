@@ -10,6 +10,7 @@
 //!   [`percentiles`] writes `.hgrm` files and [`omb`] the OpenMessaging Benchmark format.
 
 pub(crate) mod added_settings;
+pub(crate) mod client_view;
 pub mod clocks;
 pub mod curve;
 pub mod described;

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::client_view::ClientView;
 use super::outages::Outage;
 use super::schema::Cell;
 use super::stalls::Stall;
@@ -37,6 +38,9 @@ pub struct SteadyWindow {
     pub warmup_s: f64,
     /// Its five rounds; none if it was too short to be judged.
     pub rounds: Vec<SteadyRound>,
+    /// Present in a verdict on Apache Kafka or on an existing cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) client_view: Option<ClientView>,
     /// The latency above which a record counted as stalled, at the end of the repeat. Absent under
     /// `acks=0` and in results of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -16,6 +16,7 @@ use crate::driver::error::DriverError;
 use crate::driver::schedule::RateError;
 use crate::environment::{Environment, FloorError};
 use crate::measure::clock::BothClocks;
+use crate::results::method::UNBROKEN_RUN;
 use crate::results::schema;
 use crate::system::embedded::ClusterError;
 use crate::system::external::External;
@@ -29,6 +30,7 @@ use super::deploy::remote;
 pub use super::deprecated::preflight;
 use super::load::Run;
 use super::load::member_hosts::MemberHostError;
+use super::load::slices::{Method, Slices};
 use super::observe::devices;
 use super::observe::floors::RunFloors;
 use super::plan::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
@@ -137,7 +139,7 @@ pub fn run(
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<schema::RunResult, RunError> {
-    run_with_topics(settings, &RunTopics::default(), stop, progress)
+    run_with_topics(settings, &RunTopics::default(), None, stop, progress)
 }
 
 /// A [`Subject`] whose cluster, if it is external, has responded.
@@ -147,10 +149,12 @@ enum Target<'a> {
     External(&'a External),
 }
 
-/// As [`run`]; `topics` names and records the topics created on an external cluster.
+/// As [`run`]; `topics` names and records the topics created on an external cluster. There,
+/// `unbroken` makes each cell the run of a verdict.
 pub(crate) fn run_with_topics(
     settings: &Settings,
     topics: &RunTopics,
+    unbroken: Option<Method>,
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<schema::RunResult, RunError> {
@@ -163,8 +167,13 @@ pub(crate) fn run_with_topics(
         Subject::External(bootstrap, access) => {
             let workload = &fitted.workload;
             subject::check_external(workload, &bootstrap.to_string())?;
-            connected =
-                subject::probe_external((*bootstrap, access), workload, &settings.run_id, topics)?;
+            connected = subject::probe_external(
+                (*bootstrap, access),
+                workload,
+                &settings.run_id,
+                topics,
+                unbroken.is_some(),
+            )?;
             Target::External(&connected)
         }
     };
@@ -196,7 +205,10 @@ pub(crate) fn run_with_topics(
             let environment = Environment::capture(Path::new("."));
             let deployment = Deployment::External(external);
             let measurements = &mut measurements;
-            run_rounds(&mut Run::new(settings, deployment, stop, progress, measurements))?;
+            measurements.method = unbroken.map(|_| UNBROKEN_RUN);
+            let mut slices = unbroken.map(|method| Slices { method, ..Slices::default() });
+            let run = Run::new(settings, deployment, stop, progress, measurements);
+            run_rounds(&mut Run { slices: slices.as_mut(), ..run })?;
             measurements.warnings.extend(subject::warnings(external));
             (environment, RunFloors::default())
         }

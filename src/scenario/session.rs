@@ -14,6 +14,7 @@ use crate::results::measured::Measured;
 use crate::results::method::{STANDING_TOPIC, UNBROKEN_RUN};
 use crate::results::schema::RunResult;
 use crate::system::hosts::Hosts;
+pub(crate) use crate::system::kafka::Jars;
 use crate::types::DurabilityMode;
 
 use super::deploy::deployment::Deployment;
@@ -227,6 +228,11 @@ impl Session {
     /// For each long page-cache run, the time from the end of its load until its data was on disk.
     pub(crate) fn write_backs(&self) -> &[Duration] {
         &self.slices.write_backs
+    }
+
+    /// What all replicas wrote while Kafka was warmed up.
+    pub(crate) fn warm_up_bytes(&self) -> f64 {
+        self.slices.warm_up_bytes
     }
 
     /// Its folder in each data directory. Their contents may be deleted while no cluster runs.

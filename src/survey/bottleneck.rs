@@ -1,11 +1,12 @@
 //! Why the needed load fell short, and what to change against that.
 
-use super::need::RECORDS_PER_S_MIN;
+use super::need::{Need, RECORDS_PER_S_MIN};
 use super::settings;
 use super::slices::Slice;
 use super::stored::{Record, Survey};
 use super::summary::number;
 use crate::measure::stage::Stage;
+use crate::results::schema::Cell;
 use crate::results::stalls::Cause;
 use crate::types::DurabilityMode;
 
@@ -21,6 +22,10 @@ const LIMIT_MS_MAX: f64 = 4_000.0;
 pub(super) enum Bottleneck {
     /// The replicas need all that their drive writes, or more.
     Bandwidth,
+    /// The brokers throttled the producers.
+    Quota,
+    /// The load fell behind while its requests were mostly on their way to the brokers.
+    Network,
     /// The cluster fell behind although the drive has bandwidth left.
     Backlog(Option<Wait>),
     /// Most late records were in stalls of this cause.
@@ -40,6 +45,8 @@ pub(super) enum Wait {
     EventLoop,
     Linger,
     LateSends,
+    /// The producers had as many requests in flight as they may.
+    Window,
 }
 
 impl Wait {
@@ -68,6 +75,18 @@ impl Wait {
         })
     }
 
+    /// What a client alone can tell of the waits in `cell`.
+    pub(super) fn seen_by_client(need: &Need, cell: &Cell) -> Option<Wait> {
+        let sent_ns = cell.latency.acknowledged_service.percentiles_ns.get("p99");
+        if cell.differs_in("mode") {
+            return Some(Wait::Window);
+        }
+        // From their send on the records were within the limit, so the time before it made them late.
+        (need.allows(*sent_ns? as f64 / 1e6)
+            && !need.allows(*sent_ns? as f64 / 1e6 + 1e3 * need.linger().as_secs_f64()))
+        .then_some(Wait::Linger)
+    }
+
     pub(super) fn words(self) -> &'static str {
         match self {
             Wait::Disk => "disk latency",
@@ -77,6 +96,7 @@ impl Wait {
             Wait::EventLoop => "a busy or blocked broker",
             Wait::Linger => "linger",
             Wait::LateSends => "late sends",
+            Wait::Window => "full producer windows, behind slow responses",
         }
     }
 
@@ -87,6 +107,7 @@ impl Wait {
             Wait::Transfer => Some("a faster network"),
             Wait::Cpu => Some("more CPUs"),
             Wait::Linger => Some("a shorter linger"),
+            Wait::Window => Some("a larger --batch-size"),
             Wait::EventLoop | Wait::LateSends => None,
         }
     }
@@ -107,6 +128,8 @@ impl Bottleneck {
         };
         match self {
             Bottleneck::Bandwidth => "the drive's bandwidth".to_owned(),
+            Bottleneck::Quota => "a produce quota".to_owned(),
+            Bottleneck::Network => "the network between this machine and the brokers".to_owned(),
             Bottleneck::Backlog(wait) => format!("a growing backlog{}", mostly(wait)),
             Bottleneck::Stalls(cause) => format!("of most late records: {}", cause.label()),
             Bottleneck::UsualLatency(wait) => {
@@ -127,6 +150,12 @@ impl Bottleneck {
         let higher_limit = || limit.map_or_else(lower_need, |ms| format!("--p99 {}ms", number(ms)));
         let (wait, flag) = match self {
             Bottleneck::Bandwidth => return more_bandwidth(record, carried_bytes_per_s),
+            Bottleneck::Quota => {
+                return format!("a higher quota for this client, or {}", lower_need());
+            }
+            Bottleneck::Network => {
+                return "a client closer to the brokers, or on a faster link".to_owned();
+            }
             Bottleneck::Backlog(wait) => (wait, lower_need()),
             Bottleneck::Stalls(Cause::Unknown) => (None, higher_limit()),
             Bottleneck::Stalls(cause) => return cause.advice().to_owned(),
@@ -142,7 +171,7 @@ impl Bottleneck {
     /// of write-back, but writes no less and cannot help a drive or machine that stops.
     pub(super) fn is_eased_by_fast(self) -> bool {
         match self {
-            Bottleneck::Bandwidth => false,
+            Bottleneck::Bandwidth | Bottleneck::Quota | Bottleneck::Network => false,
             Bottleneck::Backlog(wait) | Bottleneck::UsualLatency(wait) => {
                 wait != Some(Wait::Linger)
             }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::need::Need;
 use super::schedule::{Cost, LARGE_BUDGET, Step};
 use super::stored::Record;
+use super::system::System;
 
 /// A verdict needs a run of at least this length.
 pub(super) const VERDICT_S_MIN: f64 = 10.0;
@@ -63,10 +64,16 @@ fn measured_s(load_s: f64) -> f64 {
     (load_s / (1.0 + WARM_UP_SHARE)).max(load_s - WARM_UP_S_MAX)
 }
 
+/// The length of each of the `runs` of a verdict. If they are `alone`, they fill the budget.
+fn each_run_s(budget_s: f64, runs: usize, alone: bool) -> f64 {
+    let fitting = measured_s((budget_s - FIXED_S) / runs as f64 - RUN_OVERHEAD_S);
+    let share = if alone { 1.0 } else { VERDICT_SHARE };
+    (share * budget_s / runs as f64 + 1e-6).min(fitting).floor()
+}
+
 /// The length of the run of each deciding mode.
-pub(super) fn verdict_s(budget_s: f64, modes: usize) -> f64 {
-    let fitting = measured_s((budget_s - FIXED_S) / modes as f64 - RUN_OVERHEAD_S);
-    (VERDICT_SHARE * budget_s / modes as f64 + 1e-6).min(fitting).floor()
+pub(super) fn verdict_s(budget_s: f64, need: &Need) -> f64 {
+    each_run_s(budget_s, need.runs(), need.system != System::Ackmark)
 }
 
 /// The flag for a cap of at least `bytes`.
@@ -77,15 +84,15 @@ pub(super) fn max_write(bytes: f64) -> String {
 /// The flags that the survey of `record` must raise for each deciding mode to run for `run_s`.
 /// `None` if that takes more than two hours.
 pub(super) fn flags_for_run(record: &Record, need: &Need, run_s: f64) -> Option<String> {
-    let (modes, run_s) = (need.durability.len(), run_s.ceil());
+    let run_s = run_s.ceil();
     let mut budgets = (10..120).step_by(10).chain((120..=7_200).step_by(60));
-    let seconds = budgets.find(|seconds| verdict_s(f64::from(*seconds), modes) >= run_s)?;
+    let seconds = budgets.find(|seconds| verdict_s(f64::from(*seconds), need) >= run_s)?;
     let cap = record.write_cap.and_then(|cap| {
-        let load_s = modes as f64 * (run_s + warm_up_s(run_s));
+        let load_s = need.runs() as f64 * (run_s + warm_up_s(run_s));
         Some(load_s * cap.run_bytes_per_s / VERDICT_BYTES_SHARE).filter(|bytes| *bytes > cap.bytes)
     });
     let budget =
-        (cap.is_none() || verdict_s(record.budget_s, modes) < run_s).then(|| match seconds {
+        (cap.is_none() || verdict_s(record.budget_s, need) < run_s).then(|| match seconds {
             ..120 => format!("--budget {seconds}s"),
             _ => format!("--budget {}m", seconds / 60),
         });
@@ -166,7 +173,7 @@ impl Budget {
         let for_tails = beside_steady * (1.0 - FIRST_ROUND_S / budget_s);
         let each = |share: f64| measured_s(share * budget_s / runs as f64 - RUN_OVERHEAD_S);
         let timed = match step {
-            Step::Need => verdict_s(budget_s, runs),
+            Step::Need => each_run_s(budget_s, runs, self.is_only(step)),
             Step::Preset => each(0.065 * beside_steady).min(60.0),
             Step::OtherModes => each(0.07),
             Step::LightTails if self.has(Step::HalfTails) => each(0.12 * for_tails),

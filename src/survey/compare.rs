@@ -4,12 +4,14 @@ use serde::Serialize;
 
 use super::figure::Figure;
 use super::findings::{Findings, stalls};
+use super::need::Need;
 use super::page::pictures;
-use super::questions::{answer, drive, rate_text, verdict};
+use super::questions::{answer, drive, rate_text, system, verdict};
 use super::screen::DETAILS_WIDTH;
 use super::segments;
 use super::stored::Survey;
 use super::summary::{Column, Entry, Metric, Summary, Table, number};
+use super::system::System;
 use super::workloads::Part;
 use crate::config::units::show_size;
 use crate::report::document::{self, Block};
@@ -80,7 +82,16 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     };
     let tables = Vec::from_iter(tables(&one).filter_map(shared));
     let mut cautions = Vec::new();
-    if base.record.need != new.record.need {
+    let systems = [base, new].map(|survey| system::name(&survey.record));
+    if systems[0] != systems[1] {
+        cautions.push(format!(
+            "the systems differ: base is on {}; new is on {}",
+            systems[0], systems[1]
+        ));
+    }
+    let load =
+        |survey: &Survey| Some(Need { system: System::Ackmark, ..survey.record.need.clone()? });
+    if load(base) != load(new) {
         cautions.push("the surveys were given different needs".to_owned());
     } else if tables
         .iter()
@@ -99,7 +110,9 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         cautions.push(format!("the engines differ: base has {base}; new has {new}"));
     }
     let segment_bytes = |survey: &Survey| {
-        stalls::runs(survey).find_map(|(part, _)| segments::bytes_of(survey.result(part)?))
+        stalls::runs(survey)
+            .filter(|_| survey.record.cluster.is_none())
+            .find_map(|(part, _)| segments::bytes_of(survey.result(part)?))
     };
     if let [Some(base), Some(new)] = [base, new].map(segment_bytes)
         && base != new
@@ -129,7 +142,7 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
 }
 
 fn engines(survey: &Survey) -> Option<String> {
-    let result = survey.results.first()?;
+    let result = survey.results.first().filter(|_| survey.record.system() == System::Ackmark)?;
     let driver = if result.has_epoll_driver() { "epoll" } else { "uring" };
     Some(format!("brokers on {} and the driver on {driver}", result.cells.first()?.factors.engine))
 }
@@ -154,6 +167,8 @@ fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
             ("half load", rate(survey, Part::Half)),
             ("need", record.need.as_ref().map(verdict::load)),
             ("verdict", summary.verdict.as_ref().map(|verdict| verdict.outcome.name().to_owned())),
+            ("system", record.need.as_ref().map(|_| system::name(record))),
+            ("client", system::producers(survey)),
         ]
     });
     let both =
@@ -227,7 +242,10 @@ impl Pair {
         });
         let ([base_rate, new_rate], is_alike) = rates(surveys, part).unwrap_or(([None; 2], true));
         let has_other_method = has_other_method(surveys, column);
+        let is_same_system = surveys[0].record.system() == surveys[1].record.system();
+        let is_alike = is_alike && is_same_system;
         let unlike = match is_alike && base_rate == new_rate {
+            _ if !is_same_system => Some("other system"),
             true => has_other_method.then_some("other method"),
             false => Some(UNEQUAL_LOADS),
         };
@@ -287,7 +305,7 @@ fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
     if all == 0 {
         sentences.push("The surveys have no figure in common.".to_owned());
     } else if open > 0 {
-        sentences.push(format!("{open} of {all} figures cannot be judged: they lack a range, or differ in load or method."));
+        sentences.push(format!("{open} of {all} figures cannot be judged: they lack a range, or differ in load, method or system."));
     }
     if let [Some(base), Some(new)] =
         summaries.map(|summary| Some(summary.verdict.as_ref()?.outcome.name()))

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::bottleneck::{Bottleneck, Wait};
 use super::budget::{self, VERDICT_S_MIN, warm_up_s};
+use super::findings::brokers::LateBrokers;
 use super::need::{Finding, Need, Outcome};
 use super::plan::REPLICAS;
 use super::rolls::{Rolls, has_journal, is_zero_filled};
@@ -14,6 +15,7 @@ use super::segments;
 use super::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES};
 use super::stored::Record;
 use super::summary::number;
+use super::system::System;
 use super::tail::{Tail, records_by_second};
 use crate::results::observed::keeps_up;
 use crate::results::schema::{Cell, Repeat, Status};
@@ -23,7 +25,7 @@ use crate::types::DurabilityMode;
 /// A p99 is within its limit if at most this share of the records exceeds it.
 pub(super) const LATE_SHARE_MAX: f64 = 0.01;
 /// A smaller backlog, in seconds of load, may be a passing stall.
-const BACKLOG_S_MIN: f64 = 0.5;
+pub(super) const BACKLOG_S_MIN: f64 = 0.5;
 /// Write-back has fallen behind if so much more of the run's length is needed to finish it.
 const WRITE_BACK_SHARE_MAX: f64 = 0.05;
 /// With fewer device bytes per byte appended, retention deleted records before they were written.
@@ -42,7 +44,8 @@ pub(super) struct Run<'a> {
     pub(super) repeat: &'a Repeat,
     pub(super) tail: Tail<'a>,
     pub(super) planned_s: f64,
-    pub(super) rolls: Rolls,
+    /// `None` on an existing cluster, whose drives and segments are not known.
+    pub(super) rolls: Option<Rolls>,
     /// What the records around the p99 mostly waited for.
     pub(super) wait: Option<Wait>,
 }
@@ -58,11 +61,20 @@ impl Run<'_> {
             self.drive(),
             self.latency(),
             self.length(),
+            self.durability(),
             self.write_back(),
             self.replicas(),
             self.rate(),
         ];
         match checks.into_iter().flatten().max_by_key(|finding| finding.outcome) {
+            // A quota allows a burst at first, so a longer run would only fall further behind.
+            Some(finding)
+                if finding.outcome != Outcome::Holds
+                    && self.bottleneck() == Some(Bottleneck::Quota)
+                    && (finding.outcome == Outcome::Fails || self.rate().is_some()) =>
+            {
+                Finding::fails(finding.reason).advising(self.advice())
+            }
             Some(finding) if finding.outcome == Outcome::Fails => {
                 self.excuse().unwrap_or_else(|| finding.advising(self.advice()))
             }
@@ -88,7 +100,12 @@ impl Run<'_> {
             .cell
             .cause_of_late(Duration::from_secs_f64(BACKLOG_S_MIN))
             .filter(|_| self.has_shrunk());
-        if fails(self.write_back()) || ((is_behind || is_late) && self.fills_drive()) {
+        let is_throttled = self.cell.client_view().is_some_and(|view| view.throttled_responses > 0);
+        if is_throttled && (is_late || self.rate().is_some()) {
+            Some(Bottleneck::Quota)
+        } else if is_behind && self.is_mostly_in_transit() {
+            Some(Bottleneck::Network)
+        } else if fails(self.write_back()) || ((is_behind || is_late) && self.fills_drive()) {
             Some(Bottleneck::Bandwidth)
         } else if let Some(cause) = pause.filter(|_| !fails(self.rate())) {
             Some(Bottleneck::Stalls(cause))
@@ -100,6 +117,21 @@ impl Run<'_> {
                 self.cause().map_or(Bottleneck::UsualLatency(self.wait), Bottleneck::Stalls)
             })
         }
+    }
+
+    /// By Little's law, the bytes in transit over their rate are the time that a request takes to
+    /// reach its broker.
+    fn is_mostly_in_transit(&self) -> bool {
+        let bytes = self.cell.client_view().and_then(|view| view.transit_bytes);
+        let bytes_per_s = self.repeat.achieved_per_s * f64::from(self.need.record_bytes);
+        let both = bytes.zip(self.cell.latency.acknowledged_service.mean_ns);
+        self.need.system == System::Existing
+            && self.cell.differs_in("mode")
+            && both.is_some_and(|(bytes, request_ns)| bytes / bytes_per_s >= request_ns / 1e9 / 2.0)
+    }
+
+    pub(super) fn late_brokers(&self) -> Option<LateBrokers> {
+        LateBrokers::of(&self.cell.client_view()?.leaders)
     }
 
     /// What the drive writes for each replica, after any lasting slowdown.
@@ -124,7 +156,22 @@ impl Run<'_> {
     fn advice(&self) -> String {
         let acknowledged = self.repeat.achieved_per_s * f64::from(self.need.record_bytes);
         let carried = acknowledged.min(self.drive_bytes_per_s() / self.writes_per_byte());
-        let bottleneck = self.bottleneck().unwrap_or(Bottleneck::Bandwidth);
+        let mut bottleneck = self.bottleneck().unwrap_or(Bottleneck::Bandwidth);
+        // The advice for these causes names settings that only ackmark's brokers have.
+        if self.cell.client_view().is_some()
+            && matches!(bottleneck, Bottleneck::Stalls(Cause::BrokerBusy | Cause::FileSystem))
+        {
+            bottleneck = Bottleneck::Stalls(Cause::Unknown);
+        }
+        if let Some(late) = self
+            .late_brokers()
+            .filter(|_| self.need.system == System::Existing && bottleneck != Bottleneck::Quota)
+        {
+            return format!(
+                "check the drive, garbage collection and other load of {}",
+                late.names()
+            );
+        }
         bottleneck.advice(self.record, carried, self.tail.records.quantile_ms(1.0 - LATE_SHARE_MAX))
     }
 
@@ -133,6 +180,13 @@ impl Run<'_> {
         (!decides || self.planned_s < VERDICT_S_MIN).then(|| {
             Finding::inconclusive(format!("it had only a brief look of {} s", self.planned_s))
         })
+    }
+
+    /// A cluster may refuse the topic settings that make it sync.
+    fn durability(&self) -> Option<Finding> {
+        let asked = &self.cell.factors.durability;
+        (asked != DurabilityMode::PageCache.name() && self.cell.differs_in("durability"))
+            .then(|| Finding::inconclusive(format!("its topic did not run with {asked}")))
     }
 
     fn rate(&self) -> Option<Finding> {
@@ -159,6 +213,7 @@ impl Run<'_> {
 
     fn has_shrunk(&self) -> bool {
         self.cell.isr.iter().flat_map(|isr| &isr.partitions).any(|partition| partition.shrinks > 0)
+            || self.cell.client_view().is_some_and(|view| !view.isr_shrinks.is_empty())
     }
 
     /// Under `acks=1` producers do not feel followers that fall behind, and under `acks=all` not
@@ -178,7 +233,10 @@ impl Run<'_> {
         if self.need.acks != "1" || !is_behind {
             return None;
         }
-        let commit_s = seconds(repeat.committed.percentiles_ns.get("p50")).unwrap_or(0.0);
+        // Other brokers do not report when they commit, and a consumer can be late by itself.
+        let commit_s = seconds(repeat.committed.percentiles_ns.get("p50"))
+            .filter(|_| cell.client_view().is_none())
+            .unwrap_or(0.0);
         Some(match cell.differs_in("followers") || commit_s > 2.0 * BACKLOG_S_MIN {
             true => Finding::fails("the followers fell behind, and consumers with them"),
             false => Finding::inconclusive("the followers were not seen to keep up")
@@ -190,12 +248,12 @@ impl Run<'_> {
     fn write_back(&self) -> Option<Finding> {
         let left_s = self
             .record
-            .need_write_back_s
+            .write_back_of(self.cell)
             .filter(|_| self.cell.factors.durability == DurabilityMode::PageCache.name())?;
         // The active segments are dirty in any case. A disk that just keeps up takes as long to
         // write them as they took to fill.
         let active_bytes =
-            self.rolls.segment_bytes as f64 * f64::from(self.cell.factors.partitions);
+            self.rolls.as_ref()?.segment_bytes as f64 * f64::from(self.cell.factors.partitions);
         let load_s = self.planned_s + warm_up_s(self.planned_s);
         let usual_s = (active_bytes / self.need.bytes_per_s).min(load_s) + BACKLOG_S_MIN;
         let is_beyond = self.need.bytes_per_s > self.record.drive.fastest_bytes_per_s();
@@ -229,7 +287,7 @@ impl Run<'_> {
 
     fn latency(&self) -> Option<Finding> {
         let limit_ms = self.need.p99_ms?;
-        let late = self.tail.late(limit_ms);
+        let (late, rolls) = (self.tail.late(limit_ms), self.rolls.as_ref());
         let decides = |scale: f64| {
             late.at_most(scale) <= LATE_SHARE_MAX || late.at_least(scale) > LATE_SHARE_MAX
         };
@@ -238,7 +296,8 @@ impl Run<'_> {
             share => format!("{} % of the records took over {limit_ms} ms", number(100.0 * share)),
         };
         if late.at_least(1.0) > LATE_SHARE_MAX {
-            let has_more_rolls = self.rolls.scale * late.share() <= LATE_SHARE_MAX
+            let has_more_rolls = rolls.map_or(1.0, |rolls| rolls.scale) * late.share()
+                <= LATE_SHARE_MAX
                 && matches!(
                     self.cause(),
                     Some(Cause::RollFlush | Cause::SegmentWait | Cause::Discard)
@@ -257,20 +316,22 @@ impl Run<'_> {
                     .advising(self.longer(2.0)),
             );
         }
-        let unseen = self.rolls.unseen_late_share(limit_ms);
+        let unseen = rolls.map_or(0.0, |rolls| rolls.unseen_late_share(limit_ms));
         if late.at_most(1.0) + unseen <= LATE_SHARE_MAX {
             return Some(Finding::holds(reason));
         }
-        let for_rolls = self.rolls.sufficient_run_s() / self.planned_s;
+        let for_rolls = rolls.map_or(0.0, Rolls::sufficient_run_s) / self.planned_s;
         if decides(1.0) {
             let reason = format!(
                 "{reason}, but segment rolls may make {} % more late",
                 number(100.0 * unseen)
             );
-            return Some(Finding::inconclusive(reason).advising(match self.rolls.is_shrunken() {
-                true => self.more_space(),
-                false => self.longer(for_rolls.max(2.0)),
-            }));
+            return Some(Finding::inconclusive(reason).advising(
+                match rolls.is_some_and(Rolls::is_shrunken) {
+                    true => self.more_space(),
+                    false => self.longer(for_rolls.max(2.0)),
+                },
+            ));
         }
         let scale = LONGER.into_iter().find(|scale| decides(*scale)).unwrap_or(f64::INFINITY);
         let scale = if late.share() + unseen > LATE_SHARE_MAX && unseen > late.share() {
@@ -286,15 +347,33 @@ impl Run<'_> {
 
     /// Why a failure may not be the cluster's.
     fn excuse(&self) -> Option<Finding> {
-        // Neither a late driver nor a busy host explains that even the fastest record was late.
-        if self.repeat.acknowledged.min_ns.is_some_and(|ns| !self.need.allows(ns as f64 / 1e6)) {
+        let (bottleneck, seen) = (self.bottleneck()?, &self.repeat.contamination);
+        // If even the fastest record was late, only a backlog on this side can excuse that.
+        if bottleneck != Bottleneck::Network
+            && self.repeat.acknowledged.min_ns.is_some_and(|ns| !self.need.allows(ns as f64 / 1e6))
+            && !self.is_behind_its_driver()
+        {
             return None;
         }
-        let (bottleneck, seen) = (self.bottleneck()?, &self.repeat.contamination);
-        let is_driver_late = self.cell.differs_in("driver") || self.cause() == Some(Cause::Driver);
+
+        // Behind a full window the driver is late because the brokers are.
+        let is_driver_late = self.cell.differs_in("driver")
+            || (self.cause() == Some(Cause::Driver) && self.wait != Some(Wait::Window));
         if is_driver_late && bottleneck != Bottleneck::Bandwidth {
             let finding = Finding::inconclusive("the load generator itself was late");
-            return Some(finding.advising("more --driver-threads, or brokers on other --hosts"));
+            return Some(finding.advising(match self.need.system {
+                System::Ackmark => "more --driver-threads, or brokers on other --hosts",
+                System::Kafka | System::Existing => {
+                    "more --driver-threads, or `ackmark drive` from an idle machine"
+                }
+            }));
+        }
+        if self.need.system == System::Existing {
+            // Other processes on this machine can only have delayed the driver.
+            let finding =
+                Finding::inconclusive("the network did not deliver the load to the brokers");
+            return (bottleneck == Bottleneck::Network)
+                .then(|| finding.advising(bottleneck.advice(self.record, 0.0, None)));
         }
         // Other processes excuse only the waits that they can have caused.
         let (by_cpu, by_writes) = match bottleneck {
@@ -304,6 +383,7 @@ impl Run<'_> {
                 (true, false)
             }
             Bottleneck::Backlog(_) => (true, true),
+            Bottleneck::Quota | Bottleneck::Network => (false, false),
             Bottleneck::UsualLatency(_) | Bottleneck::Stalls(Cause::Unknown) => {
                 (self.may_have_waited_for_cpu(), true)
             }
@@ -314,6 +394,12 @@ impl Run<'_> {
                 Finding::inconclusive("it fell short while other processes used the machine")
                     .advising("stop them and repeat")
             })
+    }
+
+    fn is_behind_its_driver(&self) -> bool {
+        let sent_ns = self.cell.latency.acknowledged_service.min_ns;
+        self.cell.differs_in("driver")
+            && sent_ns.is_some_and(|ns| self.need.allows(ns as f64 / 1e6))
     }
 
     /// Late wake-ups also lengthen a wait for the disk. Two controls rule that out: a timer that was
@@ -329,7 +415,7 @@ impl Run<'_> {
     }
 
     fn more_space(&self) -> String {
-        let logs = REPLICAS * self.cell.factors.partitions * self.need.durability.len() as u32;
+        let logs = REPLICAS * self.cell.factors.partitions * self.need.runs() as u32;
         let bytes = segments::free_bytes_needed(self.record, logs);
         format!("a volume with {} GB free, for segments of full size", (bytes / 1e9).ceil())
     }

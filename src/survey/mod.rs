@@ -34,6 +34,7 @@ pub(crate) mod settings;
 mod slices;
 pub(crate) mod stored;
 pub(crate) mod summary;
+pub(crate) mod system;
 mod tail;
 #[cfg(test)]
 mod tests;

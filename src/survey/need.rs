@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::system::{JAVA_LINGER, System};
 use super::workloads::LINGER;
 
 /// The lowest rate that `--need` takes. Below it, a slice has too few records for a percentile.
@@ -26,6 +27,8 @@ pub(crate) struct Need {
     pub(crate) linger_us: Option<u64>,
     /// The modes that decide the exit status.
     pub(crate) durability: Vec<String>,
+    #[serde(default)]
+    pub(crate) system: System,
 }
 
 /// Outcomes are ordered from best to worst.
@@ -79,11 +82,18 @@ impl Need {
         ((self.bytes_per_s / f64::from(self.record_bytes)).round() as u64).max(1)
     }
 
-    /// At most a tenth of the limit, unless the user chose it.
+    /// Each deciding mode has one run, and on Kafka another as its control.
+    pub(super) fn runs(&self) -> usize {
+        self.durability.len() * if self.system == System::Kafka { 2 } else { 1 }
+    }
+
+    /// Unless the user chose it, it is the Java producer's, or on ackmark's brokers at most a tenth of
+    /// the limit.
     pub(super) fn linger(&self) -> Duration {
         let most = self.p99_ms.map_or(LINGER, |ms| Duration::from_secs_f64(ms / 1e4).min(LINGER));
         let own = if self.records_per_s() > UNBATCHED_PER_S_MAX { most } else { Duration::ZERO };
-        self.linger_us.map_or(own, Duration::from_micros)
+        let default = if self.system == System::Ackmark { own } else { JAVA_LINGER };
+        self.linger_us.map_or(default, Duration::from_micros)
     }
 
     pub(super) fn allows(&self, p99_ms: f64) -> bool {

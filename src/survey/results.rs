@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::stored::{Record, is_survey};
+use super::system::System;
 use super::workloads::Part;
 
 /// The folders of a survey's latency results or, if `--only` left those out, of all its results.
@@ -14,8 +15,9 @@ pub(crate) fn latency_results(folder: &Path) -> Option<Vec<PathBuf>> {
     let base = if folder.is_dir() { folder } else { folder.parent()? };
     let names = Record::load(folder).map(|record| record.results).unwrap_or_default();
     let is_latency = |name: &String| {
-        name.split('/')
-            .any(|part| [Part::Light, Part::Half, Part::Need].map(Part::name).contains(&part))
+        let verdicts = System::ALL.map(System::workload_name);
+        let slices = [Part::Light, Part::Half].map(Part::name);
+        name.split('/').any(|part| verdicts.contains(&part) || slices.contains(&part))
     };
     let has_latency = names.iter().any(is_latency);
     let chosen = names.iter().filter(|name| !has_latency || is_latency(name));

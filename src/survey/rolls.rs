@@ -7,10 +7,11 @@
 use super::plan::REPLICAS;
 use super::segments::{self, MIB};
 use super::stored::Record;
-use super::tail::late_share;
+use super::system::System;
+use super::tail::{SECONDS_MAX, late_share};
 use crate::results::schema::{Cell, Interval, RunResult};
-use crate::results::storage::Counter;
-use crate::types::{DurabilityMode, LogLayout, Preparation};
+use crate::results::storage::{Counter, StorageMark};
+use crate::types::{DurabilityMode, LogLayout, Preparation, SystemKind};
 
 /// By default Linux writes a file back once it has been dirty for 30 s, and checks that every 5 s
 /// (`vm.dirty_expire_centisecs`, `vm.dirty_writeback_centisecs`).
@@ -31,7 +32,7 @@ pub(super) struct Rolls {
     /// The time in which a segment of the user's size fills.
     pub(super) period_s: f64,
     /// How often each log rolled early enough for the run to see the whole cost.
-    met: f64,
+    pub(super) met: f64,
     /// How long a roll of the user's size can hold appends, going by the drive's speed.
     bound_s: f64,
     /// The seconds of the run that its rolls can have affected.
@@ -54,8 +55,13 @@ impl Rolls {
         };
         // A mark gives only the second of its roll.
         let lasts_s = 1.0 + bound_s(segment_bytes as f64);
-        let marks = cell.storage.iter().flat_map(|storage| &storage.marks);
-        let marks = Vec::from_iter(marks.filter(|mark| mark.kind == Counter::Rolls.name()));
+        let marks = match record.system() == System::Kafka && cell.storage.is_none() {
+            true => implied_rolls(cell, segment_bytes as f64 / log_bytes_per_s, repeat.measured_s),
+            false => {
+                let marks = cell.storage.iter().flat_map(|storage| &storage.marks);
+                marks.filter(|mark| mark.kind == Counter::Rolls.name()).cloned().collect()
+            }
+        };
         let ended = marks.iter().filter(|mark| mark.second as f64 + lasts_s <= repeat.measured_s);
         let is_affected = |interval: &&Interval| {
             let begun = &marks[..marks.partition_point(|mark| mark.second <= interval.second)];
@@ -63,7 +69,7 @@ impl Rolls {
         };
         // After a run without rolls, the final write-back flushed less than a roll would have.
         let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
-        let flushed_s = record.need_write_back_s.filter(|_| is_cached && marks.is_empty());
+        let flushed_s = record.write_back_of(cell).filter(|_| is_cached && marks.is_empty());
         Some(Rolls {
             segment_bytes,
             scale: (segment_bytes as f64 / wanted_bytes).min(1.0),
@@ -110,6 +116,23 @@ impl Rolls {
     }
 }
 
+/// Kafka does not report its rolls, but its logs begin empty and fill once in `period_s`.
+fn implied_rolls(cell: &Cell, period_s: f64, length_s: f64) -> Vec<StorageMark> {
+    let warmup_s = cell.warmup_s().unwrap_or(0.0);
+    let until = |second: u64| ((warmup_s + second as f64) / period_s) as u64;
+    let logs = u64::from(REPLICAS) * u64::from(cell.factors.partitions);
+    let mark = |second| {
+        let count = logs.saturating_mul(until(second + 1).saturating_sub(until(second)));
+        (count > 0).then(|| StorageMark {
+            repeat: 0,
+            second,
+            kind: Counter::Rolls.name().to_owned(),
+            count,
+        })
+    };
+    (0..(length_s as u64).min(SECONDS_MAX)).filter_map(mark).collect()
+}
+
 /// What a record takes in its segment, with its framing and padding.
 fn stored_record_bytes(cell: &Cell) -> f64 {
     let count = |counter| Some(cell.storage.as_ref()?.count(counter)? as f64);
@@ -119,15 +142,20 @@ fn stored_record_bytes(cell: &Cell) -> f64 {
                 / count(Counter::Records)?.max(1.0),
         )
     };
+
+    let sent = cell.repeats.first().map(|repeat| {
+        repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64
+    });
     // Behind a journal, segments are written late and their counters lag.
-    counted().unwrap_or(0.0).max(cell.factors.record_bytes as f64)
+    counted().or(sent).unwrap_or(0.0).max(cell.factors.record_bytes as f64)
 }
 
 /// The most that one log sends to the drive at once for a roll.
 fn flushed_bytes(record: &Record, cell: &Cell, segment_bytes: f64, log_bytes_per_s: f64) -> f64 {
     let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
-    let is_paced = record.has_setting("write_back", "paced")
-        || (record.is_fast() && !record.settings.contains_key("write_back"));
+    let is_paced = cell.factors.system != SystemKind::Kafka.name()
+        && (record.has_setting("write_back", "paced")
+            || (record.is_fast() && !record.settings.contains_key("write_back")));
     let dirty = match (has_journal(cell), is_cached) {
         (false, false) => 0.0,
         (false, true) if is_paced => PACED_DIRTY_BYTES,

@@ -107,7 +107,7 @@ impl Step {
             Step::HalfTails => &[Part::HalfTails],
             Step::Preset => &[Part::Preset],
             Step::OtherModes => &[Part::OtherModes],
-            Step::Need => &[Part::Need],
+            Step::Need => &[Part::Control, Part::Need],
             Step::Search => &[Part::Search],
             Step::Rebuild => &[Part::Rebuild],
             Step::Partitions => &[Part::Partitions],

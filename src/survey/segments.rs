@@ -3,7 +3,6 @@
 //! A roll costs more the larger its segment is, so a run has the segments that the user would have.
 //! Where space is short, retention is cut first.
 
-use super::plan::DEFAULT_SEGMENT_MIB;
 use super::settings;
 use super::stored::Record;
 use crate::results::schema::RunResult;
@@ -22,8 +21,7 @@ pub(super) struct LogSizes {
 
 /// The segment size that the user set, or else the brokers' default.
 pub(super) fn wanted_bytes(record: &Record) -> u64 {
-    settings::size(&record.settings, "segment_bytes")
-        .unwrap_or(u64::from(DEFAULT_SEGMENT_MIB) * MIB)
+    settings::size(&record.settings, "segment_bytes").unwrap_or(record.system().segment_bytes())
 }
 
 /// The segment size that `result` was measured with.

@@ -8,26 +8,26 @@ use crate::config::units::{self, Scalar, duration_from_str};
 use crate::experiment::tables;
 
 /// The keys that a survey's sizes or sentences depend on, or that have no effect in it.
-const RESERVED: [&str; 18] = [
+const RESERVED: [&str; 15] = [
     "brokers",
     "replication_factor",
     "min_isr",
     "shards",
     "buckets",
-    "kafka_heap_bytes",
-    "kafka_properties",
     "mode",
     "threads",
     "warmup",
     "duration",
     "duration_max",
     "repeats",
-    "level_window",
     "saturation_probe",
     "backlog_bytes",
     "backlog_subscriptions",
     "backlog_pace",
 ];
+
+/// The keys that have an effect only under `--system kafka`.
+pub(crate) const OF_KAFKA: [&str; 3] = ["kafka_heap_bytes", "kafka_properties", "level_window"];
 
 /// Each key of `[cluster]` and `[load]`, after the name of its table.
 static KEYS: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
@@ -39,7 +39,7 @@ fn settable() -> impl Iterator<Item = (&'static str, &'static str)> {
     KEYS.iter().copied().filter(|(_, key)| !RESERVED.contains(key))
 }
 
-pub(super) fn is_of_load(key: &str) -> bool {
+pub(crate) fn is_of_load(key: &str) -> bool {
     KEYS.as_slice().contains(&("load", key))
 }
 
@@ -57,6 +57,7 @@ pub(crate) fn size(settings: &BTreeMap<String, String>, key: &str) -> Option<u64
 pub(crate) fn key(typed: &str) -> Result<&'static str, String> {
     let is_it = |(table, key): &(&str, &str)| typed == *key || typed == format!("{table}.{key}");
     settable().find(is_it).map(|(_, key)| key).ok_or_else(|| match typed.rsplit('.').next() {
+        Some("system") => "use --system".to_owned(),
         Some("shards") => "use --shards".to_owned(),
         Some("threads") => "use --driver-threads".to_owned(),
         _ => format!(

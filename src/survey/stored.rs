@@ -13,14 +13,16 @@ use super::findings::verdict::Verdict;
 use super::need::{Finding, Need};
 use super::outage::{Outage, Timeline};
 use super::page;
-use super::plan::{Plan, RECORD_BYTES};
+use super::plan::{Plan, RECORD_BYTES, REPLICAS};
 use super::slices::Slice;
 use super::summary::Summary;
+use super::system::{Cluster, System};
 use super::workloads::Part;
 use crate::config::workload::{PRESET, Preset};
 use crate::results::folder::{self, LoadError, WriteError};
 use crate::results::schema::{Cell, RunResult};
 use crate::statistics::median::median;
+use crate::types::SystemKind;
 
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";
@@ -77,6 +79,13 @@ pub(crate) struct Record {
     /// How long after the needed load the page cache was on disk.
     #[serde(default)]
     pub(super) need_write_back_s: Option<f64>,
+    /// The same for the control of a verdict on Kafka.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) control_write_back_s: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) kafka_version: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) cluster: Option<Cluster>,
     /// The verdict, if it was known without running the load.
     #[serde(default)]
     pub(super) foregone: Option<Finding>,
@@ -154,10 +163,34 @@ impl Record {
             modes: Vec::new(),
             drive: Drive::default(),
             need_write_back_s: None,
+            control_write_back_s: None,
+            kafka_version: None,
+            cluster: None,
             foregone: None,
             write_cap: None,
             summary: StoredSummary::default(),
         }
+    }
+
+    pub(super) fn system(&self) -> System {
+        self.need.as_ref().map_or(System::Ackmark, |need| need.system)
+    }
+
+    /// An existing cluster may have too few brokers for the usual number.
+    pub(super) fn replicas(&self) -> u32 {
+        self.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers.clamp(1, REPLICAS))
+    }
+
+    /// One replica may be missing, unless it is the only one.
+    pub(super) fn min_isr(&self) -> u32 {
+        (self.replicas() - 1).max(1)
+    }
+
+    /// How long after the needed load of `cell` the page cache was on disk.
+    pub(super) fn write_back_of(&self, cell: &Cell) -> Option<f64> {
+        let is_control =
+            self.system() == System::Kafka && cell.factors.system != SystemKind::Kafka.name();
+        if is_control { self.control_write_back_s } else { self.need_write_back_s }
     }
 
     /// Whether the user set `preset=fast`.
@@ -178,7 +211,9 @@ impl Record {
     }
 
     pub(super) fn partitions(&self) -> u32 {
-        self.need.as_ref().and_then(|need| need.partitions).unwrap_or(self.plan.partitions())
+        let default =
+            self.cluster.as_ref().map_or(self.plan.partitions(), |cluster| cluster.brokers);
+        self.need.as_ref().and_then(|need| need.partitions).unwrap_or(default)
     }
 
     /// What the disks write alone for each replica, without syncs.
@@ -208,9 +243,9 @@ impl Record {
 }
 
 impl Survey {
-    /// Keeps the command line, so that a failed verdict can show it with another preset.
+    /// Keeps the command line, so that a verdict can show it with another preset or system.
     pub(crate) fn set_command(&mut self, words: impl Iterator<Item = String>) {
-        if self.record.need.is_some() {
+        if self.record.need.is_some() && self.record.system() == System::Ackmark {
             self.record.command = words.collect();
         }
     }
@@ -274,7 +309,7 @@ impl Survey {
     }
 
     pub(super) fn result(&self, part: Part) -> Option<&RunResult> {
-        self.results.iter().find(|result| result.workload.name == part.name())
+        self.results.iter().find(|result| result.workload.name == part.name_in(&self.record))
     }
 
     pub(super) fn cells(&self, part: Part) -> &[Cell] {

@@ -15,7 +15,7 @@ const STEP: f64 = 1.03;
 /// A quantile is decided by few stalls if they can change it by this factor.
 const DECIDING_FACTOR: f64 = 2.0;
 /// No workload runs longer, whatever a stored result claims.
-const SECONDS_MAX: u64 = 86_400;
+pub(super) const SECONDS_MAX: u64 = 86_400;
 
 pub(super) struct Tail<'a> {
     pub(super) records: Pool,

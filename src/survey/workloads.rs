@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::budget::warm_up_s;
+use super::judge::BACKLOG_S_MIN;
 use super::need::Need;
 use super::outage::{LEAD_MS, Outage};
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
 use super::segments::{self, LogSizes, MIB, SPACE_DIVISOR};
 use super::settings::is_of_load;
 use super::stored::Record;
+use super::system::{JAVA_BATCH, JAVA_IN_FLIGHT, System};
 use crate::scenario::session::{Cutoff, Method};
 use crate::types::DurabilityMode::{self, Direct, DirectDsync, DirectFsync, Fsync, PageCache};
 
@@ -65,6 +67,8 @@ pub(super) enum Part {
     Steady,
     /// One unbroken run of each deciding mode.
     Need,
+    /// The same on ackmark's brokers, if `Need` runs on Kafka.
+    Control,
     /// A brief one of each other mode.
     OtherModes,
     /// Slices of the needed load at other rates. It has no result of its own.
@@ -102,10 +106,24 @@ impl Part {
             Part::DistantGate => "survey-distant-gate",
             Part::Partitions => "survey-partitions",
             Part::Steady => "survey-steady",
-            Part::Need => "survey-need",
+            Part::Need => System::Ackmark.workload_name(),
+            Part::Control => "survey-control",
             Part::Search => "survey-search",
             Part::Rebuild => "survey-rebuild",
         }
+    }
+
+    pub(super) fn name_in(self, record: &Record) -> &'static str {
+        if self == Part::Need { record.system().workload_name() } else { self.name() }
+    }
+
+    /// The limit against which each broker's late records are counted, where only a client can see them.
+    pub(super) fn late_limit(self, record: &Record) -> Option<Duration> {
+        let need = record
+            .need
+            .as_ref()
+            .filter(|need| self == Part::Need && need.system != System::Ackmark)?;
+        Some(Duration::from_secs_f64(need.p99_ms.map_or(BACKLOG_S_MIN, |ms| ms / 1e3)))
     }
 
     /// How often one repeat of its step measures each cell.
@@ -117,7 +135,10 @@ impl Part {
     pub(super) fn method(self, records_max: f64) -> Method {
         let is_peak = matches!(self, Part::PeakSynced | Part::PeakCached);
         let is_unbroken = is_peak
-            || matches!(self, Part::LightTails | Part::HalfTails | Part::Need | Part::OtherModes);
+            || matches!(
+                self,
+                Part::LightTails | Part::HalfTails | Part::Need | Part::Control | Part::OtherModes
+            );
         let keeps_clusters = matches!(
             self,
             Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Search | Part::Preset
@@ -126,9 +147,10 @@ impl Part {
             keeps_clusters,
             warms_topics: keeps_clusters || is_unbroken || self == Part::Partitions,
             cutoff: is_unbroken.then_some(Cutoff { records_max }),
-            keeps_partial: self == Part::Need,
+            keeps_partial: matches!(self, Part::Need | Part::Control),
             samples_threads: is_peak,
             writes_back: self == Part::PeakCached,
+            ..Method::default()
         }
     }
 
@@ -145,6 +167,7 @@ impl Part {
             Part::PeakSynced => *mode != PageCache,
             Part::Preset => *mode == Fsync,
             Part::Need | Part::Rebuild => decides(mode),
+            Part::Control => decides(mode) && need.is_some_and(|need| need.system == System::Kafka),
             Part::OtherModes => !decides(mode),
             _ => true,
         };
@@ -187,13 +210,26 @@ impl Part {
             }
             (Part::Partitions, _) => file.many_partitions(plan),
             (Part::Steady, _) => file.steady(record, site),
-            (Part::Need | Part::OtherModes, Some(need)) => {
+            (Part::Need | Part::Control, Some(need)) if need.system != System::Ackmark => {
+                file.need(record, need, modes);
+                file.sustained(record, site, need.runs());
+                file.java_producers(need);
+                match (self, need.system) {
+                    (Part::Need, System::Kafka) => file.matrix += "system = [\"kafka\"]\n",
+                    (_, System::Existing) => file.existing_cluster(record),
+                    _ => {}
+                }
+            }
+            (Part::Need | Part::Control | Part::OtherModes, Some(need)) => {
                 file.need(record, need, modes);
                 file.sustained(record, site, modes.len());
             }
             (Part::Search, Some(need)) => file.need(record, need, modes),
             (Part::Rebuild, Some(need)) => file.rebuild(record, need, modes),
-            (Part::Need | Part::OtherModes | Part::Search | Part::Rebuild, None) => {}
+            (
+                Part::Need | Part::Control | Part::OtherModes | Part::Search | Part::Rebuild,
+                None,
+            ) => {}
         }
         let File {
             mut keys, fixed, matrix, faults, partitions, threads, warmup_ms, duration, ..
@@ -216,7 +252,7 @@ impl Part {
              [load]\nrepeats = {repeats}\nthreads = {}\nwarmup = \"{warmup_ms}ms\"\n\
              duration = \"{duration}\"\n{load}\n\
              [matrix]\npartitions = {partitions:?}\nrecord_bytes = [{}]\n{matrix}{faults}",
-            self.name(),
+            self.name_in(record),
             u32::from(threads).min(partitions[0]),
             record.record_bytes(),
         )
@@ -446,6 +482,23 @@ impl<'a> File<'a> {
         // Until the first responses arrive, less is acknowledged than is sent.
         let warmup_ms = need.p99_ms.map_or(0, |ms| ms as u16).clamp(slice_ms / 5, slice_ms);
         self.lasts(warmup_ms, slice_ms);
+    }
+
+    /// Gives the producers the defaults of Kafka's Java client. Nothing is pinned, as Kafka is not.
+    fn java_producers(&mut self, need: &Need) {
+        self.set("batch_bytes", JAVA_BATCH);
+        self.set("in_flight_max", JAVA_IN_FLIGHT);
+        self.set("partitioner", "sticky");
+        self.set("retry", "until-acknowledged");
+        self.set("idempotent", need.acks == "all");
+        self.set("pin", false);
+    }
+
+    fn existing_cluster(&mut self, record: &Record) {
+        self.keys.remove("shards");
+        self.keys.remove("segment_bytes");
+        self.fix("replication_factor", record.replicas());
+        self.fix("min_isr", record.min_isr());
     }
 
     /// The broker is away for longer than its session, so the outage is over when it starts again.

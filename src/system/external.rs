@@ -19,6 +19,8 @@ use super::kafka;
 /// A topic setting that no cluster has.
 const BOGUS_KEY: &str = "ackmark.nobody.has.this";
 const FLUSH_INTERVAL_KEY: &str = "flush.ms";
+const RETENTION_TIME_KEY: &str = "retention.ms";
+const RETENTION_MS: u32 = 3_600_000;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A broker that was just stopped leaves the metadata within this time.
 const METADATA_DELAY: Duration = Duration::from_secs(1);
@@ -37,7 +39,7 @@ pub struct External {
     /// The broker that responded last, and when.
     live: Arc<Mutex<(SocketAddr, Instant)>>,
     left_out: Vec<Setting>,
-    flush_settings: Vec<Setting>,
+    added_settings: Vec<Setting>,
     topics: RunTopics,
 }
 
@@ -63,7 +65,7 @@ impl External {
             brokers: Vec::new(),
             live: Arc::new(Mutex::new((bootstrap, Instant::now()))),
             left_out: unknown(asked, &codes),
-            flush_settings: Vec::new(),
+            added_settings: Vec::new(),
             topics: RunTopics::default(),
         })
     }
@@ -83,7 +85,7 @@ impl External {
 
     /// Has Kafka's topics flush as `durability` requires. ackmark's brokers get it at their start.
     pub(crate) fn with_flushes(self, durability: DurabilityMode) -> External {
-        let flush_settings = match durability {
+        let added_settings = match durability {
             DurabilityMode::PageCacheFlush(flush) => vec![
                 (kafka::FLUSH_KEY.to_owned(), flush.messages.to_string()),
                 (FLUSH_INTERVAL_KEY.to_owned(), flush.interval.as_millis().to_string()),
@@ -91,7 +93,14 @@ impl External {
             mode if mode.is_synced() => vec![(kafka::FLUSH_KEY.to_owned(), "1".to_owned())],
             _ => Vec::new(),
         };
-        External { flush_settings, ..self }
+        External { added_settings, ..self }
+    }
+
+    /// Lets the records of a topic that is left behind expire. A limit in bytes would keep the active
+    /// segments.
+    pub(crate) fn with_expiry(mut self) -> External {
+        self.added_settings.push((RETENTION_TIME_KEY.to_owned(), RETENTION_MS.to_string()));
+        self
     }
 
     /// Leaves out the fewest of Kafka's settings that make the cluster's topic policy accept a topic
@@ -103,18 +112,18 @@ impl External {
         settings: &[Setting],
     ) -> Result<External, ClientError> {
         let known = settings.iter().filter(|(key, _)| self.knows(key));
-        let wanted: Vec<Setting> = known.chain(&self.flush_settings).cloned().collect();
+        let wanted: Vec<Setting> = known.chain(&self.added_settings).cloned().collect();
         let broker = (self.bootstrap, &self.access);
         let rejected =
             rejected(&wanted, |it| validate_topic(broker, name, shape, it, REQUEST_TIMEOUT))?;
-        self.flush_settings.retain(|setting| !rejected.contains(setting));
+        self.added_settings.retain(|setting| !rejected.contains(setting));
         self.left_out.extend(rejected);
         Ok(self)
     }
 
     /// Topic settings to add to those of every cell.
-    pub(crate) fn flush_settings(&self) -> &[Setting] {
-        &self.flush_settings
+    pub(crate) fn added_settings(&self) -> &[Setting] {
+        &self.added_settings
     }
 
     /// The brokers that were running when the run began.
@@ -168,7 +177,7 @@ impl External {
 }
 
 fn is_kafka_s((key, _): &Setting) -> bool {
-    let more = [kafka::RETENTION_KEY, kafka::FLUSH_KEY, FLUSH_INTERVAL_KEY];
+    let more = [kafka::RETENTION_KEY, RETENTION_TIME_KEY, kafka::FLUSH_KEY, FLUSH_INTERVAL_KEY];
     kafka::TOPIC_KEYS.iter().chain(&more).any(|known| known == key)
 }
 

@@ -112,6 +112,27 @@ fn bad_arguments_are_refused_before_anything_is_measured() {
     }
 }
 
+#[test]
+fn a_verdict_on_kafka_is_refused_at_once_without_its_jars_or_java() {
+    let root = tempfile::tempdir().unwrap();
+    let assert_refused = |flags: &str, words: &str| {
+        let output = Command::new(env!("CARGO_BIN_EXE_ackmark"))
+            .args(format!("survey . --need 1MB/s --system kafka {flags}").split(' '))
+            .env("PATH", root.path())
+            .current_dir(root.path())
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(words), "{output:?}");
+    };
+    assert_refused("--durability direct", "must be page-cache or fsync");
+    assert_refused("--kafka .", "ackmark fetch-kafka");
+    for jar in ["kafka_2.13-4.4.0.jar", "kafka-clients-4.4.0.jar"] {
+        fs::write(root.path().join(jar), "").unwrap();
+    }
+    assert_refused("--kafka .", "apt install");
+}
+
 /// Runs a survey in a folder that is on a disk, and returns its output and its stored folder.
 fn verdict(options: &str) -> (Output, String, tempfile::TempDir) {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();

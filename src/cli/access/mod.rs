@@ -12,7 +12,7 @@ mod tls;
 #[cfg(test)]
 mod tests;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
@@ -63,6 +63,16 @@ impl AccessArguments {
         file.unused().iter().for_each(|note| super::say(note));
         Ok((servers, Access { tls, login }))
     }
+}
+
+/// The keys and values of a Java properties file, which `flag` named.
+pub(super) fn read_properties(flag: &str, file: &Path) -> Result<Vec<(String, String)>, String> {
+    let name = file.display().to_string();
+    let text = properties::text_of(file).map_err(|error| format!("{flag} {name}: {error}"))?;
+    Ok(properties::entries(&name, &text)?
+        .into_iter()
+        .map(|(key, setting)| (key, setting.value))
+        .collect())
 }
 
 /// Drops spaces, empty entries and listener names such as `SSL://`.

@@ -1,6 +1,6 @@
 //! The flags of `ackmark survey` that state a need, and those that override its own choices.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use clap::Args;
@@ -13,6 +13,7 @@ use crate::survey::outage::AWAY_MIN;
 use crate::survey::plan::Sizes;
 use crate::survey::run::Options;
 use crate::survey::settings;
+use crate::survey::system::System;
 use crate::survey::workloads::ALL_MODES;
 use crate::types::DurabilityMode;
 
@@ -21,20 +22,21 @@ const AWAY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Verdict on one load")]
-pub(super) struct NeedFlags {
+pub(in crate::cli) struct NeedFlags {
     /// Spend the budget on this load, such as 50MB/s, 400Mbit/s or 20k/s (records), and say whether
     /// --durability carries it. Exit status 1 if it fails, 5 if that is inconclusive
-    #[arg(long, value_name = "RATE", value_parser = rate, conflicts_with_all = ["only", "outage"])]
+    #[arg(long, value_name = "RATE", value_parser = rate)]
     need: Option<Rate>,
     /// The highest p99 latency at which the load counts as carried
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     p99: Option<Duration>,
-    /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync
-    #[arg(long, value_name = "MODES", value_delimiter = ',', default_value = "fsync")]
+    /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync [default: fsync;
+    /// for Kafka, page-cache]
+    #[arg(long, value_name = "MODES", value_delimiter = ',')]
     #[arg(ignore_case = true, requires = "need")]
     #[arg(value_parser = mode_parser())]
     durability: Vec<String>,
-    /// Partitions that the load is spread over [default: one for each shard]
+    /// Partitions that the load is spread over [default: one for each shard or broker]
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: Option<u32>,
@@ -46,6 +48,12 @@ pub(super) struct NeedFlags {
     #[arg(long, default_value = "all", value_parser = acks, requires = "need")]
     #[arg(allow_negative_numbers = true)]
     acks: String,
+    /// The producers' batch.size [default for Kafka: 16KiB]
+    #[arg(long, visible_alias = "batch-bytes", value_name = "SIZE", value_parser = batch_bytes, requires = "need")]
+    batch_size: Option<u64>,
+    /// The producers' linger.ms, such as 10ms [default for Kafka: 5ms]
+    #[arg(long, value_name = "TIME", value_parser = duration_from_str, requires = "need")]
+    linger: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
@@ -63,7 +71,7 @@ pub(super) struct TuningFlags {
     #[arg(value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
     /// How long the followers are paused, 200ms to 5s [default: 200ms]
-    #[arg(long, value_name = "TIME", value_parser = outage)]
+    #[arg(long, value_name = "TIME", value_parser = outage, conflicts_with = "need")]
     outage: Option<Duration>,
     /// Set a key of the workloads' cluster or load table, such as zone_rtt=2ms or linger=5ms
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
@@ -77,7 +85,42 @@ enum Rate {
 }
 
 impl NeedFlags {
-    pub(super) fn need(&self) -> Result<Option<Need>, Failure> {
+    /// The need on `system`, with the user's `settings` and those that these flags stand for.
+    pub(in crate::cli) fn options(
+        &self,
+        system: System,
+        mut settings: BTreeMap<String, String>,
+    ) -> Result<Options, Failure> {
+        settings.extend(
+            self.batch_size.map(|bytes| ("batch_bytes".to_owned(), units::show_size(bytes))),
+        );
+        settings.extend(self.linger.map(|time| ("linger".to_owned(), units::show_duration(time))));
+        let linger_us = settings::duration(&settings, "linger").map(|time| time.as_micros() as u64);
+        let need = self.need(system)?.map(|need| Need { linger_us, ..need });
+        Ok(Options { need, settings, ..Options::default() })
+    }
+
+    fn modes(&self, system: System) -> Result<Vec<String>, Failure> {
+        let [cached, synced] =
+            [DurabilityMode::PageCache, DurabilityMode::Fsync].map(|mode| mode.name());
+        let (mut modes, mut seen) = (self.durability.clone(), HashSet::new());
+        modes.retain(|mode| seen.insert(mode.clone()));
+        if modes.is_empty() {
+            modes.push(if system == System::Ackmark { synced } else { cached }.to_owned());
+        }
+        let allowed = match system {
+            System::Existing if modes.len() > 1 => "one mode, since one topic is created",
+            System::Kafka | System::Existing
+                if modes.iter().any(|mode| mode != cached && mode != synced) =>
+            {
+                "page-cache or fsync, since Kafka has no O_DIRECT"
+            }
+            _ => return Ok(modes),
+        };
+        Err(Failure::unusable(format!("--durability {}: must be {allowed}", modes.join(","))))
+    }
+
+    fn need(&self, system: System) -> Result<Option<Need>, Failure> {
         let record_bytes = f64::from(self.record_bytes);
         let bytes_per_s = match self.need {
             None => return Ok(None),
@@ -90,35 +133,32 @@ impl NeedFlags {
                 "--need: that is {records_per_s:.0} records/s of {record_bytes} B: must be 10/s to 1G/s"
             )));
         }
-        let mut durability = self.durability.clone();
-        let mut seen = HashSet::new();
-        durability.retain(|mode| seen.insert(mode.clone()));
         Ok(Some(Need {
             bytes_per_s,
             p99_ms: self.p99.map(|limit| limit.as_micros() as f64 / 1e3),
             partitions: self.partitions,
             record_bytes: self.record_bytes,
             acks: self.acks.clone(),
-            durability,
+            durability: self.modes(system)?,
             linger_us: None,
+            system,
         }))
     }
 }
 
 impl TuningFlags {
-    pub(super) fn options(&self, need: Option<Need>) -> Options {
-        let settings = self.set.iter().cloned().collect();
-        let linger_us = settings::duration(&settings, "linger").map(|it| it.as_micros() as u64);
-
-        Options {
-            need: need.map(|need| Need { linger_us, ..need }),
+    pub(super) fn options(&self, need: &NeedFlags, system: System) -> Result<Options, Failure> {
+        Ok(Options {
             sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads },
             write_bytes_max: self.max_write,
             outage: self.outage.unwrap_or_default(),
-            settings,
-            hosts: None,
-        }
+            ..need.options(system, self.set.iter().cloned().collect())?
+        })
     }
+}
+
+fn batch_bytes(text: &str) -> Result<u64, String> {
+    units::size_in(128..=1 << 20)(&scalar(text))
 }
 
 fn scalar(text: &str) -> Scalar {
@@ -144,7 +184,7 @@ fn mode_parser() -> impl TypedValueParser<Value = String> {
 }
 
 /// An amount of data. Unlike in the size of a block or a record, KB can safely mean 1,000 bytes.
-fn size(text: &str) -> Result<u64, String> {
+pub(in crate::cli) fn size(text: &str) -> Result<u64, String> {
     let text = text.to_ascii_lowercase();
     let factor = match (text.contains('t'), text.contains('i')) {
         (false, _) => 1,
@@ -192,7 +232,7 @@ fn outage(text: &str) -> Result<Duration, String> {
     (AWAY_MIN..=AWAY_MAX).contains(&away).then_some(away).ok_or("must be 200ms to 5s".to_owned())
 }
 
-fn setting(text: &str) -> Result<(String, String), String> {
+pub(in crate::cli) fn setting(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE")?;
     Ok((settings::key(key.trim())?.to_owned(), value.trim().trim_matches('"').to_owned()))
 }

@@ -1,14 +1,16 @@
 //! `ackmark survey`: what this machine does, on one screen and one page.
 
-mod flags;
+pub(super) mod flags;
+mod kafka;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
 
 use self::flags::{NeedFlags, TuningFlags};
+use self::kafka::KafkaFlags;
 use super::exit::{Exit, Failure};
 use super::{print, run, say, signals};
 use crate::config::hosts::HostFile;
@@ -20,6 +22,7 @@ use crate::survey::need;
 use crate::survey::run::{BUDGETS, Options, Outcome, Request, SurveyError};
 use crate::survey::schedule::Step;
 use crate::survey::stored::{self, Record};
+use crate::survey::system::System;
 use crate::survey::{self, questions, screen};
 
 /// Start here: measure what durability and replication cost on this machine, and what limits it
@@ -44,6 +47,7 @@ pub struct SurveyArguments {
     rates_from: Option<PathBuf>,
     /// Spend the budget on these measurements only, separated by commas
     #[arg(long, value_name = "NAMES", value_delimiter = ',', ignore_case = true)]
+    #[arg(conflicts_with = "need")]
     only: Vec<Step>,
     /// Print the plan without writing anything: CPUs per role, sizes, bytes and time
     #[arg(long, conflicts_with = "hosts")]
@@ -51,10 +55,12 @@ pub struct SurveyArguments {
     #[command(flatten)]
     need: NeedFlags,
     #[command(flatten)]
+    kafka: KafkaFlags,
+    #[command(flatten)]
     tuning: TuningFlags,
 }
 
-fn budget(text: &str) -> Result<Duration, String> {
+pub(super) fn budget(text: &str) -> Result<Duration, String> {
     let budget = duration_from_str(text)?;
     BUDGETS.contains(&budget).then_some(budget).ok_or_else(|| "must be 10s to 2h".to_owned())
 }
@@ -69,21 +75,31 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
     }
     folder::prepare(&arguments.out, stored::NAME).map_err(|error| Failure::usage(&error))?;
     let time = time::folder_name(SystemTime::now());
-    let Outcome { mut survey, workloads, error } =
-        survey::run::run(&request, &interrupt, &say).map_err(failure)?;
-    let is_interrupted = interrupt.load(Ordering::Relaxed);
+    let outcome = survey::run::run(&request, &interrupt, &say).map_err(failure)?;
+    conclude(outcome, &arguments.out, &time, request.budget, interrupt.load(Ordering::Relaxed))
+}
+
+/// Prints and stores what was measured, and returns the exit status.
+pub(super) fn conclude(
+    outcome: Outcome,
+    out: &Path,
+    time: &str,
+    budget: Duration,
+    is_interrupted: bool,
+) -> Result<Exit, Failure> {
+    let Outcome { mut survey, workloads, error } = outcome;
     if survey.is_empty() {
-        return Err(error.map_or_else(|| nothing_measured(request.budget, is_interrupted), failure));
+        return Err(error.map_or_else(|| nothing_measured(budget, is_interrupted), failure));
     }
     survey.set_command(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
     let summary = questions::answer(&survey);
     say("");
     let printed = print(&screen::render(&survey, &summary));
-    let saved = survey.save(&arguments.out, &time, &summary, &workloads);
+    let saved = survey.save(out, time, &summary, &workloads);
     let is_saved = saved.is_ok();
     let saved = saved.or_else(|error| {
         say(&format!("ackmark: {}", with_sources(&error)));
-        survey.save(&std::env::temp_dir().join("ackmark-results"), &time, &summary, &workloads)
+        survey.save(&std::env::temp_dir().join("ackmark-results"), time, &summary, &workloads)
     });
     let page = saved.map_err(|error| Failure::failed(&error))?.join(stored::PAGE_FILE);
     say(&format!("Details: {}", page.display()));
@@ -109,7 +125,7 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
 fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     let SurveyArguments { directories, budget, rates_from, only, need, tuning, .. } = arguments;
     let earlier = rates_from.as_ref().map(|path| Record::load(path).map(|it| (path.clone(), it)));
-    let options = tuning.options(need.need()?);
+    let options = tuning.options(need, arguments.kafka.system)?;
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;
     if hosts.is_some() && !directories.is_empty() {
@@ -120,20 +136,23 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     let has_distance = hosts.is_some() || options.settings.contains_key("zone_rtt");
     steps.retain(|step| !has_distance || *step != Step::Distance);
     steps.retain(|step| !options.settings.contains_key("preset") || *step != Step::Preset);
+    let mut options = Options { hosts, ..options };
+    arguments.kafka.apply(&mut options)?;
     Ok(Request {
-        directories: match hosts {
+        directories: match options.hosts {
             Some(_) => vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)],
             None => directories.clone(),
         },
         budget: *budget,
         steps: match (&options.need, only.is_empty()) {
+            (Some(need), _) if need.system == System::Kafka => vec![Step::Need],
             (Some(_), _) => Step::OF_NEED.into(),
             (None, true) => steps,
             (None, false) => only.clone(),
         },
         earlier: earlier.transpose().map_err(|error| Failure::usage(&error))?,
         executable: run::executable()?,
-        options: Options { hosts, ..options },
+        options,
     })
 }
 
@@ -146,7 +165,7 @@ fn nothing_measured(budget: Duration, is_interrupted: bool) -> Failure {
     Failure::invalid(format!("--budget {budget}: too small for one measurement on this machine"))
 }
 
-fn failure(error: SurveyError) -> Failure {
+pub(super) fn failure(error: SurveyError) -> Failure {
     match error {
         SurveyError::Run(error) => run::failure(error),
         SurveyError::Directory(_)

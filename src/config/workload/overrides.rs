@@ -16,8 +16,8 @@ const REPEATED: [&str; 2] = ["fault", "group_event"];
 /// One `KEY=VALUE`. An empty value removes the key.
 #[derive(Clone, Debug)]
 pub(crate) struct Override {
-    key: String,
-    value: String,
+    pub(crate) key: String,
+    pub(crate) value: String,
 }
 
 impl FromStr for Override {

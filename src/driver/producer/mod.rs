@@ -146,6 +146,7 @@ struct Rules {
     unsent_bytes_max: usize,
     /// See [`CellSpec::injected_slowdown`].
     injected_slowdown: f64,
+    late_limit: Option<Duration>,
 }
 
 /// All producer connections of a cell.
@@ -229,6 +230,7 @@ impl Producers {
                 unsent_bytes_max: (spec.in_flight_max.saturating_mul(spec.batch_bytes))
                     .div_ceil(spec.connections.div_ceil(role.part_of(spec.partitions as usize))),
                 injected_slowdown: spec.injected_slowdown,
+                late_limit: role.shared.late_limit,
             },
             began: MonotonicTime::ZERO,
             partitions: (0..partitions).map(partition).collect(),

@@ -12,7 +12,7 @@ use crate::driver::recorder::{BatchFacts, Recorder};
 use crate::driver::spec::Retry;
 use crate::driver::trackers::Produced;
 use crate::engine::ConnectionId;
-use crate::types::{ErrorCode, MonotonicTime};
+use crate::types::{BrokerId, ErrorCode, MonotonicTime};
 use crate::wire::{self, ApiKey, ProducePartitionResponse};
 
 use super::{InFlight, Producers, Request, Round, index_of};
@@ -92,6 +92,7 @@ impl Producers {
             if result.error == ErrorCode::None {
                 self.has_acknowledgement = true;
                 round.recorder.stalls.leader = Some(broker);
+                self.count_late(round.recorder, broker, &out.facts, received);
                 if let Some(leaders) = round.recorder.leaders(partition) {
                     leaders.answered(connection.0, broker, received);
                 }
@@ -104,6 +105,22 @@ impl Producers {
             self.on_result(round, out, result, request.ready, received);
         }
         self.spare_batches.put(request.batches);
+    }
+
+    #[inline]
+    fn count_late(
+        &mut self,
+        recorder: &Recorder,
+        leader: BrokerId,
+        batch: &BatchFacts,
+        received: MonotonicTime,
+    ) {
+        let Some(limit) = self.rules.late_limit else { return };
+        let counts = self.evidence.by_leader.entry(leader).or_default();
+        for (due, records) in batch.dues.iter().filter(|(due, _)| recorder.is_measured(*due)) {
+            counts.records += records;
+            counts.late_records += if received.since(due) > limit { records } else { 0 };
+        }
     }
 
     fn on_result(

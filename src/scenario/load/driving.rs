@@ -9,7 +9,7 @@ use super::assignment::assignment;
 use super::subscribers::Subscribers;
 use super::{BlockRun, Run};
 use crate::client::cluster_view::unfenced;
-use crate::config::workload::{Group, Load};
+use crate::config::workload::{Group, Load, Partitioner};
 use crate::driver::error::DriverError;
 use crate::driver::options::Options;
 use crate::driver::outcome::CellOutcome;
@@ -49,6 +49,7 @@ impl BlockRun<'_, '_> {
         let mut options = Options::new(&workload.load, cpus.saturating_sub(taken), pin);
         options.brokers = workload.cluster.brokers;
         options.topic = self.topic.clone().unwrap_or_default();
+        options.late_limit = self.method().late_limit;
         if let System::External(external) = &self.system {
             options.other_brokers = external.broker_addresses();
             options.brokers = options.other_brokers.len().max(1);
@@ -161,6 +162,15 @@ impl BlockRun<'_, '_> {
         self.drive_with(spec, options)
     }
 
+    /// As [`BlockRun::drive`], but even a few records reach all partitions.
+    pub(crate) fn drive_every_partition(
+        &mut self,
+        spec: &CellSpec,
+    ) -> Result<(CellOutcome, LoadEvidence), RunError> {
+        let options = Options { partitioner: Partitioner::RoundRobin, ..self.driver_options() };
+        self.drive_with(spec, options)
+    }
+
     fn drive_with(
         &mut self,
         spec: &CellSpec,
@@ -172,7 +182,7 @@ impl BlockRun<'_, '_> {
         let bootstrap = system.bootstrap();
         let mut spec = spec.clone();
         if let System::External(external) = &*system {
-            spec.topic_configs.extend_from_slice(external.flush_settings());
+            spec.topic_configs.extend_from_slice(external.added_settings());
         }
         let mut is_reported = false;
         loop {

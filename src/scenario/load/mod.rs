@@ -265,6 +265,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             self.run.measurements.devices.record().map_err(RunError::Thread)?;
         self.watch = Some(Watch { judge, recording: recording.clone(), stalls: None });
         let (interference, flushers) = (self.run.watch_hosts()?, self.start_flushers()?);
+        let client_watch = self.watch_as_client(&spec.topic)?;
         let driven = load(self, &spec);
         let written_back = self.finish_write_back(flushers, planned);
         drop(samplers);
@@ -305,6 +306,12 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             recording.power_loss_doubt(workload, planned, needed, overwrites);
         if let Some(watch) = watch {
             watch.finish(repeat, &outcome, &mut self.run.measurements.machine[planned.index]);
+        }
+        if let Some(watch) = client_watch {
+            let from = outcome.measured_from;
+            let view =
+                watch.finish(&(from..from.plus(spec.duration.min(outcome.wall))), &load.producer);
+            self.run.measurements.machine[planned.index].add_view(view);
         }
         let mut evidence =
             baseline.evidence(&self.system, &spec.topic, load, self.cpu.cpus("driver"));

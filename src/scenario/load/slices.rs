@@ -20,6 +20,7 @@ use crate::results::clocks::Link;
 use crate::results::measured::Measured;
 use crate::scenario::deploy::cluster::RunningCluster;
 use crate::scenario::deploy::deployment::Deployment;
+use crate::scenario::observe::client_watch::ClientWatch;
 use crate::scenario::observe::interference::Interference;
 use crate::scenario::plan::cell;
 use crate::scenario::run::RunError;
@@ -29,6 +30,7 @@ use crate::types::{Acks, DurabilityMode, MonotonicTime};
 
 /// How long a new topic is loaded before it is measured.
 const WARM_UP: Duration = Duration::from_millis(50);
+const WARM_UP_MAX: Duration = Duration::from_secs(2);
 /// The minimum number of warm-up records per partition. The first one creates the logs.
 const WARM_UP_RECORDS: f64 = 2.0;
 /// A paced load is abandoned once it lags by this much and by 5 % of its duration.
@@ -50,6 +52,11 @@ pub(crate) struct Method {
     pub(crate) samples_threads: bool,
     /// Writes the brokers' files back all along, as the kernel would under a lasting load.
     pub(crate) writes_back: bool,
+    /// The latency from which a record counts against its leader. If it is set, the cluster is also
+    /// watched from the client's side.
+    pub(crate) late_limit: Option<Duration>,
+    /// The most that all replicas may write while Kafka is warmed up.
+    pub(crate) warm_up_bytes_max: Option<f64>,
 }
 
 /// Ends a run that has fallen too far behind its schedule, or has written too much.
@@ -102,6 +109,8 @@ pub(crate) struct Slices {
     pub(crate) write_backs: Vec<Duration>,
     /// The round trips between hosts, which a session measures once.
     pub(crate) between: Option<Vec<Link>>,
+    /// What all replicas wrote while Kafka was warmed up.
+    pub(crate) warm_up_bytes: f64,
 }
 
 impl<'a> Run<'a> {
@@ -118,6 +127,11 @@ impl<'a> Run<'a> {
 impl BlockRun<'_, '_> {
     pub(crate) fn method(&self) -> Method {
         self.run.slices.as_ref().map(|it| it.method).unwrap_or_default()
+    }
+
+    pub(crate) fn watch_as_client(&self, topic: &str) -> Result<Option<ClientWatch>, RunError> {
+        let watch = self.method().late_limit.map(|_| ClientWatch::start(&self.system, topic));
+        watch.transpose().map_err(RunError::Thread)
     }
 
     /// Selects the topic of `cell`, and returns what the driver is to do on it.
@@ -140,17 +154,23 @@ impl BlockRun<'_, '_> {
                 slices.topics.insert(cell.index, Arc::new(StandingTopic::new(cell.partitions)));
             }
             let least = WARM_UP_RECORDS * f64::from(cell.partitions) / WARM_UP.as_secs_f64();
-            let rate_per_s = cell.pacing.rate_per_s().unwrap_or(0).max(least as u64);
+            let (rate_per_s, duration) = match (self.system.seen(), cell.pacing.rate_per_s()) {
+                // A cluster that may be in use never gets more than the cell's rate.
+                (None, Some(rate)) => {
+                    (rate, WARM_UP.mul_f64(least / rate as f64).clamp(WARM_UP, WARM_UP_MAX))
+                }
+                (_, rate) => (rate.unwrap_or(0).max(least as u64), WARM_UP),
+            };
             let pacing = Pacing::Open { rate_per_s, arrival: Arrival::Uniform };
             let spec = self.begin_cell(&Cell { pacing, acks: Acks::All, ..*cell })?;
             let spec = CellSpec {
                 warmup: Duration::ZERO,
-                duration: WARM_UP,
+                duration,
                 drain_timeout: spec.setup_timeout,
                 seed: !spec.seed,
                 ..spec
             };
-            match self.drive(&spec) {
+            match self.drive_every_partition(&spec) {
                 Ok(_) | Err(RunError::Driver(DriverError::Stopped)) => {}
                 Err(error) => return Err(error),
             }

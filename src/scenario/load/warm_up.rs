@@ -39,6 +39,8 @@ struct Window {
     p50_ns: Option<u64>,
     /// The share of the load's time for which the busiest compiler thread was runnable.
     compiling: f64,
+    /// What all replicas wrote.
+    bytes: f64,
 }
 
 impl BlockRun<'_, '_> {
@@ -51,7 +53,12 @@ impl BlockRun<'_, '_> {
         }
         if !self.is_warm {
             for (index, cell) in code_paths(&block.cells).iter().enumerate() {
-                self.run_window(cell, format!("path-{}-{index}", self.repeat))?;
+                let bytes = self.window_bytes(cell, cell.pacing.rate_per_s().unwrap_or(0) as f64);
+                let pacing = if self.may_write(2.0 * bytes) { cell.pacing } else { Pacing::Closed };
+                self.run_window(
+                    &Cell { pacing, ..*cell },
+                    format!("path-{}-{index}", self.repeat),
+                )?;
             }
         }
         // The cell with the most requests per second, which drive compilation.
@@ -66,16 +73,18 @@ impl BlockRun<'_, '_> {
         let mut medians_ns = Vec::new();
         loop {
             let topic = format!("level-{}-{}", self.repeat, medians_ns.len());
-            let Window { p50_ns, compiling } = self.run_window(&Cell { pacing, ..*cell }, topic)?;
+            let Window { p50_ns, compiling, bytes } =
+                self.run_window(&Cell { pacing, ..*cell }, topic)?;
             medians_ns.push(p50_ns);
             if self.is_warm || self.run.is_stopped() {
                 return Ok(());
             }
             let Some(reason) = why_cold(&medians_ns, compiling) else { return Ok(()) };
             let system = block.system.name();
-            if medians_ns.len() == windows_max {
-                let words =
-                    format!("{system}: {reason}; raise load.level_window, or use more CPUs");
+            let is_last = medians_ns.len() == windows_max;
+            if is_last || !self.may_write(bytes) {
+                let limit = if is_last { "load.level_window" } else { "--max-write" };
+                let words = format!("{system}: {reason}; raise {limit}, or use more CPUs");
                 self.run.progress.note(&words);
                 self.run.measurements.warnings.push(words);
                 return Ok(());
@@ -84,6 +93,18 @@ impl BlockRun<'_, '_> {
                 self.run.progress.note(&format!("warming {system} up: {reason}"));
             }
         }
+    }
+
+    /// What all replicas write in one window of `cell` at this rate.
+    fn window_bytes(&self, cell: &Cell, records_per_s: f64) -> f64 {
+        let workload = &self.run.settings.workload;
+        let seconds = (WINDOW_WARMUP + workload.load.level_window).as_secs_f64();
+        (workload.cluster.replication_factor * cell.record_bytes) as f64 * records_per_s * seconds
+    }
+
+    fn may_write(&self, bytes: f64) -> bool {
+        let written = self.run.slices.as_ref().map_or(0.0, |slices| slices.warm_up_bytes);
+        self.method().warm_up_bytes_max.is_none_or(|most| written + bytes <= most)
     }
 
     /// Empty for a cluster that this run did not start.
@@ -114,7 +135,11 @@ impl BlockRun<'_, '_> {
         match driven {
             Ok((outcome, _)) => {
                 let p50_ns = outcome.acknowledged_latency.response.value_at_quantile(0.5);
-                Ok(Window { p50_ns, compiling })
+                let bytes = self.window_bytes(cell, outcome.achieved_records_per_s);
+                if let Some(slices) = &mut self.run.slices {
+                    slices.warm_up_bytes += bytes;
+                }
+                Ok(Window { p50_ns, compiling, bytes })
             }
             Err(RunError::Driver(DriverError::Stopped)) => Ok(Window::default()),
             Err(error) => Err(error),

@@ -8,6 +8,7 @@ use crate::driver::outcome::CellOutcome;
 use crate::measure::clock;
 use crate::measure::stalls::finder::Episodes;
 use crate::measure::stalls::log_waits::{self, LogWaits};
+use crate::results::client_view::ClientView;
 use crate::results::devices::{DeviceUse, TimeSeries};
 use crate::results::schema;
 use crate::results::stalls::Stall;
@@ -71,6 +72,14 @@ impl Watch<'_> {
 }
 
 impl MachineUse {
+    /// Adds `view` to the latest repeat.
+    pub(crate) fn add_view(&mut self, view: ClientView) {
+        if let Some(window) = self.steady_state.as_mut().and_then(|state| state.windows.last_mut())
+        {
+            window.client_view = Some(view);
+        }
+    }
+
     pub(crate) fn apply(&self, cell: &mut schema::Cell, until_steady: bool) {
         for device in self.devices.iter().filter(|device| device.throttled == Some(true)) {
             cell.warnings.push(format!("{} throttled or overheated", device.name));

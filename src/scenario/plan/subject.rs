@@ -246,12 +246,13 @@ pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitE
 }
 
 /// Connects to the brokers of the cluster at `bootstrap`, and validates the workload's topic settings
-/// there. `run_id` makes the names unique.
+/// there. `run_id` makes the names unique. If `expires`, the topics keep their records for an hour.
 pub(crate) fn probe_external(
     bootstrap: (SocketAddr, &Access),
     workload: &Workload,
     run_id: &str,
     topics: &RunTopics,
+    expires: bool,
 ) -> Result<External, ClientError> {
     let cells = workload.cells();
     let first = cells.first();
@@ -260,6 +261,9 @@ pub(crate) fn probe_external(
     let mut external = External::ask(bootstrap, &name, &settings)?.with_topics(topics);
     if let Some(cell) = first.filter(|_| !external.knows(cell::HWM_GATE)) {
         external = external.with_flushes(cell.durability);
+    }
+    if expires {
+        external = external.with_expiry();
     }
     let partitions = first.map_or(1, |cell| cell.partitions as i32);
     let shape = (partitions, workload.cluster.replication_factor as i16);

@@ -1,5 +1,6 @@
 //! Computes what a survey found from its stored results, once and as typed values.
 
+pub(super) mod brokers;
 pub(super) mod drift;
 pub(super) mod latency;
 pub(super) mod outages;

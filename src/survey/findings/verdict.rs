@@ -2,11 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::brokers::LateBrokers;
 use super::latency::p50_of;
 use super::throughput::Peak;
 use super::{Findings, find, is_marked, per_log};
 use crate::config::units::duration_from_str;
 use crate::measure::histogram::LatencyHistogram;
+use crate::results::client_view::ClientView;
 use crate::results::schema::Cell;
 use crate::results::storage::Counter;
 use crate::survey::bottleneck::{Bottleneck, Wait};
@@ -14,11 +16,11 @@ use crate::survey::estimate::Estimate;
 use crate::survey::figure::Figure;
 use crate::survey::judge::{LATE_SHARE_MAX, Run};
 use crate::survey::need::{Finding, Need, Outcome};
-use crate::survey::plan::REPLICAS;
 use crate::survey::rolls::Rolls;
 use crate::survey::search::{Ladder, Rung};
 use crate::survey::slices::Slice;
 use crate::survey::stored::{Method, Survey};
+use crate::survey::system::System;
 use crate::survey::tail::Tail;
 use crate::survey::workloads::{Part, mode_named};
 
@@ -35,6 +37,9 @@ pub(crate) struct Verdict {
     /// The worst among the modes that the need names.
     pub(crate) outcome: Outcome,
     pub(in crate::survey) modes: Vec<ModeVerdict>,
+    /// The same runs on ackmark's brokers, in a verdict on Kafka.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(in crate::survey) control: Vec<ModeVerdict>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -55,6 +60,9 @@ pub(in crate::survey) struct ModeVerdict {
     pub(in crate::survey) advice: Option<String>,
     /// Null if the load was not run.
     pub(in crate::survey) run: Option<UnbrokenRun>,
+    /// Whether its cell ran otherwise than its label says.
+    #[serde(skip)]
+    is_marked: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,9 +79,10 @@ pub(in crate::survey) struct UnbrokenRun {
     pub(in crate::survey) rarest_stall_s: f64,
     /// What all replicas wrote of the acknowledged records.
     pub(in crate::survey) written_bytes: f64,
-    pub(in crate::survey) rolls_per_log: f64,
-    pub(in crate::survey) deletions_per_log: f64,
-    pub(in crate::survey) segment_bytes: u64,
+    /// These three are null where other brokers than ackmark's do not show them.
+    pub(in crate::survey) rolls_per_log: Option<f64>,
+    pub(in crate::survey) deletions_per_log: Option<f64>,
+    pub(in crate::survey) segment_bytes: Option<u64>,
     pub(in crate::survey) has_scaled_segments: bool,
     /// The records that were never acknowledged. With any, `worst_ms` is a lower bound, and with over
     /// 1 % so is the p99.
@@ -82,6 +91,10 @@ pub(in crate::survey) struct UnbrokenRun {
     /// The records that rolls may make late in the long run, beyond `late_percent`.
     #[serde(default)]
     pub(in crate::survey) unseen_late_percent: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::survey) late_brokers: Option<LateBrokers>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::survey) client_view: Option<ClientView>,
     /// Whether one or two stalls decide the p99.
     #[serde(skip)]
     has_few_stalls: bool,
@@ -100,9 +113,9 @@ pub(in crate::survey) struct Rebuilt {
 }
 
 impl ModeVerdict {
-    pub(in crate::survey) fn p99(&self, survey: &Survey) -> Option<Figure> {
+    pub(in crate::survey) fn p99(&self) -> Option<Figure> {
         Some(Figure {
-            marked: is_marked(cell(survey, &self.durability).map(|(_, cell)| cell)),
+            marked: self.is_marked,
             lower_bound: self
                 .run
                 .as_ref()
@@ -115,7 +128,11 @@ impl ModeVerdict {
 
 pub(in crate::survey) fn of(survey: &Survey, findings: &Findings, need: &Need) -> Verdict {
     if let (Method::Slices, Some(stored)) = (survey.record.method, &survey.record.summary.verdict) {
-        return stored.clone();
+        let mut verdict = stored.clone();
+        for mode in &mut verdict.modes {
+            mode.is_marked = is_marked(cell(survey, &mode.durability).map(|(_, cell)| cell));
+        }
+        return verdict;
     }
     let modes =
         Vec::from_iter(survey.record.modes.iter().map(|name| mode(survey, findings, need, name)));
@@ -126,7 +143,10 @@ pub(in crate::survey) fn of(survey: &Survey, findings: &Findings, need: &Need) -
             .map_or(Outcome::Inconclusive, |mode| mode.outcome)
     };
     let outcome = need.durability.iter().map(outcome).max().unwrap_or(Outcome::Inconclusive);
-    Verdict { need: need.clone(), outcome, modes }
+    let control = survey.cells(Part::Control).iter().map(|cell| {
+        judged(survey, &cell.factors.durability, run(survey, need, Part::Control, cell))
+    });
+    Verdict { need: need.clone(), outcome, modes, control: control.collect() }
 }
 
 /// The cell of `mode` at the needed load.
@@ -135,8 +155,7 @@ fn cell<'a>(survey: &'a Survey, mode: &str) -> Option<(Part, &'a Cell)> {
     of(Part::Need).or_else(|| of(Part::OtherModes))
 }
 
-fn run<'a>(survey: &'a Survey, need: &'a Need, mode: &str) -> Option<Run<'a>> {
-    let (part, cell) = cell(survey, mode)?;
+fn run<'a>(survey: &'a Survey, need: &'a Need, part: Part, cell: &'a Cell) -> Option<Run<'a>> {
     let (result, repeat) = (survey.result(part)?, cell.repeats.first()?);
     let workload = &result.workload;
     Some(Run {
@@ -146,8 +165,11 @@ fn run<'a>(survey: &'a Survey, need: &'a Need, mode: &str) -> Option<Run<'a>> {
         repeat,
         tail: Tail::of(cell)?,
         planned_s: duration_from_str(workload.load.get("duration")?.as_str()?).ok()?.as_secs_f64(),
-        rolls: Rolls::of(&survey.record, result, cell)?,
-        wait: Wait::of(survey, &Slice::of_repeat(cell, repeat)),
+        rolls: Rolls::of(&survey.record, result, cell),
+        wait: match cell.client_view() {
+            Some(_) => Wait::seen_by_client(need, cell),
+            None => Wait::of(survey, &Slice::of_repeat(cell, repeat)),
+        },
     })
 }
 
@@ -170,18 +192,41 @@ pub(in crate::survey) fn p50_by_rate(
     ladder.rungs().filter_map(|rung| Some((rung.rate_per_s, p50_of(&rung.slices)?))).collect()
 }
 
-fn mode(survey: &Survey, findings: &Findings, need: &Need, durability: &str) -> ModeVerdict {
-    let run = run(survey, need, durability);
+/// What one run shows by itself.
+fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>) -> ModeVerdict {
     let finding = survey.record.foregone.clone().or_else(|| run.as_ref().map(Run::judge));
     let Finding { outcome, reason, advice } =
         finding.unwrap_or_else(|| Finding::inconclusive("it was not run"));
+    ModeVerdict {
+        durability: durability.to_owned(),
+        outcome,
+        reason,
+        advice,
+        p99_ms: run.as_ref().and_then(|run| run.tail.bounded(0.99)),
+        is_marked: is_marked(run.as_ref().map(|run| run.cell)),
+        run: run.map(|run| described(&run)),
+        highest_bytes_per_s: None,
+        exceeded_at_bytes_per_s: None,
+        is_search_unfinished: true,
+        limited_by: None,
+        during_rebuild: None,
+    }
+}
+
+fn mode(survey: &Survey, findings: &Findings, need: &Need, durability: &str) -> ModeVerdict {
+    let run = cell(survey, durability).and_then(|(part, cell)| run(survey, need, part, cell));
+    let judged = judged(survey, durability, run);
+    if need.system != System::Ackmark {
+        return judged;
+    }
     let flat_out = mode_named(durability).and_then(|mode| findings.peak(mode));
     let peak = flat_out.and_then(|peak| peak.megabytes_per_s);
     let ladder = ladder(survey, need, durability, peak);
     let (highest, exceeded) = ladder.found();
     // The search sees neither followers nor write-back, for which the need can have failed.
-    let highest = highest
-        .filter(|rung| outcome != Outcome::Fails || rung.rate_per_s < need.records_per_s() as f64);
+    let highest = highest.filter(|rung| {
+        judged.outcome != Outcome::Fails || rung.rate_per_s < need.records_per_s() as f64
+    });
     let megabytes = |rung: &Rung| survey.record.megabytes(rung.rate_per_s);
     let is_latency = |rung: &&Rung| {
         rung.keeps_up && peak.is_none_or(|peak| megabytes(rung) < NEAR_PEAK * peak.value())
@@ -194,12 +239,6 @@ fn mode(survey: &Survey, findings: &Findings, need: &Need, durability: &str) -> 
         None => flat_out.and_then(Peak::limit).map(|limit| limit.name().to_owned()),
     };
     ModeVerdict {
-        durability: durability.to_owned(),
-        outcome,
-        reason,
-        advice,
-        p99_ms: run.as_ref().and_then(|run| run.tail.bounded(0.99)),
-        run: run.map(|run| described(&run)),
         highest_bytes_per_s: highest.map(|rung| 1e6 * megabytes(rung)),
         exceeded_at_bytes_per_s: exceeded.map(|rung| 1e6 * megabytes(rung)),
         // Without a throughput, the ladder has no rung above the need.
@@ -207,11 +246,14 @@ fn mode(survey: &Survey, findings: &Findings, need: &Need, durability: &str) -> 
         limited_by,
         during_rebuild: find(survey, Part::Rebuild, |factors| factors.durability == durability)
             .and_then(|cell| rebuilt(need, cell)),
+        ..judged
     }
 }
 
 fn described(run: &Run<'_>) -> UnbrokenRun {
     let Run { cell, repeat, tail, .. } = run;
+    let rolls = run.rolls.as_ref();
+    let counted = |event| cell.client_view().is_none().then(|| per_log(cell, event));
     let record_bytes =
         repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64;
     let late = run.need.p99_ms.map(|ms| tail.late(ms)).map(|late| Estimate {
@@ -226,17 +268,23 @@ fn described(run: &Run<'_>) -> UnbrokenRun {
         cause: run.cause().map(|cause| cause.name().to_owned()),
         slowest_stage: run.wait.map(|wait| wait.words().to_owned()),
         rarest_stall_s: repeat.measured_s / STALLS_EXPECTED,
-        written_bytes: f64::from(REPLICAS)
+        written_bytes: f64::from(run.record.replicas())
             * repeat.counts.acknowledged_records as f64
             * record_bytes,
-        rolls_per_log: per_log(cell, Counter::Rolls),
-        deletions_per_log: per_log(cell, Counter::Deletions),
-        segment_bytes: run.rolls.segment_bytes,
-        has_scaled_segments: run.rolls.is_shrunken(),
+        rolls_per_log: counted(Counter::Rolls).or(rolls.map(|rolls| rolls.met)),
+        deletions_per_log: counted(Counter::Deletions),
+        segment_bytes: rolls.map(|rolls| rolls.segment_bytes),
+        has_scaled_segments: rolls.is_some_and(Rolls::is_shrunken),
+        late_brokers: run.late_brokers(),
+        client_view: cell.client_view().cloned(),
         unanswered_percent: 100.0 * tail.records.missing_share(),
-        unseen_late_percent: run.need.p99_ms.map(|ms| 100.0 * run.rolls.unseen_late_share(ms)),
+        unseen_late_percent: run
+            .need
+            .p99_ms
+            .zip(rolls)
+            .map(|(ms, rolls)| 100.0 * rolls.unseen_late_share(ms)),
         has_few_stalls: tail.is_decided_by_few_stalls(0.99),
-        rolls: Some(run.rolls.clone()),
+        rolls: rolls.cloned(),
         bottleneck: run.bottleneck(),
     }
 }

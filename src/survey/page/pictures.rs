@@ -12,6 +12,7 @@ use crate::survey::outage::{Point, Timeline};
 use crate::survey::plan::REPLICAS;
 use crate::survey::questions::{labelled_runs, mode_label};
 use crate::survey::stored::Survey;
+use crate::survey::system::System;
 use crate::survey::workloads::{ALL_MODES, MODES};
 use crate::types::{Acks, DurabilityMode};
 
@@ -43,7 +44,10 @@ pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
         Gallery {
             title: "Latency against throughput",
             note: "A line that turns upwards has met the mode's limit. Vertical bars are ranges.",
-            pictures: Vec::from_iter(by_load(&[("", survey, findings)])),
+            pictures: Vec::from_iter(
+                by_load(&[("", survey, findings)])
+                    .filter(|_| survey.record.system() == System::Ackmark),
+            ),
         },
         Gallery {
             title: "Latency by percentile",

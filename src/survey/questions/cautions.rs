@@ -43,7 +43,8 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
         if cause.applies(true)
             && (is_common || unbroken().any(|repeat| is_hit(&repeat.contamination)))
         {
-            cautions.push(format!("{}{}", cause.words, culprit(cause, &all)));
+            let place = survey.record.cluster.as_ref().map_or("", |_| "on this machine, ");
+            cautions.push(format!("{place}{}{}", cause.words, culprit(cause, &all)));
         }
     }
     cautions.extend(of_cpu_time(survey));
@@ -68,6 +69,7 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
     let short = |start: &&str| {
         let warning = warnings().find(|warning| warning.starts_with(start))?;
         match *start {
+            "virtual machine" if survey.record.cluster.is_some() => None,
             "virtual machine" => Some("a virtual disk may ignore flushes"),
             _ => warning.trim_start_matches("oversubscribed: ").split([',', ':']).next(),
         }
@@ -87,6 +89,7 @@ fn grave(survey: &Survey) -> Vec<String> {
     let mut cautions =
         Vec::from_iter(epoll.and_then(|warning| warning.split(':').next()).map(str::to_owned));
     cautions.extend_from_slice(&record.notes);
+    cautions.extend(super::system::cautions(survey));
     if record.method == Method::Slices {
         cautions.push(
             "measured in short slices by an earlier release: its tails miss most stalls".to_owned(),

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::{counted, system};
 use crate::statistics::median::median;
 use crate::survey::drive::Device;
 use crate::survey::plan::REPLICAS;
@@ -15,6 +16,13 @@ pub(in crate::survey) fn environment(survey: &Survey) -> &Value {
 
 /// `nvme0n1 (MODEL), 960 GB xfs; 16 CPUs; 3 brokers share it`
 pub(in crate::survey) fn heading(survey: &Survey) -> String {
+    if let Some(cluster) = &survey.record.cluster {
+        return format!(
+            "{} of {}",
+            counted(cluster.brokers as usize, "broker"),
+            system::name(&survey.record)
+        );
+    }
     let facts = environment(survey);
     let known = |pointer: &str| facts.pointer(pointer)?.as_str().filter(|text| *text != "unknown");
     let model = known("/device/model").or(known("/device/driver")).unwrap_or("unknown model");

@@ -1,12 +1,14 @@
 //! Answers a survey's questions in sentences and tables, from its findings.
 
 pub(super) mod cautions;
+mod command;
 mod distance;
 pub(super) mod drive;
 mod durability;
 pub(super) mod isr;
 pub(super) mod preset;
 mod scale;
+pub(super) mod system;
 mod throughput;
 pub(super) mod verdict;
 
@@ -14,6 +16,7 @@ use super::figure::Figure;
 use super::findings::{self, Findings};
 use super::stored::Survey;
 use super::summary::{Section, Summary, number};
+use super::system::System;
 use super::workloads::Part;
 use crate::config::units::show_size;
 use crate::report::origin;
@@ -41,7 +44,12 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
     let no_need =
         format!("For a verdict on your own load: ackmark survey {place} --need 50MB/s --p99 10ms");
     Summary {
-        host: survey.results.first().map(origin::host).unwrap_or_else(|| drive::heading(survey)),
+        host: survey
+            .results
+            .first()
+            .filter(|_| survey.record.cluster.is_none())
+            .map(origin::host)
+            .unwrap_or_else(|| drive::heading(survey)),
         setup: setup(survey),
         uncertainty: uncertainty(&sections),
         sections,
@@ -75,6 +83,20 @@ fn distance(survey: &Survey) -> Option<String> {
 fn setup(survey: &Survey) -> String {
     let (record, plan) = (&survey.record, &survey.record.plan);
     let settings = record.settings.iter().map(|(key, value)| format!(", {key} = {value}"));
+    if record.system() != System::Ackmark {
+        let records = format!(
+            "{} records{}",
+            show_size(record.record_bytes().into()),
+            settings.collect::<String>()
+        );
+        let clauses = [
+            Some(system::name(record)),
+            system::topic(survey),
+            system::producers(survey),
+            Some(records),
+        ];
+        return Vec::from_iter(clauses.into_iter().flatten()).join("; ");
+    }
     format!(
         "3 brokers of {}{}{}, {}, 3 replicas, min ISR 2, {}, {} records{}",
         counted(plan.shards.into(), "shard"),
@@ -104,7 +126,11 @@ pub(super) fn labelled_runs(survey: &Survey) -> Vec<(String, &Cell)> {
     let runs = findings::stalls::runs(survey).map(|(part, cell)| {
         let load = if part == Part::LightTails { ", light" } else { "" };
         (
-            format!("{}, acks={}{load}", mode_label(&cell.factors.durability), cell.factors.acks),
+            format!(
+                "{}, acks={}{load}",
+                system::label(&survey.record, part, &cell.factors.durability),
+                cell.factors.acks
+            ),
             cell,
         )
     });

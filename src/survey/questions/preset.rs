@@ -4,6 +4,7 @@ use super::rate_text;
 use crate::survey::findings::latency::Presets;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{Column, Row, Table};
+use crate::survey::system::System;
 use crate::survey::workloads::Part;
 
 pub(super) const METHOD: &str = "The presets take turns at half load with acks=all, on two \
@@ -28,7 +29,7 @@ pub(super) fn table(survey: &Survey, presets: &Presets) -> Table {
 
 /// The line on the screen.
 pub(in crate::survey) fn gain(survey: &Survey, presets: &Presets) -> Option<String> {
-    if survey.record.is_fast() {
+    if survey.record.is_fast() && survey.record.system() == System::Ackmark {
         return Some(format!("every figure here is with {FLAG}"));
     }
     let ratio = presets.ratio()?.quantity("x");
@@ -41,23 +42,5 @@ pub(in crate::survey) fn command(record: &Record, width: usize) -> Option<String
     if record.command.is_empty() || record.is_fast() || record.foregone.is_some() {
         return None;
     }
-    let mut words = Vec::from_iter(record.command.iter().map(|word| quoted(word)));
-    let options_end = words.iter().position(|word| word == "--").unwrap_or(words.len());
-    words.insert(options_end, FLAG.to_owned());
-    let mut lines: Vec<String> = Vec::new();
-    for word in words {
-        match lines.last_mut() {
-            Some(line) if line.len() + word.len() + 3 <= width => line.extend([" ", word.as_str()]),
-            _ => lines.push(format!("  {word}")),
-        }
-    }
-    Some(lines.join(" \\\n"))
-}
-
-fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./=,:".contains(c);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
+    Some(super::command::with(&record.command, FLAG, width))
 }

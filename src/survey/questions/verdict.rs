@@ -1,20 +1,29 @@
 //! The sentences and the table of a verdict.
 
-use super::mode_label;
+use super::{mode_label, system};
 use crate::survey::findings::verdict::{ModeVerdict, Rebuilt, Verdict};
 use crate::survey::need::{Need, Outcome};
-use crate::survey::stored::{Method, Survey};
+use crate::survey::stored::{Method, Record, Survey};
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number};
+use crate::survey::system::System;
 use crate::survey::workloads::Part;
 
 const METHOD: &str = "Each mode named by --durability runs the load once, without a break, with \
     retention and segments of full size. Its p99 is within the limit if at most 1 % of the records \
     exceed it; one that is never acknowledged counts as late. That share has 95 % bounds in which \
     stalls, not records, are the independent events. A mode holds if the upper bound is within 1 %, \
-    fails if the lower bound is above it, and is inconclusive otherwise. Rolls that the run did not meet \
-    are added to the upper bound at their true frequency, as if appends waited until the drive had \
-    written what a roll flushes. It also fails if producers, \
-    followers or the write-back fall behind for good. The other modes get a brief look, which can \
+    fails if the lower bound is above it, and is inconclusive otherwise. It also fails if producers, \
+    followers or the write-back fall behind for good.";
+const ROLLS: &str = "Rolls that the run did not meet are added to the upper bound at their true \
+    frequency, as if appends waited until the drive had written what a roll flushes.";
+const JAVA_PRODUCERS: &str = "Producers batch, linger, retry and stick to a partition as Kafka's \
+    Java producer does, but keep sending a slow broker its share. Latency runs from the time at \
+    which a record was due, so it includes the linger and any wait behind a full window.";
+const KAFKA: &str = "Kafka is warmed up first, and its rolls are inferred from the bytes written. \
+    The control has the same producers and segments.";
+const EXISTING: &str = "The cluster's drives, rolls and write-back cannot be seen. Its leaders \
+    and ISRs are read twice a second.";
+const EXTRAS: &str = "The other modes get a brief look, which can \
     fail but never holds. The highest rate is searched in steps of 25 % up to the mode's throughput, \
     in slices that miss rare stalls: confirm it with --need. For \
     the rebuild, one broker is killed and restarted on an empty disk after a few seconds of load; \
@@ -29,15 +38,20 @@ pub(in crate::survey) fn load(need: &Need) -> String {
     format!("{} MB/s at acks={}{limit}", number(need.bytes_per_s / 1e6), need.acks)
 }
 
-pub(in crate::survey) fn sentence(mode: &ModeVerdict) -> String {
+pub(in crate::survey) fn sentence(record: &Record, part: Part, mode: &ModeVerdict) -> String {
     let verb = if mode.outcome == Outcome::Inconclusive { "is " } else { "" };
-    format!("{} {verb}{}: {}.", mode_label(&mode.durability), mode.outcome.name(), mode.reason)
+    format!(
+        "{} {verb}{}: {}.",
+        system::label(record, part, &mode.durability),
+        mode.outcome.name(),
+        mode.reason
+    )
 }
 
 pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
     let row = |mode: &ModeVerdict| {
         let entries = [
-            mode.p99(survey).into(),
+            mode.p99().into(),
             highest(mode),
             mode.limited_by.clone().into(),
             Entry::Text(rebuild_text(mode)),
@@ -51,24 +65,36 @@ pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
         ("while a replica is rebuilt", Metric::Other),
     ];
     let linger_ms = number(verdict.need.linger().as_secs_f64() * 1e3);
+    let record = &survey.record;
+    let runs =
+        [("verdict", Part::Need, &verdict.modes), ("control", Part::Control, &verdict.control)];
+    let runs = runs.into_iter().filter(|(_, part, modes)| *part == Part::Need || !modes.is_empty());
+    let table = |(id, part, modes): (_, Part, &Vec<ModeVerdict>)| {
+        let about = match (record.system(), part) {
+            (System::Ackmark, _) => "the search for the highest rate misses rare stalls".to_owned(),
+            (_, Part::Control) => "on ackmark's brokers, as the control".to_owned(),
+            _ => format!("on {}", system::name(record)),
+        };
+        Table {
+            id,
+            title: format!("{}; batches linger for {linger_ms} ms; {about}", load(&verdict.need)),
+            columns: columns.map(|(heading, metric)| Column::of(heading, metric, part)).into(),
+            rows: modes.iter().map(row).collect(),
+            is_main: part == Part::Need,
+        }
+    };
     Section {
         question: "Does each mode carry the load?",
-        answers: verdict.modes.iter().map(sentence).collect(),
-        tables: vec![Table {
-            id: "verdict",
-            title: format!(
-                "{}; batches linger for {linger_ms} ms; the search for the highest rate misses rare stalls",
-                load(&verdict.need)
-            ),
-            columns: columns
-                .map(|(heading, metric)| Column::of(heading, metric, Part::Need))
-                .into(),
-            rows: verdict.modes.iter().map(row).collect(),
-            is_main: true,
-        }],
-        method: match survey.record.method {
-            Method::Slices => METHOD_OF_SLICES.to_owned(),
-            Method::UnbrokenRuns => METHOD.to_owned(),
+        answers: runs
+            .clone()
+            .flat_map(|(_, part, modes)| modes.iter().map(move |mode| sentence(record, part, mode)))
+            .collect(),
+        tables: runs.map(table).collect(),
+        method: match (record.method, record.system()) {
+            (Method::Slices, _) => METHOD_OF_SLICES.to_owned(),
+            (_, System::Ackmark) => [METHOD, ROLLS, EXTRAS].join(" "),
+            (_, System::Kafka) => [METHOD, ROLLS, JAVA_PRODUCERS, KAFKA].join(" "),
+            (_, System::Existing) => [METHOD, JAVA_PRODUCERS, EXISTING].join(" "),
         },
     }
 }
@@ -101,5 +127,10 @@ pub(super) fn conclusion(verdict: &Verdict) -> String {
     let run =
         deciding.and_then(|mode| mode.run.as_ref()).filter(|_| verdict.outcome == Outcome::Holds);
     let length = run.map(|run| format!(", for {:.0} s", run.measured_s)).unwrap_or_default();
-    format!("{}: {}, {modes}{length}.", verdict.outcome.name().to_uppercase(), load(need))
+    let subject = match need.system {
+        System::Ackmark => format!(", {modes}"),
+        System::Kafka => format!(", {modes}, on Kafka"),
+        System::Existing => String::new(),
+    };
+    format!("{}: {}{subject}{length}.", verdict.outcome.name().to_uppercase(), load(need))
 }

@@ -14,7 +14,7 @@ use crate::types::{DurabilityMode, Preparation};
 const CELL_OVERHEAD_S: f64 = 0.1;
 const CLUSTER_OVERHEAD_S: f64 = 0.15;
 /// What a record takes in its batch beside its value.
-const FRAMING_BYTES: f64 = 10.0;
+pub(super) const FRAMING_BYTES: f64 = 10.0;
 
 pub(super) fn load_s(workload: &Workload) -> f64 {
     (workload.load.warmup + workload.load.duration).as_secs_f64()

@@ -1,7 +1,7 @@
 //! Verdicts that are known before the load runs, so that no budget is spent on them.
 
 use crate::survey::bottleneck::more_bandwidth;
-use crate::survey::budget::{self, VERDICT_S_MIN};
+use crate::survey::budget::{self, VERDICT_S_MIN, WriteCap};
 use crate::survey::drive::Drive;
 use crate::survey::need::{BATCHES_MIN, Finding, Need};
 use crate::survey::stored::Record;
@@ -11,7 +11,18 @@ use crate::survey::summary::number;
 const BEYOND_PROBE: f64 = 3.0;
 
 pub(super) fn is_beyond(need: &Need, drive: &Drive) -> bool {
-    need.bytes_per_s > BEYOND_PROBE * drive.fastest_bytes_per_s()
+    !drive.probes.is_empty() && need.bytes_per_s > BEYOND_PROBE * drive.fastest_bytes_per_s()
+}
+
+/// Notes in `record` what runs of `run_s` under `cap` mean for its verdict. Returns whether they are
+/// worth running.
+pub(super) fn admits(record: &mut Record, need: &Need, run_s: f64, cap: WriteCap) -> bool {
+    record.write_cap = Some(cap);
+    record.foregone = foregone(need, record, run_s);
+    if record.foregone.is_none() && run_s < budget::verdict_s(record.budget_s, need) {
+        record.notes.push(format!("--max-write shortened the deciding run to {run_s} s"));
+    }
+    record.foregone.is_none()
 }
 
 /// `run_s` is the length that the budget and the cap on writes allow together.

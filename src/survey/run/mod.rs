@@ -2,6 +2,7 @@
 
 mod cost;
 mod disks;
+pub(crate) mod existing;
 pub(super) mod feasible;
 mod machines;
 pub(crate) mod preview;
@@ -17,7 +18,7 @@ use std::{io, thread};
 
 use self::disks::{Disks, PROBE_BYTES_MIN};
 use self::steps::{DELETION_SHARE, Steps};
-use super::budget::{self, Budget, VERDICT_S_MIN, WriteCap, max_write};
+use super::budget::{Budget, VERDICT_S_MIN, WriteCap, max_write};
 use super::drive::Drive;
 use super::need::Need;
 use super::outage::Outage;
@@ -25,6 +26,7 @@ use super::plan::{Host, Plan, REPLICAS, Sizes};
 use super::schedule::{Cost, Schedule, Step};
 use super::stored::{Record, Survey};
 use super::summary::number;
+use super::system::System;
 use super::workloads::{ALL_MODES, MODES, Site};
 use crate::config::ConfigError;
 use crate::config::hosts::HostFile;
@@ -34,6 +36,7 @@ use crate::measure::threads;
 use crate::results::time;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
+use crate::scenario::session::Jars;
 use crate::types::DurabilityMode;
 
 /// The budgets that are allowed.
@@ -53,6 +56,9 @@ const DELETION_REST: Duration = Duration::from_secs(5);
 const OVERRUN_MAX: f64 = 1.1;
 /// An announcement that was off by this factor is corrected.
 const CORRECTED_FROM: f64 = 1.5;
+
+const KAFKA_WARM_UP: &str = " The load runs on ackmark's brokers as a control, and then on Kafka. \
+    Kafka's warm-up, until its latency is level, takes up to 5 minutes beyond the budget.";
 
 /// What was asked for.
 #[derive(Debug)]
@@ -79,6 +85,8 @@ pub(crate) struct Options {
     pub(crate) settings: BTreeMap<String, String>,
     /// Where the nodes run, if not on this machine.
     pub(crate) hosts: Option<HostFile>,
+    /// Set if the need is on Kafka.
+    pub(crate) kafka: Option<Jars>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -167,7 +175,7 @@ fn plan<'a>(
     let no_direct = disks
         .no_direct
         .iter()
-        .filter(|_| !drive.is_memory)
+        .filter(|_| !drive.is_memory && options.kafka.is_none())
         .map(|why| format!("O_DIRECT was not measured: {why}"));
     let mut record = Record {
         devices,
@@ -175,6 +183,7 @@ fn plan<'a>(
         notes: no_direct.collect(),
         settings: options.settings.clone(),
         need: options.need.clone(),
+        kafka_version: options.kafka.as_ref().map(|jars| jars.version().to_owned()),
         outage: Some(Outage::new(&loads, options.outage, host.round_trip)),
         modes: modes.iter().map(|mode| mode.name().to_owned()).collect(),
         drive,
@@ -205,13 +214,14 @@ fn write_cap(options: &Options, devices: usize) -> Result<f64, SurveyError> {
 
 /// The usual modes that these disks have, and those that the need names.
 fn modes(need: Option<&Need>, disks: &Disks) -> Result<Vec<DurabilityMode>, SurveyError> {
+    let is_own = need.is_none_or(|need| need.system == System::Ackmark);
     let mut modes = Vec::new();
     for mode in ALL_MODES {
         let name = mode.name();
         let is_named = need.is_some_and(|need| need.is_decided_by(name));
         match disks.no_direct.as_ref().filter(|_| mode.is_direct()) {
             Some(why) if is_named => return Err(SurveyError::NoDirect(name.into(), why.clone())),
-            None if is_named || MODES.contains(&mode) => modes.push(mode),
+            None if is_named || (is_own && MODES.contains(&mode)) => modes.push(mode),
             _ => {}
         }
     }
@@ -227,14 +237,9 @@ impl Runner<'_> {
         self.steps.budget.steps.iter().try_for_each(|step| self.steps.parse(*step))?;
         if let Some((need, run_s)) = options.need.as_ref().zip(self.steps.run_s(Step::Need)) {
             let (_, run_bytes_per_s) = self.steps.size(Step::Need);
-            let record = &mut self.steps.record;
-            record.write_cap = Some(WriteCap { bytes: total.bytes, run_bytes_per_s });
-            record.foregone = feasible::foregone(need, record, run_s);
-            if record.foregone.is_some() {
+            let cap = WriteCap { bytes: total.bytes, run_bytes_per_s };
+            if !feasible::admits(&mut self.steps.record, need, run_s, cap) {
                 return Ok(None);
-            }
-            if run_s < budget::verdict_s(total.seconds, need.durability.len()) {
-                record.notes.push(format!("--max-write shortened the deciding run to {run_s} s"));
             }
         }
         let mut schedule = self.fit_writes();
@@ -298,9 +303,10 @@ impl Runner<'_> {
         let steady = self.steps.budget.cap_for_steady_state.map_or(String::new(), |bytes| {
             format!(" To outlast the drive's cache, steady state needs {}.", max_write(bytes))
         });
+        let warm_up = self.request.options.kafka.as_ref().map_or("", |_| KAFKA_WARM_UP);
         format!(
             "This takes {} and writes about {} GB (--max-write: {} GB), of which up to {} GB are on \
-             the disk at once.{steady}",
+             the disk at once.{steady}{warm_up}",
             show_duration(self.request.budget),
             number(expected / 1e9),
             number(self.steps.budget.total.bytes / 1e9),
@@ -351,7 +357,7 @@ impl Runner<'_> {
                 self.steps.delete()?;
             }
             self.announce(step.label());
-            self.steps.repeat(step, self.interrupt)?;
+            self.steps.repeat(step, self.interrupt, self.say)?;
             self.watch_drive()?;
         }
         Ok(())
@@ -460,7 +466,7 @@ impl Runner<'_> {
                 }
             };
             threads::start_in(scope, "budget", watch).map_err(RunError::Thread)?;
-            self.steps.repeat(step, stop)
+            self.steps.repeat(step, stop, self.say)
         })?;
         Ok((!stop.load(Ordering::Relaxed)).then_some(has_measured))
     }

@@ -16,7 +16,7 @@ use crate::environment::{UringUnavailable, uring_available};
 use crate::results::measured::Measured;
 use crate::results::observed::keeps_up;
 use crate::scenario::run::RunError;
-use crate::scenario::session::Session;
+use crate::scenario::session::{Method, Session};
 use crate::scenario::subject::{LaunchOptions, UnfitError, broker_rings};
 use crate::statistics::median::median;
 use crate::survey::budget::Budget;
@@ -43,6 +43,8 @@ const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
 const PROBE_PAUSE: Duration = Duration::from_millis(500);
 /// A run at full speed is not cut off before it has passed its warm-up and measured two slices.
 const CUT_RUN_S_MIN: f64 = 0.3;
+/// Kafka's warm-up may write half of what the runs of a verdict leave of the cap on writes.
+const WARM_UP_BYTES_SHARE: f64 = 0.1;
 /// The bare writer runs beside one repeat in so many.
 const BARE_EVERY: usize = 3;
 
@@ -152,7 +154,7 @@ impl<'a> Steps<'a> {
             executable: self.request.executable.clone(),
             floors: false,
             metrics: None,
-            kafka: None,
+            kafka: self.request.options.kafka.clone(),
             hosts: None,
         }
     }
@@ -281,7 +283,8 @@ impl<'a> Steps<'a> {
         let cells = self
             .measured()
             .map(|(all, cell, repeat)| cost::written_bytes(all, cell.durability, repeat));
-        cells.sum::<f64>() + self.trial_bytes + self.disks.written_bytes
+        let warm_ups = self.sessions.values().map(|open| open.session.warm_up_bytes());
+        cells.chain(warm_ups).sum::<f64>() + self.trial_bytes + self.disks.written_bytes
     }
 
     /// The time for deleting the data and storing the results.
@@ -309,11 +312,23 @@ impl<'a> Steps<'a> {
     }
 
     /// Whether there was anything to measure.
-    pub(super) fn repeat(&mut self, step: Step, stop: &AtomicBool) -> Result<bool, SurveyError> {
+    pub(super) fn repeat(
+        &mut self,
+        step: Step,
+        stop: &AtomicBool,
+        say: &dyn Fn(&str),
+    ) -> Result<bool, SurveyError> {
         if step == Step::Throughput {
             self.probe_modes()?;
         }
-        for &part in step.parts().iter().take_while(|_| !stop.load(Ordering::Relaxed)) {
+        for part in
+            self.parts(step, &self.site).into_iter().take_while(|_| !stop.load(Ordering::Relaxed))
+        {
+            if let (Part::Need, Some(version)) = (part, &self.record.kafka_version) {
+                say(&format!(
+                    "starting Apache Kafka {version}, warming it up, and running the load on it"
+                ));
+            }
             let written_before = self.written_bytes();
             let Some(open) = self.open(step, part)? else { return Ok(false) };
             if part == Part::Search {
@@ -384,6 +399,12 @@ impl<'a> Steps<'a> {
                     Step::Throughput => cost::records_within(run_bytes, self.record.record_bytes()),
                     _ => f64::INFINITY,
                 });
+                let warm_up_bytes_max = Some(WARM_UP_BYTES_SHARE * self.budget.total.bytes);
+                let method = Method {
+                    late_limit: part.late_limit(&self.record),
+                    warm_up_bytes_max,
+                    ..method
+                };
                 let (launch, hosts) = (self.launch(), self.disks.hosts.as_ref());
                 let session = Session::open(workload.clone(), launch, method, hosts)?;
                 self.sessions.insert(part, Open { session, workload, site });
@@ -466,14 +487,14 @@ impl<'a> Steps<'a> {
             let times = cached.session.write_backs();
             record.write_back_s = times.iter().map(Duration::as_secs_f64).collect();
         }
-        let of_need =
-            [Part::Need, Part::OtherModes].into_iter().filter_map(|part| sessions.get(&part));
-        record.need_write_back_s =
-            of_need.flat_map(|open| open.session.write_backs()).next().map(Duration::as_secs_f64);
+        let write_back_s =
+            |part| Some(sessions.get(&part)?.session.write_backs().first()?.as_secs_f64());
+        record.need_write_back_s = write_back_s(Part::Need).or(write_back_s(Part::OtherModes));
+        record.control_write_back_s = write_back_s(Part::Control);
         let finished = sessions.into_iter().filter_map(|(part, Open { session, site, .. })| {
             let result = session.finish()?;
             let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
-            Some((result, (part.name(), part.toml(&record, &site, repeats))))
+            Some((result, (part.name_in(&record), part.toml(&record, &site, repeats))))
         });
         let (results, workloads) = finished.unzip();
         (Survey { record, results }, workloads)

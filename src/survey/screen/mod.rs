@@ -6,7 +6,7 @@ mod verdict;
 use super::questions::{cautions, drive, isr, labelled_runs};
 use super::rolls::Rolls;
 use super::stored::Survey;
-use super::summary::{Summary, Table, number};
+use super::summary::{Section, Summary, Table, number};
 use crate::config::units::show_size;
 use crate::report::document::{self, Block};
 use crate::report::stalls;
@@ -20,7 +20,7 @@ const STALL_ROWS: usize = 10;
 /// The findings, with which the page begins too, less the `dropped` lines that matter least.
 pub(super) fn findings(survey: &Survey, summary: &Summary, dropped: usize) -> Vec<Block> {
     match &summary.verdict {
-        Some(verdict) => verdict::findings(survey, summary, verdict),
+        Some(verdict) => verdict::findings(survey, summary, verdict, dropped),
         None => plain::findings(survey, &summary.findings, dropped),
     }
 }
@@ -49,7 +49,10 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
 
 /// Every answer with its tables and method.
 pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
-    summary.sections.iter().map(|section| {
+    let has_content = |section: &&Section| {
+        !section.answers.is_empty() || section.tables.iter().any(|table| !table.is_empty())
+    };
+    summary.sections.iter().filter(has_content).map(|section| {
         let tables = |is_main| section.tables.iter().filter(move |table| table.is_main == is_main);
         let mut body = Vec::from_iter(section.answers.iter().map(Block::paragraph));
         let tables = tables(true).chain(tables(false));

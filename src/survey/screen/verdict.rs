@@ -8,13 +8,21 @@ use crate::survey::figure::Figure;
 use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun, Verdict};
 use crate::survey::need::Outcome;
 use crate::survey::questions::verdict::{rebuild_text, sentence};
-use crate::survey::questions::{drive, mode_label, preset};
+use crate::survey::questions::{drive, preset, system};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Summary, number};
-use crate::survey::workloads::mode_named;
+use crate::survey::system::System;
+use crate::survey::workloads::{Part, mode_named};
 use crate::types::cold::ColdSort;
 
-pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) -> Vec<Block> {
+/// Leaves out the `dropped` lines that matter least, all of which the page has.
+pub(super) fn findings(
+    survey: &Survey,
+    summary: &Summary,
+    verdict: &Verdict,
+    dropped: usize,
+) -> Vec<Block> {
+    let record = &survey.record;
     let mut modes = Vec::from_iter(&verdict.modes);
     modes.cold_sort_by_key(|mode| {
         (!verdict.need.is_decided_by(&mode.durability), mode.outcome != verdict.outcome)
@@ -23,8 +31,11 @@ pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) ->
         modes.first().copied().filter(|mode| verdict.need.is_decided_by(&mode.durability));
     let mut top = vec![Block::Headline(summary.conclusion.clone())];
     top.extend(
+        deciding.and_then(|mode| system::against_control(verdict, mode)).map(Block::paragraph),
+    );
+    top.extend(
         deciding
-            .map(sentence)
+            .map(|mode| sentence(record, Part::Need, mode))
             .into_iter()
             .chain(drive::slowdown(&survey.record))
             .map(Block::Paragraph),
@@ -36,7 +47,8 @@ pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) ->
         format!("a stall rarer than one in {:.0} s may have been missed", run.rarest_stall_s)
     };
     let retention = |run: &UnbrokenRun| {
-        (run.deletions_per_log < 1.0).then(|| "retention: the logs grew too slowly".to_owned())
+        (run.deletions_per_log.or(run.rolls_per_log)? < 1.0)
+            .then(|| "retention: the logs grew too slowly".to_owned())
     };
     let bottleneck = run.and_then(|run| run.bottleneck);
     let rolls = run
@@ -46,21 +58,34 @@ pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) ->
         verdict.outcome == Outcome::Fails && bottleneck.is_none_or(Bottleneck::is_eased_by_fast)
     });
     let offer = "the command below tries the preset fast, with the same guarantees";
+    let view = run.and_then(|run| run.client_view.as_ref());
+    let (is_own, is_existing) =
+        (record.system() == System::Ackmark, record.system() == System::Existing);
+    let unseen = "the cluster's drives, segment rolls, write-back and other load";
     let mut bottom = vec![labelled(vec![
         ("Cause", bottleneck.map(Bottleneck::words)),
+        ("Broker", run.and_then(|run| run.late_brokers.as_ref()).map(system::late_brokers)),
+        ("Quota", view.and_then(system::quota)),
+        ("Changes", view.and_then(system::changes)),
         ("Try", deciding.and_then(|mode| mode.advice.clone())),
-        ("Wrote", run.map(written)),
+        ("Client", system::producers(survey).filter(|_| !is_own)),
+        ("Topic", system::topic(survey).filter(|_| is_existing)),
+        ("Wrote", run.map(written).filter(|_| dropped < 4)),
         ("Rolls", rolls.and_then(unmeasured_rolls)),
         (
             "Rebuild",
             rebuild.map(|mode| format!("while a replica is copied: {}", rebuild_text(mode))),
         ),
-        ("Load", drive_load(survey, verdict)),
+        (
+            "Load",
+            drive_load(survey, verdict).filter(|_| !is_existing && (dropped < 3 || open.is_none())),
+        ),
         ("Drive", drive::speeds(&survey.record)),
         ("Slow", drive::slow_drives(&survey.record)),
         ("Untested", open.map(missed)),
-        ("", open.and_then(retention)),
-        ("", open.and_then(|_| untested(survey))),
+        ("", open.and_then(retention).filter(|_| dropped < 5)),
+        ("", open.and_then(|_| untested(survey)).filter(|_| dropped < 2)),
+        ("Not seen", run.filter(|_| is_existing).map(|_| unseen.to_owned())),
         (
             "Fast",
             command
@@ -70,21 +95,40 @@ pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) ->
         ),
     ])];
     bottom.extend(command.map(Block::Verbatim));
+    if is_own {
+        bottom.extend(for_kafka(survey, dropped > 0));
+    }
     vec![Block::group(top), table(survey, summary, verdict, &modes).into(), Block::group(bottom)]
+}
+
+/// Says that a verdict on ackmark's brokers is none on Kafka, and how to get that.
+fn for_kafka(survey: &Survey, is_brief: bool) -> Vec<Block> {
+    let short =
+        if survey.is_on_hosts() { "use `ackmark drive --need`" } else { "add --system kafka" };
+    match system::kafka_command(survey, WIDTH).filter(|_| !is_brief) {
+        Some(command) => vec![
+            Block::paragraph(
+                "This shows what the machine allows, on ackmark's brokers. For Apache Kafka:",
+            ),
+            Block::Verbatim(command),
+        ],
+        None => vec![Block::paragraph(format!(
+            "This shows what the machine allows. For Kafka, {short}."
+        ))],
+    }
 }
 
 fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVerdict]) -> Table {
     let late =
         verdict.need.p99_ms.map(|ms| format!("% over {ms} ms\n(1 allowed)")).unwrap_or_default();
-    let mut table = Table::new(&[""]).words(&[""]).numbers(&[
-        "ran,\ns",
-        &late,
-        "p99,\nms",
-        "worst,\nms",
-        "flat out,\nMB/s",
-    ]);
+    let headings = ["ran,\ns", &late, "p99,\nms", "worst,\nms", "flat out,\nMB/s"];
+    // Only ackmark's brokers are also run at full speed.
+    let columns = headings.len() - usize::from(verdict.need.system != System::Ackmark);
+    let mut table = Table::new(&[""]).words(&[""]).numbers(&headings[..columns]);
     let mut shown = Vec::new();
-    for mode in modes.iter().filter(|mode| mode.run.is_some() || mode.p99_ms.is_some()) {
+    let controls = verdict.control.iter().map(|mode| (Part::Control, mode));
+    let rows = modes.iter().map(|mode| (Part::Need, *mode)).chain(controls);
+    for (part, mode) in rows.filter(|(_, mode)| mode.run.is_some() || mode.p99_ms.is_some()) {
         let run = mode.run.as_ref();
         let is_brief = run.is_some() && !verdict.need.is_decided_by(&mode.durability);
         let late = run.and_then(|run| run.late_percent).map(|percent| Entry {
@@ -100,17 +144,29 @@ fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVe
         let peak = mode_named(&mode.durability)
             .and_then(|mode| summary.findings.peak(mode)?.megabytes_per_s);
         // The outcome already says if the load did not run as asked.
-        let figures = [mode.p99(survey).map(|p99| p99.marked_if(false)), worst, peak];
+        let figures = [mode.p99().map(|p99| p99.marked_if(false)), worst, peak];
         shown.extend(figures.into_iter().flatten());
         let first = [
-            mode_label(&mode.durability).into(),
+            system::label(&survey.record, part, &mode.durability).into(),
             if is_brief { "brief look" } else { mode.outcome.name() }.into(),
             run.map(|run| format!("{:.0}", run.measured_s)).into(),
             late.unwrap_or_default(),
         ];
-        table.push(first.into_iter().chain(figures.map(|figure| figure.map(Figure::text).into())));
+        table.push(
+            first
+                .into_iter()
+                .chain(figures.map(|figure| figure.map(Figure::text).into()))
+                .take(2 + columns),
+        );
     }
-    table.with_note(Vec::from_iter(Figure::legend(&shown)).join("; "))
+    let control = verdict
+        .control
+        .first()
+        .map(|_| format!("{}; the control is ackmark's brokers", system::name(&survey.record)));
+    table.with_note(
+        Vec::from_iter(control.into_iter().chain(Figure::legend(&shown).map(str::to_owned)))
+            .join("; "),
+    )
 }
 
 /// What the need amounts to on a drive that replicas share.
@@ -121,11 +177,16 @@ fn drive_load(survey: &Survey, verdict: &Verdict) -> Option<String> {
 }
 
 fn written(run: &UnbrokenRun) -> String {
+    let gigabytes = number(run.written_bytes / 1e9);
+    let Some((segment_bytes, rolls)) = run.segment_bytes.zip(run.rolls_per_log) else {
+        return format!("{gigabytes} GB over all replicas");
+    };
+    let deletions =
+        run.deletions_per_log.map(|count| format!(" and {:.0} deletions", count.floor()));
     format!(
-        "{} GB in segments of {}; {:.0} rolls and {:.0} deletions a log",
-        number(run.written_bytes / 1e9),
-        show_size(run.segment_bytes),
-        run.rolls_per_log.floor(),
-        run.deletions_per_log.floor(),
+        "{gigabytes} GB in segments of {}; {:.0} rolls{} a log",
+        show_size(segment_bytes),
+        rolls.floor(),
+        deletions.unwrap_or_default()
     )
 }

@@ -1,6 +1,7 @@
 mod drive;
 mod releases;
 mod rolls;
+mod systems;
 mod tails;
 mod verdict;
 
@@ -105,7 +106,9 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
         ]
         .concat();
         for (record, steps) in [(usual, usual_steps), (needed, Step::OF_NEED.into())] {
-            for part in steps.into_iter().flat_map(Step::parts) {
+            for part in
+                steps.into_iter().flat_map(Step::parts).filter(|part| **part != Part::Control)
+            {
                 let text = part.toml(&record, &site, 3);
                 let workload = Workload::from_text(Path::new("survey"), &text);
                 let workload = workload.unwrap_or_else(|error| panic!("{error}\n{text}"));

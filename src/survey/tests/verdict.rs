@@ -18,6 +18,7 @@ use crate::survey::run::feasible::foregone;
 use crate::survey::search::Ladder;
 use crate::survey::slices::Slice;
 use crate::survey::stored::{Record, Survey};
+use crate::survey::system::System;
 use crate::survey::tail::Tail;
 use crate::survey::workloads::Part;
 
@@ -31,6 +32,7 @@ pub(super) fn need(p99_ms: f64) -> Need {
         record_bytes: 1024,
         acks: "all".to_owned(),
         durability: vec!["fsync".to_owned()],
+        system: System::Ackmark,
     }
 }
 
@@ -127,7 +129,7 @@ pub(super) fn assert_is(survey: &Survey, outcome: Outcome, phrases: &[&str]) {
     assert_eq!(answer(survey).verdict.map(|verdict| verdict.outcome), Some(outcome), "{phrases:?}");
 }
 
-fn observe(survey: &mut Survey, factor: &str) {
+pub(super) fn observe(survey: &mut Survey, factor: &str) {
     let seen = json!({"factor": factor, "asked": "", "verdict": "differs", "detail": ""});
     survey.results[0].cells[0].observed.push(serde_json::from_value(seen).expect("an observation"));
 }
@@ -293,7 +295,10 @@ fn what_is_known_beforehand_spends_no_budget() {
     };
     assert_eq!(known(3e6, &drive, 40.0, 26.0), None);
     assert_eq!(known(20_480.0, &drive, 30.0, 20.0).as_deref(), Some("inconclusive: --budget 80s"));
-    assert_eq!(known(20_480.0, &drive, 80.0, crate::survey::budget::verdict_s(80.0, 1)), None);
+    assert_eq!(
+        known(20_480.0, &drive, 80.0, crate::survey::budget::verdict_s(80.0, &need(30.0))),
+        None
+    );
     assert_eq!(known(5e7, &drive, 180.0, 4.0).as_deref(), Some("inconclusive: --max-write 3GB"));
     assert!(known(9e9, &drive, 180.0, 1.0).is_some_and(|warning| warning.starts_with("fails")));
     let memory = Drive { is_memory: true, ..drive };
@@ -318,7 +323,7 @@ fn only_a_failed_verdict_without_the_preset_shows_the_command_that_tries_it() {
     assert!(!screen_of(&held).contains("preset"));
     failed.record.settings.insert("preset".to_owned(), "fast".to_owned());
     assert_says(&failed, &["every figure here is with --set preset=fast"]);
-    assert!(!screen_of(&failed).contains("ackmark survey"));
+    assert_eq!(screen_of(&failed).matches("--set preset=fast").count(), 1);
 }
 
 #[test]

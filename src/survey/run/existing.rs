@@ -1,0 +1,100 @@
+//! Plans a verdict on a cluster that was started elsewhere. It is a survey of one run, without probes.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use super::{Options, Outcome, SurveyError, WRITE_BYTES_MAX, cost, feasible, machines};
+use crate::config::units::{show_duration, show_size};
+use crate::config::workload::Workload;
+use crate::environment::host_facts::HostFacts;
+use crate::results::schema::RunResult;
+use crate::results::time;
+use crate::scenario::session::Method;
+use crate::survey::budget::{Budget, VERDICT_S_MIN, WriteCap};
+use crate::survey::drive::Drive;
+use crate::survey::need::Need;
+use crate::survey::plan::Plan;
+use crate::survey::schedule::{Cost, Step};
+use crate::survey::stored::{Record, Survey};
+use crate::survey::summary::number;
+use crate::survey::system::Cluster;
+use crate::survey::workloads::{ALL_MODES, Part, Site};
+
+/// The header of a record batch.
+const BATCH_HEADER_BYTES: f64 = 61.0;
+
+pub(crate) struct PlannedVerdict {
+    record: Record,
+    text: String,
+    workload: Workload,
+    /// What all replicas will write.
+    bytes: f64,
+}
+
+impl PlannedVerdict {
+    pub(crate) fn new(
+        cluster: Cluster,
+        need: &Need,
+        options: &Options,
+        time: Duration,
+    ) -> Result<PlannedVerdict, SurveyError> {
+        let cap_bytes = options.write_bytes_max.map_or(WRITE_BYTES_MAX, |bytes| bytes as f64);
+        let budget =
+            Budget::new(Cost { seconds: time.as_secs_f64(), bytes: cap_bytes }, &[Step::Need]);
+        // Only the driver runs on this machine, so only its threads are taken from the plan.
+        let host = machines::describe(&[HostFacts::size()], u64::MAX, &Drive::default(), options);
+        let plan = Plan::new(&host, &budget, options.sizes);
+        let mut record = Record {
+            cluster: Some(cluster),
+            need: Some(need.clone()),
+            modes: need.durability.clone(),
+            settings: options.settings.clone(),
+            ..Record::new(time::rfc3339(SystemTime::now()), budget.total.seconds, plan)
+        };
+        let run_bytes_per_s =
+            f64::from(record.replicas()) * stored_bytes_per_s(need, record.partitions());
+        let run_s = budget.run_s(Step::Need, 1, run_bytes_per_s).unwrap_or(VERDICT_S_MIN);
+        feasible::admits(&mut record, need, run_s, WriteCap { bytes: cap_bytes, run_bytes_per_s });
+        let site = Site { modes: ALL_MODES.into(), free_bytes: u64::MAX, run_s };
+        let text = Part::Need.toml(&record, &site, 1);
+        let workload = Workload::from_text(Path::new("drive"), &text)?;
+        let bytes = run_bytes_per_s * cost::load_s(&workload);
+        Ok(PlannedVerdict { record, text, workload, bytes })
+    }
+
+    /// What to run and how; `None` if the verdict is known without it.
+    pub(crate) fn load(&self) -> Option<(Workload, Method)> {
+        let method = Method {
+            late_limit: Part::Need.late_limit(&self.record),
+            ..Part::Need.method(f64::INFINITY)
+        };
+        self.record.foregone.is_none().then(|| (self.workload.clone(), method))
+    }
+
+    /// States what the load will cost the cluster.
+    pub(crate) fn cost(&self) -> String {
+        let Workload { load, cluster, .. } = &self.workload;
+        format!(
+            "This takes {} and writes about {} GB over {} replicas, to one new topic with \
+             retention.bytes of {}, and reads it back once. Ctrl-C ends it early.",
+            show_duration(load.warmup + load.duration),
+            number(self.bytes / 1e9),
+            cluster.replication_factor,
+            show_size(cluster.retention_bytes.unwrap_or(0)),
+        )
+    }
+
+    pub(crate) fn finish(self, result: Option<RunResult>) -> Outcome {
+        let workloads =
+            Vec::from_iter(result.as_ref().map(|_| (Part::Need.name_in(&self.record), self.text)));
+        let survey = Survey { record: self.record, results: Vec::from_iter(result) };
+        Outcome { survey, workloads, error: None }
+    }
+}
+
+/// What one replica of all `partitions` stores in a second, if each batch lingers.
+fn stored_bytes_per_s(need: &Need, partitions: u32) -> f64 {
+    let records = need.records_per_s() as f64;
+    let batches = records.min(f64::from(partitions) / need.linger().as_secs_f64());
+    records * (f64::from(need.record_bytes) + cost::FRAMING_BYTES) + batches * BATCH_HEADER_BYTES
+}

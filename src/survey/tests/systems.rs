@@ -1,0 +1,195 @@
+//! Verdicts on Apache Kafka and on an existing cluster.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::drive::probed;
+use super::screen_of;
+use super::verdict::{assert_is, need, observe, verdict};
+use crate::config::workload::{Partitioner, Workload};
+use crate::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
+use crate::results::steady::SteadyWindow;
+use crate::survey::compare::compare;
+use crate::survey::drive::Drive;
+use crate::survey::need::{Need, Outcome};
+use crate::survey::run::Options;
+use crate::survey::run::existing::PlannedVerdict;
+use crate::survey::stored::Survey;
+use crate::survey::system::{Cluster, System};
+use crate::survey::workloads::{MODES, Part, Site};
+use crate::types::SystemKind;
+
+/// A run on `system` with a pause of `pause_ms` in each second.
+fn on(system: System, mode: &str, pause_ms: u64, view: ClientView) -> Survey {
+    let mut survey = verdict(mode, pause_ms, 1);
+    survey.record.need.as_mut().unwrap().system = system;
+    let result = &mut survey.results[0];
+    system.workload_name().clone_into(&mut result.workload.name);
+    result.workload.cluster.insert("segment_bytes".to_owned(), json!(1 << 30));
+    let cell = &mut result.cells[0];
+    (cell.factors.system, cell.factors.record_bytes, cell.storage) =
+        ("kafka".to_owned(), 1024, None);
+    cell.steady_state.get_or_insert_default().windows =
+        vec![SteadyWindow { client_view: Some(view), ..SteadyWindow::default() }];
+    match system {
+        System::Existing => {
+            (survey.record.cluster, survey.record.drive, survey.record.disk_bytes_per_s) =
+                (Some(cluster(3)), Drive::default(), Vec::new())
+        }
+        _ => survey.record.kafka_version = Some("4.4.0".to_owned()),
+    }
+    survey
+}
+
+fn cluster(brokers: u32) -> Cluster {
+    Cluster { bootstrap: "kafka:9092".to_owned(), brokers }
+}
+
+/// An existing cluster that acknowledges half the load, in requests of 40 ms.
+fn behind(view: ClientView) -> Survey {
+    let mut survey = on(System::Existing, "page-cache", 900, view);
+    observe(&mut survey, "mode");
+    let cell = &mut survey.results[0].cells[0];
+    cell.repeats[0].intervals.iter_mut().for_each(|second| second.records = 5_000);
+    cell.repeats[0].achieved_per_s = 5_000.0;
+    cell.latency.acknowledged_service.mean_ns = Some(40e6);
+    survey
+}
+
+#[test]
+fn kafka_decides_and_the_control_says_whether_the_machine_could() {
+    for (kafka_ms, control_ms, outcome, words) in [
+        (0, 300, Outcome::Holds, "Kafka carries this load"),
+        (300, 0, Outcome::Fails, "The machine could carry this load, but Kafka does not"),
+        (300, 300, Outcome::Fails, "Neither Kafka nor"),
+    ] {
+        let mut survey = on(System::Kafka, "fsync", kafka_ms, ClientView::default());
+        let mut control = verdict("fsync", control_ms, 1).results.remove(0);
+        Part::Control.name().clone_into(&mut control.workload.name);
+        survey.results.push(control);
+        assert_is(&survey, outcome, &[words, "Apache Kafka 4.4.0"]);
+    }
+}
+
+#[test]
+fn kafkas_rolls_are_bounded_until_its_logs_have_filled_a_segment() {
+    for (partitions, outcome, words) in [
+        (3, Outcome::Inconclusive, "up to 7168 ms every 315 s"),
+        (1, Outcome::Holds, "1 rolls a log"),
+    ] {
+        let mut survey = on(System::Kafka, "page-cache", 0, ClientView::default());
+        survey.results[0].cells[0].factors.partitions = partitions;
+        survey.record.drive = probed(&[50.0; 2]);
+        assert_is(&survey, outcome, &[words]);
+    }
+}
+
+#[test]
+fn kafka_and_its_control_get_the_java_producers_defaults_and_equal_segments() {
+    let record = on(System::Kafka, "page-cache", 0, ClientView::default()).record;
+    let site = Site { modes: MODES.into(), free_bytes: 1 << 36, run_s: 20.0 };
+    for (part, system) in [(Part::Need, SystemKind::Kafka), (Part::Control, SystemKind::Ackmark)] {
+        let Workload { load, cluster, matrix, .. } =
+            Workload::from_text(Path::new("w"), &part.toml(&record, &site, 1)).unwrap();
+        assert_eq!((matrix.systems, cluster.segment_bytes), (vec![system], 1 << 30));
+        assert_eq!((load.batch_bytes, load.linger.as_millis(), load.in_flight_max), (16_384, 5, 5));
+        assert!(load.idempotent && load.partitioner == Partitioner::Sticky);
+    }
+}
+
+#[test]
+fn an_existing_cluster_gets_one_bounded_topic_within_the_cap_on_writes() {
+    let need = Need { system: System::Existing, ..need(30.0) };
+    let load = |brokers, cap| {
+        let options = Options { write_bytes_max: Some(cap), ..Options::default() };
+        PlannedVerdict::new(cluster(brokers), &need, &options, Duration::from_secs(600))
+            .unwrap()
+            .load()
+    };
+    for (brokers, replicas, min_isr) in [(1, 1, 1), (2, 2, 1), (9, 3, 2)] {
+        let (workload, _) = load(brokers, 1_000_000_000).unwrap();
+        let seconds = (workload.load.warmup + workload.load.duration).as_secs_f64();
+        assert!((7e8..1e9).contains(&(seconds * need.bytes_per_s * replicas as f64)), "{seconds}");
+        assert_eq!(
+            (workload.cluster.replication_factor, workload.cluster.min_isr),
+            (replicas, min_isr)
+        );
+        assert_eq!(Vec::from_iter(workload.cells().iter().map(|cell| cell.partitions)), [brokers]);
+        assert!(workload.faults.is_empty() && workload.cluster.retention_bytes.is_some());
+    }
+    assert!(load(3, 100_000_000).is_none());
+}
+
+#[test]
+fn a_full_window_is_the_brokers_failure_unless_the_network_or_the_driver_fills_it() {
+    let transit = |bytes| ClientView { transit_bytes: Some(bytes), ..ClientView::default() };
+    assert_is(&behind(transit(20e3)), Outcome::Fails, &["full producer windows", "--batch-size"]);
+    assert_is(&behind(transit(190e3)), Outcome::Inconclusive, &["the network did not deliver"]);
+    let quota = ClientView { throttled_responses: 70, longest_throttle_ms: 900, ..transit(190e3) };
+    assert_is(&behind(quota), Outcome::Fails, &["a produce quota", "throttled, by up to 900 ms"]);
+    let mut survey = behind(transit(0.0));
+    observe(&mut survey, "driver");
+    assert_is(&survey, Outcome::Inconclusive, &["load generator itself was late"]);
+}
+
+#[test]
+fn a_broker_is_named_only_if_it_stands_out() {
+    for (late, named) in [
+        ([2, 90, 5], Some("broker 2")),
+        ([80, 0, 70], Some("brokers 1, 3")),
+        ([60, 90, 40], None),
+        ([9, 0, 0], None),
+    ] {
+        let leaders = (1..).zip(late).map(|(broker, late_records)| LeaderRecords {
+            broker,
+            records: 1_000,
+            late_records,
+        });
+        let view = ClientView { leaders: leaders.collect(), ..ClientView::default() };
+        let screen = screen_of(&on(System::Existing, "page-cache", 100, view));
+        assert_eq!(
+            screen.split_once("led by ").and_then(|(_, rest)| rest.split(':').next()),
+            named
+        );
+    }
+}
+
+#[test]
+fn a_leader_change_is_named_and_a_shrunken_isr_fails() {
+    let event = vec![BrokerEvent { broker: 2, second: 14 }];
+    let moved = ClientView { leader_changes: event.clone(), ..ClientView::default() };
+    assert_is(
+        &on(System::Existing, "page-cache", 0, moved),
+        Outcome::Holds,
+        &["leader change: broker 2 at 14 s", "Not seen the cluster's drives"],
+    );
+    let shrunken = ClientView { isr_shrinks: event, ..ClientView::default() };
+    assert_is(
+        &on(System::Existing, "page-cache", 0, shrunken),
+        Outcome::Fails,
+        &["shrunken ISR: broker 2"],
+    );
+}
+
+#[test]
+fn a_verdict_on_ackmarks_brokers_points_to_kafka_and_is_not_compared_with_it_unmarked() {
+    let mut own = verdict("direct", 0, 1);
+    own.set_command(
+        "ackmark survey d --durability direct --need 10MB/s".split(' ').map(str::to_owned),
+    );
+    assert_is(
+        &own,
+        Outcome::Holds,
+        &["what the machine allows", "ackmark survey d --need 10MB/s --system kafka"],
+    );
+    let kafka = on(System::Kafka, "fsync", 300, ClientView::default());
+    let text = compare(&verdict("fsync", 0, 1), &kafka, 0.05).text();
+    assert!(
+        text.contains("the systems differ")
+            && text.contains("x, other system")
+            && !text.contains("is slower"),
+        "{text}"
+    );
+}
