@@ -17,7 +17,7 @@ pub struct Error {
     source: Option<Arc<AssertUnwindSafe<Box<dyn StdError + Send + Sync>>>>,
 }
 
-/// What an [`Error`] is about.
+/// The category of an [`Error`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorKind {
@@ -36,7 +36,7 @@ pub enum ErrorKind {
 }
 
 impl Error {
-    /// What the error is about.
+    /// The error's category.
     pub fn kind(&self) -> ErrorKind {
         self.kind
     }

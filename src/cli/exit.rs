@@ -24,7 +24,7 @@ pub enum Exit {
     DataWrong,
     /// 130: interrupted; the partial result is stored.
     Interrupted,
-    /// As the node ended that was kept for another host.
+    /// The exit status of the node that `ackmark keep` supervised.
     AsNode(u8),
 }
 

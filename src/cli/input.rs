@@ -33,7 +33,7 @@ impl Input {
         Ok(Input { results: results.collect::<Result<_, _>>()?, is_survey })
     }
 
-    /// Its line in a history. `commit` defaults to the one checked out here.
+    /// Builds the input's history entry. `commit` defaults to the one checked out here.
     pub(super) fn run(&self, commit: Option<&str>, allow: &[Kind]) -> Result<Run, Failure> {
         let commit = commit.map_or_else(commit_here, str::to_owned);
         let mut runs = Vec::new();

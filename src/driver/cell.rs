@@ -308,7 +308,7 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// Starts the measured part anew if the warm-up was extended.
+    /// Restarts the measured period if the warm-up was extended.
     fn follow_warmup(&mut self) {
         let Some(before) = self.times else { return };
         let warmup = self.role.shared.warmup(self.spec);

@@ -57,7 +57,7 @@ impl Slots {
 pub(super) struct Partitioning {
     pub(super) batching: Batching,
     pub(super) linger_scope: LingerScope,
-    /// By partition, `None` where no key hashes to it. Empty for round-robin.
+    /// Each partition's slots; `None` where no key hashes to it. Empty for round-robin.
     slots: Vec<Option<Arc<Slots>>>,
 }
 

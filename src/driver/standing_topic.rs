@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use crate::types::Offset;
 
-/// What a cell leaves for the next one on the same topic.
+/// The state that a cell passes to the next one on the same topic.
 #[derive(Debug, Default)]
 pub(crate) struct StandingTopic {
     exists: AtomicBool,

@@ -28,7 +28,7 @@ pub(super) struct Handover {
 }
 
 pub(super) struct Trackers {
-    /// By partition; empty if this thread does not consume.
+    /// One tracker per partition; empty if this thread does not consume.
     pub(super) local: Vec<Tracker>,
     outbox: Option<Arc<Handover>>,
     inbox: Option<Arc<Handover>>,

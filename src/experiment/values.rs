@@ -34,7 +34,7 @@ pub trait Values {
     }
 }
 
-/// `scalar` in JSON.
+/// Converts `scalar` to JSON.
 pub fn json(scalar: &Scalar) -> Value {
     match scalar {
         Scalar::Integer(value) => (*value).into(),
@@ -204,7 +204,7 @@ pub fn one_of<'a>(names: impl Iterator<Item = &'a str>) -> Value {
     json!({ "type": "string", "enum": names.collect::<Vec<_>>() })
 }
 
-/// `names` for the reference.
+/// Formats `names` as a comma-separated list of code spans, for the reference.
 pub fn listed<'a>(names: impl Iterator<Item = &'a str>) -> String {
     names.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
 }

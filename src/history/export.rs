@@ -26,7 +26,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// All of them.
+    /// Every export format.
     pub const ALL: [Format; 5] = [
         Format::GithubSmaller,
         Format::GithubBigger,

@@ -34,7 +34,7 @@ const IMPROVEMENT_EVIDENCE: f64 = SEGMENT_MIN as f64 - 0.5;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Assessment<'a> {
     pub(super) decision: Decision,
-    /// As a [`Sample::cost`].
+    /// The level, on the scale of [`Sample::cost`].
     pub(super) level: f64,
     /// Runs at that level.
     pub(super) runs: usize,

@@ -55,7 +55,7 @@ pub(super) struct Segment {
     centre: f64,
     /// The sum of its runs' weights.
     weight: f64,
-    /// Per run; `None` for a constant level.
+    /// The change per run; `None` for a constant level.
     pub(super) slope: Option<f64>,
     /// Whether it continues the previous segment without a jump.
     pub(super) is_joined: bool,
@@ -167,7 +167,7 @@ impl Fit {
     }
 }
 
-/// Between constant segments, scaled to the noise of the quietest runs.
+/// The median jump between constant segments, scaled to the noise of the quietest runs.
 fn median_jump(segments: &[Segment]) -> f64 {
     let jump = |pair: &[Segment]| {
         let weight =

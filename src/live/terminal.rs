@@ -28,7 +28,7 @@ use super::view;
 /// thread.
 const DRAWING_TIME_MAX: Duration = Duration::from_millis(200);
 
-/// The terminal as it was, while the view has it.
+/// The terminal's original settings, saved while the view is active.
 static BEFORE: Mutex<Option<Termios>> = Mutex::new(None);
 /// Held while a frame is drawn.
 static DRAWING: Mutex<()> = Mutex::new(());

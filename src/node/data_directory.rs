@@ -53,7 +53,7 @@ pub enum DataDirectoryError {
     /// A file system operation failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// What could not be read or written.
+        /// The path that could not be read or written.
         path: PathBuf,
         /// The underlying I/O error.
         #[source]

@@ -26,13 +26,14 @@ pub(crate) enum Step<'a> {
     Wait,
 }
 
-/// What the leader knows of one log.
+/// The leader's compaction state for one log.
 #[derive(Debug, Default)]
 pub(crate) struct Compaction {
     /// The latest committed value of each key, with the base offset of its batch.
     live: BTreeMap<Vec<u8>, (Offset, Vec<u8>)>,
     live_bytes: usize,
-    /// Batch boundaries a step apart, each with `written_bytes` as it was there.
+    /// Batch boundaries, one per compaction step, each with the value of `written_bytes` at that
+    /// offset.
     steps: VecDeque<(Offset, usize)>,
     written_bytes: usize,
 }

@@ -71,7 +71,7 @@ impl Node {
     }
 }
 
-/// What goes over a connection.
+/// A packet on a simulated connection.
 #[derive(Clone, Debug)]
 pub enum Packet {
     /// A connection request.

@@ -21,7 +21,7 @@ pub enum Fault {
     CutFromController,
     /// The links between a broker and all other brokers are cut.
     CutFromBrokers,
-    /// What one broker sends another does not arrive.
+    /// One direction of the link between two brokers is cut.
     CutOneWay,
     /// The active controller restarts or fails over, losing uncommitted records.
     ControllerRestart,

@@ -32,9 +32,9 @@ use crate::wire::{
     ProduceResponse, ProduceTopicResponse, Request, RequestHead, Response,
 };
 
-/// What handing a frame to the socket costs, so that time passes even if nothing is waited for.
+/// The virtual time that sending a frame takes, so that time advances even without waits.
 const SEND_NS: u64 = 1_000;
-/// What a turn of the event loop costs.
+/// The virtual time that one iteration of the event loop takes.
 const TURN_NS: u64 = 500;
 const CONNECT_NS: u64 = 50_000;
 /// From a broker's death to the election of other leaders.

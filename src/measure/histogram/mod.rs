@@ -381,8 +381,8 @@ impl Default for LatencyHistogram {
     }
 }
 
-/// A histogram as it was before it was compressed. HdrHistogram's own reader takes memory for as many
-/// bytes as are claimed, and for as many buckets.
+/// Decompresses and checks a histogram. HdrHistogram's own reader would allocate for any declared
+/// number of bytes and buckets.
 fn inflated(bytes: &[u8]) -> Result<Vec<u8>, DeserializeError> {
     let mut plain = Vec::new();
     let compressed = bytes.strip_prefix(&COMPRESSED_COOKIE).and_then(|rest| rest.get(4..));

@@ -10,7 +10,7 @@ use crate::types::{BrokerEpoch, Offset};
 pub(crate) enum EarlierRun {
     /// It has no copy of the metadata: it is new, or of an earlier release.
     Unknown,
-    /// Its copy ends here.
+    /// The end of the broker's copy of the metadata.
     ActedOn(MetadataMark),
     /// A process found that the logs are ahead of the metadata. That is final, because the
     /// metadata's epochs would catch up in time.

@@ -335,7 +335,7 @@ fn without_single_flight_proposals_leave_at_once_and_are_answered_in_turn() {
     let foreign = answer(&[(1, Ok(committed())), (0, Err(ErrorCode::IneligibleReplica))]);
     assert_eq!(ask(&mut queue, 6, foreign), [is_refused(0, 4, ErrorCode::IneligibleReplica)]);
     assert_eq!(queue.unanswered(), 0);
-    // Those that waited for the connection leave together.
+    // Proposals that waited for the connection are sent together.
     ask(&mut queue, 7, IsrProposalsInput::Disconnected);
     propose(&mut queue, 3, 4);
     propose(&mut queue, 2, 4);

@@ -82,7 +82,7 @@ pub enum Response {
 pub struct Refusal {
     /// Kafka's code.
     pub error: ErrorCode,
-    /// What was wrong with what, and what is allowed.
+    /// The error message, which names the invalid input and the allowed values.
     pub message: String,
 }
 

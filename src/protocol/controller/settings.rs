@@ -77,7 +77,7 @@ pub struct Settings {
     pub unclean_recovery_manager: bool,
     /// What `LastKnownElr` held before the feature was turned off; read only at level 0.
     pub last_known_when_off: LastKnown,
-    /// With which `compat` a new metadata log starts, as the cluster's value.
+    /// The cluster's `compat` value in a new metadata log.
     pub compat: Compat,
     /// Departures from the KIP, where neither topic nor cluster has a value of `compat`.
     pub quirks: Quirks,

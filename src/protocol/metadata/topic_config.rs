@@ -78,7 +78,7 @@ pub enum ConfigError {
         key: &'static str,
         /// The rejected value.
         value: String,
-        /// What is allowed, in words.
+        /// A description of the allowed values.
         allowed: &'static str,
     },
     /// The cluster-wide value of the key cannot be deleted.
@@ -197,7 +197,7 @@ pub fn validate(key: &str, value: &str) -> Result<(), ConfigError> {
     TopicConfig::unset(None, 0).with(key, value).map(|_| ())
 }
 
-/// What a value of [`COMPAT`] means; `None` for one that this version does not understand.
+/// Parses a value of [`COMPAT`]; `None` for one that this version does not understand.
 pub fn compat(value: &str) -> Option<Compat> {
     Compat::ALL.iter().find(|(name, _)| *name == value).map(|&(_, compat)| compat)
 }

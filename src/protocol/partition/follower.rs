@@ -28,7 +28,8 @@ pub(super) struct Follower {
     pub(super) waits: Waits,
     /// Leader epoch of a fetch to this same leader that was in flight when a newer epoch began.
     superseded: Option<LeaderEpoch>,
-    /// From a restart in this leader epoch until its files have reached the log start offset.
+    /// True from a log restart in this leader epoch until its files have reached the log start
+    /// offset.
     runs_ahead: bool,
 }
 
@@ -37,7 +38,8 @@ pub(super) struct Follower {
 pub(super) enum Waits {
     /// The response to its fetch at the log end offset, which is durable unless pipelined.
     Answer,
-    /// Durability up to its log end offset, and of a truncation or restart; then it fetches.
+    /// The follower waits until its log, including any truncation or restart, is durable. Then it
+    /// fetches.
     Durable {
         /// The earliest time of that fetch.
         not_before: MonotonicTime,

@@ -20,7 +20,7 @@ pub(super) enum IsrState {
     /// `proposal` would add `joining`.
     PendingExpand {
         isr: Vec<BrokerId>,
-        /// Not in `isr`.
+        /// The replica being added, which is not yet in `isr`.
         joining: BrokerId,
         /// Exactly as sent; responses are matched against it.
         proposal: IsrProposal,

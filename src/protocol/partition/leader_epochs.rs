@@ -26,7 +26,7 @@ pub struct Truncation {
 }
 
 impl LeaderEpochs {
-    /// From entries in order; those that contradict an earlier one are dropped as `assign` does.
+    /// Builds the history from ordered entries. As in `assign`, contradictory entries are dropped.
     pub fn from_entries(entries: impl IntoIterator<Item = (LeaderEpoch, Offset)>) -> LeaderEpochs {
         let mut epochs = LeaderEpochs::default();
         entries.into_iter().for_each(|(epoch, start)| epochs.assign(epoch, start));

@@ -35,7 +35,7 @@ pub struct Batcher<B> {
 }
 
 impl<B> Batcher<B> {
-    /// Without an open object.
+    /// Creates a batcher with no open object.
     pub fn new(limits: ObjectLimits) -> Batcher<B> {
         Batcher { limits, open: None }
     }

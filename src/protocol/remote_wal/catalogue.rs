@@ -121,7 +121,7 @@ pub struct Catalogue<T> {
     pub collector: Collector,
     /// What this broker copies into the store.
     pub copies: Copies,
-    /// What is known of other zones' buckets.
+    /// The reachability of other zones' buckets.
     pub reach: Reach,
     pub(crate) predecessors: Predecessors,
 }

@@ -31,7 +31,7 @@ pub fn plan<T>(
         let lacking = outlook.lowest_follower.max(outlook.log.start)..outlook.log.end;
         return index.missing(lacking, outlook.epochs, is_lost);
     }
-    // Without a lost bucket followers find there what they found before.
+    // Unless a bucket is lost, followers can still read the earlier objects.
     let has_loss = index.entries().any(|entry| is_lost(entry.zone.as_deref()));
     after_loss(republish, outlook).filter(|_| has_loss).into_iter().collect()
 }

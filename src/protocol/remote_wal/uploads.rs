@@ -108,7 +108,7 @@ pub struct Uploads<D, T> {
 }
 
 impl<D, T> Uploads<D, T> {
-    /// Nothing is stored yet.
+    /// Creates the state with no uploads.
     pub fn new(settings: Settings) -> Uploads<D, T> {
         Uploads {
             batcher: Batcher::new(settings.limits),

@@ -59,7 +59,7 @@ pub(crate) struct Decision {
 pub(crate) struct Schedule {
     policy: LogPolicy,
     check_at: Option<MonotonicTime>,
-    /// As of the last call.
+    /// The log's progress at the last call.
     seen: Option<Progress>,
     /// The end of the oldest segment that was sealed and not yet committed at a check.
     sealed: Option<Offset>,

@@ -1,4 +1,4 @@
-//! What appends set off between two scheduled checks.
+//! The retention checks that appends trigger between two scheduled ones.
 
 use std::time::Duration;
 

@@ -163,7 +163,7 @@ impl World<'_> {
         }
     }
 
-    /// What the checks of real logs have found since the last event.
+    /// Reports any violation that the checks of real logs have found since the last event.
     pub(super) fn check_storage(&self) -> Outcome {
         for broker in &self.cluster.brokers {
             if let Some(found) = broker.machine.as_ref().and_then(Machine::take_violation) {

@@ -19,7 +19,8 @@ use crate::types::{Acks, BrokerId, Offset, TopicPartition};
 const TICK: Duration = Duration::from_millis(30);
 /// Derived: 12 s exceed the longest pause between handovers that the earlier faults can build up.
 const TICKS_MAX: usize = 400;
-/// What slow syncs add to a write or a task. Derived: the log start moves at least once meanwhile.
+/// The delay that slow syncs add to a write or a task. Derived: the log start moves at least once
+/// meanwhile.
 const SLOW: Duration = TICK.saturating_mul(2);
 /// The records that count as progress, and those that a deletion leaves.
 const RECORDS: i64 = 10;
@@ -146,7 +147,7 @@ impl World<'_> {
         });
     }
 
-    /// What the lasting fault adds to an action of `node`.
+    /// The delay that the lasting fault adds to an action of `node`.
     pub(super) fn lasting_delay(&self, node: Node, action: &Action) -> Duration {
         if let (Some((Lasting::SlowSyncs, id)), Action::Transfer(transfer)) = (self.lasting, action)
             && node.address == Address::Broker(id)
@@ -159,7 +160,7 @@ impl World<'_> {
         Duration::ZERO
     }
 
-    /// What it adds to the next background jobs of a broker.
+    /// The delay that the lasting fault adds to a broker's next background jobs.
     pub(super) fn lasting_job_delay(&self, index: usize) -> Duration {
         let broker = &self.cluster.brokers[index];
         let is_slow = self.lasting == Some((Lasting::Deletions, broker.id()))

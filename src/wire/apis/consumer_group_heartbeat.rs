@@ -18,7 +18,7 @@ pub(super) const SPEC: Spec = Spec::new(68, versions(0, 1), 0, Served::Broker);
 /// Request: the member's session timeout, milliseconds, int32.
 const SESSION_TIMEOUT: i32 = 10_000;
 
-/// `request` of a member that is out once it is silent for `timeout`.
+/// Adds the member's session `timeout` to `request`.
 pub fn with_session_timeout(
     request: ConsumerGroupHeartbeatRequest,
     timeout: Duration,

@@ -137,7 +137,7 @@ impl Api {
     }
 }
 
-/// `records` as one batch of the metadata log, the first at `base_offset`.
+/// Encodes `records` as one batch of the metadata log, the first at `base_offset`.
 pub fn encode_metadata_batch(
     records: &[Record],
     base_offset: Offset,

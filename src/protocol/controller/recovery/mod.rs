@@ -46,8 +46,8 @@ pub(super) struct Recovery {
 }
 
 impl Recovery {
-    /// For a new active controller. Query ids start at the clock's reading, so that a response to an
-    /// earlier controller matches none of them.
+    /// Creates the state of a new active controller. Query ids start at the clock's reading, so
+    /// that a response to an earlier controller matches none of them.
     pub(super) fn start_over(now: MonotonicTime) -> Recovery {
         Recovery {
             tasks: BTreeMap::new(),

@@ -13,7 +13,7 @@ use crate::protocol::metadata::{
 use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch};
 
 const BACK: BrokerId = BrokerId(1);
-/// What [`registered`] gives broker 1.
+/// The epoch that [`registered`] gives broker 1.
 const LAST_EPOCH: i64 = 101;
 
 struct Given<'a> {

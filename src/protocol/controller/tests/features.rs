@@ -7,7 +7,7 @@ use crate::protocol::metadata::{
 };
 use crate::types::{BrokerId, ErrorCode};
 
-/// At level 1 of the ELR, with a broker that supports everything and one that stops at level 1.
+/// A cluster at ELR level 1, with a broker that supports everything and one that stops at level 1.
 fn world() -> World {
     let feature = |name: &str, level| Record::FeatureLevel { name: name.to_owned(), level };
     let mut old = registered(BrokerId(2), false, false);

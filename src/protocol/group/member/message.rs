@@ -107,12 +107,12 @@ pub struct Reconcile {
 /// A response from the coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// To [`Request::JoinGroup`].
+    /// The response to [`Request::JoinGroup`].
     JoinGroup(Result<Joined, JoinRefused>),
     /// To [`Request::SyncGroup`]. Empty bytes are an empty assignment; malformed bytes are
     /// [`ErrorCode::InconsistentGroupProtocol`].
     SyncGroup(Result<Assignment, ErrorCode>),
-    /// To [`Request::Heartbeat`].
+    /// The response to [`Request::Heartbeat`].
     Heartbeat {
         /// Its error code.
         error: ErrorCode,

@@ -156,7 +156,7 @@ impl Group {
         }
     }
 
-    /// In the order of [`Group::members`].
+    /// The members' subscriptions, in the order of [`Group::members`].
     pub(crate) fn subscriptions(&self) -> Vec<Subscription> {
         self.members.values().map(|member| member.subscriber.subscription.clone()).collect()
     }

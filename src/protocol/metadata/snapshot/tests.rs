@@ -87,7 +87,7 @@ proptest! {
         let mut fitting = Vec::new();
         for record in &history {
             let offset = metadata.end_offset();
-            // Those that do not fit leave no trace, offset included.
+            // A rejected record changes nothing, not even the offset.
             if metadata.apply(offset, record).is_ok() {
                 fitting.push((offset, record.clone()));
             }

@@ -9,7 +9,7 @@ use crate::protocol::controller::Resources;
 /// BrokerHeartbeat request: [`Resources`], five int64 in their order.
 const RESOURCES: i32 = 10_006;
 
-/// `request` with `resources`.
+/// Adds `resources` to `request`.
 pub fn with_resources(
     request: BrokerHeartbeatRequest,
     resources: &Resources,

@@ -15,7 +15,7 @@ pub fn ask_clock(request: DescribeClusterRequest) -> DescribeClusterRequest {
     request.with_unknown_tagged_field(CLOCK, Default::default())
 }
 
-/// `response`, with it if `request` asks for it.
+/// Adds the clock reading to `response` if `request` asks for it.
 pub fn tell_clock(
     response: DescribeClusterResponse,
     request: &DescribeClusterRequest,

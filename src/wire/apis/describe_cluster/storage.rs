@@ -15,7 +15,7 @@ pub(crate) fn storage_request(since: MonotonicTime) -> DescribeClusterRequest {
     DescribeClusterRequest::default().with_unknown_tagged_field(STORAGE, since)
 }
 
-/// `response`, with the `report` if `request` asks for one.
+/// Adds the `report` to `response` if `request` asks for one.
 pub(crate) fn with_storage_report(
     response: DescribeClusterResponse,
     request: &DescribeClusterRequest,

@@ -24,7 +24,7 @@ pub fn asks_traffic(request: &DescribeClusterRequest) -> bool {
     request.unknown_tagged_fields.contains_key(&TRAFFIC)
 }
 
-/// `response` with it.
+/// Adds the traffic counters to `response`.
 pub fn tell_traffic(
     response: DescribeClusterResponse,
     traffic: &ToldTraffic,

@@ -445,7 +445,7 @@ fn last_member_away(settings: Settings) -> World {
     World::of(Settings { unclean_recovery_manager: true, ..settings }, &records)
 }
 
-/// It holds all that is committed, and only `Proactive` goes on without it.
+/// An ISR member holds all committed records, and only `Proactive` proceeds without it.
 #[test]
 fn balanced_waits_for_a_member_of_the_isr() {
     let world = last_member_away(settings(Compat::Kip));

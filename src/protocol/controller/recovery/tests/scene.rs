@@ -31,7 +31,7 @@ pub(super) struct Asked {
     pub(super) partitions: Vec<TopicPartition>,
 }
 
-/// What `given` describes: brokers 1 to 3 have the replicas of partition 0.
+/// A test's initial state. Brokers 1 to 3 have the replicas of partition 0.
 pub(super) struct Given<'a> {
     pub(super) strategy: &'a [(ConfigResource, &'a str, &'a str)],
     pub(super) fenced: &'a [i32],
