@@ -26,6 +26,7 @@ impl PartitionLog {
     /// sync after another.
     pub(crate) fn begin_close(&mut self) {
         self.writes.groups_max = self.writes.groups_max.max(CLOSING_GROUPS_MAX);
+        self.writes.is_closing = true;
     }
 
     /// Makes what was appended durable for the next start, so that it needs no scan, and lets the

@@ -12,7 +12,7 @@
 //! | part | modules |
 //! |---|---|
 //! | append and read | `log`, `contents`, `tail`, `aligned`, `lookalike`, `trailer`, `read` |
-//! | `segments` layout | `write`, `commit`, `flushing`, `submit`, `mode` |
+//! | `segments` layout | `write`, `commit`, `flushing`, `throttle`, `submit`, `mode` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
 //! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `space`, `reserve`, `reclaim`, `recycle` |
@@ -69,6 +69,7 @@ mod substitute;
 mod tail;
 mod tail_chunk;
 mod tasks;
+mod throttle;
 mod trailer;
 mod unwritten;
 mod versions;

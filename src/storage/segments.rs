@@ -18,6 +18,7 @@ use super::recycle::Spare;
 use super::segment::{Handle, Sealing, Segment};
 use super::space::Gauge;
 use super::tasks::{Seal, Task, name_segment};
+use super::throttle::Backlog;
 use crate::engine::{FileId, Io};
 use crate::measure::clock;
 use crate::measure::storage::{Awaited, Counter, StorageCounters};
@@ -30,6 +31,10 @@ const SEALS_QUEUED_MAX: usize = 32;
 const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
 /// The lowest limit, with which a roll still does not wait for its own seal.
 const SEALS_QUEUED_MIN: usize = 2;
+
+static SHARE: std::sync::LazyLock<f64> = std::sync::LazyLock::new(|| {
+    std::env::var("TRIAL_SHARE").ok().and_then(|text| text.parse().ok()).unwrap_or(0.5)
+});
 
 /// Paced write-back starts whenever this much of a segment has been written.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
@@ -48,7 +53,8 @@ pub(super) struct Segments {
     pub(super) spares: Vec<Spare>,
     /// Of rolled segments that are not completely written yet.
     pub(super) seals: VecDeque<Seal>,
-    seals_queued: usize,
+    pub(super) seals_queued: usize,
+    pub(super) seals_finished: u64,
     /// Whether a segment has expired since the log was opened.
     pub(super) has_expired: bool,
     space: Gauge,
@@ -60,6 +66,10 @@ pub(super) struct Segments {
     pub(super) stall_count: u64,
     /// Since when a write has waited for its file.
     stalled_since: Option<MonotonicTime>,
+    /// Since when the throttle has held writes back.
+    slowed_since: Option<MonotonicTime>,
+    /// The last segment whose writes it held back.
+    slowed_segment: Option<Offset>,
     /// `order` repeats one that failed.
     is_reordered: bool,
 }
@@ -82,12 +92,15 @@ impl Segments {
             spares: Vec::new(),
             seals: VecDeque::new(),
             seals_queued: 0,
+            seals_finished: 0,
             has_expired: false,
             space: Gauge::default(),
             closing: Vec::new(),
             begun_count: 0,
             stall_count: 0,
             stalled_since: None,
+            slowed_since: None,
+            slowed_segment: None,
             is_reordered: false,
         }
     }
@@ -191,6 +204,28 @@ impl Segments {
         }
         let seals = (SEAL_BACKLOG_BYTES_MAX / self.spec.capacity_bytes) as usize;
         seals.clamp(SEALS_QUEUED_MIN, SEALS_QUEUED_MAX)
+    }
+
+    /// The backlog once a segment is written up to byte `end`. A log without a queued seal is
+    /// never slowed, and neither is one in the first half of the way from there to the limit.
+    pub(super) fn backlog(&self, end: u64) -> Backlog {
+        let (limit, segment_bytes) = (self.seals_queued_max() as f64, self.spec.capacity_bytes);
+        let headroom = limit - self.seals_queued as f64 - end as f64 / segment_bytes as f64;
+        Backlog { segment_bytes, headroom, slowed_below: (limit - 1.0) * *SHARE }
+    }
+
+    /// The throttle holds back a write to `segment`. That counts as one wait for each segment.
+    pub(super) fn note_slowdown(&mut self, segment: Offset) {
+        self.slowed_since.get_or_insert_with(clock::now);
+        if self.slowed_segment.replace(segment) != Some(segment) {
+            StorageCounters::global().add(Counter::SegmentWaits, 1);
+        }
+    }
+
+    pub(super) fn end_slowdown(&mut self) {
+        if let Some(since) = self.slowed_since.take() {
+            StorageCounters::global().waited(Awaited::Segment, since);
+        }
     }
 
     fn note_stall(&mut self) {
@@ -342,6 +377,8 @@ impl Segments {
 
     pub(super) fn sealed(&mut self, base_offset: Offset) {
         self.seals_queued -= 1;
+        self.seals_finished += 1;
+        self.end_slowdown();
         self.finish_sealing(base_offset, Sealing::Queued);
     }
 

@@ -29,6 +29,7 @@ use super::submit::Engine;
 use super::tail::Tail;
 use super::tail_chunk::{GroupBytes, LogPosition};
 use super::tasks::Task;
+use super::throttle::Throttle;
 use super::{PartitionLog, StorageError, device};
 use crate::config::node::LogConfig;
 
@@ -48,6 +49,9 @@ pub(super) struct Writes {
     pub(super) tail: Tail,
     pub(super) commits: Commits,
     flushing: Flushing,
+    throttle: Throttle,
+    /// The remaining writes are not throttled.
+    pub(super) is_closing: bool,
     pub(super) durable_offset: Offset,
     undurable_bytes: usize,
     /// But for what is said of segments.
@@ -68,6 +72,8 @@ impl Writes {
             tail,
             commits,
             flushing: Flushing::new(end, end),
+            throttle: Throttle::default(),
+            is_closing: false,
             durable_offset: end,
             undurable_bytes: 0,
             stats: LogStats::default(),
@@ -153,15 +159,26 @@ impl Writes {
         engine: &mut Engine<'_>,
         segments: &mut Segments,
     ) -> Result<(), StorageError> {
+        self.observe_seals(engine.io, segments);
         while self.commits.in_flight() < self.groups_max
             && let Some(segment) = self.tail.unissued_segment()
-            && let Some(file) = segments.file_to_write(engine.io, segment)?
         {
+            if self.is_paused() {
+                segments.note_slowdown(segment);
+                break;
+            }
+            let Some(file) = segments.file_to_write(engine.io, segment)? else { break };
             let is_whole = self.group_commit == GroupCommit::Whole && self.flush().is_none();
             let mut writes_left = if is_whole { GROUP_WRITES_MAX } else { 1 };
             while let Some(group) = self.tail.next_group() {
                 writes_left -= 1;
-                let is_last = writes_left == 0 || self.tail.unissued_segment() != Some(segment);
+                if !self.throttle.is_idle() {
+                    let backlog = segments.backlog(group.position);
+                    self.throttle.wrote(engine.io.now(), group.payload_bytes, backlog);
+                }
+                let is_last = writes_left == 0
+                    || self.is_paused()
+                    || self.tail.unissued_segment() != Some(segment);
                 self.issue(engine, segments, file, group, is_last)?;
                 if is_last {
                     break;
@@ -169,6 +186,26 @@ impl Writes {
             }
         }
         Ok(())
+    }
+
+    /// Keeps the throttle up to date in the modes whose writes do not wait for the drive.
+    fn observe_seals(&mut self, io: &dyn Io, segments: &mut Segments) {
+        let (mode, queued) = (self.plan.mode, segments.seals_queued);
+        if (queued == 0 && self.throttle.is_idle())
+            || mode.is_synced()
+            || mode.is_direct()
+            || segments.background.is_standalone()
+        {
+            return;
+        }
+        self.throttle.observe(io.now(), queued, segments.seals_finished);
+        if !self.is_paused() && self.tail.unissued_segment().is_none() {
+            segments.end_slowdown();
+        }
+    }
+
+    fn is_paused(&self) -> bool {
+        self.throttle.resumes_at.is_some() && !self.is_closing
     }
 
     /// Issues one write of a commit group.
@@ -421,10 +458,11 @@ impl PartitionLog {
 
     /// When [`PartitionLog::on_deadline`] is wanted.
     pub fn deadline(&self) -> Option<MonotonicTime> {
-        self.writes.deadline().filter(|_| self.health.is_good())
+        MonotonicTime::earliest([self.writes.deadline(), self.writes.throttle.resumes_at])
+            .filter(|_| self.health.is_good())
     }
 
-    /// Starts the background sync of `flush.ms` if it is due.
+    /// Starts the background sync of `flush.ms` if it is due, and ends a pause between writes.
     ///
     /// Errors: any takes the log offline.
     pub fn on_deadline(
@@ -433,7 +471,10 @@ impl PartitionLog {
         next_operation: &mut u64,
     ) -> Result<(), StorageError> {
         self.health.check()?;
-        if self.deadline().is_none_or(|deadline| deadline > io.now()) {
+        if self.writes.throttle.resumes_at.take_if(|at| *at <= io.now()).is_some() {
+            self.segments.background.wake();
+        }
+        if self.writes.deadline().is_none_or(|deadline| deadline > io.now()) {
             return Ok(());
         }
         let mut engine = Engine { io, next: next_operation };

@@ -97,3 +97,66 @@ fn log_starts_that_come_faster_than_they_are_stored_do_not_queue_up() {
         assert_eq!(rig.replicas[0].log.stored_start_offset(), starts[19]);
     });
 }
+
+/// Appends flat out, on a drive that needs `seal_ms(n)` for seal `n`. Returns how many milliseconds
+/// each append waited, after checking that the drive never ran out of work.
+fn waits_behind_drive(rig: &mut Rig, seal_ms: impl Fn(u64) -> u64) -> Vec<u64> {
+    rig.replicas[0].log.set_segment_bytes(32 << 10);
+    let (mut waits, mut appended_ms, mut sealed_ms) = (Vec::new(), 0, 0);
+    for now_ms in 0..20_000 {
+        rig.disk.now = now_ms * 1_000_000;
+        let log = &mut rig.replicas[0].log;
+        if log.deadline().is_some_and(|due| due.0 <= rig.disk.now) {
+            log.on_deadline(&mut rig.disk, &mut 0).unwrap();
+        }
+        let queue = Arc::as_ptr(&log.segments.background.queue);
+        let finished = log.segments.seals_finished;
+        let is_due = now_ms >= sealed_ms + seal_ms(finished);
+        rig.turn(None);
+        while rig.replicas[0].log.segments.seals_finished == finished
+            && let Some(at) = rig
+                .jobs
+                .iter()
+                .position(|job| is_due || !std::ptr::addr_eq(Arc::as_ptr(job), queue))
+        {
+            rig.jobs.remove(at).run();
+            rig.turn(None);
+        }
+        if is_due {
+            assert!(rig.replicas[0].log.segments.seals_finished > finished);
+            sealed_ms = now_ms;
+        }
+        if rig.replicas[0].log.undurable_bytes() == 0 {
+            waits.push(now_ms - std::mem::replace(&mut appended_ms, now_ms));
+            rig.append(0, EPOCH, &[7; 900]);
+            rig.turn([0]);
+        }
+    }
+    waits
+}
+
+#[test]
+fn a_log_that_outruns_its_drive_slows_down_evenly() {
+    for outlier_ms in [600, 3000] {
+        with_log(10, |rig, _| {
+            let waits = waits_behind_drive(rig, |seal| if seal == 20 { outlier_ms } else { 600 });
+            assert!(waits[..500].iter().all(|wait| *wait <= 1), "a burst is not slowed");
+            let worst = waits.iter().max().unwrap();
+            assert!(*worst < outlier_ms / 10, "{worst} ms beside a seal of {outlier_ms} ms");
+        });
+    }
+}
+
+#[test]
+fn a_closing_log_does_not_pause() {
+    with_log(10, |rig, _| {
+        waits_behind_drive(rig, |_| 600);
+        rig.replicas[0].log.set_segment_bytes(1 << 20);
+        rig.append(0, EPOCH, b"last");
+        rig.turn([0]);
+        assert!(rig.replicas[0].log.undurable_bytes() > 0);
+        rig.replicas[0].log.begin_close();
+        rig.turn([0]);
+        assert_eq!(rig.replicas[0].log.undurable_bytes(), 0);
+    });
+}
