@@ -2,12 +2,15 @@
 """Compare the brokers with three bare replicas that only receive, checksum, forward and store.
 
 The load is acks=all on three partitions, without a consumer. The parts are:
-  max   MB/s flat out, in four modes; 3 rounds of 3 s
+  max   MB/s and CPU seconds per GB flat out, in four modes; 3 rounds of 3 s
   p50   the median at 60 MB/s less half the linger, in the synced modes; 3 rounds of 6 s
   tail  p90 and p99 at 50 MB/s less the linger, in the page cache and with O_DIRECT; 5 of 60 s
-The sides run in turns, and a ratio is the median over the rounds. Except in the page cache, the
-brokers have a retention limit, and warm up until they can recycle segments. Each run is also
-printed on standard error.
+The sides run in turns, and a ratio is the median over the rounds. The brokers have a retention
+limit, and warm up until they can recycle segments; at a fixed rate in the page cache they have none.
+Flat out in the page cache, both sides write every byte to the drive, the brokers warm up until
+their backlog is full, and runs are five times as long. Only the first variant is held to the
+targets, and flat out it must not be slower than another in every round. Each run is also printed
+on standard error.
 Use a release build on an idle machine. ACKMARK and DATA set the defaults of those options.
 Exit status: 0 if the first variant meets every target, 1 if it misses one, 2 for bad arguments,
 3 if a run fails.
@@ -16,6 +19,7 @@ Exit status: 0 if the first variant meets every target, 1 if it misses one, 2 fo
 import argparse
 import json
 import os
+import statistics
 import sys
 import tempfile
 import time
@@ -37,6 +41,15 @@ SEGMENTS_BEFORE_RECYCLING = 3
 UNPACED_MB_PER_S = 150
 STOLEN_PERCENT_NOTED = 5
 BARE = "bare"
+CPU = "CPU s/GB"
+# A page-cache log runs at most 32 segments or this far ahead of its seals.
+BACKLOG_MIB = 512
+# Seals come seconds apart on a slow drive, so a sustained run is so many times as long.
+SUSTAINED_FACTOR = 5
+# Below this share of the replicated bytes, a run has not measured the drive.
+WRITTEN_SHARE_MIN = 0.9
+UNWRITTEN = "not all records reached the drive"
+REPLICAS = 3
 
 
 @dataclass
@@ -51,9 +64,17 @@ class Part:
 
 
 PARTS = {
-    "max": Part(("direct", "direct-dsync", "fsync", "page-cache"), None, 3, 3_000, {"MB/s": 0.9}),
+    "max": Part(
+        ("direct", "direct-dsync", "fsync", "page-cache"),
+        None,
+        3,
+        3_000,
+        {"MB/s": 0.9, CPU: 1.15},
+    ),
     "p50": Part(("fsync", "direct-dsync"), 60, 3, 6_000, {"p50": 1.2}),
-    "tail": Part(("page-cache", "direct-dsync"), 50, 5, 60_000, {"p90": 1.5, "p99": 2.0}),
+    "tail": Part(
+        ("page-cache", "direct-dsync"), 50, 5, 60_000, {"p90": 1.5, "p99": 2.0}
+    ),
 }
 
 
@@ -71,19 +92,39 @@ def cpu_ticks() -> tuple[int, int]:
     return ticks[7], sum(ticks)
 
 
+def device_bytes(directory: str) -> int | None:
+    """What the device under `directory` has written since boot, if there is one."""
+    device = Path(directory).stat().st_dev
+    counters = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+    return 512 * int(counters.read_text().split()[6]) if counters.exists() else None
+
+
 class Bench:
     """Runs one part in one mode."""
 
     def __init__(self, options: argparse.Namespace, part: Part, mode: str) -> None:
         self.options, self.part, self.mode = options, part, mode
-        self.load = f"{mode} " + (f"at {part.mb_per_s} MB/s" if part.mb_per_s else "flat out")
-        # The small segments that recycling needs would add syncs that the bare stream lacks.
-        self.has_retention = mode != "page-cache"
-        filled = SEGMENTS_BEFORE_RECYCLING * PARTITIONS * (options.segment_mib << 20)
+        self.load = f"{mode} " + (
+            f"at {part.mb_per_s} MB/s" if part.mb_per_s else "flat out"
+        )
+        self.is_sustained = mode == "page-cache" and not part.mb_per_s
+        # The small segments that recycling needs would add syncs that the paced bare stream lacks.
+        self.has_retention = mode != "page-cache" or self.is_sustained
+        filled_mib = SEGMENTS_BEFORE_RECYCLING * options.segment_mib
+        filled_mib += (
+            min(32 * options.segment_mib, BACKLOG_MIB) if self.is_sustained else 0
+        )
+        filled = PARTITIONS * (filled_mib << 20)
         filled_ms = filled // (1_000 * (part.mb_per_s or UNPACED_MB_PER_S))
-        self.warmup_ms = options.warmup_ms or 950 + (filled_ms if self.has_retention else 0)
+        self.warmup_ms = options.warmup_ms or 950 + (
+            filled_ms if self.has_retention else 0
+        )
         # Only with retention may a warm-up be longer than its run.
-        self.milliseconds = max(part.milliseconds, 0 if self.has_retention else self.warmup_ms)
+        self.milliseconds = max(
+            part.milliseconds, 0 if self.has_retention else self.warmup_ms
+        )
+        if self.is_sustained and not options.milliseconds:
+            self.milliseconds *= SUSTAINED_FACTOR
 
     def workload(self) -> str:
         keys: dict[str, object] = {
@@ -103,7 +144,11 @@ class Bench:
             keys |= {"load.linger": f"{LINGER_MS:g}ms", "load.batch_bytes": "512KiB"}
             keys["matrix.rate"] = round(self.part.mb_per_s * 1e6 / RECORD_BYTES)
         else:
-            keys |= {"load.mode": "max", "load.in_flight_max": 32, "load.batch_bytes": "256KiB"}
+            keys |= {
+                "load.mode": "max",
+                "load.in_flight_max": 32,
+                "load.batch_bytes": "256KiB",
+            }
         return "".join(f"{key} = {json.dumps(value)}\n" for key, value in keys.items())
 
     def brokers(self, variant: str) -> Run:
@@ -114,17 +159,25 @@ class Bench:
             flags = ["--no-floors", "--data", self.options.data, "--out", out]
             flags += [f"--set={key}" for key in variant.split()]
             execute(self.options.ackmark, "run", file, *flags)
-            result = json.loads((set(out.glob("*/*/result.json")) - earlier).pop().read_text())
+            result = json.loads(
+                (set(out.glob("*/*/result.json")) - earlier).pop().read_text()
+            )
         if len(result["cells"]) != 1:
             sys.exit(f"--variant {variant}: must give each key one value")
         cell = result["cells"][0]
         figures = {"MB/s": cell["rate"]["achieved_value_bytes_per_s"] / 1e6}
+        processes = [node.get("process", {}) for node in cell["repeats"][0]["nodes"]]
+        cpus = sum(process.get("measured_cpus", 0) for process in processes)
+        if cpus and figures["MB/s"]:
+            figures[CPU] = cpus * 1e3 / figures["MB/s"]
         percentiles = cell["latency"]["acknowledged"]["percentiles_ns"]
-        figures |= {name: percentiles[name] / 1e6 for name in LINGERED_MS if name in percentiles}
+        figures |= {
+            name: percentiles[name] / 1e6 for name in LINGERED_MS if name in percentiles
+        }
         storage = cell.get("storage", {})
         notes = [f"write path {storage.get('write_path', 'unknown')}"]
-        if storage.get("device_bytes_per_replicated_byte", 1) < 0.9:
-            notes.append("not all records reached the drive")
+        if storage.get("device_bytes_per_replicated_byte", 1) < WRITTEN_SHARE_MIN:
+            notes.append(UNWRITTEN)
         if result["tool"]["build"] != "release":
             notes.append("a debug build, whose figures are not valid")
         return Run(figures, notes)
@@ -133,10 +186,24 @@ class Bench:
         flags = ["--durability", self.mode, "--milliseconds", self.milliseconds]
         flags += ["--partitions", PARTITIONS]
         flags += ["--rate", self.part.mb_per_s] if self.part.mb_per_s else []
+        warmup_ms = self.warmup_ms // SUSTAINED_FACTOR
+        flags += ["--recycle", "--warmup-ms", warmup_ms] if self.is_sustained else []
+        before = device_bytes(self.options.data)
         done = execute(self.options.ackmark, "bench-stream", self.options.data, *flags)
         found = json.loads(done.stdout)
-        figures = {"MB/s": found["mb_per_s"], **{it: found[f"{it}_ms"] for it in LINGERED_MS}}
-        return Run({name: value for name, value in figures.items() if value}, [])
+        figures = {
+            "MB/s": found["mb_per_s"],
+            **{it: found[f"{it}_ms"] for it in LINGERED_MS},
+        }
+        figures[CPU] = found.get("cpu_s_per_gb")
+        notes = []
+        if self.is_sustained and before is not None:
+            written = (device_bytes(self.options.data) or before) - before
+            stored = (
+                REPLICAS * found["mb_per_s"] * 1e3 * (warmup_ms + self.milliseconds)
+            )
+            notes += [UNWRITTEN] if written < WRITTEN_SHARE_MIN * stored else []
+        return Run({name: value for name, value in figures.items() if value}, notes)
 
     def run(self, side: str) -> Run:
         # The previous run's files are written back and discarded before this one begins.
@@ -144,7 +211,9 @@ class Bench:
         time.sleep(self.options.rest_ms / 1e3)
         before = cpu_ticks()
         run = self.bare() if side == BARE else self.brokers(side)
-        stolen, total = (now - then for now, then in zip(cpu_ticks(), before, strict=True))
+        stolen, total = (
+            now - then for now, then in zip(cpu_ticks(), before, strict=True)
+        )
         percent = 100 * stolen / max(total, 1)
         figures = [f"{name} {number(value)}" for name, value in run.figures.items()]
         details = ", ".join([*figures, f"{percent:.0f} % stolen", *run.notes])
@@ -152,7 +221,9 @@ class Bench:
         if percent > STOLEN_PERCENT_NOTED:
             run.notes.append(f"over {STOLEN_PERCENT_NOTED} % of the CPU time stolen")
         if missing := sorted(self.part.targets.keys() - run.figures.keys()):
-            sys.exit(f"{self.load}, {side}: too few samples for {missing[0]}; raise --seconds")
+            sys.exit(
+                f"{self.load}, {side}: too few samples for {missing[0]}; raise --seconds"
+            )
         return run
 
     def in_turns(self) -> dict[str, list[Run]]:
@@ -167,18 +238,34 @@ class Bench:
     def report(self, runs: dict[str, list[Run]]) -> bool:
         """Print the rows, and return whether the first variant met its targets."""
         is_met = True
+        first, *others = self.options.variant
         for name, target in self.part.targets.items():
             is_latency = name in LINGERED_MS
             print(f"{self.load}, {name}{' ms less the linger' if is_latency else ''}")
             bare = [run.figures[name] for run in runs[BARE]]
             for variant in self.options.variant:
-                ours = [max(it.figures[name] - LINGERED_MS.get(name, 0), 0) for it in runs[variant]]
-                row = Row(f"  {variant}", ours, bare, target, at_least=not is_latency)
-                print(row)
-                is_met &= row.is_met() or variant != self.options.variant[0]
+                ours = [
+                    max(it.figures[name] - LINGERED_MS.get(name, 0), 0)
+                    for it in runs[variant]
+                ]
+                row = Row(f"  {variant}", ours, bare, target, at_least=name == "MB/s")
+                if variant == first:
+                    print(row)
+                    is_met &= row.is_met()
+                else:
+                    medians = [number(statistics.median(side)) for side in (ours, bare)]
+                    print(line(row.name, *medians, f"{row.value():.2f}", "", ""))
+        for other in [] if self.part.mb_per_s else others:
+            pairs = zip(runs[first], runs[other], strict=True)
+            if all(own.figures["MB/s"] < rival.figures["MB/s"] for own, rival in pairs):
+                print(f"  MISSED: {first} was slower than {other} in every round")
+                is_met = False
         for side, own in runs.items():
             notes = [note for run in own for note in run.notes]
-            counted = [f"{it} in {notes.count(it)} of {len(own)}" for it in dict.fromkeys(notes)]
+            counted = [
+                f"{it} in {notes.count(it)} of {len(own)}"
+                for it in dict.fromkeys(notes)
+            ]
             if counted:
                 print(f"  ({side}: {'; '.join(counted)})", flush=True)
         return is_met
@@ -202,7 +289,9 @@ def in_milliseconds(seconds: str) -> int:
 
 def variant_keys(text: str) -> str:
     if not text.split() or any("=" not in key for key in text.split()):
-        raise argparse.ArgumentTypeError(f"{text!r}: must be KEY=VALUE, separated by blanks")
+        raise argparse.ArgumentTypeError(
+            f"{text!r}: must be KEY=VALUE, separated by blanks"
+        )
     return text
 
 
@@ -214,7 +303,13 @@ def main(arguments: Sequence[str]) -> int:
     add("--ackmark", default=os.environ.get("ACKMARK", "target/release/ackmark"))
     add("--data", default=os.environ.get("DATA", "."), help="directory for the logs")
     add("--out", help="keep the brokers' results, with their stalls, in this directory")
-    add("--only", nargs="+", choices=PARTS, default=list(PARTS), help="measure only these parts")
+    add(
+        "--only",
+        nargs="+",
+        choices=PARTS,
+        default=list(PARTS),
+        help="measure only these parts",
+    )
     add("--modes", nargs="+", choices=MODES, help="instead of each part's own")
     add(
         "--variant",
@@ -225,14 +320,27 @@ def main(arguments: Sequence[str]) -> int:
         "repeated (default: preset=fast and preset=default)",
     )
     add("--rounds", type=positive)
-    add("--seconds", type=in_milliseconds, dest="milliseconds", metavar="S", help="of each run")
+    add(
+        "--seconds",
+        type=in_milliseconds,
+        dest="milliseconds",
+        metavar="S",
+        help="of each run",
+    )
     add("--milliseconds", type=positive, metavar="MS", help="the same in milliseconds")
     add("--rate", type=positive, help="MB/s of the parts p50 and tail")
-    add("--segment-mib", type=positive, default=32, help="segment size and retention limit")
+    add(
+        "--segment-mib",
+        type=positive,
+        default=32,
+        help="segment size and retention limit",
+    )
     add("--warmup-ms", type=positive, help="of the brokers")
     add("--rest-ms", type=positive, default=2_000, help="pause before each run")
     options = parser.parse_args(arguments)
-    options.variant = list(dict.fromkeys(options.variant or ["preset=fast", "preset=default"]))
+    options.variant = list(
+        dict.fromkeys(options.variant or ["preset=fast", "preset=default"])
+    )
     print(line("", "ours", BARE, "ratio", "target", ""), flush=True)
     try:
         verdicts = [bench.report(bench.in_turns()) for bench in benches(options)]

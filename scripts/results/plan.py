@@ -134,7 +134,7 @@ def steps() -> list[Step]:
         Step(SURVEY, SURVEY_SECONDS + 10),
         Step("experiments/request", 150, command=("scripts/bench_request.py",)),
         Step(
-            "experiments/stream", 540, command=("scripts/bench_stream.py", "--only", "max", "p50")
+            "experiments/stream", 720, command=("scripts/bench_stream.py", "--only", "max", "p50")
         ),
         *(workload_step(file) for file in files(*COUNTS)),
         *(

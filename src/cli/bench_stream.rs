@@ -11,7 +11,8 @@ use crate::environment::bare_stream::Load;
 use crate::survey::workloads::ALL_MODES;
 use crate::types::DurabilityMode;
 
-const WARM_UP: Duration = Duration::from_millis(500);
+/// What a broker's log holds with segments and a retention limit of 32 MiB.
+const LAP_BYTES: u64 = 64 << 20;
 
 /// Print as JSON what three replicas carry that only receive, checksum, forward and store
 #[derive(Debug, Args)]
@@ -30,6 +31,12 @@ pub(super) struct BenchStreamArguments {
     /// Measured time
     #[arg(long, default_value_t = 3_000, value_parser = value_parser!(u64).range(1..=3_600_000))]
     milliseconds: u64,
+    /// Time before that
+    #[arg(long, default_value_t = 500, value_parser = value_parser!(u64).range(..=3_600_000))]
+    warmup_ms: u64,
+    /// Write each log back as it grows, and sync and overwrite it after every 64 MiB
+    #[arg(long)]
+    recycle: bool,
 }
 
 fn mode(text: &str) -> Result<DurabilityMode, String> {
@@ -37,13 +44,14 @@ fn mode(text: &str) -> Result<DurabilityMode, String> {
 }
 
 pub(super) fn run(arguments: &BenchStreamArguments) -> Result<Exit, Failure> {
-    let BenchStreamArguments { ref directory, durability, partitions, rate, milliseconds } =
+    let BenchStreamArguments { ref directory, durability, partitions, rate, milliseconds, .. } =
         *arguments;
     let load = Load {
         mode: durability,
         partitions: partitions.into(),
         bytes_per_s: rate.map(|megabytes| 1e6 * f64::from(megabytes)),
-        warmup: WARM_UP,
+        lap_bytes: arguments.recycle.then_some(LAP_BYTES),
+        warmup: Duration::from_millis(arguments.warmup_ms),
         duration: Duration::from_millis(milliseconds),
     };
     let figures = load.run(directory).map_err(|error| {

@@ -3,11 +3,12 @@
 //!
 //! Each replica has a thread that receives and one that writes, so a commit group is whatever arrived
 //! during the previous write. Acknowledgements pass through memory, and a log is one file that never
-//! rolls. Both favour the reference. Synced and direct files are fallocated, not overwritten.
+//! rolls. Both favour the reference. Synced and direct files are fallocated, and overwritten only
+//! with [`Load::lap_bytes`].
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
-use std::io::{self, IoSlice, IoSliceMut, Read, Write};
+use std::io::{self, IoSlice, IoSliceMut, Read, Seek, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -21,6 +22,8 @@ use serde::Serialize;
 
 use super::aligned_bytes::AlignedBytes;
 use super::bare_relay::connection;
+use super::process::cpu_time;
+use crate::engine::helper::start_write_back;
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::{clock, threads};
 use crate::types::crc::crc32c;
@@ -33,6 +36,8 @@ const CRC_BYTES: usize = 4;
 const WINDOW_BYTES: usize = 8 << 20;
 const FRAME_BYTES_MAX: usize = 256 << 10;
 const READ_BYTES_MAX: usize = 1 << 20;
+/// The step of write-back, as under `write_back = "paced"`.
+const WRITE_BACK_BYTES: u64 = 1 << 20;
 /// A paced frame holds about this much of the load, as a batch does that lingers so long.
 const FRAME_S: f64 = 1e-3;
 /// The rate for which the files of an unpaced load are allocated.
@@ -46,6 +51,9 @@ pub(crate) struct Load {
     pub(crate) partitions: usize,
     /// Over all partitions; `None` keeps the windows full.
     pub(crate) bytes_per_s: Option<f64>,
+    /// A log is written back as it grows, and overwritten once it has this length. A sync comes
+    /// first, since a page that is overwritten while dirty would reach the drive only once.
+    pub(crate) lap_bytes: Option<u64>,
     pub(crate) warmup: Duration,
     pub(crate) duration: Duration,
 }
@@ -55,6 +63,8 @@ pub(crate) struct Load {
 pub(crate) struct Figures {
     frames: u64,
     mb_per_s: f64,
+    /// CPU seconds of the whole process for each produced GB.
+    cpu_s_per_gb: Option<f64>,
     p50_ms: Option<f64>,
     p90_ms: Option<f64>,
     p99_ms: Option<f64>,
@@ -120,23 +130,37 @@ impl Load {
 
     fn replicate(&self, replicas: &mut [Replica]) -> io::Result<Figures> {
         let (mut latency, mut stored_frames) = (LatencyHistogram::new(), 0);
-        thread::scope(|scope| -> io::Result<()> {
+        let (failed, failures) = channel::<()>();
+        let cpu = thread::scope(|scope| -> io::Result<_> {
             let partitions = replicas.chunks_mut(REPLICAS).map(|replicas| {
-                threads::start_in(scope, "bare producer", move || self.run_partition(replicas))
+                let failed = failed.clone();
+                threads::start_in(scope, "bare producer", move || {
+                    self.run_partition(replicas).inspect_err(|_| {
+                        let _ = failed.send(());
+                    })
+                })
             });
-            for partition in partitions.collect::<io::Result<Vec<_>>>()? {
+            let partitions = partitions.collect::<io::Result<Vec<_>>>()?;
+            // A failure ends the wait.
+            let cpu_after =
+                |wait| failures.recv_timeout(wait).err().and_then(|_| cpu_time(std::process::id()));
+            let cpu = cpu_after(self.warmup)
+                .and_then(|before| cpu_after(self.duration)?.checked_sub(before));
+            for partition in partitions {
                 let (own, frames) =
                     partition.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
                 latency.merge(&own);
                 stored_frames += frames;
             }
-            Ok(())
+            Ok(cpu)
         })?;
         let megabytes = (stored_frames * self.frame_bytes()) as f64 / 1e6;
         let [p50_ms, p90_ms, p99_ms] =
             [0.5, 0.9, 0.99].map(|it| latency.value_at_quantile(it).map(|ns| ns as f64 / 1e6));
         let mb_per_s = megabytes / self.duration.as_secs_f64();
-        Ok(Figures { frames: latency.count(), mb_per_s, p50_ms, p90_ms, p99_ms })
+        let cpu_s_per_gb =
+            cpu.filter(|_| stored_frames > 0).map(|cpu| cpu.as_secs_f64() * 1e3 / megabytes);
+        Ok(Figures { frames: latency.count(), mb_per_s, cpu_s_per_gb, p50_ms, p90_ms, p99_ms })
     }
 
     /// Every thread ends once the socket or the queue before it is closed.
@@ -254,15 +278,27 @@ impl Load {
     fn store(
         &self,
         replica: usize,
-        log: &File,
+        mut log: &File,
         received: &Receiver<Vec<Frame<'_>>>,
         commits: &Sender<io::Result<Commit>>,
     ) -> io::Result<()> {
+        let mut position = 0;
         for first in received {
             let group = Vec::from_iter(iter::once(first).chain(received.try_iter()).flatten());
             write_frames(log, &group)?;
             if self.mode.is_synced() && self.mode != DurabilityMode::DirectDsync {
                 log.sync_data()?;
+            }
+            if let Some(lap_bytes) = self.lap_bytes {
+                let start = position;
+                position += (group.len() * self.frame_bytes()) as u64;
+                if position >= lap_bytes {
+                    log.sync_data()?;
+                    log.rewind()?;
+                    position = 0;
+                } else if start / WRITE_BACK_BYTES < position / WRITE_BACK_BYTES {
+                    start_write_back(log, position - position % WRITE_BACK_BYTES);
+                }
             }
             let commit = Commit { replica, frames: group.len(), at: clock::now() };
             // The buffers must be free before the window moves.
@@ -294,6 +330,7 @@ mod tests {
         mode: DurabilityMode::PageCache,
         partitions: 1,
         bytes_per_s: Some(100e6),
+        lap_bytes: None,
         warmup: Duration::from_millis(3),
         duration: Duration::from_millis(100),
     };
@@ -311,6 +348,17 @@ mod tests {
         let logs = paths.map(|path| fs::read(path).unwrap());
         assert!(logs[0] == logs[1] && logs[0] == logs[2]);
         assert!(logs[0].chunks(100 << 10).map(|frame| frame[CRC_BYTES]).eq(0..101));
+    }
+
+    #[test]
+    fn a_recycled_log_grows_no_further_than_a_group_past_its_lap() {
+        let (folder, load) =
+            (tempfile::tempdir().unwrap(), Load { lap_bytes: Some(1 << 20), ..LOAD });
+        let mut replicas = load.create_replicas(folder.path()).unwrap();
+        assert_eq!(load.replicate(&mut replicas).unwrap().frames, 98);
+        for Replica { log, .. } in replicas {
+            assert!((1 << 20..9 << 20).contains(&log.metadata().unwrap().len()));
+        }
     }
 
     #[test]
