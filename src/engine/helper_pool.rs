@@ -5,6 +5,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::os::fd::RawFd;
 
+use bytes::Bytes;
+
 use super::helper::{Completion, Helper};
 use super::{FileId, Waker, Write};
 
@@ -26,11 +28,11 @@ impl HelperPool {
     }
 
     /// Hands a write over. `fd` must stay open until its [`Completion`] has come back.
-    pub(super) fn submit(&mut self, write: Write, fd: RawFd) {
+    pub(super) fn submit(&mut self, write: Write, more: Vec<Bytes>, fd: RawFd) {
         let at = self.thread_for(write.file);
         let (helper, files) = &mut self.threads[at];
         files.push_back(write.file);
-        helper.submit(write, fd);
+        helper.submit_vectored(write, more, fd);
     }
 
     fn thread_for(&mut self, file: FileId) -> usize {
@@ -61,8 +63,6 @@ impl HelperPool {
 mod tests {
     use std::os::fd::AsRawFd;
 
-    use bytes::Bytes;
-
     use super::*;
     use crate::engine::{OperationId, Route};
     use crate::types::Sync;
@@ -76,6 +76,7 @@ mod tests {
             let (data, sync, route) = (Bytes::new(), Sync::Fdatasync, Route::Helper);
             pool.submit(
                 Write { operation, file, position: 0, data, sync, route },
+                Vec::new(),
                 target.as_raw_fd(),
             );
         }

@@ -34,6 +34,9 @@ use bytes::{Bytes, BytesMut};
 pub use self::affinity::allowed_cpus;
 pub use self::direct_write::passes_page_cache;
 pub use self::error::EngineError;
+pub(crate) use self::framing::placing::FrameBuffer;
+#[doc(hidden)]
+pub use self::framing::placing::FramePlacer;
 use self::tls::{Tls, TlsError};
 pub use self::waker::Waker;
 use crate::types::{Engine, Idle, MonotonicTime, Sync};
@@ -45,6 +48,9 @@ const SPIN_MAX: Duration = Duration::from_micros(100);
 /// Frames wait for the end of their batch of events only while a connection has fewer bytes queued.
 /// Beyond that, copying outweighs the system call, and the peer can start earlier.
 const DEFERRED_BYTES_MAX: usize = 64 * 1024;
+
+/// Alignment that satisfies O_DIRECT memory on every device known.
+const DIRECT_ALIGNMENT_BYTES: usize = 4096;
 
 /// The engine for whoever names none: `uring`, or `epoll` where io_uring is denied.
 pub(crate) fn available() -> Engine {
@@ -115,6 +121,26 @@ pub struct Write {
 }
 
 impl Write {
+    /// The same write with `more` behind its data, copied into one aligned piece.
+    fn joined(self, more: &[Bytes]) -> Write {
+        if more.is_empty() {
+            return self;
+        }
+        let mut joined = Vec::<u8>::with_capacity(self.length_with(more) + DIRECT_ALIGNMENT_BYTES);
+        let skipped = joined.as_ptr().align_offset(DIRECT_ALIGNMENT_BYTES);
+        joined.resize(skipped, 0);
+        self.pieces_with(more).for_each(|piece| joined.extend_from_slice(piece));
+        Write { data: Bytes::from(joined).slice(skipped..), ..self }
+    }
+
+    fn pieces_with<'a>(&'a self, more: &'a [Bytes]) -> impl Iterator<Item = &'a Bytes> {
+        std::iter::once(&self.data).chain(more)
+    }
+
+    fn length_with(&self, more: &[Bytes]) -> usize {
+        self.pieces_with(more).map(Bytes::len).sum()
+    }
+
     /// Whether the shard's thread waits for the device. `is_direct`: the file has O_DIRECT.
     fn blocks(&self, is_direct: bool) -> bool {
         self.route == Route::Inline && (is_direct || self.sync != Sync::None)
@@ -216,6 +242,23 @@ pub trait App {
     fn start(&mut self, io: &mut dyn Io);
     /// Handles one event.
     fn on_event(&mut self, io: &mut dyn Io, event: Event);
+    /// Chooses the memory that large frames are received into. An engine may ask once, before
+    /// [`App::start`].
+    #[doc(hidden)]
+    fn frame_placer(&self) -> Option<FramePlacer> {
+        None
+    }
+    /// Handles a frame in such memory, in place of its [`Event::Frame`].
+    #[doc(hidden)]
+    fn on_placed_frame(
+        &mut self,
+        io: &mut dyn Io,
+        connection: ConnectionId,
+        frame: Bytes,
+        received: MonotonicTime,
+    ) {
+        self.on_event(io, Event::Frame { connection, frame: frame.into(), received });
+    }
     /// Called after every batch of events: the place to start what the batch made possible, such
     /// as the next commit group.
     fn on_batch_end(&mut self, io: &mut dyn Io);
@@ -261,6 +304,11 @@ pub trait Io {
     /// Starts a write. [`Event::Written`] follows in all cases, but for [`Route::Inline`]: its
     /// result is returned here and no event follows.
     fn submit_write(&mut self, write: Write) -> Option<io::Result<()>>;
+    /// As [`Io::submit_write`], with the pieces of `more` behind the write's data. Each is aligned
+    /// like that data. By default they are copied into one.
+    fn submit_vectored(&mut self, write: Write, more: Vec<Bytes>) -> Option<io::Result<()>> {
+        self.submit_write(write.joined(&more))
+    }
     /// Hands frames and disk operations to the kernel now; otherwise that happens once the app has
     /// handled the whole batch of events. Makes no system call if there are none.
     fn submit_now(&mut self) {}

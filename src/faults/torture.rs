@@ -101,6 +101,9 @@ impl Round {
         let length_ms = self.length.as_millis();
         let Round { partitions, shards, .. } = self;
         let storage = storage_keys(layout, preparation, *partitions);
+        // Brokers do not copy batches as large as these. Seven rounds are out of step with the rest.
+        let is_large = matches!(self.number % 7, 1 | 3 | 5);
+        let (rate, record_bytes) = if is_large { (30, 50_000) } else { (600, 512) };
         let mut text = format!(
             "name = \"torture\"\n\n\
              [cluster]\n{storage}shards = {shards}\nsession_timeout = \"1s\"\n\
@@ -109,8 +112,8 @@ impl Round {
              fetch_pipeline = \"{fetch_pipeline}\"\nserve_followers = \"{serve_followers}\"\n\n\
              [load]\nwarmup = \"200ms\"\nduration = \"{length_ms}ms\"\nrepeats = 1\n\
              seed = {load_seed}\nrequest_timeout = \"1s\"\nretry = \"if-refused\"\n\n\
-             [matrix]\nacks = [\"all\"]\ndurability = [\"{mode}\"]\nrate = [\"600/s\"]\n\
-             record_bytes = [512]\npartitions = [{partitions}]\n"
+             [matrix]\nacks = [\"all\"]\ndurability = [\"{mode}\"]\nrate = [\"{rate}/s\"]\n\
+             record_bytes = [{record_bytes}]\npartitions = [{partitions}]\n"
         );
         if let DurabilityMode::PageCacheFlush(Flush { messages, interval }) = mode {
             let ms = interval.as_millis();

@@ -267,6 +267,20 @@ pub trait Log {
         out: &mut Vec<Bytes>,
     ) -> Result<LogRead<Self::DiskRead>, StorageError>;
 
+    /// As [`Log::read`], for bytes that are only sent on: a piece may end within a batch.
+    ///
+    /// # Errors
+    /// See the trait.
+    fn read_to_send(
+        &self,
+        io: &mut dyn Io,
+        operation: OperationId,
+        range: ReadRange,
+        out: &mut Vec<Bytes>,
+    ) -> Result<LogRead<Self::DiskRead>, StorageError> {
+        self.read(io, operation, range, out)
+    }
+
     /// Whether the records from offset `from` on are in memory.
     fn is_in_memory(&self, from: Offset) -> bool;
 

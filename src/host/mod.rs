@@ -231,19 +231,16 @@ impl<P: ShardEnv> Host<P> {
         if self.stopping.has_closed() {
             return;
         }
-        self.shard.now = match &event {
-            Event::Frame { received, .. } if self.is_in_batch => self.shard.now.max(*received),
-            _ => io.now(),
-        };
+        if let Event::Frame { connection, frame, received } = event {
+            return self.on_frame(io, connection, frame.freeze(), received);
+        }
+        self.shard.now = io.now();
         self.is_in_batch = true;
         match event {
             Event::Deadline => self.tick(io),
-            Event::Woken => {}
+            Event::Woken | Event::Frame { .. } => {}
             Event::Accepted { connection } => self.clients.accept(cx!(self, io), connection),
             Event::Connected { connection } => self.connected(io, connection),
-            Event::Frame { connection, frame, received } => {
-                self.frame(io, connection, frame.freeze(), received);
-            }
             Event::Closed { connection, reason } => {
                 if let CloseReason::BadFrameLength(length) = reason {
                     self.env.on_protocol_error(format_args!("a frame of {length} bytes"));
@@ -260,6 +257,23 @@ impl<P: ShardEnv> Host<P> {
                 _ => self.replicas.read_done(cx!(self, io), operation, result),
             },
         }
+        self.deliver_messages(io);
+    }
+
+    /// Handles a frame, wherever it was received into.
+    pub(crate) fn on_frame(
+        &mut self,
+        io: &mut dyn Io,
+        connection: ConnectionId,
+        frame: Bytes,
+        received: MonotonicTime,
+    ) {
+        if self.stopping.has_closed() {
+            return;
+        }
+        self.shard.now = if self.is_in_batch { self.shard.now.max(received) } else { io.now() };
+        self.is_in_batch = true;
+        self.frame(io, connection, frame, received);
         self.deliver_messages(io);
     }
 

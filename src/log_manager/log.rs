@@ -10,7 +10,9 @@ use super::stored_logs::STRAY_DIRECTORY;
 use crate::config::node::LogConfig;
 use crate::engine::{Io, OperationId};
 use crate::host::{self, LogRead, ReadRange};
-use crate::storage::{self, Contents, DiskRead, PartitionLog, Read, SegmentSummary, StorageError};
+use crate::storage::{
+    self, Contents, DiskRead, PartitionLog, Read, Runs, SegmentSummary, StorageError,
+};
 use crate::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId};
 
 /// A log, counted while it has files open.
@@ -35,6 +37,28 @@ impl Log {
     /// For the simulator's negative controls.
     pub(crate) fn partition_log(&self) -> &PartitionLog {
         &self.log
+    }
+
+    pub(crate) fn partition_log_mut(&mut self) -> &mut PartitionLog {
+        &mut self.log
+    }
+
+    fn read_as(
+        &self,
+        io: &mut dyn Io,
+        operation: OperationId,
+        wanted: ReadRange,
+        runs: Runs,
+        out: &mut Vec<Bytes>,
+    ) -> Result<LogRead<DiskRead>, StorageError> {
+        Ok(match self.log.read_as(wanted.from, wanted.until, wanted.bytes_max, runs, out)? {
+            Read::Memory { end_offset, .. } => LogRead::Done(end_offset),
+            Read::Disk(read) if self.log.submit_read(io, operation, &read) => {
+                LogRead::Started(read)
+            }
+            // No descriptor is left: the fetcher asks again.
+            Read::Disk(_) => LogRead::Done(wanted.from),
+        })
     }
 
     /// Keeps a copy of the unverified records from `offset` on, which are about to be dropped.
@@ -118,7 +142,7 @@ impl host::Log for Log {
         leader_epoch: LeaderEpoch,
         stamp: bool,
     ) -> Result<(), StorageError> {
-        self.log.append(batch, base_offset, end_offset, leader_epoch, stamp)
+        self.log.append_received(batch, base_offset, end_offset, leader_epoch, stamp)
     }
 
     fn read(
@@ -128,14 +152,17 @@ impl host::Log for Log {
         wanted: ReadRange,
         out: &mut Vec<Bytes>,
     ) -> Result<LogRead<DiskRead>, StorageError> {
-        Ok(match self.log.read(wanted.from, wanted.until, wanted.bytes_max, out)? {
-            Read::Memory { end_offset, .. } => LogRead::Done(end_offset),
-            Read::Disk(read) if self.log.submit_read(io, operation, &read) => {
-                LogRead::Started(read)
-            }
-            // No descriptor is left: the fetcher asks again.
-            Read::Disk(_) => LogRead::Done(wanted.from),
-        })
+        self.read_as(io, operation, wanted, Runs::Whole, out)
+    }
+
+    fn read_to_send(
+        &self,
+        io: &mut dyn Io,
+        operation: OperationId,
+        wanted: ReadRange,
+        out: &mut Vec<Bytes>,
+    ) -> Result<LogRead<DiskRead>, StorageError> {
+        self.read_as(io, operation, wanted, Runs::Split, out)
     }
 
     fn active_segment_start(&self) -> Offset {

@@ -228,6 +228,10 @@ impl LogManager {
         Ok(())
     }
 
+    pub(crate) fn shard_storage(&self) -> &ShardStorage {
+        &self.storage
+    }
+
     /// When the shard is to end a batch of events, even an empty one.
     pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
         self.storage.deadline().into_iter().chain(self.retry_at).min()

@@ -197,6 +197,7 @@ fn run(
         let mut options = Options::draw(&mut random.options, profile);
         let storage =
             has_storage.then(|| StorageRun::draw(&mut random.options, &mut options, defect));
+        let storage = storage.map(|run| StorageRun { splices_batches: is_fast, ..run });
         if !has_storage {
             scenarios::steer(seed, profile, &mut options);
         }

@@ -85,6 +85,21 @@ impl Log for SimLog {
         })
     }
 
+    fn read_to_send(
+        &self,
+        io: &mut dyn Io,
+        operation: OperationId,
+        wanted: Wanted,
+        out: &mut Vec<Bytes>,
+    ) -> Stored<Reading<SimRead>> {
+        match self {
+            SimLog::Model(_) => self.read(io, operation, wanted, out),
+            SimLog::Stored(log) => {
+                Ok(wrap(log.read_to_send(io, operation, wanted, out)?, SimRead::Stored))
+            }
+        }
+    }
+
     fn finish_read(&self, read: &SimRead, bytes: Bytes, out: &mut Vec<Bytes>) -> Stored<Offset> {
         match (self, read) {
             (SimLog::Model(log), SimRead::Model(read)) => log.finish_read(read, bytes, out),

@@ -9,9 +9,9 @@
 //! `Arc::get_mut`, an acquiring load) that no view is alive. Slices are made for exactly the range
 //! that is read or written, so a writer's `&mut [u8]` and a reader's `&[u8]` never overlap, on
 //! whatever threads they live. The allocation is zeroed at birth, so every byte is initialised.
-//! [`Chunk::edit`] needs the same proof as `recycle`. Memory from a [`Pool`] is a run of a slab's
-//! units, whose bits are set (acquiring) when it is taken and cleared (releasing) by its last owner,
-//! so no two chunks share a byte.
+//! [`Chunk::edit`] needs the same proof as `recycle`. Memory from a [`Pool`] is a range that is
+//! taken off its slab's free list and put back by its last owner, both under the list's lock, so no
+//! two owners share a byte. A [`Lease`] is the only owner of its range and lends it like a `Box`.
 //!
 //! A `Bytes` reads through the pointer of the slice that its owner gave it, and a write anywhere in
 //! that slice would invalidate the pointer there. So an owner exposes only the bytes that were
@@ -22,18 +22,17 @@ use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::fmt;
 use std::ops::Range;
 use std::ptr::NonNull;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 
 /// Alignment of every chunk's memory: a page, and at least any block size met in practice.
 pub(super) const MEMORY_ALIGNMENT_BYTES: usize = 4096;
 
-/// A pool hands out multiples of this, aligned to it.
+/// Pooled chunks are multiples of this, and slabs are aligned to it.
 const UNIT_BYTES: usize = 64 << 10;
-/// One bit of a word for each unit.
-const SLAB_BYTES: usize = UNIT_BYTES * u64::BITS as usize;
+/// Derived: three times the largest fetch response under the default limits.
+const SLAB_BYTES: usize = if cfg!(miri) { 4 * UNIT_BYTES } else { 32 << 20 };
 
 /// Initialised bytes; given back with their last owner.
 #[derive(Debug)]
@@ -45,14 +44,50 @@ struct Memory {
 #[derive(Debug)]
 enum Source {
     Heap(Layout),
-    /// The units whose bits are set.
-    Slab(Arc<Slab>, u64),
+    Slab(Arc<Slab>, Range<usize>),
 }
 
 #[derive(Debug)]
 struct Slab {
     memory: Memory,
-    taken: AtomicU64,
+    length: usize,
+    /// Sorted ranges, none of them empty or next to another. It is locked once for a chunk or a
+    /// large frame, and by another thread only when that drops the last view.
+    free: Mutex<Vec<Range<usize>>>,
+}
+
+impl Slab {
+    fn free(&self) -> MutexGuard<'_, Vec<Range<usize>>> {
+        self.free.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the first aligned range of `bytes` off the free list.
+    fn take(&self, bytes: usize, alignment: usize) -> Option<Range<usize>> {
+        let mut free = self.free();
+        let start = |range: &Range<usize>| range.start.next_multiple_of(alignment);
+        let at = free.iter().position(|range| range.end.saturating_sub(start(range)) >= bytes)?;
+        let taken = start(&free[at])..start(&free[at]) + bytes;
+        let skipped = std::mem::replace(&mut free[at].start, taken.end)..taken.start;
+        if free[at].is_empty() {
+            free.remove(at);
+        }
+        if !skipped.is_empty() {
+            free.insert(at, skipped);
+        }
+        Some(taken)
+    }
+
+    fn put_back(&self, mut range: Range<usize>) {
+        let mut free = self.free();
+        let at = free.partition_point(|other| other.start < range.start);
+        if free.get(at).is_some_and(|next| next.start == range.end) {
+            range.end = free.remove(at).end;
+        }
+        match free[..at].last_mut() {
+            Some(previous) if previous.end == range.start => previous.end = range.end,
+            _ => free.insert(at, range),
+        }
+    }
 }
 
 /// Memory for the recent batches of a shard's logs, touched in advance. A first touch is a page
@@ -64,33 +99,73 @@ pub(super) struct Pool {
 
 impl Pool {
     pub(super) fn new(bytes: usize) -> Pool {
-        let slab = |_| {
-            let memory = Memory::allocate(SLAB_BYTES, UNIT_BYTES);
-            for page in (0..SLAB_BYTES).step_by(MEMORY_ALIGNMENT_BYTES) {
+        let slab = |start: usize| {
+            let length = (bytes - start).min(SLAB_BYTES).next_multiple_of(UNIT_BYTES);
+            let memory = Memory::allocate(length, UNIT_BYTES);
+            for page in (0..length).step_by(MEMORY_ALIGNMENT_BYTES) {
                 // SAFETY: within the allocation, which nobody else has seen yet.
                 unsafe { memory.start.add(page).write_volatile(0) };
             }
-            Arc::new(Slab { memory, taken: AtomicU64::new(0) })
+            let slab = Slab { memory, length, free: Mutex::default() };
+            slab.put_back(0..length);
+            Arc::new(slab)
         };
-        Pool { slabs: (0..bytes.div_ceil(SLAB_BYTES)).map(slab).collect() }
+        Pool { slabs: (0..bytes).step_by(SLAB_BYTES).map(slab).collect() }
     }
 
-    /// The first free run that holds `bytes`.
-    fn take(&self, bytes: usize) -> Option<Memory> {
-        let units = u32::try_from(bytes.div_ceil(UNIT_BYTES)).ok()?;
-        let run = u64::MAX.checked_shr(u64::BITS.checked_sub(units)?)?;
+    /// The first free pages that hold `bytes`. `alignment` divides [`UNIT_BYTES`].
+    fn take(&self, bytes: usize, alignment: usize) -> Option<Memory> {
+        let bytes = bytes.max(1).checked_next_multiple_of(MEMORY_ALIGNMENT_BYTES)?;
         self.slabs.iter().find_map(|slab| {
-            let mut first = 0;
-            let claim = |taken: u64| {
-                first = (taken.trailing_ones()..=u64::BITS - units)
-                    .find(|at| taken & (run << at) == 0)?;
-                Some(taken | (run << first))
-            };
-            slab.taken.fetch_update(Ordering::Acquire, Ordering::Relaxed, claim).ok()?;
-            // SAFETY: `first + units` is at most the slab's number of units.
-            let start = unsafe { slab.memory.start.add(first as usize * UNIT_BYTES) };
-            Some(Memory { start, source: Source::Slab(Arc::clone(slab), run << first) })
+            let range = slab.take(bytes, alignment)?;
+            // SAFETY: the free list holds only ranges within the slab.
+            let start = unsafe { slab.memory.start.add(range.start) };
+            Some(Memory { start, source: Source::Slab(Arc::clone(slab), range) })
         })
+    }
+
+    /// Leases `length` bytes, of which the one at `aligned_at` begins a page. They hold whatever
+    /// their last user left there.
+    pub(super) fn lease(&self, length: usize, aligned_at: usize) -> Option<Lease> {
+        let skipped = aligned_at.wrapping_neg() % MEMORY_ALIGNMENT_BYTES;
+        let memory = self.take(length.checked_add(skipped)?, MEMORY_ALIGNMENT_BYTES)?;
+        Some(Lease { memory, skipped, length })
+    }
+
+    /// Whether `bytes` lie in this pool's memory.
+    pub(super) fn holds(&self, bytes: &[u8]) -> bool {
+        let offset =
+            |slab: &Slab| bytes.as_ptr().addr().wrapping_sub(slab.memory.start.addr().get());
+        self.slabs.iter().any(|slab| offset(slab) < slab.length)
+    }
+}
+
+/// Pooled memory that a frame is received into.
+#[derive(Debug)]
+pub(super) struct Lease {
+    memory: Memory,
+    skipped: usize,
+    length: usize,
+}
+
+impl AsRef<[u8]> for Lease {
+    fn as_ref(&self) -> &[u8] {
+        // SAFETY: the memory has `skipped + length` initialised bytes, which only `self` reaches.
+        unsafe {
+            std::slice::from_raw_parts(self.memory.start.add(self.skipped).as_ptr(), self.length)
+        }
+    }
+}
+
+impl AsMut<[u8]> for Lease {
+    fn as_mut(&mut self) -> &mut [u8] {
+        // SAFETY: as in `as_ref`, and `&mut self` excludes every other slice of them.
+        unsafe {
+            std::slice::from_raw_parts_mut(
+                self.memory.start.add(self.skipped).as_ptr(),
+                self.length,
+            )
+        }
     }
 }
 
@@ -119,9 +194,7 @@ impl Drop for Memory {
         match &self.source {
             // SAFETY: `start` came from `alloc_zeroed` with this layout, and the last owner is here.
             Source::Heap(layout) => unsafe { dealloc(self.start.as_ptr(), *layout) },
-            Source::Slab(slab, units) => {
-                slab.taken.fetch_and(!units, Ordering::Release);
-            }
+            Source::Slab(slab, range) => slab.put_back(range.clone()),
         }
     }
 }
@@ -262,7 +335,8 @@ impl Chunk {
         assert!(length <= self.capacity() - self.filled, "{length} bytes do not fit the chunk");
         self.views = Views::default();
         let memory = self.memory.get_or_insert_with(|| {
-            let pooled = self.pool.as_ref().and_then(|pool| pool.take(self.capacity));
+            let pooled =
+                self.pool.as_ref().and_then(|pool| pool.take(self.capacity, self.alignment));
             Arc::new(pooled.unwrap_or_else(|| Memory::allocate(self.capacity, self.alignment)))
         });
         // SAFETY: the range lies in the allocation, as asserted. It is above `filled`, so no view
@@ -321,6 +395,33 @@ mod tests {
         drop(first);
         assert_eq!(take(4).as_ptr(), address);
         assert!(second == vec![2; SLAB_BYTES / 2] && from_heap == vec![3; SLAB_BYTES / 2]);
+    }
+
+    #[test]
+    fn leases_never_overlap_and_all_their_memory_comes_back() {
+        let pool = Pool::new(4 * UNIT_BYTES);
+        let (mut held, mut refused) = (Vec::new(), 0);
+        let _first_page = pool.take(1, MEMORY_ALIGNMENT_BYTES);
+        let aligned = pool.take(1, UNIT_BYTES).unwrap();
+        assert_eq!(aligned.start.addr().get() % UNIT_BYTES, 0);
+        for number in 1..100 {
+            let Some(mut lease) = pool.lease(100 + number * 7919 % 40_000, number) else {
+                let (number, bytes): (usize, Bytes) = held.swap_remove(number % held.len());
+                let reader = std::thread::spawn(move || bytes == vec![number as u8; bytes.len()]);
+                assert!(reader.join().unwrap());
+                refused += 1;
+                continue;
+            };
+            let content = vec![number as u8; lease.as_ref().len()];
+            lease.as_mut().copy_from_slice(&content);
+            let bytes = Bytes::from_owner(lease);
+            assert_eq!(bytes[number..].as_ptr().addr() % MEMORY_ALIGNMENT_BYTES, 0);
+            assert!(pool.holds(&bytes) && !pool.holds(&content));
+            held.push((number, bytes));
+        }
+        assert!(refused > 10 && pool.lease(usize::MAX, 1).is_none());
+        drop((held, aligned));
+        assert!(pool.lease(4 * UNIT_BYTES - MEMORY_ALIGNMENT_BYTES, 0).is_some());
     }
 
     #[test]

@@ -57,6 +57,11 @@ impl SegmentSpec {
         device::align_up(batches_end + trailer_bytes as u64, self.block_bytes)
     }
 
+    /// Whether a segment has space for a batch at `position`.
+    pub(super) fn fits(&self, position: u64, batch_bytes: usize) -> bool {
+        self.group_end(position + batch_bytes as u64) <= self.capacity_bytes
+    }
+
     /// Space to allocate for a segment that is expected to take `wanted_bytes`.
     pub(super) fn allocation(&self, wanted_bytes: u64) -> u64 {
         match self.preparation {

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use bytes::Bytes;
+
 use crate::measure::clock;
 use crate::record;
 use crate::types::{LeaderEpoch, Offset, ProducerId, TopicId};
@@ -83,11 +85,40 @@ impl PartitionLog {
         leader_epoch: LeaderEpoch,
         stamp: bool,
     ) -> Result<(), StorageError> {
+        self.append_with(batch, None, base_offset, end_offset, leader_epoch, stamp)
+    }
+
+    /// As [`PartitionLog::append`]. A large batch that was received into the shard's memory stays there.
+    pub(crate) fn append_received(
+        &mut self,
+        batch: &Bytes,
+        base_offset: Offset,
+        end_offset: Offset,
+        leader_epoch: LeaderEpoch,
+        stamp: bool,
+    ) -> Result<(), StorageError> {
+        let shared = self.writes.tail.may_splice(batch).then_some(batch);
+        self.append_with(batch, shared, base_offset, end_offset, leader_epoch, stamp)
+    }
+
+    /// `shared` is the same batch, if the log may keep its memory.
+    pub(super) fn append_with(
+        &mut self,
+        batch: &[u8],
+        shared: Option<&Bytes>,
+        base_offset: Offset,
+        end_offset: Offset,
+        leader_epoch: LeaderEpoch,
+        stamp: bool,
+    ) -> Result<(), StorageError> {
         self.health.check()?;
         let header = self.contents.check(batch, base_offset, end_offset, leader_epoch, stamp)?;
         self.make_files()?;
-        let position = self.place(batch, leader_epoch)?;
-        self.writes.tail.append(batch, base_offset, end_offset, |copy| {
+        // The journal takes its batches from the tail in one piece.
+        let may_splice = shared.is_some() && self.journaled.is_none();
+        let (position, is_spliced) = self.place(batch, may_splice, leader_epoch)?;
+        let spliced = shared.filter(|_| is_spliced);
+        self.writes.tail.append(batch, spliced, base_offset, end_offset, |copy| {
             if stamp {
                 record::stamp(copy, base_offset, leader_epoch);
             }
@@ -189,18 +220,27 @@ impl PartitionLog {
     }
 
     /// Makes room for the next batch where its payload cannot be taken for a batch. Gives its
-    /// position in the active segment.
-    fn place(&mut self, batch: &[u8], leader_epoch: LeaderEpoch) -> Result<u64, StorageError> {
+    /// position in the active segment, and whether the room is for splicing it.
+    fn place(
+        &mut self,
+        batch: &[u8],
+        may_splice: bool,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<(u64, bool), StorageError> {
         let base_offset = self.log_end_offset();
         // Twice at most: a new segment has no earlier offset.
         loop {
-            self.make_room(batch.len())?;
+            let fits = |position| self.segments.spec.fits(position, batch.len());
+            let is_spliced = may_splice && self.writes.tail.make_room_to_splice(batch, fits);
+            if !is_spliced {
+                self.make_room(batch.len())?;
+            }
             let (tail, segment) = (&self.writes.tail, self.segments.active().base_offset);
             let position = tail.append_position();
             let placement = Placement { segment, position, base_offset, leader_epoch };
-            let previous = || tail.batches_from(base_offset.plus(-1)).next().map(|(it, _)| it);
+            let previous = || tail.end_of_batch(base_offset.plus(-1));
             if self.segments.spec.recycles() || !placement.has_lookalike(batch, previous) {
-                return Ok(position);
+                return Ok((position, is_spliced));
             }
             self.roll();
         }
@@ -209,7 +249,7 @@ impl PartitionLog {
     /// Rolls the segment or begins a chunk so that `batch_bytes` fit.
     fn make_room(&mut self, batch_bytes: usize) -> Result<(), StorageError> {
         let (spec, segment_bytes) = (self.segments.spec, self.segments.spec.capacity_bytes);
-        let fits = |position: u64| spec.group_end(position + batch_bytes as u64) <= segment_bytes;
+        let fits = |position: u64| spec.fits(position, batch_bytes);
         let tail = &self.writes.tail;
         let position = match tail.has_room(batch_bytes) {
             true => tail.append_position(),

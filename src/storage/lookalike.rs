@@ -30,7 +30,7 @@ pub(super) struct Placement {
 
 impl Placement {
     /// Whether `batch` would put the magic of such a header into the segment. `previous` gives the
-    /// batch before it, if that is in memory.
+    /// end of the batch before it, if that is in memory.
     pub(super) fn has_lookalike<'a>(
         self,
         batch: &[u8],

@@ -11,7 +11,7 @@
 //!
 //! | part | modules |
 //! |---|---|
-//! | append and read | `log`, `contents`, `tail`, `aligned`, `lookalike`, `trailer`, `read` |
+//! | append and read | `log`, `contents`, `tail`, `spliced`, `aligned`, `lookalike`, `trailer`, `read` |
 //! | `segments` layout | `write`, `commit`, `flushing`, `throttle`, `submit`, `mode` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
@@ -62,6 +62,7 @@ mod segments;
 mod shard;
 pub(crate) mod simulated;
 mod space;
+mod spliced;
 mod stored;
 mod stored_files;
 mod submit;
@@ -96,4 +97,5 @@ pub(crate) use shard::{ShardStorage, StorageOptions};
 pub(crate) use space::is_full;
 pub use stored::{StoredBatch, StoredBatches};
 pub use stored_files::{distrust, forget_close, is_log, look_again, topic_of};
+pub(crate) use tail_chunk::Runs;
 pub(crate) use versions::check_versions;

@@ -11,7 +11,7 @@ use crate::types::{LeaderEpoch, Offset};
 use super::scan::{Step, step};
 use super::segments::Segments;
 use super::tail::Tail;
-use super::{PartitionLog, StorageError, device};
+use super::{PartitionLog, Runs, StorageError, device};
 
 /// No disk read is longer unless one batch is: larger reads block the device for others
 /// (spec/io.md section 1).
@@ -71,6 +71,18 @@ impl PartitionLog {
         bytes_max: usize,
         out: &mut Vec<Bytes>,
     ) -> Result<Read, StorageError> {
+        self.read_as(from, until, bytes_max, Runs::Whole, out)
+    }
+
+    /// As [`PartitionLog::read`], with a choice of how batches in memory are pushed.
+    pub(crate) fn read_as(
+        &self,
+        from: Offset,
+        until: Offset,
+        bytes_max: usize,
+        runs: Runs,
+        out: &mut Vec<Bytes>,
+    ) -> Result<Read, StorageError> {
         self.health.check()?;
         if from < self.log_start_offset() || from > self.log_end_offset() {
             return Err(StorageError::OffsetOutOfRange {
@@ -80,7 +92,7 @@ impl PartitionLog {
             });
         }
         if self.is_in_memory(from) || from >= until {
-            let (end_offset, bytes) = self.writes.tail.read(from, until, bytes_max, out);
+            let (end_offset, bytes) = self.writes.tail.read(from, until, bytes_max, runs, out);
             return Ok(Read::Memory { end_offset, bytes });
         }
         let tail = &self.writes.tail;

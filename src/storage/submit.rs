@@ -2,6 +2,8 @@
 
 use std::thread;
 
+use bytes::Bytes;
+
 use crate::engine::{Io, OperationId, Write};
 use crate::types::Sync;
 
@@ -27,24 +29,26 @@ impl Engine<'_> {
         &mut self,
         segments: &Segments,
         write: Write,
+        more: Vec<Bytes>,
         action: &'static str,
     ) -> Result<Option<OperationId>, StorageError> {
-        let submitted = submit(self.io, segments.faults(), write);
+        let submitted = submit(self.io, segments.faults(), write, more);
         submitted.map_err(|source| StorageError::io(action, &segments.active().path)(source))
     }
 }
 
-/// Gives the operation to wait for; `None` if it was done inline.
+/// Gives the operation to wait for; `None` if it was done inline. `more` follows the write's data.
 pub(super) fn submit(
     io: &mut dyn Io,
     faults: Option<&DiskFaults>,
     write: Write,
+    more: Vec<Bytes>,
 ) -> std::io::Result<Option<OperationId>> {
     let (operation, is_synced) = (write.operation, write.sync != Sync::None);
     if let Some(refusal) = faults.and_then(|faults| faults.refusal(&write)) {
         return Err(refusal);
     }
-    let Some(result) = io.submit_write(write) else { return Ok(Some(operation)) };
+    let Some(result) = io.submit_vectored(write, more) else { return Ok(Some(operation)) };
     result?;
     // On this route a slow device keeps the shard; on the others the shard holds the completion back.
     if let Some(delay) = faults.and_then(DiskFaults::sync_delay).filter(|_| is_synced) {

@@ -5,6 +5,10 @@
 //! append. In the direct modes a group is padded with zeros to the block when it is cut: the next
 //! batch starts in the next block, and no block that went to disk is written again.
 //!
+//! The middle of a large batch is not copied at all: see `spliced`. For a direct write it must lie
+//! in memory as it will in its blocks, so the batches before it are padded as a group of their own,
+//! even if one write takes them all.
+//!
 //! Hot path: no allocation per record. Chunks and their lists are used again once no view of them
 //! is alive.
 
@@ -14,18 +18,24 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::config::node::LogConfig;
+use crate::record::HEADER_BYTES;
 use crate::types::Offset;
 
 use super::aligned::{Chunk, Pool};
 use super::allocation::SegmentSpec;
 use super::device::{align_up, memory_alignment};
-use super::tail_chunk::{Batch, GroupBytes, LogPosition, TailChunk};
+use super::spliced::Spliced;
+use super::tail_chunk::{Batch, GroupBytes, LogPosition, Runs, TailChunk};
 use super::trailer::{Key, TRAILER_BYTES};
 
 /// Large enough that cutting a commit group at a chunk's end costs nothing (a 1 MiB write takes
 /// over twice as long as a 64 KiB one, spec/io.md section 2).
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 const CHUNK_BYTES_MIN: usize = 64 << 10;
+
+/// Smaller batches are copied. Derived: up to two blocks of a batch are copied anyway, and a producer
+/// that is limited to 64 KiB should stay above it.
+pub(super) const SPLICED_BYTES_MIN: usize = 48 << 10;
 
 /// Dropped chunks kept for reuse: views outlive the drop by one socket write or so.
 const RETIRED_CHUNKS_MAX: usize = 2;
@@ -51,6 +61,7 @@ pub(super) struct Tail {
     chunk_bytes: usize,
     memory_bytes_max: usize,
     block_bytes: usize,
+    is_direct: bool,
     trailer_key: Option<Key>,
     pool: Option<Arc<Pool>>,
 }
@@ -74,6 +85,7 @@ impl Tail {
             chunk_bytes: chunk_bytes.next_multiple_of(memory_alignment(block_bytes)),
             memory_bytes_max: config.memory_bytes,
             block_bytes,
+            is_direct: spec.direct,
             trailer_key: spec.trailer_key,
             pool,
         };
@@ -109,8 +121,49 @@ impl Tail {
 
     /// Whether the present chunk takes `length` more bytes.
     pub(super) fn has_room(&self, length: usize) -> bool {
-        let memory = &self.active().memory;
-        length + self.trailer_bytes() <= memory.capacity() - memory.filled()
+        length + self.trailer_bytes() <= self.active().memory.room()
+    }
+
+    /// Whether `batch` is worth splicing. Any memory but the pool's could keep a read buffer of
+    /// any size alive.
+    pub(super) fn may_splice(&self, batch: &[u8]) -> bool {
+        batch.len() >= SPLICED_BYTES_MIN && self.pool.as_ref().is_some_and(|pool| pool.holds(batch))
+    }
+
+    /// Moves the append position to where `batch` can be spliced in, if there is such a position
+    /// and it `fits` the segment. Gives whether it did.
+    pub(super) fn make_room_to_splice(&mut self, batch: &[u8], fits: impl Fn(u64) -> bool) -> bool {
+        let (block_bytes, active) = (self.block_bytes, self.active());
+        // This covers both ends of the batch, and the end of a group on either side of it.
+        let own_bytes = 2 * (HEADER_BYTES + TRAILER_BYTES + 2 * block_bytes);
+        let alignment = if self.is_direct { block_bytes } else { 1 };
+        let skew = batch.as_ptr().addr() % alignment;
+        // The later batches of a frame cannot begin a chunk, so they may make one larger.
+        let borrowed_max = if skew == 0 { self.chunk_bytes } else { 2 * CHUNK_BYTES_MAX };
+        let has_room = own_bytes <= active.memory.room()
+            && active.memory.borrowed_bytes() <= borrowed_max.saturating_sub(batch.len());
+        if has_room && active.memory.filled() % alignment == skew {
+            return fits(self.append_position());
+        }
+        let position = self.next_chunk_position();
+        if skew > 0 || !fits(position) {
+            return false;
+        }
+        if has_room {
+            self.end_group();
+        } else {
+            let place =
+                LogPosition { segment: active.segment, position, offset: active.end_offset() };
+            let ends_bytes = self.chunk_bytes / batch.len() * 2 * block_bytes;
+            let chunk = self.new_chunk(own_bytes.max(ends_bytes.min(self.chunk_bytes)));
+            self.push_chunk(chunk, place);
+        }
+        true
+    }
+
+    fn end_group(&mut self) {
+        let (key, block_bytes) = (self.trailer_key, self.block_bytes);
+        self.active_mut().end_group(key, block_bytes);
     }
 
     /// Bytes of memory it takes.
@@ -128,31 +181,42 @@ impl Tail {
         let fitting = chunk.memory.capacity().checked_div(length).unwrap_or(0);
         let previous = self.chunks.back().map_or(0, |chunk| chunk.batches.len());
         chunk.batches.reserve(fitting.min(2 * previous));
+        self.push_chunk(chunk, place);
+    }
+
+    fn push_chunk(&mut self, mut chunk: TailChunk, place: LogPosition) {
         chunk.segment = place.segment;
         chunk.file_position = place.position;
         chunk.base_offset = place.offset;
         self.chunks.push_back(chunk);
     }
 
-    /// Copies a batch in; `edit` may change the copy.
+    /// Copies a batch in; `edit` may change its header. With `spliced`, which is the same batch,
+    /// only its ends are copied.
     ///
     /// # Panics
-    /// If there is no room: see [`Tail::has_room`].
+    /// If there is no room: see [`Tail::has_room`] and [`Tail::make_room_to_splice`].
     pub(super) fn append(
         &mut self,
         batch: &[u8],
+        spliced: Option<&Bytes>,
         base_offset: Offset,
         end_offset: Offset,
         edit: impl FnOnce(&mut [u8]),
     ) {
+        let block_bytes = self.block_bytes;
         let chunk = self.active_mut();
         let held_before = chunk.held_bytes();
-        let range = chunk.memory.append(batch, edit);
+        let start = chunk.memory.filled();
+        match spliced {
+            Some(batch) => chunk.memory.splice(batch, block_bytes, edit),
+            None => chunk.memory.append(batch, edit),
+        }
         chunk.batches.push(Batch {
             base_offset,
             end_offset,
-            start: range.start as u32,
-            length: range.len() as u32,
+            start: start as u32,
+            length: batch.len() as u32,
         });
         let held_bytes = chunk.held_bytes();
         self.held_bytes += held_bytes - held_before;
@@ -166,13 +230,20 @@ impl Tail {
         }
         let start = self.unissued.byte;
         let chunk = &mut self.chunks[(number - self.first_chunk) as usize];
-        let end = chunk.end_group(start, self.trailer_key, self.block_bytes);
+        let end = chunk.end_group(self.trailer_key, self.block_bytes);
+        let (mut data, mut more) = (Bytes::new(), Vec::new());
+        chunk.memory.pieces(start..end, |piece| match data.is_empty() {
+            true => data = piece,
+            false => more.push(piece),
+        });
         let batches = chunk.batches_after(start);
         let group = GroupBytes {
             records: batches.map(|batch| batch.end_offset.0.abs_diff(batch.base_offset.0)).sum(),
             segment: chunk.segment,
             position: chunk.file_position + start as u64,
-            data: chunk.memory.view(start..end),
+            data,
+            more,
+            length: end - start,
             payload_bytes: chunk.payload_bytes_after(start),
             end_offset: chunk.end_offset(),
         };
@@ -191,11 +262,19 @@ impl Tail {
         self.held_bytes > CHUNK_BYTES_MIN && !self.is_issued(self.first_chunk)
     }
 
-    /// The batches from offset `from` on, each with its end offset.
+    /// The batches from offset `from` on, each with its end offset. None of them may be spliced.
     pub(super) fn batches_from(&self, from: Offset) -> impl Iterator<Item = (&[u8], Offset)> {
         self.chunks_from(from).flat_map(move |chunk| {
             let batches = chunk.batches_from(from).iter();
-            batches.map(|it| (chunk.memory.bytes(it.start as usize..it.end()), it.end_offset))
+            batches.map(|it| (chunk.memory.copied(it.start as usize..it.end()), it.end_offset))
+        })
+    }
+
+    /// The last [`HEADER_BYTES`] of the batch that holds `offset`, if that is in memory.
+    pub(super) fn end_of_batch(&self, offset: Offset) -> Option<&[u8]> {
+        self.chunks_from(offset).find_map(|chunk| {
+            let end = chunk.batches_from(offset).first()?.end();
+            Some(chunk.memory.copied(end - HEADER_BYTES..end))
         })
     }
 
@@ -269,6 +348,7 @@ impl Tail {
         from: Offset,
         until: Offset,
         bytes_max: usize,
+        runs: Runs,
         out: &mut Vec<Bytes>,
     ) -> (Offset, usize) {
         let mut end_offset = from;
@@ -283,14 +363,14 @@ impl Tail {
                     break;
                 }
                 if batch.start as usize != run.end {
-                    chunk.push_run(&mut run, out);
+                    chunk.push_run(&mut run, runs, out);
                     run.start = batch.start as usize;
                 }
                 run.end = batch.end();
                 total += length;
                 end_offset = batch.end_offset;
             }
-            chunk.push_run(&mut run, out);
+            chunk.push_run(&mut run, runs, out);
             if is_full {
                 break;
             }
@@ -341,7 +421,7 @@ impl Tail {
         };
         let offset = moved.first().map_or(boundary.offset, |batch| batch.base_offset);
         let is_old_kept = !old.batches.is_empty();
-        let bytes = old.memory.view(issued.min(kept_end)..kept_end);
+        let bytes = old.memory.joined(issued.min(kept_end)..kept_end);
         let segment = old.segment;
         if is_old_kept {
             self.held_bytes += old.held_bytes();
@@ -351,7 +431,14 @@ impl Tail {
         for batch in moved {
             let start = batch.start as usize - issued;
             let copy = &bytes[start..start + batch.length as usize];
-            self.append(copy, batch.base_offset, batch.end_offset, |_| ());
+            // The index has each batch's position, so the padding between them stays.
+            if self.active().memory.filled() < start {
+                self.end_group();
+            }
+            self.append(copy, None, batch.base_offset, batch.end_offset, |_| ());
+        }
+        if self.append_position() < boundary.position {
+            self.end_group();
         }
         let new = self.first_chunk + self.chunks.len() as u64 - 1;
         if self.unissued.chunk >= number {
@@ -423,22 +510,22 @@ impl Tail {
         {
             let mut chunk = self.retired.swap_remove(at);
             chunk.batches.clear();
+            chunk.group_start = 0;
             return chunk;
         }
-        let alignment = memory_alignment(self.block_bytes);
         let grown = (self.held_bytes / 2).clamp(CHUNK_BYTES_MIN, self.chunk_bytes);
-        let capacity = length.max(grown).next_multiple_of(alignment);
-        TailChunk {
-            memory: Chunk::pooled(capacity, alignment, self.pool.as_ref()),
-            segment: Offset::ZERO,
-            file_position: 0,
-            base_offset: Offset::ZERO,
-            batches: Vec::new(),
-        }
+        self.new_chunk(length.max(grown))
+    }
+
+    fn new_chunk(&self, length: usize) -> TailChunk {
+        let alignment = memory_alignment(self.block_bytes);
+        let capacity = length.next_multiple_of(alignment);
+        TailChunk::new(Spliced::new(Chunk::pooled(capacity, alignment, self.pool.as_ref())))
     }
 
     fn retire(&mut self, chunk: TailChunk) {
-        let is_common = chunk.memory.capacity() == self.chunk_bytes;
+        let is_common =
+            chunk.memory.capacity() == self.chunk_bytes && chunk.memory.borrowed_bytes() == 0;
         if is_common && self.retired.len() < RETIRED_CHUNKS_MAX {
             self.retired.push(chunk);
         }

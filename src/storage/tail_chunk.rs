@@ -4,9 +4,23 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::aligned::Chunk;
+use super::spliced::Spliced;
 use super::trailer::{self, Digest, Key, TRAILER_BYTES};
+use crate::record::HEADER_BYTES;
 use crate::types::Offset;
+
+/// Borrowed bytes count one part in this many more. Derived: the frame of a batch of 64 KiB takes
+/// up to four pages besides the fourteen or more that are borrowed.
+const FRAME_OVERHEAD_PARTS: usize = 4;
+
+/// How a read from memory gives its batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Runs {
+    /// Each piece holds whole batches, which may take a copy.
+    Whole,
+    /// A piece may end within a batch.
+    Split,
+}
 
 /// One batch in a chunk.
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +41,9 @@ impl Batch {
 /// See the module.
 #[derive(Debug)]
 pub(super) struct TailChunk {
-    pub(super) memory: Chunk,
+    pub(super) memory: Spliced,
+    /// Where the batches begin that have no trailer or padding yet.
+    pub(super) group_start: usize,
     /// Base offset of the segment the bytes belong to.
     pub(super) segment: Offset,
     /// Where the chunk's first byte goes in that segment.
@@ -38,6 +54,17 @@ pub(super) struct TailChunk {
 }
 
 impl TailChunk {
+    pub(super) fn new(memory: Spliced) -> TailChunk {
+        TailChunk {
+            memory,
+            group_start: 0,
+            segment: Offset::ZERO,
+            file_position: 0,
+            base_offset: Offset::ZERO,
+            batches: Vec::new(),
+        }
+    }
+
     pub(super) fn end_offset(&self) -> Offset {
         self.batches.last().map_or(self.base_offset, |batch| batch.end_offset)
     }
@@ -50,17 +77,14 @@ impl TailChunk {
         self.batches.last().is_some_and(|batch| batch.end() == self.memory.filled())
     }
 
-    /// Ends the commit group that begins at `start` with its trailer and padding; gives its end.
-    pub(super) fn end_group(
-        &mut self,
-        start: usize,
-        key: Option<Key>,
-        block_bytes: usize,
-    ) -> usize {
-        if let Some(key) = key {
+    /// Ends the batches since the last call, if any, with trailer and padding; gives the end.
+    pub(super) fn end_group(&mut self, key: Option<Key>, block_bytes: usize) -> usize {
+        let start = self.group_start;
+        if let Some(key) = key.filter(|_| start < self.memory.filled()) {
             let mut digest = Digest::new(key);
             for batch in &self.batches[self.batches.len() - self.batches_after(start).count()..] {
-                digest.add(self.memory.bytes(batch.start as usize..batch.end()));
+                let header = batch.start as usize;
+                digest.add(self.memory.copied(header..header + HEADER_BYTES));
             }
             // Chunks of a log with trailers begin at block boundaries.
             let trailer_end = trailer::end_after(self.memory.filled() as u64) as usize;
@@ -69,6 +93,7 @@ impl TailChunk {
         }
         let end = self.memory.filled().next_multiple_of(block_bytes);
         self.memory.pad_to(end);
+        self.group_start = end;
         end
     }
 
@@ -94,13 +119,18 @@ impl TailChunk {
 
     /// Memory is there from the first byte on.
     pub(super) fn held_bytes(&self) -> usize {
-        if self.memory.filled() > 0 { self.memory.capacity() } else { 0 }
+        let borrowed = self.memory.borrowed_bytes();
+        let frames = borrowed + borrowed / FRAME_OVERHEAD_PARTS;
+        if self.memory.filled() > 0 { self.memory.capacity() + frames } else { 0 }
     }
 
     /// Pushes the bytes of a run of batches, if there are any, and ends the run.
-    pub(super) fn push_run(&self, run: &mut Range<usize>, out: &mut Vec<Bytes>) {
+    pub(super) fn push_run(&self, run: &mut Range<usize>, runs: Runs, out: &mut Vec<Bytes>) {
         if run.start < run.end {
-            out.push(self.memory.view(run.clone()));
+            match runs {
+                Runs::Whole => out.push(self.memory.joined(run.clone())),
+                Runs::Split => self.memory.pieces(run.clone(), |piece| out.push(piece)),
+            }
         }
         *run = 0..0;
     }
@@ -115,7 +145,11 @@ pub(super) struct GroupBytes {
     pub(super) position: u64,
     /// The batches and any trailer and padding.
     pub(super) data: Bytes,
-    /// Bytes of batches in `data`.
+    /// What follows `data` if the group is in pieces.
+    pub(super) more: Vec<Bytes>,
+    /// Bytes of all pieces.
+    pub(super) length: usize,
+    /// Bytes of batches in them.
     pub(super) payload_bytes: usize,
     pub(super) records: u64,
     /// Offset after the group's last batch.

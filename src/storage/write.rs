@@ -111,7 +111,7 @@ impl Writes {
     /// Counts a group that goes to its segment.
     pub(super) fn count(&mut self, group: &GroupBytes) {
         let payload_bytes = group.payload_bytes as u64;
-        let padding_bytes = group.data.len() as u64 - payload_bytes;
+        let padding_bytes = group.length as u64 - payload_bytes;
         self.promise = None;
         self.stats.groups += 1;
         self.stats.payload_bytes += payload_bytes;
@@ -217,7 +217,7 @@ impl Writes {
         group: GroupBytes,
         is_last: bool,
     ) -> Result<(), StorageError> {
-        segments.issued(group.segment, group.position + group.data.len() as u64);
+        segments.issued(group.segment, group.position + group.length as u64);
         self.count(&group);
         StorageCounters::global().add(Counter::Records, group.records);
         // A write that shares a later sync makes nothing durable.
@@ -231,7 +231,7 @@ impl Writes {
             self.write_by_route(engine, segments, file, group, sync)?
         } else {
             self.sync_left_segment(engine, segments, group.segment)?;
-            self.write_buffered(engine, segments, file, &group)?;
+            self.write_buffered(engine, segments, file, group)?;
             if shares_sync { None } else { self.sync_buffered(engine, segments, file, end_offset)? }
         };
         let progress = self.commits.push(waits_for, end_offset, payload_bytes);
@@ -261,10 +261,10 @@ impl Writes {
         if sync != Sync::None {
             self.count_sync();
         }
-        let GroupBytes { position, data, .. } = group;
+        let GroupBytes { position, data, more, .. } = group;
         let operation = engine.next_operation();
         let write = Write { operation, file, position, data, sync, route };
-        engine.submit(segments, write, "write the log")
+        engine.submit(segments, write, more, "write the log")
     }
 
     /// Copies the group to the page cache, on the shard's thread.
@@ -273,18 +273,18 @@ impl Writes {
         engine: &mut Engine<'_>,
         segments: &Segments,
         file: FileId,
-        group: &GroupBytes,
+        group: GroupBytes,
     ) -> Result<(), StorageError> {
         let started = engine.io.now();
         let write = Write {
             operation: engine.next_operation(),
             file,
             position: group.position,
-            data: group.data.clone(),
+            data: group.data,
             sync: Sync::None,
             route: Route::Inline,
         };
-        engine.submit(segments, write, "write the log")?;
+        engine.submit(segments, write, group.more, "write the log")?;
         let ended = engine.io.now();
         self.stats.writeback_stalls += u64::from(ended.since(started) > WRITEBACK_STALL);
         if self.flush().is_some() {
@@ -361,7 +361,7 @@ impl Writes {
             sync: Sync::Fdatasync,
             route: self.plan.route,
         };
-        engine.submit(segments, write, "sync the log")
+        engine.submit(segments, write, Vec::new(), "sync the log")
     }
 
     /// When the sync of `flush.ms` is due.

@@ -24,6 +24,7 @@ pub mod config_numbers;
 mod embedded_protocol;
 mod error;
 mod fields;
+mod first_records;
 mod flat;
 mod frame;
 mod group_record;
@@ -61,6 +62,7 @@ pub use embedded_protocol::{
 };
 pub use error::{Direction, Problem, WireError};
 pub use fields::{CurrentLeader, millis};
+pub(crate) use first_records::{fetched_records_at, produced_records_at};
 pub(crate) use flat::{Decoded, FrameEncoder, RequestDecoder};
 pub use frame::{encode_request, encode_response, parse_request, parse_response};
 pub use group_record::{GroupRecordError, decode_group_record, encode_group_record};

@@ -206,6 +206,11 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// The length of an array or of bytes that need not have arrived yet. Null is zero.
+    pub(super) fn bare_length(&mut self) -> Read<usize> {
+        Ok(self.length(Width::Four)?.unwrap_or(0))
+    }
+
     /// Skips a string, null or not, without looking at its characters.
     pub(super) fn skip_string(&mut self) -> Read<()> {
         let length = self.length(Width::Two)?;

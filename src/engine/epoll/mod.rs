@@ -14,6 +14,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use std::{io, ptr};
 
+use bytes::Bytes;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
@@ -203,8 +204,8 @@ impl Backend for Epoll {
         self.socket(connection).on_writable = Some(Operation::Send(connection.id));
     }
 
-    fn write(reactor: &mut Reactor<Epoll>, fd: RawFd, write: Write) {
-        reactor.write_on_helper(fd, write);
+    fn write(reactor: &mut Reactor<Epoll>, fd: RawFd, write: Write, more: Vec<Bytes>) {
+        reactor.write_on_helper(fd, write, more);
     }
 
     fn read(reactor: &mut Reactor<Epoll>, read: Read) {

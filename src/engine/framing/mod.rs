@@ -4,6 +4,8 @@
 //! Hot path: no allocation once the buffers have grown, unless the application keeps frames. Both
 //! buffers restart at their beginning when they are empty, so a light load stays in the CPU cache.
 
+pub(super) mod placing;
+
 use std::collections::VecDeque;
 use std::io::IoSlice;
 use std::mem::MaybeUninit;

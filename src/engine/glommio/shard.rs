@@ -224,7 +224,7 @@ impl Shard {
         if let Some(helper) = self.helper.borrow_mut().as_mut() {
             let (id, fd) = (write.file, file.fd.as_raw_fd());
             self.helper_files.borrow_mut().push_back((id, file));
-            helper.submit(write, fd);
+            helper.submit(write, Vec::new(), fd);
         }
     }
 

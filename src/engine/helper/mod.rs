@@ -1,15 +1,19 @@
 //! The blocking disk calls, and the one thread per shard that can make them in its place.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::fd::{AsRawFd, RawFd};
 use std::thread::{self, JoinHandle};
 
+use bytes::Bytes;
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
 use super::{FileId, OperationId, Waker, Write};
 use crate::measure::{clock, threads};
 use crate::types::{MonotonicTime, Sync};
+
+/// The most pieces that one system call takes (IOV_MAX).
+pub(super) const PIECES_MAX: usize = 1024;
 
 /// A [`Write`] the helper thread is done with.
 #[derive(Debug)]
@@ -29,7 +33,7 @@ pub struct Completion {
 /// Dropping it waits for the writes handed over so far.
 #[derive(Debug)]
 pub struct Helper {
-    jobs: Option<Sender<(Write, RawFd)>>,
+    jobs: Option<Sender<(Write, Vec<Bytes>, RawFd)>>,
     done: Receiver<Completion>,
     thread: Option<JoinHandle<()>>,
 }
@@ -40,13 +44,13 @@ impl Helper {
     /// # Errors
     /// The system gives no thread.
     pub fn start(waker: Waker) -> io::Result<Helper> {
-        let (jobs, received) = unbounded::<(Write, RawFd)>();
+        let (jobs, received) = unbounded::<(Write, Vec<Bytes>, RawFd)>();
         let (completed, done) = unbounded();
         let name = format!("{} helper", thread::current().name().unwrap_or("shard"));
         let thread = threads::start(&name, move || {
             super::affinity::leave_shard_cpu();
-            for (write, fd) in received {
-                let result = perform(&write, fd);
+            for (write, more, fd) in received {
+                let result = perform_vectored(&write, &more, fd);
                 let Write { operation, file, .. } = write;
                 let completion = Completion { operation, file, result, completed: clock::now() };
                 if completed.send(completion).is_err() {
@@ -60,7 +64,11 @@ impl Helper {
 
     /// Hands a write over. `fd` must stay open until its [`Completion`] has come back.
     pub fn submit(&mut self, write: Write, fd: RawFd) {
-        let delivered = self.jobs.as_ref().is_some_and(|jobs| jobs.send((write, fd)).is_ok());
+        self.submit_vectored(write, Vec::new(), fd);
+    }
+
+    pub(super) fn submit_vectored(&mut self, write: Write, more: Vec<Bytes>, fd: RawFd) {
+        let delivered = self.jobs.as_ref().is_some_and(|jobs| jobs.send((write, more, fd)).is_ok());
         assert!(delivered, "the helper thread ended while its shard was running");
     }
 
@@ -83,8 +91,18 @@ impl Drop for Helper {
 /// Makes the calls of `write` on the calling thread, all of them before it returns. A write that
 /// the file takes only in part is continued; one it takes nothing of is an error.
 pub fn perform(write: &Write, fd: RawFd) -> io::Result<()> {
+    perform_vectored(write, &[], fd)
+}
+
+/// As [`perform`], with `more` behind the write's data.
+pub(super) fn perform_vectored(write: &Write, more: &[Bytes], fd: RawFd) -> io::Result<()> {
     let flags = if write.sync == Sync::Dsync { libc::RWF_DSYNC } else { 0 };
-    write_all(fd, &write.data, write.position, flags)?;
+    if more.is_empty() {
+        write_all(fd, &mut [IoSlice::new(&write.data)], write.position, flags)?;
+    } else {
+        let mut pieces = Vec::from_iter(write.pieces_with(more).map(|piece| IoSlice::new(piece)));
+        write_all(fd, &mut pieces, write.position, flags)?;
+    }
     // Zero bytes carry no RWF_DSYNC to the device: a sync without data is always fdatasync.
     match write.sync {
         Sync::Fdatasync => data_sync(fd),
@@ -107,7 +125,14 @@ pub(super) fn remainder(write: &Write, result: io::Result<usize>) -> io::Result<
     Ok(Some(Write { position, data, ..*write }))
 }
 
-fn write_all(fd: RawFd, mut data: &[u8], mut position: u64, flags: i32) -> io::Result<()> {
+fn write_all(
+    fd: RawFd,
+    mut data: &mut [IoSlice<'_>],
+    mut position: u64,
+    flags: i32,
+) -> io::Result<()> {
+    // This drops empty pieces at the front.
+    IoSlice::advance_slices(&mut data, 0);
     while !data.is_empty() {
         let at = libc::off_t::try_from(position)
             .map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
@@ -115,20 +140,20 @@ fn write_all(fd: RawFd, mut data: &[u8], mut position: u64, flags: i32) -> io::R
         if written == 0 {
             return Err(io::Error::from(io::ErrorKind::WriteZero));
         }
-        data = &data[written..];
+        IoSlice::advance_slices(&mut data, written);
         position += written as u64;
     }
     Ok(())
 }
 
-fn write_once(fd: RawFd, data: &[u8], position: libc::off_t, flags: i32) -> isize {
-    if flags == 0 {
+fn write_once(fd: RawFd, pieces: &[IoSlice<'_>], position: libc::off_t, flags: i32) -> isize {
+    if let ([data], 0) = (pieces, flags) {
         // SAFETY: `data` outlives the call and its length is its own.
         return unsafe { libc::pwrite(fd, data.as_ptr().cast(), data.len(), position) };
     }
-    let slice = io::IoSlice::new(data);
-    // SAFETY: IoSlice has iovec's layout; `slice` and the bytes it points to outlive the call.
-    unsafe { libc::pwritev2(fd, (&raw const slice).cast(), 1, position, flags) }
+    let count = pieces.len().min(PIECES_MAX) as i32;
+    // SAFETY: IoSlice has iovec's layout; `pieces` and the bytes they point to outlive the call.
+    unsafe { libc::pwritev2(fd, pieces.as_ptr().cast(), count, position, flags) }
 }
 
 fn data_sync(fd: RawFd) -> io::Result<()> {

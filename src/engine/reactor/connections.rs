@@ -3,15 +3,17 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Backend, Reactor};
-use crate::engine::framing::{FrameReader, SendQueue};
+use super::{Backend, Delivery, Reactor};
+use crate::engine::framing::SendQueue;
+use crate::engine::framing::placing::{Frame, PlacingReader};
 use crate::engine::tls::{Session, TlsError};
 use crate::engine::{CloseReason, ConnectionId, DEFERRED_BYTES_MAX, Event, socket};
+use crate::measure::clock;
 use crate::types::MonotonicTime;
 
 /// Wait after an accept that failed for want of resources.
@@ -20,6 +22,12 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 const SEND_PIECES_MAX: usize = 64;
 /// What one frame with one payload is made of, and then some: most calls send no more.
 const SEND_PIECES_FEW: usize = 8;
+
+/// Frames that take a read each are read on up to this many bytes in one batch of events. Derived:
+/// one read of small frames takes as much.
+static READ_ON_BYTES_MAX: std::sync::LazyLock<usize> = std::sync::LazyLock::new(|| {
+    std::env::var("TRIAL_READ").ok().and_then(|text| text.parse().ok()).unwrap_or(512) << 10
+});
 
 /// The slot is in the low bits, the number of the opening above them: unique, yet found in one step.
 const CONNECTION_SLOT_BITS: u32 = 20;
@@ -35,7 +43,7 @@ pub(in crate::engine) fn slot_of(connection: ConnectionId) -> usize {
 pub(in crate::engine) struct Connection {
     pub(in crate::engine) id: ConnectionId,
     pub(in crate::engine) socket: OwnedFd,
-    reader: FrameReader,
+    reader: PlacingReader,
     pub(super) queue: SendQueue,
     /// There if the connection is encrypted: between the socket, and `reader` and `queue`.
     tls: Option<Box<Session>>,
@@ -67,10 +75,7 @@ impl Connection {
     /// Where the next bytes from the socket go.
     pub(in crate::engine) fn spare(&mut self) -> (*mut u8, usize) {
         match &mut self.tls {
-            None => {
-                let spare = self.reader.spare();
-                (spare.as_mut_ptr().cast(), spare.len())
-            }
+            None => self.reader.spare(),
             Some(session) => {
                 let spare = session.spare();
                 (spare.as_mut_ptr(), spare.len())
@@ -86,13 +91,12 @@ impl Connection {
         match &mut self.tls {
             None => {
                 // SAFETY: the caller's.
-                unsafe { self.reader.received(length) };
-                self.is_drained = !self.reader.is_full();
+                self.is_drained = !unsafe { self.reader.received(length) };
                 Ok(())
             }
             Some(session) => {
                 self.is_drained = length < session.spare().len();
-                session.received(length, &mut self.reader, &mut self.queue)
+                session.received(length, &mut self.reader.plain, &mut self.queue)
             }
         }
     }
@@ -140,8 +144,10 @@ impl<B: Backend> Reactor<B> {
     #[cold]
     pub(super) fn adopt(&mut self, socket: OwnedFd, now: MonotonicTime) {
         if socket::set_no_delay(&socket).is_ok() {
-            let connection = self.add_connection(socket, self.limits.frame_bytes_max, now);
-            self.events.push_back(Event::Accepted { connection });
+            let reader =
+                PlacingReader::new(self.limits.frame_bytes_max, self.placer.clone(), false);
+            let connection = self.add_connection(socket, reader, now);
+            self.tell(Event::Accepted { connection });
             self.come_up(connection);
         }
     }
@@ -149,7 +155,7 @@ impl<B: Backend> Reactor<B> {
     pub(super) fn add_connection(
         &mut self,
         socket: OwnedFd,
-        frame_bytes_max: usize,
+        reader: PlacingReader,
         now: MonotonicTime,
     ) -> ConnectionId {
         let slot = self.connections.iter().position(Option::is_none).unwrap_or_else(|| {
@@ -161,7 +167,7 @@ impl<B: Backend> Reactor<B> {
         self.connections[slot] = Some(Connection {
             id,
             socket,
-            reader: FrameReader::new(frame_bytes_max),
+            reader,
             queue: SendQueue::new(),
             tls: None,
             is_up: false,
@@ -186,12 +192,14 @@ impl<B: Backend> Reactor<B> {
                 // A slot number no connection has: nothing but the event below refers to it.
                 let id =
                     ConnectionId(self.connections_opened << CONNECTION_SLOT_BITS | NO_SLOT as u64);
-                self.events
-                    .push_back(Event::Closed { connection: id, reason: CloseReason::Error(error) });
+                self.tell(Event::Closed { connection: id, reason: CloseReason::Error(error) });
                 return id;
             }
         };
-        let id = self.add_connection(stream, self.response_bytes_max, now);
+        // TLS decrypts into the plain reader.
+        let placer = self.placer.clone().filter(|_| self.tls.is_none());
+        let reader = PlacingReader::new(self.response_bytes_max, placer, true);
+        let id = self.add_connection(stream, reader, now);
         if let Some(tls) = self.tls.clone()
             && let Some(connection) = self.connection(id)
         {
@@ -239,7 +247,7 @@ impl<B: Backend> Reactor<B> {
             if connection.tls.is_some() {
                 self.wake_for_housekeeping(now.plus(self.limits.half_frame_idle_max));
             } else {
-                self.events.push_back(Event::Connected { connection: id });
+                self.tell(Event::Connected { connection: id });
             }
             self.come_up(id);
         }
@@ -268,6 +276,30 @@ impl<B: Backend> Reactor<B> {
         result: i32,
         now: MonotonicTime,
     ) {
+        self.take_in(id, result, now);
+        let mut total = usize::try_from(result).unwrap_or(usize::MAX);
+        while total < *READ_ON_BYTES_MAX
+            && let Some(connection) = self.open_connection(id)
+            && connection.reader.is_placing()
+            && !connection.is_drained
+            && !connection.is_paused
+        {
+            let (fd, (spare, room)) = (connection.socket.as_raw_fd(), connection.spare());
+            // SAFETY: `spare` points to `room` bytes of the connection, and no receive is in flight.
+            let length = unsafe { libc::recv(fd, spare.cast(), room, libc::MSG_DONTWAIT) };
+            match socket::check(length as i32) {
+                Ok(length) => self.take_in(id, length, clock::now()),
+                Err(error) if matches!(error.raw_os_error(), Some(libc::EAGAIN | libc::EINTR)) => {
+                    return;
+                }
+                Err(error) => return self.finish_connection(id, CloseReason::Error(error)),
+            }
+            total += length.unsigned_abs();
+        }
+    }
+
+    /// Handles the result of one read.
+    fn take_in(&mut self, id: ConnectionId, result: i32, now: MonotonicTime) {
         let Some(connection) = self.connection(id) else { return };
         connection.receive_in_flight = false;
         if connection.is_closed {
@@ -295,7 +327,7 @@ impl<B: Backend> Reactor<B> {
         let taken_in = unsafe { connection.received(length) };
         if connection.tls.is_some() {
             if was_greeting && !connection.is_greeting() {
-                self.events.push_back(Event::Connected { connection: id });
+                self.tell(Event::Connected { connection: id });
             }
             // What TLS has to say, be it why it hangs up.
             self.flush(id);
@@ -310,8 +342,11 @@ impl<B: Backend> Reactor<B> {
     fn deliver_frames(&mut self, id: ConnectionId, now: MonotonicTime) {
         while let Some(connection) = self.open_connection(id) {
             match connection.reader.next_frame() {
-                Ok(Some(frame)) => {
-                    self.events.push_back(Event::Frame { connection: id, frame, received: now });
+                Ok(Some(Frame::Placed(frame))) => {
+                    self.events.push_back(Delivery::Placed(id, frame, now));
+                }
+                Ok(Some(Frame::Plain(frame))) => {
+                    self.tell(Event::Frame { connection: id, frame, received: now });
                 }
                 Ok(None) => {
                     if connection.reader.is_mid_frame() {
@@ -392,7 +427,7 @@ impl<B: Backend> Reactor<B> {
         connection.is_closed = true;
         connection.queue.clear();
         socket::shut_down(&connection.socket);
-        self.events.push_back(Event::Closed { connection: id, reason });
+        self.tell(Event::Closed { connection: id, reason });
         self.free_if_idle(id);
     }
 

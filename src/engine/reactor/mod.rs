@@ -20,14 +20,18 @@ use self::listener::Listener;
 use super::helper_pool::HelperPool;
 use super::tls::Tls;
 use super::{
-    App, CloseReason, ConnectionId, EngineError, Event, FileId, Io, Limits, OperationId, Route,
-    Waker, Write, helper, socket,
+    App, CloseReason, ConnectionId, DIRECT_ALIGNMENT_BYTES, EngineError, Event, FileId,
+    FramePlacer, Io, Limits, OperationId, Route, Waker, Write, helper, socket,
 };
 use crate::measure::clock;
 use crate::types::MonotonicTime;
 
-/// Alignment that satisfies O_DIRECT memory on every device known.
-const DIRECT_ALIGNMENT_BYTES: usize = 4096;
+/// What waits to be passed to the app.
+pub(super) enum Delivery {
+    Event(Event),
+    /// The arguments of [`App::on_placed_frame`].
+    Placed(ConnectionId, Bytes, MonotonicTime),
+}
 
 /// A kernel interface. [`Backend::reap`] passes the result of each operation to the [`Reactor`]
 /// method named here. An `i32` result is a count, a descriptor or a negated errno.
@@ -48,7 +52,7 @@ pub(super) trait Backend: Sized {
     /// Follows a send that the socket refused, and ends in [`Reactor::writable`].
     fn await_writable(&mut self, connection: &Connection);
     /// Starts a write of [`Route::Async`], which ends in [`Reactor::write_done`].
-    fn write(reactor: &mut Reactor<Self>, fd: RawFd, write: Write);
+    fn write(reactor: &mut Reactor<Self>, fd: RawFd, write: Write, more: Vec<Bytes>);
     /// Ends in [`Reactor::read_done`].
     fn read(reactor: &mut Reactor<Self>, read: Read);
     /// Hands queued operations to the kernel without waiting.
@@ -93,6 +97,7 @@ pub(super) struct Reactor<B> {
     /// the read buffer can be reused.
     deferred_receives: Vec<ConnectionId>,
     tls: Option<Tls>,
+    placer: Option<FramePlacer>,
     /// The largest frame on connections that this side opens.
     response_bytes_max: usize,
     /// Before `files`, since fields are dropped in order: its drop waits for the writes handed over,
@@ -100,7 +105,7 @@ pub(super) struct Reactor<B> {
     helper: Option<HelperPool>,
     helper_completions: Vec<helper::Completion>,
     files: Files,
-    pub(super) events: VecDeque<Event>,
+    pub(super) events: VecDeque<Delivery>,
     waker: Waker,
     /// Listeners whose last accept failed for want of resources.
     accepts_paused: Vec<RawFd>,
@@ -120,6 +125,7 @@ impl<B: Backend> Reactor<B> {
             deferred_sends: Vec::new(),
             deferred_receives: Vec::new(),
             tls: None,
+            placer: None,
             response_bytes_max: limits.frame_bytes_max,
             files: Files::default(),
             events: VecDeque::with_capacity(256),
@@ -133,10 +139,14 @@ impl<B: Backend> Reactor<B> {
 
     /// Delivers events to `app` until it is finished.
     pub(super) fn host<A: App + ?Sized>(&mut self, app: &mut A) -> Result<(), EngineError> {
+        self.placer = app.frame_placer();
         app.start(self);
         loop {
-            while let Some(event) = self.events.pop_front() {
-                app.on_event(self, event);
+            while let Some(delivery) = self.events.pop_front() {
+                match delivery {
+                    Delivery::Event(event) => app.on_event(self, event),
+                    Delivery::Placed(id, frame, at) => app.on_placed_frame(self, id, frame, at),
+                }
             }
             self.flush_deferred();
             app.on_batch_end(self);
@@ -169,7 +179,7 @@ impl<B: Backend> Reactor<B> {
             self.woken();
         }
         if deadline.is_some_and(|at| at <= now) {
-            self.events.push_back(Event::Deadline);
+            self.tell(Event::Deadline);
         }
         if self.housekeeping_at.is_some_and(|at| at <= now) {
             self.housekeeping_at = None;
@@ -179,6 +189,10 @@ impl<B: Backend> Reactor<B> {
             self.close_idle(now);
         }
         Ok(())
+    }
+
+    fn tell(&mut self, event: Event) {
+        self.events.push_back(Delivery::Event(event));
     }
 
     fn wake_for_housekeeping(&mut self, at: MonotonicTime) {
@@ -197,22 +211,22 @@ impl<B: Backend> Reactor<B> {
             buffer.truncate(length);
             buffer
         });
-        self.events.push_back(Event::Read { operation, result });
+        self.tell(Event::Read { operation, result });
     }
 
-    pub(super) fn write_on_helper(&mut self, fd: RawFd, write: Write) {
+    pub(super) fn write_on_helper(&mut self, fd: RawFd, write: Write, more: Vec<Bytes>) {
         let helper = match self.helper.take() {
             Some(helper) => Ok(helper),
             None => HelperPool::start(self.waker.clone()),
         };
         match helper {
-            Ok(helper) => self.helper.insert(helper).submit(write, fd),
+            Ok(helper) => self.helper.insert(helper).submit(write, more, fd),
             Err(error) => self.write_done(&write, Err(error), clock::now()),
         }
     }
 
     fn written(&mut self, operation: OperationId, result: io::Result<()>, now: MonotonicTime) {
-        self.events.push_back(Event::Written { operation, result, completed: now });
+        self.tell(Event::Written { operation, result, completed: now });
     }
 
     #[inline(never)]
@@ -229,7 +243,7 @@ impl<B: Backend> Reactor<B> {
         while let Some(socket) = self.listeners.iter().find_map(Listener::take_dealt) {
             self.adopt(socket, clock::now());
         }
-        self.events.push_back(Event::Woken);
+        self.tell(Event::Woken);
     }
 
     pub(super) fn close_connections(&mut self) {
@@ -309,6 +323,10 @@ impl<B: Backend> Io for Reactor<B> {
     }
 
     fn submit_write(&mut self, write: Write) -> Option<io::Result<()>> {
+        self.submit_vectored(write, Vec::new())
+    }
+
+    fn submit_vectored(&mut self, write: Write, more: Vec<Bytes>) -> Option<io::Result<()>> {
         if write.blocks(self.files.is_direct(write.file)) {
             self.flush_deferred();
         }
@@ -322,12 +340,12 @@ impl<B: Backend> Io for Reactor<B> {
         };
         match write.route {
             Route::Inline => {
-                let result = helper::perform(&write, fd);
+                let result = helper::perform_vectored(&write, &more, fd);
                 self.files.release(write.file);
                 return Some(result);
             }
-            Route::Helper => self.write_on_helper(fd, write),
-            Route::Async => B::write(self, fd, write),
+            Route::Helper => self.write_on_helper(fd, write, more),
+            Route::Async => B::write(self, fd, write, more),
         }
         None
     }
@@ -341,7 +359,7 @@ impl<B: Backend> Io for Reactor<B> {
         let is_direct = self.files.is_direct(file);
         let Some(fd) = self.files.acquire(file) else {
             let result = Err(io::Error::from_raw_os_error(libc::EBADF));
-            self.events.push_back(Event::Read { operation, result });
+            self.tell(Event::Read { operation, result });
             return;
         };
         let buffer = read_buffer(length, is_direct);

@@ -303,3 +303,22 @@ pub(super) fn finishes_what_is_in_flight_when_the_app_ends(engine: Run) {
         assert_lasting_writes(&direct_path);
     }
 }
+
+pub(super) fn writes_pieces_in_order(engine: Run) {
+    let (directory, mut host) = (directory(), Host::start(engine));
+    let ways = ROUTES.into_iter().flat_map(|route| SYNCS.map(|sync| (route, sync)));
+    for (number, (route, sync)) in ways.enumerate() {
+        let path = directory.path().join(number.to_string());
+        let Some(file) = open_direct(&path) else { return };
+        let (file, operation) = (register(&host, file, true), OperationId(number as u64));
+        // One system call does not take the larger number.
+        let count = if sync == Sync::None { 1030 } else { 3 };
+        let mut more = Vec::from_iter((1..=count).map(|piece| aligned(piece as u8, 1)));
+        let expected = more.concat();
+        let (position, data) = (BLOCK_BYTES as u64, more.remove(0));
+        let write = Write { operation, file, position, data, sync, route };
+        let at_once = host.call(move |_, io| io.submit_vectored(write, more));
+        at_once.unwrap_or_else(|| written(&mut host, operation)).unwrap();
+        assert!(std::fs::read(&path).unwrap()[BLOCK_BYTES..] == expected, "{route:?}, {sync:?}");
+    }
+}

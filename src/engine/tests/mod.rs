@@ -116,6 +116,7 @@ on_each_engine! {
     disk:
         writes_buffered_by_every_route
         writes_direct_by_every_route
+        writes_pieces_in_order
         syncs_without_data
         keeps_many_writes_in_flight
         reads_only_up_to_the_end

@@ -16,9 +16,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use bytes::Bytes;
 use io_uring::{IoUring, opcode, types};
 
-use self::operation::{Operation, Operations};
+use self::operation::{Operation, Operations, Pieces};
 use self::ring::Ring;
 use super::reactor::{Backend, Connection, Reactor, Read};
 use super::{App, EngineError, Limits, LoopOptions, Waker, Write, affinity, helper, socket};
@@ -120,8 +121,8 @@ impl Backend for Uring {
         self.ring.push(poll, key);
     }
 
-    fn write(reactor: &mut Reactor<Uring>, fd: RawFd, write: Write) {
-        reactor.backend.write_async(fd, write);
+    fn write(reactor: &mut Reactor<Uring>, fd: RawFd, write: Write, more: Vec<Bytes>) {
+        reactor.backend.write_async(fd, write, more);
     }
 
     fn read(reactor: &mut Reactor<Uring>, mut read: Read) {
@@ -172,12 +173,14 @@ impl Reactor<Uring> {
             Operation::Connect { connection, .. } => self.connected(connection, result, now),
             Operation::Receive { connection } => self.received(connection, result, now),
             Operation::Writable { connection } => self.writable(connection, now),
-            Operation::Write { fd, write } => self.write_completed(fd, &write, result, 0, now),
+            Operation::Write { fd, write, pieces } => {
+                self.write_completed(fd, write, &pieces.more, result, 0, now)
+            }
             Operation::LinkedWrite { sync, .. } => {
                 self.backend.operations.linked_write_done(sync, result)
             }
-            Operation::LinkedSync { fd, write, write_result } => {
-                self.write_completed(fd, &write, write_result, result, now);
+            Operation::LinkedSync { fd, write, more, write_result } => {
+                self.write_completed(fd, write, &more, write_result, result, now);
             }
             Operation::Read(read) => self.read_done(read, outcome(result)),
         }
@@ -188,18 +191,27 @@ impl Reactor<Uring> {
     fn write_completed(
         &mut self,
         fd: RawFd,
-        write: &Write,
+        mut write: Write,
+        more: &[Bytes],
         wrote: i32,
         synced: i32,
         now: MonotonicTime,
     ) {
         let has_sync_failed = synced < 0 && synced != -libc::ECANCELED;
-        let result = match helper::remainder(write, outcome(wrote)) {
-            Ok(Some(rest)) if !has_sync_failed => return self.write_on_helper(fd, rest),
+        let rest = if usize::try_from(wrote) == Ok(write.length_with(more)) {
+            Ok(None)
+        } else {
+            write = write.joined(more);
+            helper::remainder(&write, outcome(wrote))
+        };
+        let result = match rest {
+            Ok(Some(rest)) if !has_sync_failed => {
+                return self.write_on_helper(fd, rest, Vec::new());
+            }
             Ok(_) => outcome(synced).map(drop),
             Err(error) => Err(error),
         };
-        self.write_done(write, result, now);
+        self.write_done(&write, result, now);
     }
 }
 
@@ -210,29 +222,47 @@ impl Uring {
     }
 
     #[inline(never)]
-    fn write_async(&mut self, fd: RawFd, write: Write) {
+    fn write_async(&mut self, fd: RawFd, write: Write, more: Vec<Bytes>) {
         let Write { position, ref data, sync, .. } = write;
         let fsync = || opcode::Fsync::new(types::Fd(fd)).flags(types::FsyncFlags::DATASYNC).build();
-        if data.is_empty() {
-            let key = self.operations.start(Operation::LinkedSync { fd, write, write_result: 0 });
+        if data.is_empty() && more.is_empty() {
+            let key =
+                self.operations.start(Operation::LinkedSync { fd, write, more, write_result: 0 });
             self.ring.push(fsync(), key);
             return;
         }
         let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
-        let entry = opcode::Write::new(types::Fd(fd), data.as_ptr(), length).offset(position);
+        let flags = if sync == Sync::Dsync { libc::RWF_DSYNC } else { 0 };
+        let pieces = Pieces::new(&write, more);
+        let entry = match &pieces.list[..] {
+            [] => opcode::Write::new(types::Fd(fd), data.as_ptr(), length)
+                .offset(position)
+                .rw_flags(flags)
+                .build(),
+            list => opcode::Writev::new(types::Fd(fd), list.as_ptr(), list.len() as u32)
+                .offset(position)
+                .rw_flags(flags)
+                .build(),
+        };
         match sync {
             Sync::None | Sync::Dsync => {
-                let flags = if sync == Sync::Dsync { libc::RWF_DSYNC } else { 0 };
-                let key = self.operations.start(Operation::Write { fd, write });
-                self.ring.push(entry.rw_flags(flags).build(), key);
+                let key = self.operations.start(Operation::Write { fd, write, pieces });
+                self.ring.push(entry, key);
             }
             Sync::Fdatasync => {
-                let data = data.clone();
-                let sync_key =
-                    self.operations.start(Operation::LinkedSync { fd, write, write_result: 0 });
-                let write_key =
-                    self.operations.start(Operation::LinkedWrite { sync: sync_key, _data: data });
-                self.ring.push_linked((entry.build(), write_key), (fsync(), sync_key));
+                let (data, more) = (data.clone(), pieces.more.clone());
+                let sync_key = self.operations.start(Operation::LinkedSync {
+                    fd,
+                    write,
+                    more,
+                    write_result: 0,
+                });
+                let write_key = self.operations.start(Operation::LinkedWrite {
+                    sync: sync_key,
+                    _data: data,
+                    _pieces: pieces,
+                });
+                self.ring.push_linked((entry, write_key), (fsync(), sync_key));
             }
         }
     }

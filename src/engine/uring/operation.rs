@@ -5,9 +5,29 @@ use std::os::fd::RawFd;
 use bytes::Bytes;
 use slab::Slab;
 
+use super::super::helper::PIECES_MAX;
 use super::super::reactor::Read;
 use super::super::socket::RawAddress;
 use super::super::{ConnectionId, Write};
+
+/// The pieces behind a write's data, and the kernel's list of all pieces. Both are empty for a
+/// write in one piece.
+pub(super) struct Pieces {
+    pub(super) more: Vec<Bytes>,
+    pub(super) list: Vec<libc::iovec>,
+}
+
+impl Pieces {
+    pub(super) fn new(write: &Write, more: Vec<Bytes>) -> Pieces {
+        let entry = |piece: &Bytes| libc::iovec {
+            iov_base: piece.as_ptr().cast_mut().cast(),
+            iov_len: piece.len(),
+        };
+        let count = if more.is_empty() { 0 } else { PIECES_MAX };
+        let list = write.pieces_with(&more).take(count).map(entry).collect();
+        Pieces { more, list }
+    }
+}
 
 /// One submitted entry.
 pub(super) enum Operation {
@@ -27,16 +47,19 @@ pub(super) enum Operation {
     Write {
         fd: RawFd,
         write: Write,
+        pieces: Pieces,
     },
     /// The first half of a write with fdatasync; its result waits in the second half.
     LinkedWrite {
         sync: u64,
         _data: Bytes,
+        _pieces: Pieces,
     },
     /// The second half, or a sync alone.
     LinkedSync {
         fd: RawFd,
         write: Write,
+        more: Vec<Bytes>,
         write_result: i32,
     },
     Read(Read),

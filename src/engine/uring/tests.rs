@@ -5,6 +5,7 @@ use std::fs;
 use bytes::Bytes;
 
 use super::*;
+use crate::engine::reactor::Delivery;
 use crate::engine::tests::{Endless, LIMITS};
 use crate::engine::{Event, Io, OperationId, Route};
 use crate::measure::clock;
@@ -23,11 +24,22 @@ fn write_to(uring: &mut Reactor<Uring>, file: OwnedFd, data: Bytes, sync: Sync) 
 /// Completes a write of `abcdef` into a file of dots with these results, as if from the kernel.
 /// Returns what the engine itself then wrote, or the errno that it reported.
 fn after_completion(wrote: i32, synced: Option<i32>) -> Result<String, Option<i32>> {
+    let whole = after_completion_of("abcdef", Vec::new(), wrote, synced);
+    assert_eq!(after_completion_of("ab", vec!["c".into(), "def".into()], wrote, synced), whole);
+    whole
+}
+
+fn after_completion_of(
+    data: &'static str,
+    more: Vec<Bytes>,
+    wrote: i32,
+    synced: Option<i32>,
+) -> Result<String, Option<i32>> {
     let (mut uring, file) = (uring(), tempfile::NamedTempFile::new().unwrap());
     fs::write(&file, "........").unwrap();
     let sync = if synced.is_some() { Sync::Fdatasync } else { Sync::Dsync };
-    let write = write_to(&mut uring, file.reopen().unwrap().into(), "abcdef".into(), sync);
-    assert!(uring.submit_write(write).is_none());
+    let write = write_to(&mut uring, file.reopen().unwrap().into(), data.into(), sync);
+    assert!(uring.submit_vectored(write, more).is_none());
     // The entries are dropped with their ring, before the kernel has seen them.
     uring.backend.ring = Ring::new(Idle::Sleep).unwrap();
     let keys = uring.backend.operations.keys().into_iter().rev();
@@ -36,7 +48,7 @@ fn after_completion(wrote: i32, synced: Option<i32>) -> Result<String, Option<i3
     }
     loop {
         match uring.events.pop_front() {
-            Some(Event::Written { operation: OPERATION, result, .. }) => {
+            Some(Delivery::Event(Event::Written { operation: OPERATION, result, .. })) => {
                 result.map_err(|error| error.raw_os_error())?;
                 return Ok(fs::read_to_string(&file).unwrap());
             }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use super::bytes;
 use crate::host::message::{FetchPart, Fetched};
-use crate::record;
 use crate::wire::FetchParams;
 
 /// What one request has gathered, by partition `K`.
@@ -37,9 +36,7 @@ impl<K: Ord> Accumulator<K> {
 
     pub(super) fn add(&mut self, key: K, mut new: Fetched) {
         let bytes = new.record_bytes();
-        let last = new.records.last().and_then(|chunk| record::batches(chunk).flatten().last());
-        let has_more = bytes > 0 && last.is_none_or(|(it, _)| it.end_offset() != new.answer.until);
-        self.missing_bytes = match has_more || new.answer.has_failed() {
+        self.missing_bytes = match new.has_more || new.answer.has_failed() {
             true => 0,
             false => self.missing_bytes.saturating_sub(bytes),
         };

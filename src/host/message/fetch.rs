@@ -89,8 +89,10 @@ impl FetchPart {
 #[derive(Debug)]
 pub struct Fetched {
     pub(in crate::host) answer: FetchAnswer,
-    /// Whole batches, contiguous from `answer.offset`.
+    /// Whole batches, contiguous from `answer.offset`. For a Fetch request, a batch may span pieces.
     pub(in crate::host) records: Vec<Bytes>,
+    /// There are records, and they end before `answer.until`.
+    pub(in crate::host) has_more: bool,
     /// The locations of such batches, instead of `records`.
     pub(in crate::host) objects: Vec<Location>,
     pub(in crate::host) steps: Vec<HighWatermarkStep>,
@@ -103,7 +105,7 @@ pub struct Fetched {
 impl Fetched {
     pub(in crate::host) fn empty(answer: FetchAnswer) -> Fetched {
         let (records, objects, steps, reservation) = Default::default();
-        Fetched { answer, records, objects, steps, end: None, reservation }
+        Fetched { answer, records, has_more: false, objects, steps, end: None, reservation }
     }
 
     /// Charges the records to the response's budget. If a batch is larger than what was reserved and

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use super::{Replica, Replicas, check};
 use crate::engine::OperationId;
 use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
-use crate::host::message::{FetchPart, Fetched, Part, Reservation};
+use crate::host::message::{FetchPart, Fetched, Part, Reservation, Sender};
 use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::protocol::partition::{FetchAnswer, Fetcher, RequestId};
@@ -60,7 +60,13 @@ impl<L: Log> Replicas<L> {
                 let bytes_max = reservation.bytes();
                 fetched.records = cx.shard.spare_records.take();
                 let range = ReadRange { from: answer.offset, until: answer.until, bytes_max };
-                let read = replica.log.read(cx.io, operation, range, &mut fetched.records);
+                let (log, records) = (&replica.log, &mut fetched.records);
+                let read = match Part::from(request).sender {
+                    Sender::FullFetch | Sender::FetchSession => {
+                        log.read_to_send(cx.io, operation, range, records)
+                    }
+                    _ => log.read(cx.io, operation, range, records),
+                };
                 cx.shard.spare_records.reclaim_if_empty(&mut fetched.records);
                 match check(cx.shard, read) {
                     None => return,
@@ -138,6 +144,7 @@ impl<L: Log> Replicas<L> {
         end: Offset,
     ) {
         let FetchAnswer { offset, until, .. } = fetched.answer;
+        fetched.has_more = !fetched.records.is_empty() && end != until;
         match (fetch.fetch.fetcher, self.get_mut(slot)) {
             (Fetcher::Follower { id, .. }, Some(replica)) if end > offset => {
                 fetched.end = Some((end, replica.machine.leader_epochs().of_last_record(end)));

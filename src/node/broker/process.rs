@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::events::EventSink;
 use super::mailbox::Mailbox;
 use crate::config::node::BrokerConfig;
-use crate::engine::Io;
+use crate::engine::{FramePlacer, Io};
 use crate::host::{HostError, Message, Opened, ShardEnv, ShardId};
 use crate::log_manager::{self, Log, LogManager, OpenReplicas};
 use crate::measure::clock;
@@ -22,7 +22,8 @@ use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
 use crate::protocol::metadata::{ClusterMetadata, Record};
 use crate::storage::{self, ShardStorage, StorageError, reserve};
-use crate::types::{BrokerEpoch, MonotonicTime, Offset, TopicPartition};
+use crate::types::{BrokerEpoch, LogLayout, MonotonicTime, Offset, TopicPartition};
+use crate::wire;
 
 /// The most protocol errors that a shard logs.
 const PROTOCOL_ERRORS_LOGGED_MAX: u32 = 10;
@@ -44,6 +45,24 @@ pub(super) struct Process {
 }
 
 impl Process {
+    /// Has large record sets received into the logs' memory, unless a journal or the remote WAL
+    /// needs each batch in one piece.
+    pub(super) fn frame_placer(&self) -> Option<FramePlacer> {
+        let layout = self.config.storage.layout.under(self.config.log.durability);
+        if layout == LogLayout::Journal
+            || self.config.replication.has_store()
+            || std::env::var_os("TRIAL_COPY").is_some()
+        {
+            return None;
+        }
+        let memory = self.storage.shard_storage().frame_memory();
+        Some(FramePlacer::new(move |head, is_response, length| {
+            let find =
+                if is_response { wire::fetched_records_at } else { wire::produced_records_at };
+            memory(head, find(&head.to_vec().into())?, length)
+        }))
+    }
+
     pub(super) fn new(
         config: Arc<BrokerConfig>,
         mailboxes: Vec<Mailbox>,

@@ -1,13 +1,14 @@
 //! One event loop of a broker. It passes events to [`Host`], and adds messages between shards,
 //! injected disk delays and metrics.
 
+use bytes::Bytes;
 use crossbeam::channel::Receiver;
 
 use super::gauges::Publisher;
 use super::mailbox::Mailbox;
 use super::process::Process;
 use super::slow_disk::{Completion, SlowDisk};
-use crate::engine::{App, Event, Io};
+use crate::engine::{App, ConnectionId, Event, FramePlacer, Io};
 use crate::host::{Host, HostError, Message};
 use crate::measure::storage::StorageCounters;
 use crate::measure::storage::stalls::StallDetector;
@@ -92,6 +93,22 @@ impl App for Shard {
             }
             event => self.host.on_event(io, event),
         }
+    }
+
+    fn frame_placer(&self) -> Option<FramePlacer> {
+        self.host.place().frame_placer()
+    }
+
+    fn on_placed_frame(
+        &mut self,
+        io: &mut dyn Io,
+        connection: ConnectionId,
+        frame: Bytes,
+        received: MonotonicTime,
+    ) {
+        self.stalls.working(|| received);
+        self.stalls.read(received);
+        self.host.on_frame(io, connection, frame, received);
     }
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {

@@ -74,9 +74,10 @@ pub(super) const OF_STORAGE: [&str; 23] = [
 ];
 
 pub(super) const STREAMED: &str = "streamed fetch responses";
+pub(super) const SPLICED: &str = "spliced batches sent";
 
-pub(super) const OF_FAST: [&str; 5] =
-    [STREAMED, LOG_RESTARTED, CRASH_WITH_JOURNAL, CRASH_AFTER_RECYCLING, DISK_REPLACED];
+pub(super) const OF_FAST: [&str; 6] =
+    [STREAMED, SPLICED, LOG_RESTARTED, CRASH_WITH_JOURNAL, CRASH_AFTER_RECYCLING, DISK_REPLACED];
 
 pub(super) fn of(profile: Profile) -> &'static [&'static str] {
     match profile {

@@ -13,6 +13,8 @@ use crate::log_manager;
 use crate::protocol::partition::BatchSpan;
 use crate::record;
 use crate::sim::disk::{Batch, Disk};
+use crate::sim::scenarios;
+use crate::storage::simulated::append_as_received;
 use crate::storage::{self, Contents, DiskRead, SegmentSummary, StorageError};
 use crate::types::{Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId, TopicPartition};
 
@@ -60,7 +62,12 @@ impl Log for StoredLog {
         leader_epoch: LeaderEpoch,
         stamp: bool,
     ) -> Result<(), StorageError> {
-        self.log.append(batch, base_offset, end_offset, leader_epoch, stamp)?;
+        if self.shared.splices_batches {
+            let log = self.log.partition_log_mut();
+            append_as_received(log, batch, base_offset, end_offset, leader_epoch, stamp)?;
+        } else {
+            self.log.append(batch, base_offset, end_offset, leader_epoch, stamp)?;
+        }
         let mut bytes = batch.to_vec();
         if stamp {
             record::stamp(&mut bytes, base_offset, leader_epoch);
@@ -78,6 +85,21 @@ impl Log for StoredLog {
         out: &mut Vec<Bytes>,
     ) -> Result<LogRead<DiskRead>, StorageError> {
         self.log.read(io, operation, wanted, out)
+    }
+
+    fn read_to_send(
+        &self,
+        io: &mut dyn Io,
+        operation: OperationId,
+        wanted: ReadRange,
+        out: &mut Vec<Bytes>,
+    ) -> Result<LogRead<DiskRead>, StorageError> {
+        let before = out.len();
+        let read = self.log.read_to_send(io, operation, wanted, out);
+        if out.get(before).is_some_and(|piece| record::batches(piece).next().is_none()) {
+            self.shared.count(scenarios::SPLICED, true);
+        }
+        read
     }
 
     fn is_in_memory(&self, from: Offset) -> bool {

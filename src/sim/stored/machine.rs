@@ -43,6 +43,7 @@ pub(crate) struct Shared {
     pub(super) drive: Drive,
     pub(super) archive: Archive,
     pub(super) defect: Option<Defect>,
+    pub(super) splices_batches: bool,
     /// Small files still fit, but logs refuse records, as while a broker's reserve is in use.
     pub(super) is_on_reserve: Cell<bool>,
     /// Logs as they were before a truncation, restart, deletion or crash. The files are updated in
@@ -89,6 +90,7 @@ impl Machine {
             drive,
             archive,
             defect: run.defect,
+            splices_batches: run.splices_batches,
             is_on_reserve: Cell::default(),
             superseded: RefCell::default(),
             reported: RefCell::default(),

@@ -52,6 +52,8 @@ pub(crate) struct StorageRun {
     pub(crate) idle: Duration,
     /// Whether brokers are killed while a log waits for a background task.
     pub(crate) kills_before_tasks: bool,
+    /// Whether logs treat every batch as a large one that stays where it was received.
+    pub(crate) splices_batches: bool,
 }
 
 impl StorageRun {
@@ -143,6 +145,7 @@ impl StorageRun {
             write_delay_max: MS(random.pick(&[6, slow, slow])),
             job_delay_max: MS(random.pick(&[1, 5, 40])),
             idle: MS(if has_empty_replica { 2_500 } else { random.pick(&[0, 2_500]) }),
+            splices_batches: false,
             kills_before_tasks: options.faults.level_min > 0 && random.chance(500),
         };
         if focus >= 6 {

@@ -237,7 +237,7 @@ impl Journal {
             counters.count_write(true);
             counters.add(Counter::JournalBytes, padded as u64);
             counters.add(Counter::Syncs, u64::from(self.plan.sync != Sync::None));
-            match submit(io, self.preparer.faults(), write) {
+            match submit(io, self.preparer.faults(), write, Vec::new()) {
                 Ok(Some(_)) => {}
                 finished => self.written(operation, finished.map(drop))?,
             }

@@ -25,11 +25,13 @@ use super::allocation::SegmentSpec;
 use super::journal::{Change, Entry, Journal};
 use super::open::{LogOptions, segment_spec};
 use super::queue::{Notifier, lock};
+use super::tail::SPLICED_BYTES_MIN;
 use super::trailer::Key;
 use super::{PartitionLog, Preparer, Recovery, StorageError, device, validate};
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
-use crate::engine::{Io, OperationId};
+use crate::engine::{FrameBuffer, Io, OperationId};
+use crate::record;
 use crate::types::{DurabilityMode, MonotonicTime, Offset, Preparation, TopicPartition, WriteBack};
 
 /// What fallocate reserves for a log's first records.
@@ -119,6 +121,21 @@ impl ShardStorage {
 
     pub(crate) fn preparer(&self) -> &Preparer {
         &self.preparer
+    }
+
+    /// Finds memory for a frame whose batches the logs can then keep without a copy. The function
+    /// takes the frame's first bytes, where its records begin, and the length wanted.
+    pub(crate) fn frame_memory(
+        &self,
+    ) -> impl Fn(&[u8], usize, usize) -> Option<Box<dyn FrameBuffer>> + use<> {
+        let pool = Arc::clone(&self.pool);
+        move |head, records_at, length| {
+            let header = head.get(records_at..records_at + record::HEADER_BYTES)?;
+            if record::declared_bytes(header) < SPLICED_BYTES_MIN as i64 {
+                return None;
+            }
+            Some(Box::new(pool.lease(length, records_at)?))
+        }
     }
 
     /// Whether a full disk has kept the start from completing: logs may lack what a journal holds.

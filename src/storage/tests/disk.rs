@@ -14,6 +14,7 @@ use rand::RngExt;
 
 use crate::engine::tls::Tls;
 use crate::engine::{ConnectionId, FileId, Io, OperationId, Route, Waker, Write};
+use crate::storage::aligned::Chunk;
 use crate::types::{MonotonicTime, Sync};
 
 const SECTOR_BYTES: u64 = 512;
@@ -164,6 +165,20 @@ fn sectors(position: u64, length: usize) -> std::ops::Range<u64> {
 }
 
 impl Io for Disk {
+    fn submit_vectored(&mut self, mut write: Write, more: Vec<Bytes>) -> Option<io::Result<()>> {
+        if !more.is_empty() {
+            let pieces = [vec![write.data], more].concat();
+            let mut joined = Chunk::new(pieces.iter().map(Bytes::len).sum(), 4096);
+            for piece in &pieces {
+                let bits = (piece.as_ptr().addr() | piece.len()) as u64;
+                assert!(!self.files[&write.file].direct || bits.is_multiple_of(DIRECT_ALIGNMENT));
+                joined.append(piece, |_| ());
+            }
+            write.data = joined.view(0..joined.filled());
+        }
+        self.submit_write(write)
+    }
+
     fn now(&self) -> MonotonicTime {
         MonotonicTime(self.now)
     }

@@ -19,5 +19,6 @@ mod rig;
 mod seal_backlog;
 mod segments;
 mod shard;
+mod splicing;
 mod stored;
 mod write_paths;

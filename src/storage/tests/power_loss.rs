@@ -62,6 +62,8 @@ enum Variant {
     Recycles,
     /// Whole groups on any route, in recycled files or not, with paced write-back.
     Fast,
+    /// As `Fast`, with batches of several blocks that stay where they were received.
+    Splices,
 }
 
 impl History {
@@ -72,12 +74,16 @@ impl History {
         let fresh = [Preparation::ZeroFill, Preparation::Fallocate, Preparation::Growing];
         settings.storage.preparation = Some(match self.variant {
             Variant::Recycles => Preparation::Recycle,
-            Variant::Fast if random.random_ratio(2, 3) => Preparation::Recycle,
+            Variant::Fast | Variant::Splices if random.random_ratio(2, 3) => Preparation::Recycle,
             _ => *fresh.choose(random).unwrap(),
         });
         settings.log.commit_pipeline_depth = random.random_range(1..4);
         settings.shards = random.random_range(1..3);
-        if self.variant == Variant::Fast {
+        if self.variant == Variant::Splices {
+            (settings.log.segment_bytes, settings.log.message_bytes_max) = (64 << 10, 16 << 10);
+            settings.storage.journal_bytes = 128 << 10;
+        }
+        if matches!(self.variant, Variant::Fast | Variant::Splices) {
             settings.storage.group_commit = GroupCommit::Whole;
             settings.storage.write_back = WriteBack::Paced;
             settings.log.commit_route = *commit_routes(mode)[..2].choose(random).unwrap();
@@ -144,7 +150,11 @@ impl History {
         let now = versions.last_mut().unwrap();
         match random.random_range(0..80 + background_share) {
             0..35 => {
-                let value = vec![random.random_range(1..=255); random.random_range(1..5000)];
+                let mut value = vec![random.random_range(1..=255); random.random_range(1..5000)];
+                if rig.splices {
+                    // A piece in the wrong place must show.
+                    value = (0..3 * value.len()).map(|at| value[0] ^ (at % 251) as u8).collect();
+                }
                 now.batches.push(rig.append(index, LeaderEpoch(self.epoch), &value));
                 return Some(index);
             }
@@ -205,6 +215,7 @@ impl History {
     /// One process, which ends killed or with a clean shutdown.
     fn run_process(&mut self, root: &Path, layout: Option<LogLayout>) {
         let mut rig = Rig::start(root, &self.settings(self.mode, layout));
+        rig.splices = self.variant == Variant::Splices;
         if self.variant == Variant::SharesSyncs {
             rig.storage.share_syncs_among(self.random.random_range(1..3));
         }
@@ -289,6 +300,13 @@ fn recycled_segments_revive_nothing_and_keep_what_was_acknowledged() {
 fn the_fast_write_paths_keep_the_promise_of_their_mode() {
     for mode in [DurabilityMode::PageCache, DurabilityMode::Fsync] {
         run_histories(mode, LogLayout::Segments, seeds(), Variant::Fast);
+    }
+}
+
+#[test]
+fn spliced_batches_keep_the_promise_of_their_mode() {
+    for mode in [DurabilityMode::Fsync, DurabilityMode::DirectDsync] {
+        run_histories(mode, LogLayout::Segments, seeds(), Variant::Splices);
     }
 }
 

@@ -13,6 +13,7 @@ use crate::config::storage::StorageConfig;
 use crate::engine::OperationId;
 use crate::record::{self, BatchBuilder};
 use crate::storage::queue::Job;
+use crate::storage::simulated::append_as_received;
 use crate::storage::{
     PartitionLog, Preparer, Read, ShardStorage, StorageError, StorageOptions, topic_of,
 };
@@ -55,6 +56,8 @@ pub(super) struct Rig {
     pub(super) damages: Vec<String>,
     pub(super) disk: Disk,
     pub(super) replicas: Vec<Replica>,
+    /// Whether batches are appended as large ones that stay where they were received.
+    pub(super) splices: bool,
     opened: u64,
     scheduled: Receiver<Arc<dyn Job>>,
     pub(super) jobs: Vec<Arc<dyn Job>>,
@@ -63,13 +66,17 @@ pub(super) struct Rig {
 impl Rig {
     /// Starts on what `root` holds, as the last of the shards.
     pub(super) fn start(root: &Path, settings: &Settings) -> Rig {
+        Rig::with_pool(root, settings, 0)
+    }
+
+    pub(super) fn with_pool(root: &Path, settings: &Settings, pool_bytes: usize) -> Rig {
         let (preparer, scheduled) = Preparer::manual();
         let options = StorageOptions {
             data_directory: root,
             log: &settings.log,
             storage: &settings.storage,
             shards: settings.shards,
-            pool_bytes: 0,
+            pool_bytes,
             preparer: &preparer,
         };
         let (mut shards, damages) = options.open().unwrap();
@@ -80,6 +87,7 @@ impl Rig {
             damages,
             disk: Disk::default(),
             replicas: Vec::new(),
+            splices: false,
             opened: 0,
             scheduled,
             jobs: Vec::new(),
@@ -121,7 +129,8 @@ impl Rig {
         let mut batch =
             builder.finish_sequenced(ProducerId(1), ProducerEpoch(0), end.0 as i32).to_vec();
         record::stamp(&mut batch, end, epoch);
-        log.append(&batch, end, end.plus(2), epoch, false).unwrap();
+        let append = if self.splices { append_as_received } else { PartitionLog::append };
+        append(log, &batch, end, end.plus(2), epoch, false).unwrap();
         batch
     }
 
