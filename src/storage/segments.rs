@@ -32,6 +32,9 @@ const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
 /// The lowest limit, with which a roll still does not wait for its own seal.
 const SEALS_QUEUED_MIN: usize = 2;
 
+static SHIFT: std::sync::LazyLock<u32> = std::sync::LazyLock::new(|| {
+    std::env::var("TRIAL_SHIFT").ok().and_then(|text| text.parse().ok()).unwrap_or(0)
+});
 static SHARE: std::sync::LazyLock<f64> = std::sync::LazyLock::new(|| {
     std::env::var("TRIAL_SHARE").ok().and_then(|text| text.parse().ok()).unwrap_or(0.5)
 });
@@ -202,7 +205,7 @@ impl Segments {
         if self.spec.defers_syncs {
             return SEALS_QUEUED_MAX;
         }
-        let seals = (SEAL_BACKLOG_BYTES_MAX / self.spec.capacity_bytes) as usize;
+        let seals = ((SEAL_BACKLOG_BYTES_MAX >> *SHIFT) / self.spec.capacity_bytes) as usize;
         seals.clamp(SEALS_QUEUED_MIN, SEALS_QUEUED_MAX)
     }
 
