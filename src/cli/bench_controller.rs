@@ -22,6 +22,7 @@ pub struct BenchControllerArguments {
 
 /// `ackmark bench-controller`
 pub fn run(arguments: &BenchControllerArguments) -> Result<Exit, Failure> {
+    super::directories::remove_leftovers(&arguments.data);
     let executable = std::env::current_exe()
         .map_err(|error| Failure::invalid(format!("cannot find this program: {error}")))?;
     let bench = controller::run(&executable, &arguments.data, arguments.rounds)

@@ -22,6 +22,7 @@ pub struct BenchFloorArguments {
 
 /// `ackmark bench-floor`
 pub fn run(arguments: &BenchFloorArguments) -> Result<Exit, Failure> {
+    super::directories::remove_leftovers(&arguments.data);
     let bench =
         floor::run(&arguments.data, arguments.pairs).map_err(|error| Failure::usage(&error))?;
     super::print(&floor::render(&bench))?;

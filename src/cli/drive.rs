@@ -13,7 +13,7 @@ use crate::client::blocking::Client;
 use crate::client::run_topics::RunTopics;
 use crate::config::workload::{Preset, Workload};
 use crate::results::schema::RunResult;
-use crate::results::{folder, time};
+use crate::results::time;
 use crate::scenario::run::{self, RunError, Settings};
 use crate::scenario::session::Method;
 use crate::scenario::subject::{self, Subject};
@@ -142,7 +142,7 @@ impl Driver<'_> {
             .ok_or_else(|| Failure::unusable("name a WORKLOAD, or --need".to_owned()))?;
         let (servers, access) = access.resolve().map_err(Failure::unusable)?;
         check_resolvable(&servers)?;
-        folder::prepare(out, stored::NAME).map_err(|error| Failure::usage(&error))?;
+        super::directories::prepare_out(out, stored::NAME)?;
         let target = Target::connect(&servers, access)?;
         let cluster = Cluster { bootstrap: servers, brokers: target.brokers.len() as u32 };
         let planned =
@@ -185,7 +185,7 @@ impl Driver<'_> {
         let workload = arguments.overrides.read(file)?.0.for_running_cluster();
         let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
         check_resolvable(&servers)?;
-        folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
+        super::directories::prepare_out(&arguments.out, &workload.name)?;
         subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;
         if workload.cluster.presets() != [Preset::Default] {
             return Err(Failure::unusable(format!(

@@ -13,6 +13,7 @@ mod bench_stream;
 mod cluster;
 mod compare;
 mod completions;
+mod directories;
 mod drive;
 mod examples;
 mod exit;

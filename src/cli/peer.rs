@@ -37,6 +37,7 @@ pub struct PeerArguments {
 
 /// `ackmark peer`
 pub fn run(arguments: &PeerArguments) -> Result<Exit, Failure> {
+    super::directories::remove_leftovers(&arguments.data);
     let stop = signals::stop_flag()?;
     let workload =
         Workload::from_text(Path::new("peer"), SETTINGS).map_err(|error| Failure::usage(&error))?;

@@ -24,6 +24,7 @@ pub struct ProbeArguments {
 
 /// `ackmark probe`
 pub fn run(arguments: &ProbeArguments) -> Result<Exit, Failure> {
+    super::directories::remove_leftovers(&arguments.directory);
     let probe = environment::probe(&arguments.directory, arguments.with_fio)
         .map_err(|error| Failure::usage(&error))?;
     let text = if arguments.json { format!("{:#}\n", probe.to_json()) } else { probe.to_text() };

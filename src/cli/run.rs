@@ -22,7 +22,7 @@ use crate::types::{Engine, SystemKind};
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
 use super::workloads::Overrides;
-use super::{fetch_kafka, share, signals};
+use super::{directories, fetch_kafka, share, signals};
 
 /// Names all shipped workloads that begin with it.
 const EVENTS: &str = "isr-events";
@@ -137,7 +137,12 @@ fn measure(
         workload.cluster.set_zones(file.zones());
     }
     arguments.live.check(workload.cluster.brokers + workload.cluster.controllers)?;
-    folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
+    arguments
+        .data
+        .iter()
+        .chain(&workload.cluster.journal_directory)
+        .for_each(directories::remove_leftovers);
+    directories::prepare_out(&arguments.out, &workload.name)?;
     if cfg!(debug_assertions) {
         super::say("ackmark: debug build: figures are not valid; use a release build");
     }
@@ -236,6 +241,9 @@ pub(super) fn executable() -> Result<PathBuf, Failure> {
 /// Whose fault it is that a run gave nothing.
 pub fn failure(error: RunError) -> Failure {
     match error {
+        RunError::DataDirectory { ref directory, .. } if directory == Path::new(".") => {
+            Failure::unusable(format!("{}; name another with --data", with_sources(&error)))
+        }
         RunError::DataDirectory { .. } | RunError::Unfit(_) => Failure::usage(&error),
         RunError::Client(_)
         | RunError::Host(_)

@@ -1,10 +1,12 @@
-//! SIGINT, SIGTERM and SIGHUP: the first asks the run to stop and keep what it has, the second ends
-//! the process at once. Signals are taken on a thread of their own, so that it can give a terminal
-//! back.
+//! SIGINT, SIGTERM and SIGHUP: the first asks the run to stop and keep what it has, and one that
+//! comes over a second later ends the process at once. Signals are taken on a thread of their own,
+//! so that it can give a terminal back.
 
+use std::cell::OnceCell;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -16,6 +18,9 @@ use crate::measure::threads;
 use super::exit::Failure;
 
 const INTERRUPTED_STATUS: i32 = 130;
+/// Signals within this time of the first count as one. A closed terminal sends SIGHUP twice, from
+/// the shell and from the kernel, and systemd may follow SIGTERM with SIGHUP.
+const SAME_REQUEST: Duration = Duration::from_secs(1);
 
 /// SIGHUP came: what was a terminal takes no text any more.
 static HUNG_UP: AtomicBool = AtomicBool::new(false);
@@ -30,7 +35,7 @@ pub fn stop_flag() -> Result<Arc<AtomicBool>, Failure> {
     stop_flag_with(|| {})
 }
 
-/// As [`stop_flag`]; `before_exit` runs if a second signal ends the process.
+/// As [`stop_flag`]; `before_exit` runs if a later signal ends the process.
 pub fn stop_flag_with(before_exit: impl Fn() + Send + 'static) -> Result<Arc<AtomicBool>, Failure> {
     let stop = Arc::new(AtomicBool::new(false));
     let flag = stop.clone();
@@ -39,9 +44,11 @@ pub fn stop_flag_with(before_exit: impl Fn() + Send + 'static) -> Result<Arc<Ato
     if !is_ignored(SIGHUP) {
         stopping.push(SIGHUP);
     }
+    let first = OnceCell::new();
     on_each(&stopping, move |signal| {
+        let since_first = first.get_or_init(Instant::now).elapsed();
         HUNG_UP.fetch_or(signal == SIGHUP, Ordering::Relaxed);
-        if flag.swap(true, Ordering::Relaxed) {
+        if flag.swap(true, Ordering::Relaxed) && since_first > SAME_REQUEST {
             terminal::restore();
             before_exit();
             std::process::exit(INTERRUPTED_STATUS);

@@ -108,6 +108,7 @@ impl TortureArguments {
 
 /// `ackmark torture`
 pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
+    super::directories::remove_leftovers(&arguments.data);
     let stop = signals::stop_flag()?;
     let until = Instant::now() + Duration::from_secs(60 * arguments.minutes);
     let page_cache_loss = loop_disk::try_in(&arguments.data);

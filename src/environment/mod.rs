@@ -24,6 +24,7 @@ pub mod kernel;
 pub mod limits;
 pub(crate) mod monitor;
 pub mod oom;
+pub(crate) mod owned_folder;
 mod pace;
 mod pattern;
 pub mod probe;

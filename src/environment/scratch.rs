@@ -2,15 +2,15 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Sets two folders or trial files of one process apart.
-static NEXT: AtomicU64 = AtomicU64::new(0);
+use rustix::fs::{Access, access};
+
+use super::owned_folder::OwnedFolder;
 
 /// A folder that is removed with all it holds when this value goes, on success and on error.
 #[derive(Debug)]
 pub struct Scratch {
-    path: PathBuf,
+    folder: OwnedFolder,
 }
 
 /// The folder could not be made.
@@ -25,26 +25,30 @@ pub struct ScratchError {
 }
 
 impl Scratch {
-    /// Makes `ackmark-probe-PID` (or `ackmark-probe-PID-N`) inside `directory`.
+    /// Makes `ackmark-probe-PID-N` inside `directory`.
     pub fn create(directory: &Path) -> Result<Scratch, ScratchError> {
         let path = directory.join(format!("ackmark-probe-{}", suffix()));
-        match std::fs::create_dir(&path) {
-            Ok(()) => Ok(Scratch { path }),
+        match OwnedFolder::create(path) {
+            Ok(folder) => Ok(Scratch { folder }),
             Err(source) => Err(ScratchError { directory: directory.to_owned(), source }),
         }
     }
 
     /// The folder.
     pub fn path(&self) -> &Path {
-        &self.path
+        self.folder.path()
     }
 }
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // Nothing can be done about a failure here; the name says whose the folder was.
-        let _ = std::fs::remove_dir_all(&self.path);
+        self.folder.release();
     }
+}
+
+/// Checks that this process may create files in `directory`, without creating one.
+pub(crate) fn require_writable(directory: &Path) -> io::Result<()> {
+    Ok(access(directory.join("."), Access::WRITE_OK | Access::EXEC_OK)?)
 }
 
 /// A name for one small file in `directory` that its maker removes at once.
@@ -52,10 +56,7 @@ pub(super) fn trial_path(directory: &Path) -> PathBuf {
     directory.join(format!(".ackmark-trial-{}", suffix()))
 }
 
+/// Processes in different containers may have the same id, so a random number follows it.
 fn suffix() -> String {
-    let pid = std::process::id();
-    match NEXT.fetch_add(1, Ordering::Relaxed) {
-        0 => pid.to_string(),
-        number => format!("{pid}-{number}"),
-    }
+    format!("{}-{}", std::process::id(), rand::random::<u32>())
 }

@@ -14,7 +14,7 @@ use crate::config::cells::Block;
 use crate::config::workload::Workload;
 use crate::driver::error::DriverError;
 use crate::driver::schedule::RateError;
-use crate::environment::{Environment, FloorError};
+use crate::environment::{Environment, FloorError, owned_folder};
 use crate::measure::clock::BothClocks;
 use crate::results::method::UNBROKEN_RUN;
 use crate::results::schema;
@@ -266,9 +266,7 @@ fn run_in_folder(
     let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
     let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, measurements);
     let mut leftovers = objects.map(|mut objects| objects.clear()).unwrap_or_default();
-    if let Err(error) = std::fs::remove_dir_all(folder.path())
-        && folder.path().exists()
-    {
+    if let Err(error) = owned_folder::clear(folder.path()) {
         leftovers.push(format!("clean-up failed, {} remains: {error}", folder.path().display()));
     }
     // Show the warnings now, since a failed run has no result to carry them.

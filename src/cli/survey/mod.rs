@@ -12,11 +12,11 @@ use clap::Args;
 use self::flags::{NeedFlags, TuningFlags};
 use self::kafka::KafkaFlags;
 use super::exit::{Exit, Failure};
-use super::{print, run, say, signals};
+use super::{directories, print, run, say, signals};
 use crate::config::hosts::HostFile;
 use crate::config::units::{duration_from_str, show_duration};
 use crate::results::schema::RunResult;
-use crate::results::{folder, time};
+use crate::results::time;
 use crate::scenario::reason::with_sources;
 use crate::survey::need;
 use crate::survey::run::{BUDGETS, Options, Outcome, Request, SurveyError};
@@ -70,10 +70,18 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
     let interrupt = signals::stop_flag()?;
     let request = request(arguments)?;
     if arguments.dry_run {
+        directories::check_out(&arguments.out, stored::NAME)?;
         print(&survey::run::preview::preview(&request).map_err(failure)?)?;
         return Ok(Exit::Done);
     }
-    folder::prepare(&arguments.out, stored::NAME).map_err(|error| Failure::usage(&error))?;
+    request.directories.iter().for_each(directories::remove_leftovers);
+    request
+        .options
+        .settings
+        .get("journal_directory")
+        .into_iter()
+        .for_each(directories::remove_leftovers);
+    directories::prepare_out(&arguments.out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());
     let outcome = survey::run::run(&request, &interrupt, &say).map_err(failure)?;
     conclude(outcome, &arguments.out, &time, request.budget, interrupt.load(Ordering::Relaxed))

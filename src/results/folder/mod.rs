@@ -103,7 +103,7 @@ pub enum LoadError {
 pub fn prepare(out: &Path, name: &str) -> Result<(), WriteError> {
     let parent = out.join(name);
     fs::create_dir_all(&parent).map_err(failed("create", &parent))?;
-    let trial = parent.join(format!(".trial-{}", std::process::id()));
+    let trial = parent.join(format!(".trial-{}", uuid::Uuid::new_v4()));
     File::create(&trial).map_err(failed("write in", &parent))?;
     fs::remove_file(&trial).map_err(failed("remove", &trial))
 }

@@ -9,6 +9,7 @@ use crate::client::run_topics::RunTopics;
 use crate::config::hosts::HostFile;
 use crate::config::workload::{Fault, Workload};
 use crate::engine::uring;
+use crate::environment::owned_folder::OwnedFolder;
 use crate::environment::{
     DirectIoUnavailable, LimitFacts, NotEnoughSpace, UringUnavailable, direct_io,
     require_locked_memory, uring_available,
@@ -317,7 +318,7 @@ pub(crate) fn left_out(external: &External) -> Option<String> {
 }
 
 /// The run's own folder in the data directory, removed when the run is over.
-pub struct RunFolder(PathBuf);
+pub struct RunFolder(OwnedFolder);
 
 impl RunFolder {
     /// Creates the folder in `data_dir`.
@@ -329,18 +330,17 @@ impl RunFolder {
     }
 
     pub(crate) fn at(path: PathBuf) -> std::io::Result<RunFolder> {
-        std::fs::create_dir(&path).map(|()| RunFolder(path))
+        OwnedFolder::create(path).map(RunFolder)
     }
 
     /// The folder's path.
     pub fn path(&self) -> &Path {
-        &self.0
+        self.0.path()
     }
 }
 
 impl Drop for RunFolder {
     fn drop(&mut self) {
-        // If removal fails, the folder's name still identifies the run.
-        let _ = std::fs::remove_dir_all(&self.0);
+        self.0.release();
     }
 }

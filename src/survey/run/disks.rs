@@ -1,6 +1,5 @@
 //! The data directories of a survey: their facts, their own speed, and deleting what rounds leave.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use crate::environment::host_facts::{HostFacts, Space, kernel_id};
 use crate::environment::monitor::Directory;
 use crate::environment::scratch::Scratch;
 use crate::environment::sequential::Sequential;
-use crate::environment::{direct_io, drop_cached, write_back};
+use crate::environment::{direct_io, drop_cached, owned_folder, write_back};
 use crate::results::measured::latency;
 use crate::scenario::interference::Interference;
 use crate::scenario::remote::SharedHosts;
@@ -227,13 +226,7 @@ impl Disks {
     /// Empties `folders`, the probe's and the hosts', and waits for the file systems.
     pub(super) fn delete(&self, folders: impl Iterator<Item = PathBuf>) -> Result<(), SurveyError> {
         for folder in folders.chain(self.scratch.iter().map(|scratch| scratch.path().to_owned())) {
-            for path in
-                fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
-            {
-                let removed =
-                    if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
-                removed.map_err(|error| SurveyError::Delete(path, error))?;
-            }
+            owned_folder::clear(&folder).map_err(|error| SurveyError::Delete(folder, error))?;
         }
         self.hosts.as_ref().map_or(Ok(()), SharedHosts::delete)?;
         self.write_back()
