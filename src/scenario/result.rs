@@ -15,6 +15,7 @@ use crate::results::readers::{self, ReadersMeasured};
 use crate::results::storage::Storage;
 use crate::results::sweeps::{Saturation, mode, sweeps};
 use crate::results::{described, outages, schema, stalls, time};
+use crate::system::child::ChildError;
 use crate::types::BrokerId;
 
 use super::audit;
@@ -55,6 +56,8 @@ pub(crate) struct Measurements {
     saturations: Vec<(Cell, Saturation)>,
     /// Per cell: why a repeat is missing.
     pub(crate) failures: Vec<Option<String>>,
+    /// How the first node ended that was not asked to. It may have cost no cell a repeat.
+    pub(crate) death: Option<String>,
     /// Why syncs in the data directory may not reach stable storage, if there is doubt.
     pub(crate) power_loss_doubt: Option<String>,
     /// The latest reading of each broker's clock.
@@ -78,11 +81,19 @@ impl Measurements {
             readers: vec![Vec::new(); cells],
             saturations: Vec::new(),
             failures: vec![None; cells],
+            death: None,
             power_loss_doubt: None,
             clocks: Vec::new(),
             samples_threads: false,
             method: None,
             warnings: Vec::new(),
+        }
+    }
+
+    /// Keeps `error` if it is a node's own end. A lost connection only costs a repeat.
+    pub(crate) fn note_death(&mut self, error: &ChildError) {
+        if matches!(error, ChildError::Ended { .. }) && !error.is_connection_lost() {
+            self.death.get_or_insert_with(|| error.to_string());
         }
     }
 
@@ -228,15 +239,17 @@ impl Measurements {
             run_id: origin.run_id.to_owned(),
             started_at: time::rfc3339(started.0),
             wall_time_s: (started.1.elapsed().as_secs_f64() * 1e3).round() / 1e3,
-            status: match (interrupted, partial) {
+            status: match (interrupted || self.death.is_some(), partial) {
                 (false, None) => schema::Status::Complete,
                 (true, _) | (_, Some(_)) => schema::Status::Partial,
             },
             status_reason: match interrupted {
                 true => Some(schema::INTERRUPTED.to_owned()),
-                false => partial.and_then(|cell| {
-                    Some(format!("{}: {}", cell.name, cell.status_reason.as_deref()?))
-                }),
+                false => partial
+                    .and_then(|cell| {
+                        Some(format!("{}: {}", cell.name, cell.status_reason.as_deref()?))
+                    })
+                    .or_else(|| self.death.clone()),
             },
             environment: self.devices.added_to(environment.to_json()),
             floors: floors.to_json(),

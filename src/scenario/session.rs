@@ -13,6 +13,7 @@ use crate::measure::clock::BothClocks;
 use crate::results::measured::Measured;
 use crate::results::method::{STANDING_TOPIC, UNBROKEN_RUN};
 use crate::results::schema::RunResult;
+use crate::system::embedded::ClusterError;
 use crate::system::hosts::Hosts;
 pub(crate) use crate::system::kafka::Jars;
 use crate::types::DurabilityMode;
@@ -24,7 +25,7 @@ use super::load::slices::Slices;
 pub(crate) use super::load::slices::{Cutoff, Method};
 use super::observe::floors::RunFloors;
 use super::observe::machine::MachineUse;
-use super::plan::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
+use super::plan::subject::{LaunchOptions, RunFolder, Subject};
 use super::plan::{engines, space};
 use super::progress::Progress;
 use super::reason::with_sources;
@@ -48,19 +49,19 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Checks that `workload` can run here or on `hosts` and has room, without starting anything.
+    /// Checks that `workload` can run here or on `hosts`, without starting anything. Space is
+    /// left to the caller, which deletes the data of its sessions.
     pub(crate) fn check(
         workload: &Workload,
         launch: &LaunchOptions,
         hosts: Option<&SharedHosts>,
     ) -> Result<(), RunError> {
         let Some(SharedHosts { file, hosts, .. }) = hosts else {
-            return Ok(launch.check(workload)?);
+            return Ok(launch.check_support(workload)?);
         };
         LaunchOptions { hosts: Some(file.clone()), ..launch.clone() }.check(workload)?;
         hosts.reserve(&workload.cluster, &AtomicBool::new(false))?;
-        let bytes = workload.planned_bytes();
-        Ok(space::require((launch, Some(hosts)), workload, bytes).map_err(UnfitError::from)?)
+        Ok(())
     }
 
     pub(crate) fn open(
@@ -105,6 +106,9 @@ impl Session {
         let repeat = self.repeats;
         let machine = self.measurements.machine.clone();
         let outcome = self.run_blocks(stop);
+        if let Err(RunError::Cluster(ClusterError::Child(error))) = &outcome {
+            self.measurements.note_death(error);
+        }
         let is_kept = self.has_wrong_data() || self.slices.method.keeps_partial;
         if stop.load(Ordering::Relaxed) && !is_kept {
             self.discard(machine);
@@ -214,6 +218,11 @@ impl Session {
         self.with_run(&AtomicBool::new(false), |run| {
             standing.into_iter().for_each(|cluster| run.stop_cluster(cluster));
         });
+    }
+
+    /// How the first node ended that was not asked to.
+    pub(crate) fn death(&self) -> Option<&str> {
+        self.measurements.death.as_deref()
     }
 
     /// Each cell with its repeats so far.

@@ -17,6 +17,7 @@ mod figure;
 mod findings;
 mod judge;
 mod limit;
+mod memory;
 pub(crate) mod need;
 pub(crate) mod outage;
 pub(crate) mod page;

@@ -13,6 +13,8 @@ pub(super) const RECORD_BYTES: f64 = 1024.0;
 const SLOW_DISK_BYTES_PER_S: f64 = 25e6;
 /// Roughly the most that one shard copies into the page cache.
 const SHARD_BYTES_PER_S: f64 = 1e9;
+/// Derived: in this much free space, the logs of a shard get segments of 4 MiB at full speed.
+const SHARD_FREE_BYTES: u64 = 1_500_000_000;
 /// The page cache is offered at most this multiple of the disk's speed, because the write-back after
 /// a run cannot be interrupted.
 const WRITE_BACK_FACTOR: f64 = 1.5;
@@ -127,7 +129,8 @@ impl Plan {
         // kernel. The shards get the rest, except efficiency cores.
         let threads = sizes.driver_threads.map_or((cores / 7).clamp(1, 32), u32::from);
         let spare = cores.saturating_sub(2 + 2 * threads).min(host.fast_cores) / REPLICAS;
-        let own_shards = u64::from(spare).min(host.memory_bytes >> 31).clamp(1, 32) as u8;
+        let room = (host.memory_bytes >> 31).min(host.free_bytes / SHARD_FREE_BYTES);
+        let own_shards = u64::from(spare).min(room).clamp(1, 32) as u8;
         let shards = sizes.shards.unwrap_or(own_shards);
         let has_room_for = host.free_bytes as f64 / (3.0 * f64::from(REPLICAS));
         let bearable = (WRITE_BACK_FACTOR * host.disk_bytes_per_s)

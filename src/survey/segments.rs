@@ -11,7 +11,7 @@ pub(super) const MIB: u64 = 1 << 20;
 /// A workload may start on a volume that is half full, so its paced runs take a third of the space.
 pub(super) const SPACE_DIVISOR: u64 = 3;
 /// Beside what it retains, a log has its oldest segment, its active one and the prepared next one.
-const SPARE_SEGMENTS: u64 = 3;
+pub(super) const SPARE_SEGMENTS: u64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogSizes {

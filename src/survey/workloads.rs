@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::budget::warm_up_s;
 use super::judge::BACKLOG_S_MIN;
+use super::memory::Clusters;
 use super::need::Need;
 use super::outage::{LEAD_MS, Outage};
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
@@ -12,6 +13,8 @@ use super::segments::{self, LogSizes, MIB, SPACE_DIVISOR};
 use super::settings::is_of_load;
 use super::stored::Record;
 use super::system::{JAVA_BATCH, JAVA_IN_FLIGHT, System};
+use crate::config::units::{self, Scalar};
+use crate::config::workload::Cluster;
 use crate::scenario::session::{Cutoff, Method};
 use crate::types::DurabilityMode::{self, Direct, DirectDsync, DirectFsync, Fsync, PageCache};
 
@@ -82,6 +85,7 @@ pub(super) struct Site {
     /// The modes that the disks support.
     pub(super) modes: Vec<DurabilityMode>,
     pub(super) free_bytes: u64,
+    pub(super) memory_bytes: u64,
     /// The measured length of each unbroken run.
     pub(super) run_s: f64,
 }
@@ -231,6 +235,7 @@ impl Part {
                 None,
             ) => {}
         }
+        file.fit_memory(self, site);
         let File {
             mut keys, fixed, matrix, faults, partitions, threads, warmup_ms, duration, ..
         } = file;
@@ -321,6 +326,19 @@ impl<'a> File<'a> {
         }
         self.set("segment_bytes", format!("{}MiB", sizes.segment_bytes / MIB));
         self.set("retention_bytes", format!("{}MiB", sizes.retention_bytes / MIB));
+    }
+
+    /// Lowers `memory_bytes_max` if the clusters of `part` would not fit the site with it.
+    fn fit_memory(&mut self, part: Part, site: &Site) {
+        let number = |key: &str| units::size(&Scalar::Text(self.keys.get(key)?.clone())).ok();
+        let shards = number("shards").unwrap_or(1);
+        let wanted =
+            number("memory_bytes_max").unwrap_or(Cluster::memory_bytes_max().default as u64);
+        let clusters = Clusters::of(part, site.modes.len(), shards, &self.partitions);
+        let most = clusters.pool_bytes_max(site.memory_bytes);
+        if most < wanted {
+            self.set("memory_bytes_max", units::show_size(most));
+        }
     }
 
     /// Retains two segments of a load without a schedule.

@@ -180,8 +180,11 @@ pub(super) fn failure(error: SurveyError) -> Failure {
         | SurveyError::NoDirectory(_)
         | SurveyError::Workload(_)
         | SurveyError::NoDirect(..)
+        | SurveyError::Room(_)
         | SurveyError::ProbeWear(_)
         | SurveyError::Wear(..) => Failure::usage(&error),
-        SurveyError::Probe(_) | SurveyError::Delete(..) => Failure::failed(&error),
+        SurveyError::Node(_) | SurveyError::Probe(_) | SurveyError::Delete(..) => {
+            Failure::failed(&error)
+        }
     }
 }

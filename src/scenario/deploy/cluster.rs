@@ -19,6 +19,7 @@ use crate::scenario::plan::space;
 use crate::scenario::plan::subject::{LaunchOptions, UnfitError};
 use crate::scenario::run::RunError;
 use crate::system::System;
+use crate::system::child::ChildError;
 use crate::system::embedded::{Cluster, Plan};
 use crate::system::hosts::{Hosts, prefix};
 use crate::system::layout::mirrored;
@@ -177,8 +178,16 @@ impl<'a> Run<'a> {
     }
 
     /// Stops a cluster and adds its ISR events to the measurements.
-    pub(crate) fn stop_cluster(&mut self, it: RunningCluster) {
+    pub(crate) fn stop_cluster(&mut self, mut it: RunningCluster) {
+        if let Err(error) = it.system.check_running() {
+            self.measurements.note_death(&error);
+        }
         let mut complaints = it.system.stop();
+        // A node can also be killed while it stops. Under faults, that may have been asked for.
+        if self.settings.workload.faults.is_empty() && self.measurements.death.is_none() {
+            self.measurements.death =
+                complaints.iter().find(|complaint| ChildError::tells_of_kill(complaint)).cloned();
+        }
         if let Some(hosts) = &it.hosts {
             complaints
                 .extend(hosts.fetch_events(&it.folder, self.settings.workload.cluster.brokers));

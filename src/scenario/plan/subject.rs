@@ -126,8 +126,18 @@ impl LaunchOptions {
     /// # Errors
     /// [`UnfitError`], naming the directory and what is missing.
     pub(crate) fn check(&self, workload: &Workload) -> Result<(), UnfitError> {
+        self.check_support(workload)?;
+        // The space of hosts is checked once they are connected.
+        if self.hosts.is_none() {
+            super::space::require((self, None), workload, workload.planned_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Makes the checks of [`LaunchOptions::check`] other than for space.
+    pub(crate) fn check_support(&self, workload: &Workload) -> Result<(), UnfitError> {
         if self.hosts.is_some() {
-            // Space is checked once the hosts are connected; a node reports what else it lacks.
+            // A remote node reports what it lacks.
             check_hosts(workload)?;
             if !uring::is_denied() {
                 uring_available(1)?;
@@ -149,7 +159,7 @@ impl LaunchOptions {
                 direct_io(directory).map_err(direct)?;
             }
         }
-        Ok(super::space::require((self, None), workload, workload.planned_bytes())?)
+        Ok(())
     }
 
     /// All local data directories, in order.

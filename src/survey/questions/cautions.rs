@@ -25,12 +25,21 @@ const URGENT: [&str; 8] = [
     "idle states",
 ];
 
+/// Begins the note on the error that ended a survey, which the screen always shows.
+pub(in crate::survey) const ENDED_EARLY: &str = "ended early";
+
 /// The share of disturbed slices from which the screen says so.
 const DISTURBED_SHARE_NOTED: f64 = 0.1;
 
 /// The cautions that belong on the screen, in few words, the most important first.
 pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
     let mut cautions = grave(survey);
+    if let Some(index) = cautions.iter().position(|caution| caution.starts_with(ENDED_EARLY)) {
+        // The page has the last words of a node, which follow the first line.
+        let ending = cautions.remove(index);
+        cautions
+            .insert(0, ending.lines().next().unwrap_or_default().trim_end_matches(':').to_owned());
+    }
     let cells = || survey.results.iter().flat_map(|result| &result.cells);
     let all =
         Vec::from_iter(cells().flat_map(|cell| &cell.repeats).map(|repeat| &repeat.contamination));

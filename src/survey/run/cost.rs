@@ -52,7 +52,12 @@ pub(super) fn guess(workload: &Workload, method: Method, peak_bytes_per_s: f64) 
 
 /// How many records make all replicas write `bytes` when batches are full.
 pub(super) fn records_within(bytes: f64, record_bytes: u32) -> f64 {
-    bytes / f64::from(REPLICAS) / (f64::from(record_bytes) + FRAMING_BYTES)
+    bytes / bytes_of(1.0, record_bytes)
+}
+
+/// What all replicas write for so many `records` when batches are full.
+pub(super) fn bytes_of(records: f64, record_bytes: u32) -> f64 {
+    records * f64::from(REPLICAS) * (f64::from(record_bytes) + FRAMING_BYTES)
 }
 
 /// The most that the logs of one repeat keep on the disks.

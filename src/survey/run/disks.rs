@@ -7,6 +7,7 @@ use super::{Request, SurveyError};
 use crate::environment::bare_writer::BareLoad;
 use crate::environment::host_facts::{HostFacts, Space, kernel_id};
 use crate::environment::monitor::Directory;
+use crate::environment::owned_folder::Leftover;
 use crate::environment::scratch::Scratch;
 use crate::environment::sequential::Sequential;
 use crate::environment::{direct_io, drop_cached, owned_folder, write_back};
@@ -22,6 +23,8 @@ pub(super) const ALL_REPLICAS: [usize; REPLICAS as usize] = [0, 1, 2];
 pub(super) const PROBE_LENGTH: Duration = Duration::from_millis(400);
 /// The length of each of the three probes of the sync rate, of which the fastest counts.
 const SYNC_PROBE_LENGTH: Duration = Duration::from_millis(120);
+/// Derived: the 18 files of those probes then reserve a seventh of the free space at most.
+const SYNC_PROBE_SPACE_DIVISOR: u64 = 128;
 /// What a follower fetches of a partition at once.
 const WRITE_BYTES: u64 = 1 << 20;
 const BLOCK_BYTES: u64 = 4096;
@@ -44,6 +47,8 @@ pub(super) struct Disks {
     pub(super) written_bytes: f64,
     /// The most that one probe may write.
     pub(super) probe_bytes_max: f64,
+    /// The free space before the first probe.
+    room_bytes: u64,
 }
 
 impl Disks {
@@ -71,12 +76,14 @@ impl Disks {
             no_direct: None,
             written_bytes: 0.0,
             probe_bytes_max: PROBE_BYTES_MIN,
+            room_bytes: u64::MAX,
         }
     }
 
-    /// Gives each probe its share of the survey's cap on writes.
+    /// Gives each probe its share of the survey's cap on writes, and of the free space.
     pub(super) fn limit_probes(&mut self, cap_bytes: f64) {
         self.probe_bytes_max = (PROBE_SHARE * cap_bytes).max(PROBE_BYTES_MIN);
+        self.room_bytes = self.free_bytes();
     }
 
     /// Brokers take the directories in turn.
@@ -113,6 +120,15 @@ impl Disks {
             None => self.of_replicas().filter_map(|path| Some(Space::of(path)?.free_bytes)).min(),
         };
         least.unwrap_or(u64::MAX)
+    }
+
+    /// What [`Disks::free_bytes`] is on this machine once the files of killed runs are removed.
+    pub(super) fn free_bytes_without_leftovers(&self) -> u64 {
+        let of_directory = |path: &Path| {
+            let left: u64 = Leftover::all_in(path).iter().map(Leftover::bytes).sum();
+            Some(Space::of(path)?.free_bytes.saturating_add(left))
+        };
+        self.of_replicas().filter_map(of_directory).min().unwrap_or(u64::MAX)
     }
 
     /// The host and the data directory of each replica.
@@ -165,7 +181,14 @@ impl Disks {
     ) -> Result<Vec<f64>, SurveyError> {
         // The file system's journal writes a few blocks for each small sync.
         let own_share = write_bytes as f64 / (write_bytes + 4 * BLOCK_BYTES) as f64;
-        let bytes_max = (own_share * self.probe_bytes_max) as u64 / u64::from(REPLICAS);
+        let mut bytes_max = (own_share * self.probe_bytes_max) as u64 / u64::from(REPLICAS);
+        if write_bytes == BLOCK_BYTES {
+            bytes_max = bytes_max.min(self.room_bytes / SYNC_PROBE_SPACE_DIVISOR);
+        }
+        // A deletion can stall the drive, so the probes' files stay until space is short.
+        if self.free_bytes() < self.room_bytes / 2 {
+            self.delete(std::iter::empty())?;
+        }
         let probe = Sequential { mode, writers_per_replica, write_bytes, length, bytes_max };
         self.write_back()?;
         let written = match &self.hosts {

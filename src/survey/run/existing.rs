@@ -55,7 +55,8 @@ impl PlannedVerdict {
             f64::from(record.replicas()) * stored_bytes_per_s(need, record.partitions());
         let run_s = budget.run_s(Step::Need, 1, run_bytes_per_s).unwrap_or(VERDICT_S_MIN);
         feasible::admits(&mut record, need, run_s, WriteCap { bytes: cap_bytes, run_bytes_per_s });
-        let site = Site { modes: ALL_MODES.into(), free_bytes: u64::MAX, run_s };
+        let site =
+            Site { modes: ALL_MODES.into(), free_bytes: u64::MAX, memory_bytes: u64::MAX, run_s };
         let text = Part::Need.toml(&record, &site, 1);
         let workload = Workload::from_text(Path::new("drive"), &text)?;
         let bytes = run_bytes_per_s * cost::load_s(&workload);

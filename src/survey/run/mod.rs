@@ -6,6 +6,7 @@ pub(crate) mod existing;
 pub(super) mod feasible;
 mod machines;
 pub(crate) mod preview;
+mod room;
 mod steps;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ use super::drive::Drive;
 use super::need::Need;
 use super::outage::Outage;
 use super::plan::{Host, Plan, REPLICAS, Sizes};
+use super::questions::cautions::ENDED_EARLY;
 use super::schedule::{Cost, Schedule, Step};
 use super::stored::{Record, Survey};
 use super::summary::number;
@@ -105,6 +107,10 @@ pub(crate) enum SurveyError {
     ProbeWear(f64),
     #[error("{}: must be an existing directory", .0.display())]
     NoDirectory(PathBuf),
+    #[error("this survey {0}: {advice}", advice = .0.advice())]
+    Room(room::Shortage),
+    #[error("{0}")]
+    Node(String),
     #[error("cannot write to the data directories")]
     Probe(#[source] io::Error),
     #[error("cannot delete {}", .0.display())]
@@ -135,6 +141,7 @@ pub(crate) fn run(
 ) -> Result<Outcome, SurveyError> {
     let (started, started_at) = (Instant::now(), time::rfc3339(SystemTime::now()));
     let options = &request.options;
+    preview::check(request)?;
     let mut disks = Disks::open(request)?;
     // A mode that is missing is refused before the probes write.
     modes(options.need.as_ref(), &disks)?;
@@ -146,8 +153,11 @@ pub(crate) fn run(
     let mut runner = Runner { request, interrupt, say, started, steps };
     let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
+    // The signal that interrupts a survey may have reached its nodes too.
+    let death = runner.steps.check_nodes().err().filter(|_| !interrupt.load(Ordering::Relaxed));
+    let error = death.or(error);
     let notes = &mut runner.steps.record.notes;
-    notes.extend(error.iter().map(|error| format!("ended early: {}", with_sources(error))));
+    notes.extend(error.iter().map(|error| format!("{ENDED_EARLY}: {}", with_sources(error))));
     if interrupt.load(Ordering::Relaxed) {
         notes.push("interrupted: only finished rounds are included".to_owned());
     }
@@ -202,7 +212,12 @@ fn plan<'a>(
         let speeds = record.drive.bytes_per_s().zip(earlier.drive.bytes_per_s());
         record.plan = record.plan.with_loads_of(loads, speeds.map(|(own, other)| own / other));
     }
-    let site = Site { modes, free_bytes: host.free_bytes, run_s: VERDICT_S_MIN };
+    let site = Site {
+        modes,
+        free_bytes: host.free_bytes,
+        memory_bytes: host.memory_bytes,
+        run_s: VERDICT_S_MIN,
+    };
     Ok(Steps::new(request, disks, site, record, budget, peak))
 }
 
@@ -247,6 +262,9 @@ impl Runner<'_> {
 
         let all = Vec::from_iter(singles.iter().copied().chain(schedule.steps()));
         self.steps.check_locked_memory(&all)?;
+        self.steps.check_room(&all).map_err(SurveyError::Room)?;
+        let cuts = self.steps.cuts(&all);
+        self.steps.record.notes.extend(cuts);
         for &step in &all {
             match self.steps.check(step) {
                 // A verdict does not depend on the rounds.
@@ -310,7 +328,7 @@ impl Runner<'_> {
             show_duration(self.request.budget),
             number(expected / 1e9),
             number(self.steps.budget.total.bytes / 1e9),
-            number(occupied.min(expected) / 1e9),
+            number(occupied.min(expected).min(self.steps.site.free_bytes as f64) / 1e9),
         )
     }
 

@@ -1,4 +1,4 @@
-//! `survey --dry-run`: the plan for this machine, made without writing anything.
+//! The plan for this machine, made and checked without writing anything. `--dry-run` prints it.
 
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
@@ -12,10 +12,11 @@ use crate::environment::cpu::placement::Placement;
 use crate::environment::cpu::topology::Core;
 use crate::environment::host_facts::HostFacts;
 use crate::environment::monitor::Directory;
+use crate::environment::scratch::{ScratchError, require_writable};
 use crate::report::document::{self, Block};
 use crate::survey::drive::{Drive, Sample};
-use crate::survey::plan::{Plan, REPLICAS};
-use crate::survey::schedule::Step;
+use crate::survey::plan::{Host, Plan, REPLICAS};
+use crate::survey::schedule::{Schedule, Step};
 use crate::survey::segments;
 use crate::survey::summary::number;
 
@@ -27,15 +28,10 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     if let Some(missing) = directories.iter().find(|directory| !directory.is_dir()) {
         return Err(SurveyError::NoDirectory(missing.clone()));
     }
-    let mut disks = Disks::unopened(directories.clone());
-    let devices = disks.devices()?.len();
-    disks.limit_probes(write_cap(options, devices)?);
-    let (facts, (drive, assumption)) = ([HostFacts::size()], assumed_drive(request, devices));
-    let host = machines::describe(&facts, disks.free_bytes(), &drive, options);
-    let steps = plan(request, disks, (&host, drive), devices, String::new())?;
-    steps.budget.steps.iter().try_for_each(|step| steps.parse(*step))?;
-
-    let (plan, topology) = (steps.record.plan, &facts[0].topology);
+    let facts = HostFacts::size();
+    let Draft { mut runner, schedule, all, host, assumption } = draft(request, &facts)?;
+    let steps = &runner.steps;
+    let (plan, devices, topology) = (steps.record.plan, steps.record.devices, &facts.topology);
     let is_pinned = options.settings.get("pin").map_or(plan.pin, |value| value == "true");
     let sizes = [
         ("usable cores", format!("{} ({} CPUs)", host.cores, host.cpus)),
@@ -50,12 +46,14 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     ];
     let sizes = Block::Labelled(sizes.map(|(name, value)| (name.to_owned(), value)).into());
 
-    let interrupt = &AtomicBool::new(false);
-    let mut runner = Runner { request, interrupt, say: &|_| {}, started: Instant::now(), steps };
-    let schedule = runner.fit_writes();
-    let (first, last) = (runner.planned(&Step::FIRST), runner.planned(&Step::LAST));
-
-    let all = [first, schedule.steps().collect(), last].concat();
+    let mut warnings = [steps.cuts(&all), topology.warnings(is_pinned)].concat();
+    warnings.extend(all.iter().filter_map(|step| {
+        let shortage = steps.shortage(*step)?;
+        Some(format!("at that speed there is no room for {}: it {shortage}", step.label()))
+    }));
+    if options.need.is_none() && schedule.missing_bytes() > 0.0 {
+        warnings.push("at that speed --max-write is too little".to_owned());
+    }
     let cost = |step: &Step| {
         let cost = schedule.expected(*step).unwrap_or_else(|| runner.steps.guess(*step));
         format!("{}: {:.0} s, {} GB", step.label(), cost.seconds, number(cost.bytes / 1e9))
@@ -65,9 +63,54 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
         Block::section("CPUs", vec![roles(&plan, is_pinned, &topology.cores)]),
         Block::section("Measurements", vec![Block::List(all.iter().map(cost).collect())]),
         Block::paragraph(format!("{} {assumption}", runner.cost(&schedule, &all))),
-        Block::Warnings(topology.warnings(is_pinned)),
+        Block::Warnings(warnings),
     ];
+    runner.steps.check_locked_memory(&all)?;
+    // Only a trial write can check O_DIRECT.
+    runner.steps.site.modes.retain(|mode| !mode.is_direct());
+    all.iter().try_for_each(|step| runner.steps.check(*step))?;
     Ok(document::text(&blocks, document::WIDTH))
+}
+
+/// Refuses a survey that lacks permission, space or memory on this machine, before it writes.
+pub(super) fn check(request: &Request) -> Result<(), SurveyError> {
+    match request.options.hosts {
+        Some(_) => Ok(()),
+        None => draft(request, &HostFacts::size()).map(drop),
+    }
+}
+
+/// A survey as it would be planned for the assumed drive.
+struct Draft<'a> {
+    runner: Runner<'a>,
+    schedule: Schedule,
+    all: Vec<Step>,
+    host: Host,
+    assumption: String,
+}
+
+fn draft<'a>(request: &'a Request, facts: &HostFacts) -> Result<Draft<'a>, SurveyError> {
+    static NEVER: AtomicBool = AtomicBool::new(false);
+    let Request { directories, options, .. } = request;
+    for directory in directories {
+        require_writable(directory)
+            .map_err(|source| ScratchError { directory: directory.clone(), source })?;
+    }
+    let mut disks = Disks::unopened(directories.clone());
+    let devices = disks.devices()?.len();
+    disks.limit_probes(write_cap(options, devices)?);
+    let (drive, assumption) = assumed_drive(request, devices);
+    let free_bytes = disks.free_bytes_without_leftovers();
+    let host = machines::describe(std::slice::from_ref(facts), free_bytes, &drive, options);
+    let steps = plan(request, disks, (&host, drive), devices, String::new())?;
+    steps.budget.steps.iter().try_for_each(|step| steps.parse(*step))?;
+    let mut runner =
+        Runner { request, interrupt: &NEVER, say: &|_| {}, started: Instant::now(), steps };
+    let schedule = runner.fit_writes();
+    let (first, last) = (runner.planned(&Step::FIRST), runner.planned(&Step::LAST));
+    let all = [first, schedule.steps().collect(), last].concat();
+    runner.steps.check_room(&all).map_err(SurveyError::Room)?;
+    Ok(Draft { runner, schedule, all, host, assumption })
 }
 
 /// The drive that the plan is made for, and a sentence that says so.

@@ -49,7 +49,7 @@ const WARM_UP_BYTES_SHARE: f64 = 0.1;
 const BARE_EVERY: usize = 3;
 
 pub(super) struct Steps<'a> {
-    request: &'a Request,
+    pub(super) request: &'a Request,
     /// Before the disks, so that the nodes end before their folders are removed.
     sessions: BTreeMap<Part, Open>,
     pub(super) disks: Disks,
@@ -110,7 +110,7 @@ impl<'a> Steps<'a> {
         step.parts().iter().copied().filter(has_mode).collect()
     }
 
-    fn workloads(&self, step: Step, site: &Site) -> Vec<(Part, Workload)> {
+    pub(super) fn workloads(&self, step: Step, site: &Site) -> Vec<(Part, Workload)> {
         let valid = |part| Some((part, self.workload(part, site).ok()?));
         self.parts(step, site).into_iter().filter_map(valid).collect()
     }
@@ -138,7 +138,7 @@ impl<'a> Steps<'a> {
             .filter(|seconds| step != Step::Preset || *seconds >= least_s / 2.0)
     }
 
-    fn site_of(&self, step: Step) -> Site {
+    pub(super) fn site_of(&self, step: Step) -> Site {
         Site { run_s: self.run_s(step).unwrap_or(self.site.run_s), ..self.site.clone() }
     }
 
@@ -302,6 +302,12 @@ impl<'a> Steps<'a> {
         self.sessions.values_mut().for_each(|open| open.session.stop_clusters());
     }
 
+    /// Fails if a node has ended unasked, even one that was idle or whose slice was discarded.
+    pub(super) fn check_nodes(&self) -> Result<(), SurveyError> {
+        let death = self.sessions.values().find_map(|open| open.session.death());
+        death.map_or(Ok(()), |how| Err(SurveyError::Node(how.to_owned())))
+    }
+
     pub(super) fn delete(&mut self) -> Result<(), SurveyError> {
         self.stop_clusters();
         let (started, writing) = (Instant::now(), self.deleted_at.elapsed());
@@ -318,8 +324,12 @@ impl<'a> Steps<'a> {
         stop: &AtomicBool,
         say: &dyn Fn(&str),
     ) -> Result<bool, SurveyError> {
+        self.check_nodes()?;
         if step == Step::Throughput {
             self.probe_modes()?;
+        }
+        if !self.make_room(step, 0)? {
+            return Ok(false);
         }
         for part in
             self.parts(step, &self.site).into_iter().take_while(|_| !stop.load(Ordering::Relaxed))
@@ -440,13 +450,16 @@ impl<'a> Steps<'a> {
             );
             let next = Ladder::new(&need, slices, self.written_back(mode, peak_per_s)).next_per_s();
             let left = cost::records_within(self.bytes_left(), need.record_bytes);
-            let Some((rate, open)) = next.zip(self.sessions.get_mut(&Part::Search)) else {
+            let Some((rate, open)) = next.zip(self.sessions.get(&Part::Search)) else {
                 continue;
             };
             // Padding may double what the records take.
-            if 2.0 * rate as f64 * cost::load_s(&open.workload) > left {
+            let records = 2.0 * rate as f64 * cost::load_s(&open.workload);
+            let bytes = cost::bytes_of(records, need.record_bytes) as u64;
+            if records > left || !self.make_room(Step::Search, bytes)? {
                 continue;
             }
+            let Some(open) = self.sessions.get_mut(&Part::Search) else { continue };
             has_tried = true;
             if let Some(measured) = open.session.trial(mode, rate, stop)? {
                 self.trial_bytes += cost::written_bytes(&open.workload, mode, &measured);

@@ -44,7 +44,10 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
         top.clone() + &document::text(&[Block::Warnings(shown)], WIDTH)
     };
     let mut screens = (1..=cautions.len()).rev().map(with_cautions);
-    screens.find(|screen| screen.lines().count() <= LINES_MAX).unwrap_or_else(|| with_cautions(0))
+    let least = cautions.first().is_some_and(|first| first.starts_with(cautions::ENDED_EARLY));
+    screens
+        .find(|screen| screen.lines().count() <= LINES_MAX)
+        .unwrap_or_else(|| with_cautions(least.into()))
 }
 
 /// Every answer with its tables and method.

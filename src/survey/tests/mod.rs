@@ -87,7 +87,12 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
         let first = plan;
         plan.calibrate(12_345.0);
         assert_eq!(plan, first);
-        let site = Site { modes: MODES.into(), free_bytes: 1 << 36, run_s: budget_s as f64 / 2.0 };
+        let site = Site {
+            modes: MODES.into(),
+            free_bytes: 1 << 36,
+            memory_bytes: 1 << 40,
+            run_s: budget_s as f64 / 2.0,
+        };
         let settings = [
             ("commit_delay", "5ms"),
             ("arrival", "poisson"),
@@ -516,6 +521,17 @@ fn cautions_that_do_not_fit_the_screen_are_counted() {
     let mut survey = sliced(|_, _| {});
     survey.record.notes = vec!["a note".to_owned(); 30];
     assert!(screen_of(&survey).ends_with("more on the page\n"));
+}
+
+#[test]
+fn what_ended_a_survey_is_on_the_screen_however_full_that_is() {
+    let mut survey = sliced(|_, _| {});
+    survey.record.notes = vec!["a note".to_owned(); 30];
+    survey
+        .record
+        .notes
+        .push(format!("ended early: broker-2 was ended{}", "\nits words".repeat(300)));
+    assert_says(&survey, &["! ended early: broker-2 was ended"]);
 }
 
 #[test]

@@ -30,7 +30,8 @@ fn sized(mut survey: Survey, partitions: u32, segment_mib: u64, megabytes: f64) 
 #[test]
 fn paced_runs_have_the_users_segments_however_short_they_are() {
     let mut record = verdict("fsync", 0, 1).record;
-    let site = Site { modes: MODES.into(), free_bytes: 20 << 30, run_s: 10.0 };
+    let site =
+        Site { modes: MODES.into(), free_bytes: 20 << 30, memory_bytes: 1 << 40, run_s: 10.0 };
     for size in ["64MiB", "1GiB"] {
         for part in [Part::Need, Part::OtherModes, Part::HalfTails, Part::LightTails] {
             let text = part.toml(&record, &site, 1);

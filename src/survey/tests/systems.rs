@@ -89,7 +89,8 @@ fn kafkas_rolls_are_bounded_until_its_logs_have_filled_a_segment() {
 #[test]
 fn kafka_and_its_control_get_the_java_producers_defaults_and_equal_segments() {
     let record = on(System::Kafka, "page-cache", 0, ClientView::default()).record;
-    let site = Site { modes: MODES.into(), free_bytes: 1 << 36, run_s: 20.0 };
+    let site =
+        Site { modes: MODES.into(), free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
     for (part, system) in [(Part::Need, SystemKind::Kafka), (Part::Control, SystemKind::Ackmark)] {
         let Workload { load, cluster, matrix, .. } =
             Workload::from_text(Path::new("w"), &part.toml(&record, &site, 1)).unwrap();

@@ -7,6 +7,7 @@ use super::{ChildError, keep};
 use crate::environment::OomKills;
 
 const LOST: &str = "lost the connection to its host";
+const ENDED_BY: &str = "was ended by";
 /// The status of ssh's own failures.
 const SSH_FAILED: i32 = 255;
 
@@ -14,6 +15,11 @@ impl ChildError {
     /// Whether a remote node ended only because its ssh connection did.
     pub(crate) fn is_connection_lost(&self) -> bool {
         matches!(self, ChildError::Ended { how, .. } if how.starts_with(LOST))
+    }
+
+    /// Whether the `complaint` about a stopped node says that another process or the kernel killed it.
+    pub(crate) fn tells_of_kill(complaint: &str) -> bool {
+        complaint.contains(&format!("{ENDED_BY} SIGKILL")) && !complaint.contains(LOST)
     }
 }
 
@@ -56,7 +62,7 @@ pub(super) fn explain(
         }
         _ => "the signal came from another process",
     };
-    format!("was ended by {name}: {why}")
+    format!("{ENDED_BY} {name}: {why}")
 }
 
 fn killed_from_outside(before: OomKills, after: OomKills) -> &'static str {

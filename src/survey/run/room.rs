@@ -1,0 +1,255 @@
+//! Keeps a survey within the free space and the memory that it has.
+//!
+//! The workloads are already sized to both. What cannot fit at any speed of the drive is refused
+//! before the probes write. The space of the other steps follows from the measured rates, so each
+//! repeat gets its room as it begins, or is left out with a note.
+
+use super::steps::Steps;
+use super::{DELETION_REST, SurveyError};
+use crate::config::cells::Cell;
+use crate::config::units::show_size;
+use crate::config::workload::Workload;
+use crate::survey::memory;
+use crate::survey::plan::REPLICAS;
+use crate::survey::schedule::Step;
+use crate::survey::segments::{self, MIB, SPARE_SEGMENTS};
+use crate::survey::workloads::{Part, Site};
+use crate::types::SystemKind;
+
+/// Derived: with less, the runs at full speed get segments that a single fetch fills.
+const FULL_SPEED_BYTES_MIN: u64 = 800_000_000;
+/// Derived: on a disk that is filling up, appends wait once so many segments are overdue.
+const OVERDUE_SEGMENTS: u64 = 2;
+/// Derived: warming a topic and the bare writer add about 60 % to the shortest slice.
+const SLICE_FACTOR: f64 = 1.6;
+/// Derived: the disk reserves of three clusters, and the smallest probes.
+const FIXED_BYTES: u64 = 48 * MIB;
+/// The margin that `ackmark run` adds for a file system's own blocks.
+const MARGIN: f64 = 1.1;
+/// The screen says so if the runs at full speed roll this many times as often as the user's logs.
+const SHRINKAGE_NOTED: u64 = 4;
+
+/// What a step lacks.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Shortage {
+    #[error("needs {} MB of free space, and has {} MB", needed.div_ceil(1_000_000), free / 1_000_000)]
+    Space { needed: u64, free: u64 },
+    #[error("needs {} MiB of memory, and has {} MiB", needed.div_ceil(MIB), limit / MIB)]
+    Memory { needed: u64, limit: u64 },
+}
+
+impl Shortage {
+    pub(super) fn advice(&self) -> &'static str {
+        match self {
+            Shortage::Space { .. } => "name a directory on a larger volume",
+            Shortage::Memory { .. } => "raise the limit (memory.max, or `docker run --memory`)",
+        }
+    }
+}
+
+impl Steps<'_> {
+    /// Refuses a survey of `all` steps that cannot fit, whatever the drive's speed.
+    pub(super) fn check_room(&self, all: &[Step]) -> Result<(), Shortage> {
+        let is_plain = self.record.need.is_none();
+        let steps = all.iter().copied().filter(|step| is_plain || *step == Step::Need);
+        let workloads = Vec::from_iter(steps.clone().flat_map(|step| self.sized(step)));
+        self.check_memory(&workloads)?;
+        let least = if is_plain { FULL_SPEED_BYTES_MIN } else { 0 };
+        let known = steps.filter(|step| !step.needs_rates());
+        let needed = known.map(|step| self.needed_bytes(&self.sized(step)).max(least)).max();
+        check_space(needed.unwrap_or(FIXED_BYTES), self.site.free_bytes)
+    }
+
+    /// Says which sizes of `all` steps were cut in a way that their figures do not show.
+    pub(super) fn cuts(&self, all: &[Step]) -> Vec<String> {
+        let under =
+            |site: &Site| Vec::from_iter(all.iter().flat_map(|step| self.workloads(*step, site)));
+        let own = under(&self.site);
+        let ample = under(&Site { memory_bytes: u64::MAX, ..self.site.clone() });
+        let pool = |(_, workload): &(Part, Workload)| workload.cluster.memory_bytes_max;
+        let mut notes = Vec::new();
+        if own.iter().map(pool).ne(ample.iter().map(pool)) {
+            let limit = self.site.memory_bytes / MIB;
+            notes.push(format!("only {limit} MiB of memory: smaller caches may slow the brokers"));
+        }
+        let peak = own.iter().find(|(part, _)| *part == Part::PeakSynced);
+        if let Some(bytes) = peak.map(|(_, workload)| workload.cluster.segment_bytes)
+            && SHRINKAGE_NOTED * bytes <= segments::wanted_bytes(&self.record)
+        {
+            let size = show_size(bytes);
+            notes.push(format!("little free space: segments of {size} may lower the throughput"));
+        }
+        notes
+    }
+
+    /// Says why `step` would be left out at the rates known so far.
+    pub(super) fn shortage(&self, step: Step) -> Option<Shortage> {
+        let workloads = self.sized(step);
+        let space = check_space(self.needed_bytes(&workloads), self.site.free_bytes);
+        self.check_memory(&workloads).and(space).err()
+    }
+
+    /// Returns whether there is room for a repeat of `step`, after deleting older data if necessary.
+    /// A trial above the step's own rate takes `trial_bytes`.
+    pub(super) fn make_room(&mut self, step: Step, trial_bytes: u64) -> Result<bool, SurveyError> {
+        let workloads = self.sized(step);
+        let needed = self.needed_bytes(&workloads).max(self.on_fullest_drive(trial_bytes));
+        let mut free = self.disks.free_bytes();
+        // The logs of standing clusters may all double their reservations at once.
+        let standing = workloads.iter().filter(|(part, _)| part.method(0.0).keeps_clusters);
+        let growth = standing.map(|(_, workload)| segment_of_each_log(workload)).sum::<u64>();
+        let occupied = self.site.free_bytes.saturating_sub(free);
+        if needed <= self.site.free_bytes && free < needed.saturating_add(growth.min(occupied)) {
+            self.delete()?;
+            if step == Step::Need {
+                std::thread::sleep(DELETION_REST);
+            }
+            free = self.disks.free_bytes();
+        }
+        let free = if needed > self.site.free_bytes { self.site.free_bytes } else { free };
+        let Err(shortage) = self.check_memory(&workloads).and(check_space(needed, free)) else {
+            return Ok(true);
+        };
+        let sets_rates = step == Step::Throughput && self.record.need.is_none();
+        if step == Step::Need || sets_rates || self.request.steps == [step] {
+            return Err(SurveyError::Room(shortage));
+        }
+        let lead = format!("no room for {}", step.label());
+        if !self.record.notes.iter().any(|note| note.starts_with(&lead)) {
+            self.record.notes.push(format!("{lead}: it {shortage}"));
+        }
+        Ok(false)
+    }
+
+    fn sized(&self, step: Step) -> Vec<(Part, Workload)> {
+        self.workloads(step, &self.site_of(step))
+    }
+
+    fn check_memory(&self, workloads: &[(Part, Workload)]) -> Result<(), Shortage> {
+        let (modes, limit) = (self.site.modes.len(), self.site.memory_bytes);
+        let each =
+            workloads.iter().map(|(part, workload)| memory::needed_bytes(*part, modes, workload));
+        let needed = each.max().unwrap_or(0);
+        if needed > limit { Err(Shortage::Memory { needed, limit }) } else { Ok(()) }
+    }
+
+    fn needed_bytes(&self, workloads: &[(Part, Workload)]) -> u64 {
+        let each = workloads.iter().map(|(part, workload)| peak_bytes(*part, workload));
+        self.on_fullest_drive(each.fold(0, u64::saturating_add))
+    }
+
+    /// The free space that one drive needs if all replicas together take `bytes`.
+    fn on_fullest_drive(&self, bytes: u64) -> u64 {
+        let copies = (REPLICAS as usize).div_ceil(self.record.devices);
+        (MARGIN * bytes as f64 * copies as f64 / f64::from(REPLICAS) + FIXED_BYTES as f64) as u64
+    }
+}
+
+fn check_space(needed: u64, free: u64) -> Result<(), Shortage> {
+    if needed > free { Err(Shortage::Space { needed, free }) } else { Ok(()) }
+}
+
+fn logs(cell: &Cell) -> u64 {
+    u64::from(REPLICAS * cell.partitions)
+}
+
+fn segment_of_each_log(workload: &Workload) -> u64 {
+    workload.cells().iter().map(logs).sum::<u64>() * workload.cluster.segment_bytes
+}
+
+/// The most that one repeat has on the disks. The logs of its cells stay until all have run.
+fn peak_bytes(part: Part, workload: &Workload) -> u64 {
+    let (cluster, cells) = (&workload.cluster, workload.cells());
+    let factor = if part.method(0.0).keeps_clusters { SLICE_FACTOR } else { 1.0 };
+    let of_cell = |(index, cell): (usize, &Cell)| {
+        let planned = factor * part.slices() as f64 * workload.planned_cell_bytes(cell) as f64;
+        // Only the cell that is running has overdue segments.
+        let segments = SPARE_SEGMENTS + if index == 0 { OVERDUE_SEGMENTS } else { 0 };
+        // Kafka deletes on a timer, and does not slow down for a full disk.
+        let limit = cluster.retention_bytes.filter(|_| cell.system == SystemKind::Ackmark);
+        let per_log = limit.unwrap_or(u64::MAX).saturating_add(segments * cluster.segment_bytes);
+        per_log.saturating_mul(logs(cell)).min(planned as u64)
+    };
+    let journals =
+        if cluster.journal_directory.is_none() { workload.planned_journal_bytes() } else { 0 };
+    cells.iter().enumerate().map(of_cell).fold(journals, u64::saturating_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::environment::cpu::examples::server;
+    use crate::environment::host_facts::HostFacts;
+    use crate::survey::drive::{Drive, Sample};
+    use crate::survey::run::disks::Disks;
+    use crate::survey::run::{Options, Request, machines, plan};
+
+    const AMPLE: u64 = 1 << 40;
+    /// What an empty ext4 of 2 GiB offers.
+    const SMALL_VOLUME: u64 = 1_900_000_000;
+
+    /// Plans a default survey on a large server.
+    fn planned<T>(
+        (free_bytes, memory_bytes): (u64, u64),
+        bytes_per_s: f64,
+        look: impl FnOnce(&mut Steps<'_>, &[Step]) -> T,
+    ) -> T {
+        let budget = Duration::from_secs(180);
+        let request = Request {
+            directories: vec![".".into()],
+            budget,
+            steps: Step::within(budget),
+            earlier: None,
+            executable: "ackmark".into(),
+            options: Options::default(),
+        };
+        let probes = vec![Sample { written_bytes: 0.0, bytes_per_s }];
+        let drive = Drive { probes, ..Drive::default() };
+        let facts =
+            HostFacts { topology: server(64), cpus: 128.0, memory_bytes, ..HostFacts::default() };
+        let host = machines::describe(&[facts], free_bytes, &drive, &request.options);
+        let disks = Disks::unopened(request.directories.clone());
+        let mut steps = plan(&request, disks, (&host, drive), 1, String::new()).unwrap();
+        let all = steps.budget.steps.clone();
+        look(&mut steps, &all)
+    }
+
+    #[test]
+    fn every_step_fits_a_small_container_and_only_there_is_anything_cut() {
+        for (room, cuts) in [
+            ((AMPLE, AMPLE), 0),
+            ((AMPLE, 2048 * MIB), 0),
+            ((AMPLE, 512 * MIB), 1),
+            ((SMALL_VOLUME, AMPLE), 1),
+            ((SMALL_VOLUME, 512 * MIB), 2),
+        ] {
+            planned(room, 3e8, |steps, all| {
+                steps.check_room(all).unwrap();
+                let short = Vec::from_iter(all.iter().filter_map(|step| steps.shortage(*step)));
+                assert!(short.is_empty(), "{room:?}: {short:?}");
+                assert_eq!(steps.cuts(all).len(), cuts, "{room:?}");
+            });
+        }
+    }
+
+    #[test]
+    fn the_amount_that_a_refusal_names_is_the_least_that_suffices() {
+        let check = |room| planned(room, 3e8, |steps, all| steps.check_room(all));
+        let Err(Shortage::Space { needed: space, .. }) = check((MIB, AMPLE)) else { panic!() };
+        let Err(Shortage::Memory { needed: memory, .. }) = check((AMPLE, MIB)) else { panic!() };
+        check((space, memory)).unwrap();
+        assert!(check((space - 1, memory)).is_err() && check((space, memory - 1)).is_err());
+    }
+
+    #[test]
+    fn a_slice_that_would_fill_the_volume_is_left_out_with_one_note() {
+        planned((SMALL_VOLUME, AMPLE), 3e9, |steps, all| {
+            steps.check_room(all).unwrap();
+            assert_eq!([(); 2].map(|()| steps.make_room(Step::Half, 0).unwrap()), [false; 2]);
+            let [note] = &steps.record.notes[..] else { panic!("{:?}", steps.record.notes) };
+            assert!(note.contains("half load: it needs") && note.ends_with("1900 MB"), "{note}");
+        });
+    }
+}
