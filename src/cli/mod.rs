@@ -40,6 +40,7 @@ mod schema;
 mod share;
 mod signals;
 mod simulate;
+mod spacing;
 mod survey;
 mod torture;
 mod trend;
@@ -203,7 +204,9 @@ fn command() -> clap::Command {
 /// Runs the command line; the exit status is the process's.
 pub fn main() -> ExitCode {
     raise_open_files();
-    let matches = help::grouped(expanding_home(command())).get_matches();
+    let command = help::grouped(expanding_home(command()));
+    let words = spacing::closed_up(&command, std::env::args_os());
+    let matches = command.get_matches_from(words);
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
         Command::Survey(arguments) => survey::run(&arguments),

@@ -1,14 +1,15 @@
 //! `ackmark run`: the whole experiment on this machine.
 
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::SystemTime;
 
 use clap::Args;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::config::hosts::HostFile;
-use crate::config::units::{Scalar, size_in};
+use crate::config::units::{Scalar, URING_ALIASES, size_in};
 use crate::config::workload::Workload;
 use crate::config::workload::shipped::Shipped;
 use crate::report::terminal;
@@ -72,7 +73,11 @@ pub struct RunArguments {
 }
 
 pub(super) fn engine_parser() -> impl TypedValueParser<Value = Engine> {
-    PossibleValuesParser::new(Engine::ALL.map(|(name, _)| name)).try_map(|name| {
+    let values = Engine::ALL.map(|(name, engine)| {
+        PossibleValue::new(name)
+            .aliases(URING_ALIASES.into_iter().filter(|_| engine == Engine::Uring))
+    });
+    PossibleValuesParser::new(values).try_map(|name| {
         crate::config::units::choice(&Engine::ALL)(&Scalar::Text(name.to_ascii_lowercase()))
     })
 }
@@ -173,10 +178,24 @@ fn measure(
 pub fn finish(out: &Path, folder_name: &str, result: &RunResult) -> Result<Exit, Failure> {
     let folder = store(out, folder_name, result)?;
     // What was stored is said even if nobody takes the report.
-    let printed = super::print(&super::report::on_terminal(result));
+    let printed = super::print(&match io::stdout().is_terminal() {
+        true => format!(
+            "{}\nThe whole report: ackmark report {}\n",
+            terminal::brief(result),
+            quoted(&folder)
+        ),
+        false => super::report::on_terminal(result),
+    });
     super::say(&format!("stored in {}", folder.display()));
     printed?;
     Ok(conclude(std::slice::from_ref(result)))
+}
+
+/// Writes `path` as one word of a shell command.
+fn quoted(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "/._-".contains(letter));
+    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 fn store(out: &Path, folder_name: &str, result: &RunResult) -> Result<PathBuf, Failure> {

@@ -1,5 +1,6 @@
 //! `ackmark workloads`, and the `--set` flag of every command that takes a workload.
 
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -10,6 +11,26 @@ use crate::config::workload::overrides::Override;
 use crate::config::workload::shipped::Shipped;
 
 use super::exit::{Exit, Failure};
+
+/// The workloads that most users need.
+const FIRST: [&str; 5] = ["default", "throughput", "isr-gate", "failover", "ci"];
+
+/// The title of each group of the others, and how their names begin. The first match counts.
+const GROUPS: [(&str, &[&str]); 10] = [
+    ("Durability and storage", &["durability", "floor", "storage/", "backlog"]),
+    ("Replication and the ISR", &["isr-", "hwm-", "fetch-", "heartbeat-", "premature-"]),
+    (
+        "Failures and recovery",
+        &["failover", "last-replica", "quick-return", "unclean-", "rebuild", "rolling-"],
+    ),
+    ("Distance between zones", &["zone-"]),
+    ("Scale", &["scale", "partitions", "engines", "driver-", "model"]),
+    ("Consumer groups", &["group-", "rebalance"]),
+    ("Remote WAL", &["remote-wal", "s3"]),
+    ("Beside Apache Kafka", &["vs-kafka/"]),
+    ("Regression testing", &["ci-", "gate"]),
+    ("Clients and others", &[""]),
+];
 
 /// List the shipped workloads, or validate one workload and print it as TOML
 #[derive(Debug, Args)]
@@ -57,13 +78,50 @@ pub fn run(arguments: &WorkloadsArguments) -> Result<Exit, Failure> {
             workload.notes.iter().for_each(|note| super::say(note));
             super::print(&text)?;
         }
-        None if arguments.overrides.set.is_empty() => super::print(&list())?,
+        None if arguments.overrides.set.is_empty() => {
+            super::print(&list(io::stdout().is_terminal()))?
+        }
         None => return Err(Failure::unusable("--set needs a WORKLOAD".to_owned())),
     }
     Ok(Exit::Done)
 }
 
-fn list() -> String {
+/// Without titles, every line begins with a workload's name, as scripts expect.
+fn list(has_titles: bool) -> String {
     let width = Shipped::all().map(|one| one.name.len()).max().unwrap_or(0);
-    Shipped::all().map(|one| format!("{:width$}  {}\n", one.name, one.summary())).collect()
+    let mut groups =
+        vec![("Start here", Vec::from_iter(FIRST.into_iter().filter_map(Shipped::find)))];
+    let mut others = Vec::from_iter(Shipped::all().filter(|one| !FIRST.contains(&one.name)));
+    for (title, starts) in GROUPS {
+        let belongs = |one: &mut Shipped| starts.iter().any(|start| one.name.starts_with(start));
+        groups.push((title, others.extract_if(.., belongs).collect()));
+    }
+    let indent = if has_titles { "  " } else { "" };
+    let mut lines = Vec::new();
+    for (title, members) in groups {
+        lines.extend(has_titles.then(|| format!("\n{title}:\n")));
+        lines.extend(
+            members.iter().map(|one| format!("{indent}{:width$}  {}\n", one.name, one.summary())),
+        );
+    }
+    // The list is longer than a screen, so its beginning has scrolled away.
+    lines.extend(has_titles.then(|| format!("\nStart with one of: {}.\n", FIRST.join(", "))));
+    lines.concat().trim_start().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_list_begins_with_five_and_has_every_workload_in_one_group() {
+        let (plain, titled) = (list(false), list(true));
+        let names = Vec::from_iter(plain.lines().filter_map(|line| line.split(' ').next()));
+        assert_eq!((&names[..5], names.len()), (&FIRST[..], Shipped::all().count()));
+        assert!(titled.starts_with("Start here:\n  default "), "{titled}");
+        assert!(
+            GROUPS.iter().all(|(title, _)| titled.contains(&format!("{title}:\n  "))),
+            "{titled}"
+        );
+    }
 }

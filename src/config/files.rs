@@ -38,3 +38,23 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
     let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
     String::from_utf16(&units).ok().map(String::into_bytes)
 }
+
+/// Whether `letter` looks like a space, or like nothing, but separates nothing in TOML or YAML.
+/// Such characters come with text that is copied from a web page.
+pub(super) fn is_odd_space(letter: char) -> bool {
+    !letter.is_ascii()
+        && (letter.is_whitespace() || matches!(letter, '\u{200b}' | '\u{2060}' | '\u{feff}'))
+}
+
+/// Finds the first [odd space](is_odd_space) in `text`, and says what to do about it.
+pub(super) fn odd_space(text: &str) -> Option<(usize, String)> {
+    let (position, letter) = text.char_indices().find(|(_, letter)| is_odd_space(*letter))?;
+    let name = match letter {
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
+        _ => "an invisible character",
+    };
+    Some((
+        position,
+        format!("{name} (U+{:04X}): delete it, or type an ordinary space", u32::from(letter)),
+    ))
+}

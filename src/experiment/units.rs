@@ -69,6 +69,12 @@ const SIZE_UNITS: [(&str, u64); 14] = [
     ("GiB", 1 << 30),
 ];
 
+/// Other spellings of the engine `uring`.
+pub(crate) const URING_ALIASES: [&str; 3] = ["io_uring", "io-uring", "iouring"];
+
+/// What a rate may call its records, in the singular.
+const RECORD_NOUNS: [&str; 5] = ["msg", "message", "rec", "record", "event"];
+
 const DURATION_ALLOWED: &str =
     "must be a duration with units in falling order, such as \"500ms\", \"2s\" or \"1m30s\"";
 const SIZE_ALLOWED: &str = "must be a size such as 1024, \"1k\" (1000 bytes) or \"64KiB\"; \
@@ -152,7 +158,10 @@ pub fn rate(value: &Scalar) -> Result<u64, String> {
     let refused = || RATE_ALLOWED.to_owned();
     let text = plain(value).to_ascii_lowercase();
     let number = match text.split_once('/') {
-        Some((number, per)) if matches!(per.trim(), "s" | "sec" | "second") => number,
+        Some((number, per)) if matches!(per.trim(), "s" | "sec" | "second") => {
+            let counted = number.trim_end().trim_end_matches('s');
+            RECORD_NOUNS.iter().find_map(|noun| counted.strip_suffix(noun)).unwrap_or(number)
+        }
         Some(_) => return Err(refused()),
         None => text.as_str(),
     };
@@ -215,10 +224,14 @@ pub fn text(value: &Scalar) -> Result<String, String> {
 /// compared by their decimal text.
 pub fn choice<T: Copy>(table: &[(&str, T)]) -> impl Fn(&Scalar) -> Result<T, String> {
     move |value| {
-        lookup(table, &plain(value)).ok_or_else(|| {
-            let names: Vec<&str> = table.iter().map(|(name, _)| *name).collect();
-            format!("must be one of {}", names.join(", "))
-        })
+        let written = plain(value);
+        let is_uring = URING_ALIASES.iter().any(|alias| alias.eq_ignore_ascii_case(&written));
+        lookup(table, &written).or_else(|| lookup(table, "uring").filter(|_| is_uring)).ok_or_else(
+            || {
+                let names: Vec<&str> = table.iter().map(|(name, _)| *name).collect();
+                format!("must be one of {}", names.join(", "))
+            },
+        )
     }
 }
 
@@ -367,6 +380,9 @@ mod tests {
         assert!(rate(&Scalar::Float(f64::NAN)).is_err());
         assert_eq!(rate(&Scalar::Integer(500)), Ok(500));
         assert_eq!(rate(&text_of("2.5K / sec")), Ok(2_500));
+        for written in ["20k msg/s", "20000msgs/sec", "0.02M records / s"] {
+            assert_eq!(rate(&text_of(written)), Ok(20_000), "{written}");
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The report on the terminal: a table with a row for each cell, then the details and warnings.
 
 use super::document::{self, Block, UNLIMITED, WIDTH};
-use super::topics::{self, overview, warnings};
+use super::topics::{self, gist, overview, warnings};
 use super::{origin, outages};
 use crate::results::schema::RunResult;
 
@@ -23,6 +23,19 @@ pub(crate) fn events(results: &[RunResult]) -> String {
 
 /// The whole report, lines ended with `\n`.
 pub fn render(result: &RunResult) -> String {
+    let mut topics = vec![outages::section(&[result])];
+    topics.extend(topics::details(result));
+    below_table(result, topics, warnings::of(result))
+}
+
+/// The answer alone, for a terminal on which the whole report would scroll it away.
+pub(crate) fn brief(result: &RunResult) -> String {
+    let mut topics = vec![gist::of(result), outages::section(&[result])];
+    topics.extend(topics::of_events(result));
+    below_table(result, topics, warnings::of_figures(result))
+}
+
+fn below_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) -> String {
     let heading = Block::group(vec![
         Block::paragraph(format!("{}: {}", result.workload.name, overview::shape(result))),
         Block::note(origin::host(result)),
@@ -30,8 +43,8 @@ pub fn render(result: &RunResult) -> String {
     ]);
     // Each cell stays on one line, however many factors vary.
     let top = document::text(&[heading, overview::table(result, None)], UNLIMITED);
-    let mut rest = vec![overview::legend(result), outages::section(&[result])];
-    rest.extend(topics::details(result));
-    rest.push(Block::section("warnings", vec![Block::Warnings(warnings::of(result))]));
+    let mut rest = vec![overview::legend(result)];
+    rest.extend(topics);
+    rest.push(Block::section("warnings", vec![Block::Warnings(warnings)]));
     format!("{top}\n{}", document::text(&rest, WIDTH))
 }

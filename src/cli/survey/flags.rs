@@ -7,6 +7,7 @@ use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::cli::exit::Failure;
+use crate::cli::say;
 use crate::config::units::{self, Scalar, duration_from_str};
 use crate::survey::need::{Need, RECORDS_PER_S_MIN};
 use crate::survey::outage::AWAY_MIN;
@@ -40,7 +41,7 @@ pub(in crate::cli) struct NeedFlags {
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: Option<u32>,
-    /// Size of a record's value, 32B to 512KiB
+    /// Size of a record's value, 32B to 512KiB; 1KB is 1,000 bytes
     #[arg(long, visible_alias = "record-size", value_name = "SIZE", default_value = "1KiB")]
     #[arg(value_parser = record_bytes, requires = "need")]
     record_bytes: u32,
@@ -81,7 +82,10 @@ pub(super) struct TuningFlags {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Rate {
     Bytes(u64),
+    Bits(u64),
     Records(u64),
+    /// Records that were written as `50M/s`, which may be a slip for `50MB/s`.
+    Millions(u64),
 }
 
 impl NeedFlags {
@@ -97,7 +101,17 @@ impl NeedFlags {
         settings.extend(self.linger.map(|time| ("linger".to_owned(), units::show_duration(time))));
         let linger_us = settings::duration(&settings, "linger").map(|time| time.as_micros() as u64);
         let need = self.need(system)?.map(|need| Need { linger_us, ..need });
-        Ok(Options { need, settings, ..Options::default() })
+        let question = self.question().inspect(|question| say(question));
+        Ok(Options { need, settings, question, ..Options::default() })
+    }
+
+    /// Asks whether a rate of records was meant as one of bytes, if it looks like one.
+    fn question(&self) -> Option<String> {
+        let Rate::Millions(records) = self.need? else { return None };
+        let count = records as f64 / 1e6;
+        Some(format!(
+            "--need {count}M/s is {count} million records a second: did you mean {count}MB/s?"
+        ))
     }
 
     fn modes(&self, system: System) -> Result<Vec<String>, Failure> {
@@ -125,7 +139,12 @@ impl NeedFlags {
         let bytes_per_s = match self.need {
             None => return Ok(None),
             Some(Rate::Bytes(bytes)) => bytes as f64,
-            Some(Rate::Records(records)) => records as f64 * record_bytes,
+            Some(Rate::Bits(bits)) => {
+                let [megabits, megabytes] = [bits, bits / 8].map(|count| count as f64 / 1e6);
+                say(&format!("--need: {megabits} Mbit/s are {megabytes} MB/s."));
+                (bits / 8) as f64
+            }
+            Some(Rate::Records(records) | Rate::Millions(records)) => records as f64 * record_bytes,
         };
         let records_per_s = bytes_per_s / record_bytes;
         if !(RECORDS_PER_S_MIN..=units::RATE_MAX as f64).contains(&records_per_s) {
@@ -183,7 +202,7 @@ fn mode_parser() -> impl TypedValueParser<Value = String> {
     })
 }
 
-/// An amount of data. Unlike in the size of a block or a record, KB can safely mean 1,000 bytes.
+/// An amount of data. Unlike in the size of a block, KB can safely mean 1,000 bytes.
 pub(in crate::cli) fn size(text: &str) -> Result<u64, String> {
     let text = text.to_ascii_lowercase();
     let factor = match (text.contains('t'), text.contains('i')) {
@@ -196,15 +215,21 @@ pub(in crate::cli) fn size(text: &str) -> Result<u64, String> {
     bytes.ok_or_else(|| "must be a size such as 500MB, 64GiB or 1TB".to_owned())
 }
 
-/// A bare number could mean bytes or records, and `Mb/s` bits or bytes.
+/// A bare number could mean bytes or records, and `mb/s` bits or bytes.
 fn rate(text: &str) -> Result<Rate, String> {
     let text = text.trim().replace("bps", "bit/s").replace("Bps", "B/s");
+    let text = ["K", "M", "G"]
+        .iter()
+        .fold(text, |text, prefix| text.replace(&format!("{prefix}b/"), &format!("{prefix}bit/")));
     let amount = ["/s", "/sec"].iter().find_map(|per| text.strip_suffix(per));
     let quantity = amount.unwrap_or(&text).trim();
     let rate = match ["bit", "bits", "Bit"].iter().find_map(|unit| quantity.strip_suffix(unit)) {
-        Some(bits) => size(bits).map(|bits| Rate::Bytes(bits / 8)).ok(),
+        Some(bits) => size(bits).map(Rate::Bits).ok(),
         None if quantity.ends_with('B') => size(quantity).map(Rate::Bytes).ok(),
-        None => amount.and_then(|_| units::rate(&scalar(&text)).map(Rate::Records).ok()),
+        None => {
+            let kind = if quantity.ends_with(['M', 'm']) { Rate::Millions } else { Rate::Records };
+            amount.and_then(|_| units::rate(&scalar(&text)).map(kind).ok())
+        }
     };
     rate.ok_or_else(|| {
         "must be bytes, bits or records per second, such as 50MB/s, 400Mbit/s or 20k/s".to_owned()
@@ -219,7 +244,7 @@ fn p99(text: &str) -> Result<Duration, String> {
 }
 
 fn record_bytes(text: &str) -> Result<u32, String> {
-    units::size_in(32..=512 << 10)(&scalar(text)).map(|bytes| bytes as u32)
+    units::size_in(32..=512 << 10)(&scalar(&text.to_ascii_lowercase())).map(|bytes| bytes as u32)
 }
 
 fn acks(text: &str) -> Result<String, String> {
@@ -247,11 +272,19 @@ mod tests {
         assert_eq!(rate("1.5 GiB"), Ok(Rate::Bytes(3 << 29)));
         assert_eq!(rate("20k/s"), Ok(Rate::Records(20_000)));
         assert_eq!(rate("50KB/s"), Ok(Rate::Bytes(50_000)));
-        for text in ["400Mbit/s", "400 Mbps", "0.4gbit/s", "50MBps", "50 MB/sec"] {
+        assert_eq!(
+            ["50M/s", "50M msg/s"].map(rate),
+            [Rate::Millions(50_000_000), Rate::Records(50_000_000)].map(Ok)
+        );
+        assert_eq!(["1KB", "1KiB"].map(record_bytes), [Ok(1_000), Ok(1_024)]);
+        for text in ["400Mbit/s", "400 Mbps", "0.4gbit/s", "400Mb/s", "0.4 Gb/sec"] {
+            assert_eq!(rate(text), Ok(Rate::Bits(400_000_000)), "{text}");
+        }
+        for text in ["50MBps", "50 MB/sec"] {
             assert_eq!(rate(text), Ok(Rate::Bytes(50_000_000)), "{text}");
         }
         assert_eq!(["1TB", "1.5 TiB"].map(size), [Ok(1_000_000_000_000), Ok(3 << 39)]);
-        for text in ["50", "50M", "400Mb/s", "50MB/min", "-1MB/s", ""] {
+        for text in ["50", "50M", "400mb/s", "50MB/min", "-1MB/s", ""] {
             assert!(rate(text).is_err(), "{text}");
         }
     }

@@ -121,7 +121,9 @@ impl<'a> Source<'a> {
 
     /// The raw struct; an unknown key or a table where a value belongs is refused here.
     pub(super) fn raw<T: DeserializeOwned>(&self) -> Result<T, ConfigError> {
-        let mut document = DeTable::parse(self.text).map_err(|error| self.text_error(&error))?;
+        let mut document = DeTable::parse(self.text).map_err(|error| {
+            self.odd_space_error(&error).unwrap_or_else(|| self.text_error(&error))
+        })?;
         shapes::normalise(document.get_mut());
         T::deserialize(toml::de::Deserializer::from(document))
             .map_err(|error| self.text_error(&error))
@@ -263,6 +265,24 @@ impl<'a> Source<'a> {
     ) -> Result<T, ConfigError> {
         meaning(value.get_ref())
             .map_err(|problem| self.refused(key, value.span(), value.get_ref(), problem))
+    }
+
+    /// Blames a syntax error on an odd space, if its line is valid without it.
+    fn odd_space_error(&self, error: &toml::de::Error) -> Option<ConfigError> {
+        let before = self.text.get(..error.span()?.start)?;
+        let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
+        let (offset, problem) = files::odd_space(self.text[line_start..].lines().next()?)?;
+        let (line, column) = self.place(line_start + offset);
+        let plain = self.text.replace(files::is_odd_space, "");
+        let remaining = DeTable::parse(&plain).err().and_then(|error| error.span());
+        let is_cause =
+            remaining.is_none_or(|span| Source::new(self.file, &plain).place(span.start).0 != line);
+        is_cause.then(|| ConfigError::Text {
+            file: self.file.display().to_string(),
+            line,
+            column,
+            problem,
+        })
     }
 
     fn text_error(&self, error: &toml::de::Error) -> ConfigError {

@@ -1,6 +1,7 @@
 //! What the terminal and the page both say about a run, topic by topic.
 
 mod devices;
+pub(super) mod gist;
 pub(super) mod isr;
 mod notes;
 pub(super) mod overview;
@@ -49,6 +50,15 @@ pub(super) fn details(result: &RunResult) -> Vec<Block> {
         notes::guarantees(result),
         notes::processes(result),
     ]
+}
+
+/// The [`details`] that are the answer of a run with faults or a consumer group.
+pub(super) fn of_events(result: &RunResult) -> Vec<Block> {
+    let mut topics = vec![rebalance::section(result)];
+    if !result.workload.fault.is_empty() {
+        topics.extend([notes::failovers(result), notes::audit(result)]);
+    }
+    topics
 }
 
 /// A section of labelled paragraphs and a note on them; empty without `items`.

@@ -72,3 +72,17 @@ fn the_floor_legend_explains_only_the_symbols_in_use() {
     assert_eq!(symbols("R + D(brokers)"), "R D(n)");
     assert_eq!(symbols("R + R(followers) + 2W + I/2 + P + G"), "R R(n) W I P G");
 }
+
+#[test]
+fn the_brief_report_sums_up_the_sound_cells_and_keeps_the_warnings_on_figures() {
+    let stored = include_str!("../../../fixtures/results/v2/paced.json");
+    let mut result: RunResult = serde_json::from_str(stored).unwrap();
+    let brief = crate::report::terminal::brief(&result);
+    assert!(brief.lines().count() <= 22, "{brief}");
+    let range = "from 2.12 ms (acks=1 page-cache) to 6.63 ms (acks=all direct-dsync)";
+    assert!(brief.contains(range) && brief.contains("! oversubscribed"), "{brief}");
+    assert!(!brief.contains("volatile") && !brief.contains("peak memory"), "{brief}");
+    result.cells[3].status = crate::results::schema::Status::Partial;
+    let gist = text(&[gist::of(&result)], 1_000);
+    assert!(gist.contains("to 4.94 ms") && gist.contains("leaves out"), "{gist}");
+}

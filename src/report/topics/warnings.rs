@@ -11,6 +11,21 @@ const STEAL_PERCENT_NOTED: f64 = 1.0;
 /// A warning names its cells up to this many.
 const NAMED_MAX: usize = 3;
 
+/// Phrases of the warnings that describe the setup, and put no figure in doubt.
+const BACKGROUND: [&str; 4] = [
+    "has a volatile write cache",
+    "is a virtual disk",
+    "is not an NVMe device",
+    "are injected in the broker",
+];
+
+/// Those that affect a figure. A warning counts unless it is known not to.
+pub(crate) fn of_figures(result: &RunResult) -> Vec<String> {
+    let mut warnings = of(result);
+    warnings.retain(|warning| !BACKGROUND.iter().any(|phrase| warning.contains(phrase)));
+    warnings
+}
+
 /// All of them, the run's own first.
 pub fn of(result: &RunResult) -> Vec<String> {
     let mut warnings = result.warnings.clone();

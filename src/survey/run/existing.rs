@@ -46,6 +46,7 @@ impl PlannedVerdict {
         let plan = Plan::new(&host, &budget, options.sizes);
         let mut record = Record {
             cluster: Some(cluster),
+            notes: Vec::from_iter(options.question.clone()),
             need: Some(need.clone()),
             modes: need.durability.clone(),
             settings: options.settings.clone(),

@@ -79,6 +79,8 @@ pub(crate) struct Request {
 #[derive(Debug, Default)]
 pub(crate) struct Options {
     pub(crate) need: Option<Need>,
+    /// A doubt about what the user meant, which the answer repeats.
+    pub(crate) question: Option<String>,
     pub(crate) sizes: Sizes,
     pub(crate) write_bytes_max: Option<u64>,
     /// How long the followers are paused, at least.
@@ -190,7 +192,7 @@ fn plan<'a>(
     let mut record = Record {
         devices,
         disk_bytes_per_s: Vec::from_iter(drive.bytes_per_s()),
-        notes: no_direct.collect(),
+        notes: options.question.iter().cloned().chain(no_direct).collect(),
         settings: options.settings.clone(),
         need: options.need.clone(),
         kafka_version: options.kafka.as_ref().map(|jars| jars.version().to_owned()),

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use saphyr::{LoadableYamlNode as _, MarkedYaml, Marker, Scalar as Plain, YamlData};
 
+use crate::config::files;
 use crate::config::read::ConfigError;
 use crate::config::units::{self, Scalar};
 use crate::config::workload::limits::check_yaml;
@@ -24,6 +25,19 @@ impl<'a> Yaml<'a> {
             column: place.col() + 1,
             problem,
         };
+        for (index, line) in text.lines().enumerate() {
+            // In a key or right after its colon, an odd space silently changes the structure.
+            let code = line.split('#').next().unwrap_or_default();
+            if let Some((offset, problem)) = files::odd_space(code)
+                && !line.starts_with(' ')
+                && !code[..offset].contains(": ")
+            {
+                return Err(wrong(
+                    Marker::new(0, index + 1, code[..offset].chars().count()),
+                    problem,
+                ));
+            }
+        }
         check_yaml(text).map_err(|(place, problem)| wrong(place, problem))?;
         let documents = MarkedYaml::load_from_str(text)
             .map_err(|error| wrong(*error.marker(), format!("not YAML: {}", error.info())))?;
