@@ -4,8 +4,9 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
 use ackmark::types::{Acks, ErrorCode, PartitionId};
@@ -27,14 +28,30 @@ fn has(tool: &str) -> bool {
     found
 }
 
+/// A folder that [`LONELY_USER`] can reach, even if the checkout is below a private home directory.
 fn temporary() -> tempfile::TempDir {
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let is_open = |folder: &Path| {
+        folder.metadata().is_ok_and(|found| found.permissions().mode() & 0o011 == 0o011)
+    };
+    let parents = [env!("CARGO_TARGET_TMPDIR"), "/var/tmp", "/tmp"];
+    let mut parents = parents.into_iter().flat_map(fs::canonicalize);
+    let parent = parents.find(|parent| !is_root() || parent.ancestors().all(is_open));
+    let folder = tempfile::tempdir_in(parent.unwrap()).unwrap();
     open_to_all(folder.path());
     folder
 }
 
+/// Copies the program into `folder`. Another process writes the copy: a descriptor that was open
+/// here while a test forks would make it too busy to execute.
+fn program_in(folder: &Path) -> PathBuf {
+    let program = folder.join("ackmark");
+    let copied = Command::new("install").arg(env!("CARGO_BIN_EXE_ackmark")).arg(&program).status();
+    assert!(copied.unwrap().success());
+    program
+}
+
 fn open_to_all(folder: &Path) {
-    let mode = std::os::unix::fs::PermissionsExt::from_mode(0o777);
+    let mode = PermissionsExt::from_mode(0o777);
     fs::set_permissions(folder, mode).unwrap();
 }
 
@@ -51,6 +68,7 @@ fn node_file(folder: &Path, role: &str, engine: &str) -> String {
     let file = folder.join(format!("{role}.toml"));
     let text = "node_id = 1\ncluster_id = \"c\"\nlisten = \"127.0.0.1:0\"\ndata_dir = \"data\"\n";
     fs::write(&file, format!("{text}{rest}")).unwrap();
+    open_to_all(&file);
     file.display().to_string()
 }
 
@@ -65,6 +83,8 @@ fn a_thread_that_cannot_start_ends_a_node_with_a_cause() {
     if !(has("prlimit") && has("setpriv")) {
         return;
     }
+    let installed = temporary();
+    let program = program_in(installed.path());
     for (role, engine) in [("controller", ""), ("broker", "uring"), ("broker", "glommio")] {
         let mut refusals = 0;
         for processes in 1..16 {
@@ -84,7 +104,7 @@ fn a_thread_that_cannot_start_ends_a_node_with_a_cause() {
                     command
                 }
             };
-            command.arg(env!("CARGO_BIN_EXE_ackmark"));
+            command.arg(&program).current_dir(&folder);
             command.args([role, "--config", &file, "--stop-with-stdin"]);
             // At an end at once: a node that got all its threads stops in order.
             command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -260,8 +280,7 @@ fn nodes_end_with_their_parent_though_the_death_signal_is_cleared() {
         return;
     }
     let parent = temporary();
-    let program = parent.path().join("ackmark");
-    fs::copy(env!("CARGO_BIN_EXE_ackmark"), &program).unwrap();
+    let program = program_in(parent.path());
     // exec(2) of a file that gives capabilities clears the parent-death signal.
     let given =
         Command::new("setcap").arg("cap_net_bind_service+ep").arg(&program).output().unwrap();
@@ -273,7 +292,7 @@ fn nodes_end_with_their_parent_though_the_death_signal_is_cleared() {
     fs::create_dir(&folder).unwrap();
     open_to_all(&folder);
     let mut command = Command::new(&program);
-    command.uid(LONELY_USER.parse().unwrap());
+    command.uid(LONELY_USER.parse().unwrap()).current_dir(&parent);
     let mut cluster = Limited::start(command, &folder);
     let broker = format!("/proc/{}/exe", cluster.broker);
     assert!(fs::symlink_metadata(&broker).is_ok(), "it runs");

@@ -15,6 +15,7 @@ mod drive;
 mod experiments;
 mod faults;
 mod fetch_kafka;
+mod first_run;
 mod full_disk;
 mod golden;
 mod group_input;

@@ -1,0 +1,162 @@
+//! What a new user meets: closed terminals, killed runs, small volumes and everyday spellings.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::client::wait_for;
+
+const ACKMARK: &str = env!("CARGO_BIN_EXE_ackmark");
+const SMALL_NEED: &str = "--need 20/s --max-write 200MB --budget 10m";
+
+fn temporary() -> tempfile::TempDir {
+    let root = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    fs::create_dir(root.path().join("data")).unwrap();
+    root
+}
+
+fn data_in(root: &Path) -> Vec<PathBuf> {
+    fs::read_dir(root.join("data")).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
+/// A survey that is killed when it is dropped.
+struct Survey {
+    process: Child,
+    said: String,
+}
+
+impl Survey {
+    /// Returns once its first measurement begins.
+    fn start(root: &Path, options: &str) -> Survey {
+        let mut command = Command::new(ACKMARK);
+        command.args(["survey", "data"]).args(options.split(' ')).current_dir(root);
+        let process = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut survey = Survey { process, said: String::new() };
+        let mut errors = BufReader::new(survey.process.stderr.as_mut().unwrap());
+        while !survey.said.contains("left]") {
+            assert!(errors.read_line(&mut survey.said).unwrap() > 0, "{}", survey.said);
+        }
+        survey
+    }
+
+    /// Waits until it has so many nodes, and returns them from the oldest to the newest.
+    fn nodes(&self, count: usize) -> Vec<Pid> {
+        let parent = format!("\nPPid:\t{}\n", self.process.id());
+        let child = |entry: fs::DirEntry| {
+            let status = fs::read_to_string(entry.path().join("status")).ok()?;
+            Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)
+                .filter(|_| status.contains(&parent))
+        };
+        wait_for("the nodes", || {
+            let nodes = Vec::from_iter(fs::read_dir("/proc").unwrap().flatten().filter_map(child));
+            (nodes.len() >= count).then_some(nodes)
+        })
+    }
+
+    fn end(&mut self, signals: &[Signal]) -> Option<i32> {
+        for signal in signals {
+            kill_process(Pid::from_child(&self.process), *signal).unwrap();
+        }
+        self.process.wait().unwrap().code()
+    }
+}
+
+impl Drop for Survey {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+#[test]
+fn a_survey_removes_the_files_of_a_killed_one_and_two_signals_remove_its_own() {
+    let root = temporary();
+    let root = root.path();
+    let mut first = Survey::start(root, SMALL_NEED);
+    let nodes = first.nodes(4);
+    let folders = data_in(root);
+    assert_eq!(folders.len(), 2, "{folders:?}");
+
+    let mut beside = Survey::start(root, SMALL_NEED);
+    assert_eq!(beside.end(&[Signal::INT, Signal::TERM]), Some(130));
+    assert_eq!(data_in(root), folders, "{}", beside.said);
+
+    first.end(&[Signal::KILL]);
+    let is_gone =
+        |node: &Pid| fs::read_link(format!("/proc/{}/exe", node.as_raw_nonzero())).is_err();
+    wait_for("the end of its nodes", || nodes.iter().all(is_gone).then_some(()));
+    let mut next = Survey::start(root, SMALL_NEED);
+    assert_eq!(next.said.matches("removed data/ackmark-").count(), 2, "{}", next.said);
+    next.end(&[Signal::INT]);
+    assert!(data_in(root).is_empty());
+}
+
+/// The cap on writes pays for one slice of each mode, so the first cluster is never used again.
+#[test]
+fn a_node_that_dies_in_an_idle_cluster_is_on_the_screen_and_in_the_status() {
+    let root = temporary();
+    let plan = serde_json::json!({"shards": 1, "driver_threads": 1, "pin": false,
+        "slow_disk": false, "cell_ms": 100, "slice_ms": 1_000, "half_per_s": 700});
+    let earlier = serde_json::json!({"survey_version": 1, "started_at": "", "budget_s": 180,
+        "plan": plan, "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
+    fs::write(root.path().join("survey.json"), earlier.to_string()).unwrap();
+    let mut survey = Survey::start(root.path(), "--only heavy --rates-from . --max-write 150MB");
+    kill_process(survey.nodes(8)[1], Signal::KILL).unwrap();
+    let screen = std::io::read_to_string(survey.process.stdout.take().unwrap()).unwrap();
+    assert_eq!(survey.end(&[]), Some(3), "{screen}");
+    assert!(screen.contains("! ended early: ") && screen.contains("SIGKILL"), "{screen}");
+}
+
+#[test]
+fn a_dry_run_refuses_a_small_or_read_only_volume_as_a_survey_does() {
+    let root = temporary();
+    let on_volume = |options: &str, command: &str| {
+        let script = format!("mount -t tmpfs -o {options} none data && {command}");
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--mount", "sh", "-c", &script, ACKMARK]).current_dir(&root).output()
+    };
+    if !on_volume("ro", "true").is_ok_and(|output| output.status.success()) {
+        eprintln!("SKIPPED: cannot mount a volume");
+        return;
+    }
+    for (options, command, words) in [
+        ("size=100M", r#""$0" survey data"#, "needs 800 MB of free space, and has 104 MB"),
+        ("ro", r#""$0" survey data"#, "data: cannot make a folder"),
+        ("ro", r#"cd data && "$0" survey .."#, "with --out"),
+    ] {
+        for flag in ["", "--dry-run"] {
+            let output = on_volume(options, &format!("{command} {flag}")).unwrap();
+            assert_eq!(output.status.code(), Some(2), "{output:?}");
+            assert!(String::from_utf8_lossy(&output.stderr).contains(words), "{output:?}");
+        }
+    }
+}
+
+#[test]
+fn everyday_spellings_are_accepted_and_an_invisible_one_is_named() {
+    let root = temporary();
+    for (name, text) in [
+        ("pasted.toml", "name = 't'\n[load]\nrepeats\u{a0}= 3\n"),
+        ("comment.toml", "name = 't'\n[load]\nrepeats 3 # a\u{a0}b\n"),
+        ("pasted.yaml", "name: t\ntopics:\u{a0}1\n"),
+    ] {
+        fs::write(root.path().join(name), text).unwrap();
+    }
+    for (line, status, words) in [
+        ("survey data --dry-run --need 1Gb/s --record-size 1KB", 0, "125 MB/s"),
+        ("survey data --dry-run --need 20k msg/s --durability fsync, direct", 0, "the needed load"),
+        ("survey data --need 500M/s --max-write 200MB", 1, "! --need 500M/s is 500 million"),
+        ("workloads ci --set engine=io_uring, epoll", 0, "epoll"),
+        ("run pasted.toml --engine io_uring", 2, "pasted.toml:3:8: a no-break space (U+00A0)"),
+        ("workloads comment.toml", 2, "comment.toml:3:9: "),
+        ("workloads omb:pasted.yaml", 2, "pasted.yaml:2:8: a no-break space"),
+    ] {
+        let output =
+            Command::new(ACKMARK).args(line.split(' ')).current_dir(&root).output().unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(output.status.code() == Some(status) && said.contains(words), "{line}: {said}");
+    }
+}
