@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Packs the release build as target/dist/ackmark-VERSION-ARCH-linux.tar.gz; run by `make dist`.
-# From the environment: CARGO, CARGO_TARGET_DIR, STATIC=1 (link glibc statically in any case).
+# From the environment: CARGO, CARGO_TARGET_DIR, STATIC=1 (link glibc statically in any case)
+# or STATIC=never (fail if the program needs a newer glibc than RHEL 9 has).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,8 +12,15 @@ target=${CARGO_TARGET_DIR:-target}
 program=$target/release/ackmark
 
 glibc=$(readelf --version-info "$program" | sed -n 's/.*GLIBC_\([0-9][0-9.]*\).*/\1/p' | sort -V | tail -1)
-if [[ -n ${STATIC:-} ]] || ! printf '%s\n' "$glibc" "$glibc_max" | sort -V --check=quiet; then
-    echo "the program needs glibc $glibc, RHEL 9 has $glibc_max: linking statically" >&2
+static=${STATIC:-}
+if [[ -z $glibc ]] || ! printf '%s\n' "$glibc" "$glibc_max" | sort -V --check=quiet; then
+    echo "the program needs glibc ${glibc:-linked statically}, and RHEL 9 has $glibc_max" >&2
+    [[ $static != never ]] || exit 1
+    static=1
+fi
+if [[ -n $static && $static != never ]]; then
+    echo "warning: linking glibc statically; the program may crash when it resolves a host name" \
+        "on another distribution. Build on Debian 12 for an archive to hand out." >&2
     "${cargo[@]}" rustc --release --bin ackmark -- -C target-feature=+crt-static
     glibc=
 fi

@@ -30,3 +30,14 @@ jobs:
       - run: sudo mount -o remount,barrier /
       # Tests that mount loop devices or create namespaces skip without root, and a skip fails.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run
+
+  features-and-miri:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: rustup toolchain install nightly --profile minimal --component miri,rust-src
+      - run: make --keep-going check-features miri

@@ -23,6 +23,9 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make check-features dist
+        env:
+          # A static glibc can crash when it resolves a host name.
+          STATIC: never
       - name: Check that the tag names the package's version
         run: test -f "target/dist/ackmark-${GITHUB_REF_NAME#v}-${{ matrix.arch }}-linux.tar.gz"
       - name: Run the default workload
@@ -48,6 +51,11 @@ jobs:
         run: |
           tar -xzf dist/*-x86_64-linux.tar.gz --strip-components=1
           bin/ackmark --version
+      - name: Resolve a host name with glibc 2.34
+        run: |
+          docker run --rm --network none --volume "$PWD/bin:/opt/bin:ro" rockylinux:9 \
+            /opt/bin/ackmark brokers --bootstrap localhost:9 2>&1 | tee resolved.log
+          grep -qi 'connection refused' resolved.log
       - name: Attach the archives to the tag's release
         env:
           GH_TOKEN: ${{ github.token }}
