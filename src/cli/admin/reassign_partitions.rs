@@ -46,7 +46,7 @@ struct Replicas(Vec<i32>);
 /// Also takes the colons of `topics --replica-assignment`, but not both: that names several partitions.
 fn replicas(text: &str) -> Result<Replicas, String> {
     let separator = if text.contains(':') { ':' } else { ',' };
-    let ids = text.split(separator).map(|id| id.parse().ok().filter(|&id: &i32| id >= 0));
+    let ids = text.split(separator).map(|id| id.trim().parse().ok().filter(|&id: &i32| id >= 0));
     let ids: Option<Vec<i32>> = ids.collect();
     ids.map(Replicas).ok_or_else(|| "must be one partition's broker ids, such as 2,3,4".to_owned())
 }
