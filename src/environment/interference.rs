@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{DeviceCounters, DeviceFacts, HostSample, text};
+use crate::measure::stalls::attribution::ledger::COMMIT_BYTES;
 use crate::measure::threads;
 use crate::types::cold::ColdCollect;
 
@@ -22,7 +23,6 @@ const TICKS_PER_S: f64 = 100.0;
 const PF_KTHREAD: u64 = 0x0020_0000;
 /// What a file system may write for our own data: a share of it, and a journal commit per flush.
 const METADATA_SHARE: f64 = 0.25;
-const COMMIT_BYTES: u64 = 48 << 10;
 
 /// The processes of a run on several hosts, which are not children of the one that watches.
 #[derive(Clone, Debug, Serialize, Deserialize)]

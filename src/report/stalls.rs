@@ -6,12 +6,14 @@ use super::document::{Block, Entry, Picture, Table};
 use super::html::timeline;
 use super::numbers;
 use crate::results::schema::{Cell, RunResult};
-use crate::results::stalls::{Cause, Stall};
+use crate::results::stalls::{Cause, PauseCost, Shares, Stall};
 use crate::types::cold::ColdSort;
 
 /// The flags of a cell's worst stalls. Faults have numbers.
 const FLAGS: [&str; 5] = ["A", "B", "C", "D", "E"];
 const RUN_ROWS: usize = 5;
+/// The room for the shares beside a label.
+pub(crate) const SHARES_WIDTH: usize = 69;
 
 /// The stalls that a cell's chart marks, worst first.
 pub(super) fn flagged(cell: &Cell) -> impl Iterator<Item = (&'static str, &Stall)> {
@@ -39,14 +41,55 @@ fn worst<'a>(cells: &[(&'a str, &'a Cell)], count: usize) -> Vec<Row<'a>> {
     rows
 }
 
-/// The worst stalls of a run; empty without any.
+/// The causes of a run's late records, and its worst stalls; empty without any.
 pub(super) fn section(result: &RunResult) -> Block {
     let cells = Vec::from_iter(result.cells.iter().map(|cell| (cell.name.as_str(), cell)));
-    Block::section("Stalls", table(&cells, RUN_ROWS).map(Block::from).into_iter().collect())
+    Block::section("Stalls", blocks(&cells, RUN_ROWS))
+}
+
+/// The late records and pauses of each labelled cell, and then the `rows` worst stalls of all.
+pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize) -> Vec<Block> {
+    let mut lines = Vec::new();
+    for &(label, cell) in cells {
+        let pauses = cell.pause_cost().map(|cost| format!("machine {}", pauses_text(cost, "")));
+        let texts = shares_text(&Shares::of(&[cell])).into_iter().chain(pauses);
+        lines.extend([label, ""].map(str::to_owned).into_iter().zip(texts));
+    }
+    let lines = (!lines.is_empty()).then_some(Block::Labelled(lines));
+    lines.into_iter().chain(table(cells, rows).map(Block::from)).collect()
+}
+
+/// The largest shares that fit in one line; `None` without a late record.
+pub(crate) fn shares_text(shares: &Shares) -> Option<String> {
+    let visible = shares.0.iter().filter(|(_, share)| *share > 0.005);
+    let mut parts =
+        visible.map(|(cause, share)| format!("{:.0} % {}", 100.0 * share, cause.label()));
+    let mut line = format!("late records: {}", parts.next()?);
+    for part in parts {
+        if line.len() + ", ".len() + part.len() > SHARES_WIDTH {
+            break;
+        }
+        line = format!("{line}, {part}");
+    }
+    Some(line)
+}
+
+/// `whose` stands before the p99, and ends in a space unless it is empty.
+pub(crate) fn pauses_text(cost: PauseCost, whose: &str) -> String {
+    let short = |value: f64| match value {
+        ..1.0 => format!("{value:.2}"),
+        1.0..10.0 => format!("{value:.1}"),
+        _ => format!("{value:.0}"),
+    };
+    let p99 = cost.p99_ns.map(|both| {
+        let [all, rest] = both.map(|ns| short(ns as f64 / 1e6));
+        format!("; {whose}p99 {all} ms, {rest} without pauses")
+    });
+    format!("paused {} % of the time{}", short(100.0 * cost.time_share), p99.unwrap_or_default())
 }
 
 /// The `rows` worst stalls of the labelled cells, with what to try; `None` without any.
-pub(crate) fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
+fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
     let rows = Some(worst(cells, rows)).filter(|rows| !rows.is_empty())?;
     let mut table = Table::new(&["stall"])
         .numbers(&["at", "lasted", "worst", "records", "broker"])

@@ -1,5 +1,7 @@
 //! The stalls of a cell: periods in which records were acknowledged much later than usual.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -16,7 +18,13 @@ use crate::measure::isr::IsrEventKind;
 use crate::measure::stalls::attribution::Attribution;
 pub(crate) use crate::measure::stalls::cause::Cause;
 use crate::measure::stalls::finder::Episode;
+use crate::types::cold::ColdSort;
 use crate::types::{Acks, LogLayout, MonotonicTime};
+
+/// Derived: pauses that take a tenth of the 1 % above a p99 begin to move it.
+const PAUSED_SHARE_MIN: f64 = 0.001;
+/// Derived: a p99 needs ten batches above it.
+const P99_BATCHES_MIN: f64 = 1_000.0;
 
 /// Records whose waits overlapped and exceeded `stall_threshold_ns`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -44,6 +52,67 @@ pub struct Stall {
     /// The kernel function in which a thread was blocked, if one was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel_wait: Option<String>,
+}
+
+/// The time in which the driver's machine did not run, during the measured part of a repeat.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+#[schemars(rename = "MachinePauses")]
+pub struct Pauses {
+    /// The length of the measured part.
+    pub watched_ns: u64,
+    /// The sum of the pauses. With up to four CPUs, a pause of any one of them counts.
+    pub paused_ns: u64,
+    /// The latency of the records that no pause or its backlog delayed, estimated from a sample.
+    pub unpaused_histogram_v2_deflate_base64: String,
+}
+
+/// What the machine's pauses did to a cell.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct PauseCost {
+    pub(crate) time_share: f64,
+    /// The p99 of all records, and of those that no pause delayed. `None` if too few are left, or
+    /// if some were never acknowledged.
+    pub(crate) p99_ns: Option<[u64; 2]>,
+}
+
+/// The shares of late records by cause, largest first.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Shares(pub(crate) Vec<(Cause, f64)>);
+
+impl Shares {
+    /// Counts the records in all stalls of `cells`.
+    pub(crate) fn of(cells: &[&Cell]) -> Shares {
+        let groups = cells.iter().flat_map(|cell| cell.windows()).flat_map(late_groups);
+        Shares::new(groups.map(|(cause, records, _)| (cause, records as f64)).collect(), 1.0)
+    }
+
+    /// The shares add up to `whole`.
+    fn new(records: Vec<(Cause, f64)>, whole: f64) -> Shares {
+        let total: f64 = records.iter().map(|(_, count)| count).sum();
+        let mut sums = BTreeMap::<Cause, f64>::new();
+        for (cause, count) in records.into_iter().filter(|(_, count)| *count > 0.0) {
+            *sums.entry(cause).or_default() += whole * count / total;
+        }
+        let mut shares = Vec::from_iter(sums);
+        // The bits of positive numbers sort as the numbers do.
+        shares.cold_sort_by_key(|(_, share)| Reverse(share.to_bits()));
+        Shares(shares)
+    }
+
+    pub(crate) fn main_cause(&self) -> Option<Cause> {
+        self.0.first().map(|(cause, _)| *cause)
+    }
+}
+
+/// The cause, records and longest wait of each stall. Those that are not listed lie between the
+/// threshold and the least that is.
+fn late_groups(window: &SteadyWindow) -> impl Iterator<Item = (Cause, u64, u64)> {
+    let least_ns = window.stalls.iter().map(|stall| stall.worst_ns).min().unwrap_or(0);
+    let worst_ns = least_ns.midpoint(window.stall_threshold_ns.unwrap_or(0));
+    let unlisted = window.unlisted_late_records.iter();
+    let listed = window.stalls.iter().map(|stall| (stall.cause(), stall.records, stall.worst_ns));
+    listed.chain(unlisted.map(move |(name, records)| (Cause::named(name), *records, worst_ns)))
 }
 
 impl Stall {
@@ -93,6 +162,10 @@ pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
         let measured = repeats.iter().find(|measured| measured.repeat == window.repeat);
         let outages = measured.map(|measured| outages(measured, acks)).unwrap_or_default();
         let load_ns = measured.map_or(0, |measured| (measured.measured_s * 1e9) as u64);
+        let unlisted = &mut window.unlisted_late_records;
+        if has_journal && let Some(records) = unlisted.remove(Cause::RollFlush.name()) {
+            *unlisted.entry(Cause::Checkpoint.name().to_owned()).or_default() += records;
+        }
         for stall in &mut window.stalls {
             let outage = outages.iter().find(|(span, _, _)| stall.is_explained_by(span, load_ns));
             let (cause, broker) = match (stall.cause(), outage) {
@@ -150,33 +223,55 @@ impl Cell {
     /// The cause that made the most records later than `limit`. `None` if no record was, or if
     /// most of them were in no stall.
     pub(crate) fn cause_of_late(&self, limit: Duration) -> Option<Cause> {
+        self.shares_of_late(limit)?.main_cause()
+    }
+
+    /// The shares of the records later than `limit`. `None` if most of them were in no stall.
+    pub(crate) fn shares_of_late(&self, limit: Duration) -> Option<Shares> {
         let encoded = self.latency.acknowledged.histogram_v2_deflate_base64.as_deref();
         let histogram = encoded.and_then(|text| LatencyHistogram::from_base64(text).ok());
         let limit_ns = u64::try_from(limit.as_nanos()).ok()?;
-        main_cause(self.windows(), &histogram.map(|it| it.buckets()).unwrap_or_default(), limit_ns)
+        shares_over(self.windows(), &histogram.map(|it| it.buckets()).unwrap_or_default(), limit_ns)
+    }
+
+    /// `None` if the machine hardly paused, or was not watched.
+    pub(crate) fn pause_cost(&self) -> Option<PauseCost> {
+        let (mut paused_ns, mut watched_ns, mut rest) = (0.0, 0.0, LatencyHistogram::new());
+        for window in self.windows() {
+            let pauses = window.pauses.as_ref()?;
+            paused_ns += pauses.paused_ns as f64;
+            watched_ns += pauses.watched_ns as f64;
+            let encoded = &pauses.unpaused_histogram_v2_deflate_base64;
+            rest.merge(&LatencyHistogram::from_base64(encoded).ok()?);
+        }
+        let time_share = Some(paused_ns / watched_ns).filter(|share| *share >= PAUSED_SHARE_MIN)?;
+        let (all, counts) = (&self.latency.acknowledged, &self.counts);
+        let batches = all.events() as f64 * rest.count() as f64 / all.count.max(1) as f64;
+        let missing = [counts.unanswered_records, counts.unsent_records, counts.failed_records];
+        let both = all.percentiles_ns.get("p99").copied().zip(rest.value_at_quantile(0.99));
+        let both = both.filter(|_| batches >= P99_BATCHES_MIN && missing == [0; 3]);
+        Some(PauseCost { time_share, p99_ns: both.map(Into::into) })
     }
 }
 
 /// `latencies` are values with their counts of records.
-fn main_cause(windows: &[SteadyWindow], latencies: &[(u64, u64)], limit_ns: u64) -> Option<Cause> {
+fn shares_over(
+    windows: &[SteadyWindow],
+    latencies: &[(u64, u64)],
+    limit_ns: u64,
+) -> Option<Shares> {
     let over = |ns: u64| latencies.iter().filter(|it| it.0 > ns).map(|it| it.1 as f64).sum::<f64>();
     let threshold_ns = windows.iter().filter_map(|window| window.stall_threshold_ns).min()?;
     // Records arrive evenly during a stall, so their latencies are spread evenly up to the worst.
-    let late = |stall: &Stall| {
-        let spread_ns = stall.worst_ns.saturating_sub(threshold_ns).max(stall.worst_ns / 4).max(1);
-        stall.records as f64 * stall.worst_ns.saturating_sub(limit_ns) as f64 / spread_ns as f64
+    let late = |(cause, records, worst_ns): (Cause, u64, u64)| {
+        let spread_ns = worst_ns.saturating_sub(threshold_ns).max(worst_ns / 4).max(1);
+        (cause, records as f64 * worst_ns.saturating_sub(limit_ns) as f64 / spread_ns as f64)
     };
-    let mut by_cause: Vec<(Cause, f64)> = Vec::new();
-    for stall in windows.iter().flat_map(|it| &it.stalls).filter(|it| it.worst_ns > limit_ns) {
-        match by_cause.iter_mut().find(|(cause, _)| *cause == stall.cause()) {
-            Some((_, records)) => *records += late(stall),
-            None => by_cause.push((stall.cause(), late(stall))),
-        }
-    }
+    let by_cause = Vec::from_iter(windows.iter().flat_map(late_groups).map(late));
     let in_stalls =
         by_cause.iter().map(|(_, records)| records).sum::<f64>().max(over(threshold_ns));
-    let most = by_cause.into_iter().max_by(|a, b| a.1.total_cmp(&b.1));
-    most.filter(|_| 2.0 * in_stalls >= over(limit_ns)).map(|(cause, _)| cause)
+    let whole = (in_stalls / over(limit_ns)).min(1.0);
+    (whole >= 0.5).then(|| Shares::new(by_cause, whole))
 }
 
 #[cfg(test)]
@@ -204,7 +299,8 @@ mod tests {
         let windows =
             [SteadyWindow { stalls, stall_threshold_ns: Some(10 * MS), ..Default::default() }];
         let latencies = [(2 * MS, 100_000), (20 * MS, 220), (70 * MS, 70)];
-        let causes = [1, 12, 40, 200].map(|ms| main_cause(&windows, &latencies, ms * MS));
+        let causes =
+            [1, 12, 40, 200].map(|ms| shares_over(&windows, &latencies, ms * MS)?.main_cause());
         assert_eq!(causes, [None, Some(Cause::CpuQuota), Some(Cause::Device), None]);
     }
 

@@ -1,12 +1,14 @@
 //! Whether a cell measured a steady state or a burst.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::client_view::ClientView;
 use super::outages::Outage;
 use super::schema::Cell;
-use super::stalls::Stall;
+use super::stalls::{Pauses, Stall};
 
 /// Part of the warning that Kafka's warm-up ended early. Stored results are searched for it.
 pub(crate) const NOT_LEVEL: &str = "its p50 was still not level";
@@ -51,6 +53,12 @@ pub struct SteadyWindow {
     /// The worst 300 of them, in order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stalls: Vec<Stall>,
+    /// The late records of the remaining stalls, by cause.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unlisted_late_records: BTreeMap<String, u64>,
+    /// Absent if pauses were not watched, as under `acks=0` and by older releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pauses: Option<Pauses>,
     /// What each absence of a follower cost, in order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Outage>,

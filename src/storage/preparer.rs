@@ -18,6 +18,7 @@ use super::disk_faults::DiskFaults;
 use super::queue::{Executor, Job, Notifier, Queue, lock};
 use super::reclaim::Reclaimer;
 use super::{StorageError, device, space};
+use crate::measure::storage::StorageCounters;
 use crate::measure::threads;
 
 /// Zero-fill rate while no log is about to roll: about a tenth of what a plain SSD writes.
@@ -233,7 +234,7 @@ fn start_threads(name: &str, count: usize) -> Result<Sender<Arc<dyn Job>>, Stora
     for jobs in std::iter::repeat_n(jobs, count) {
         threads::start(name, move || {
             crate::engine::affinity::spread_if_isolated();
-            jobs.into_iter().for_each(Job::run);
+            jobs.into_iter().for_each(|job| StorageCounters::global().time_flush(|| job.run()));
         })
         .map_err(StorageError::io("start the preparer thread", Path::new(name)))?;
     }

@@ -19,7 +19,7 @@ use super::system::System;
 use super::tail::{Tail, records_by_second};
 use crate::results::observed::keeps_up;
 use crate::results::schema::{Cell, Repeat, Status};
-use crate::results::stalls::Cause;
+use crate::results::stalls::{Cause, Shares};
 use crate::types::DurabilityMode;
 
 /// A p99 is within its limit if at most this share of the records exceeds it.
@@ -84,7 +84,11 @@ impl Run<'_> {
 
     /// What made most of the late records late; `None` if they were in no stall.
     pub(super) fn cause(&self) -> Option<Cause> {
-        self.cell.cause_of_late(Duration::try_from_secs_f64(self.need.p99_ms? / 1e3).ok()?)
+        self.shares()?.main_cause()
+    }
+
+    pub(super) fn shares(&self) -> Option<Shares> {
+        self.cell.shares_of_late(Duration::try_from_secs_f64(self.need.p99_ms? / 1e3).ok()?)
     }
 
     /// Why the run fell behind or had late records; `None` if it did neither.
@@ -378,7 +382,12 @@ impl Run<'_> {
         // Other processes excuse only the waits that they can have caused.
         let (by_cpu, by_writes) = match bottleneck {
             Bottleneck::UsualLatency(Some(Wait::Distance | Wait::Linger))
-            | Bottleneck::Stalls(Cause::BrokerStopped | Cause::FileSystemFrozen) => (false, false),
+            | Bottleneck::Stalls(
+                Cause::BrokerStopped
+                | Cause::FileSystemFrozen
+                | Cause::MachinePaused
+                | Cause::Memory,
+            ) => (false, false),
             Bottleneck::Stalls(Cause::CpuContention | Cause::CpuQuota | Cause::BrokerBusy) => {
                 (true, false)
             }
@@ -389,7 +398,9 @@ impl Run<'_> {
             }
             Bottleneck::Bandwidth | Bottleneck::Stalls(_) => (false, true),
         };
-        ((by_cpu && OTHER_CPU.level(seen) > 1.0) || (by_writes && OTHER_WRITES.level(seen) > 1.0))
+        (bottleneck == Bottleneck::Stalls(Cause::OtherWriter)
+            || (by_cpu && OTHER_CPU.level(seen) > 1.0)
+            || (by_writes && OTHER_WRITES.level(seen) > 1.0))
             .then(|| {
                 Finding::inconclusive("it fell short while other processes used the machine")
                     .advising("stop them and repeat")

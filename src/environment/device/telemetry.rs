@@ -68,6 +68,11 @@ impl Sensors {
         (&self.whole, &self.drives)
     }
 
+    /// The directories whose statistics add up to what the whole device was sent.
+    pub(crate) fn paths(&self) -> &[PathBuf] {
+        &self.paths
+    }
+
     pub(crate) fn drive_names(&self) -> Vec<String> {
         self.drives.iter().map(|drive| file_name(drive)).collect()
     }

@@ -42,11 +42,14 @@ causes! {
         "move snapshots and backups off this volume";
     CpuQuota = "cpu_quota", "CPU quota", "raise or remove the cgroup's CPU limit";
     DiskLimit = "disk_limit", "disk limit", "raise or remove the cgroup's I/O limit";
+    Memory = "memory", "lack of memory", "raise the cgroup's memory limit, or add memory";
+    MachinePaused = "machine_paused", "paused machine", "use dedicated CPUs or bare metal";
+    OtherWriter = "other_writer", "other writer", "stop it, or give the brokers their own drive";
     Discard = "discard", "deletion (discard)", "mount without discard, and run fstrim when idle";
     SegmentWait = "segment_wait", "wait for a segment", "lower the rate, or use a faster drive";
     RollFlush = "roll_flush", "segment roll", "lower segment_bytes";
     Checkpoint = "checkpoint", "journal checkpoint", "put journal_directory on another drive";
-    WriteBack = "write_back", "write-back", "lower vm.dirty_background_bytes; stop other writers";
+    WriteBack = "write_back", "write-back", "lower vm.dirty_background_bytes";
     Device = "device", "slow device", "check the volume's limits, or use a faster drive";
     FileSystem = "file_system", "file system", "try another file system or segment_preparation";
     CpuStolen = "cpu_stolen", "stolen CPU", "compare modes, since the load itself can provoke it";

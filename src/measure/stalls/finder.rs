@@ -11,12 +11,13 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::unpaused::RecordSample;
 use crate::measure::dues::Dues;
 use crate::measure::stage::{Gaps, Stage};
 use crate::types::{BrokerId, MonotonicTime};
 
-/// The worst stalls that are kept of a repeat.
-const KEPT: usize = 300;
+/// The worst stalls of a repeat, whose causes are sought.
+const KEPT: usize = 2_000;
 /// Shorter delays end before they can be sampled.
 const EXCESS_MIN_NS: u64 = 10_000_000;
 /// Batches between two updates of the median, once there are that many.
@@ -77,7 +78,11 @@ pub(crate) struct Episodes {
     /// The worst ones, in order of time.
     pub(crate) kept: Vec<Episode>,
     pub(crate) dropped: u64,
+    pub(crate) dropped_records: u64,
+    pub(crate) median_ns: u64,
     pub(crate) threshold_ns: u64,
+    /// A sample of all records, late or not, from each finished thread.
+    pub(crate) records: Vec<RecordSample>,
 }
 
 impl Episodes {
@@ -92,6 +97,7 @@ impl Episodes {
     fn keep_worst(&mut self) {
         self.dropped += self.kept.len().saturating_sub(KEPT) as u64;
         self.kept.sort_unstable_by_key(|episode| Reverse(episode.latency_ns()));
+        self.dropped_records += self.kept.iter().skip(KEPT).map(|rest| rest.records).sum::<u64>();
         self.kept.truncate(KEPT);
         sort_by_end(&mut self.kept);
     }
@@ -148,6 +154,9 @@ impl Finders {
         for thread in lock(&self.finished).drain(..) {
             all.dropped = all.dropped.max(thread.dropped);
             all.threshold_ns = all.threshold_ns.max(thread.threshold_ns);
+            all.dropped_records += thread.dropped_records;
+            all.median_ns = all.median_ns.max(thread.median_ns);
+            all.records.extend(thread.records);
             episodes.extend(thread.kept);
         }
         sort_by_end(&mut episodes);
@@ -170,6 +179,7 @@ pub(crate) struct Finder {
     service_times: Vec<u64>,
     batches: u64,
     episodes: Episodes,
+    records: RecordSample,
     signal: Arc<Signal>,
     all: Arc<Finders>,
 }
@@ -181,7 +191,8 @@ impl Default for Finder {
             leader: None,
             service_times: vec![0; u64::BITS as usize * BUCKETS_PER_OCTAVE],
             batches: 0,
-            episodes: Episodes { kept, dropped: 0, threshold_ns: EXCESS_MIN_NS },
+            episodes: Episodes { kept, threshold_ns: EXCESS_MIN_NS, ..Episodes::default() },
+            records: RecordSample::default(),
             signal: Arc::default(),
             all: Arc::default(),
         }
@@ -212,6 +223,7 @@ impl Finder {
             });
             let bucket = median.unwrap_or(0) as u64;
             let median_ns = (STEPS + bucket % STEPS) << (bucket / STEPS);
+            self.episodes.median_ns = median_ns;
             self.episodes.threshold_ns = median_ns + EXCESS_MIN_NS.max(2 * median_ns);
         }
     }
@@ -225,6 +237,7 @@ impl Finder {
         request: Range<MonotonicTime>,
         gaps: Option<&Gaps>,
     ) {
+        self.records.add(dues, request.end);
         let (leader, threshold_ns) = (self.leader.take(), self.episodes.threshold_ns);
         let ready = dues.oldest().max(closed.unwrap_or(MonotonicTime::ZERO));
         let is_late = |from: MonotonicTime| request.end.0.saturating_sub(from.0) > threshold_ns;
@@ -252,11 +265,13 @@ impl Finder {
     /// Forgets the stalls so far, and keeps the median.
     pub(crate) fn restart(&mut self) {
         self.episodes.kept.clear();
-        self.episodes.dropped = 0;
+        (self.episodes.dropped, self.episodes.dropped_records) = (0, 0);
+        self.records.clear();
     }
 
-    pub(crate) fn finish(self) {
+    pub(crate) fn finish(mut self) {
         self.awaits(None);
+        self.episodes.records.push(self.records);
         lock(&self.all.finished).push(self.episodes);
     }
 }
@@ -310,11 +325,14 @@ mod tests {
     #[test]
     fn the_worst_are_kept_and_all_are_counted() {
         let all = Arc::default();
-        let waits = Vec::from_iter((0..900).map(|n| (n * 2000, n * 2000 + 1000 - n)));
-        finder(&all, 1, &waits).finish();
-        let Episodes { kept, dropped, .. } = all.take();
-        let least = kept.iter().map(Episode::latency_ns).min();
-        assert_eq!((kept.len(), dropped, least), (300, 600, Some(701 * MS)));
+        let mut finder = finder(&all, 1, &[]);
+        for (from, until) in (0..6_000).map(|n| (n * 9_000, n * 9_000 + 7_000 - n)) {
+            finder.ended(&Dues::together(at(from), 2), None, at(from)..at(until), None);
+        }
+        finder.finish();
+        let Episodes { kept, dropped, dropped_records, .. } = all.take();
+        assert_eq!((kept.len(), dropped, dropped_records), (2_000, 4_000, 8_000));
+        assert_eq!(kept.iter().map(Episode::latency_ns).min(), Some(5_001 * MS));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use super::cause::Cause;
 use super::finder::Episode;
+use super::spans::Spans;
 use crate::measure::storage::{Awaited, LogWait};
 use crate::types::{Acks, BrokerId};
 
@@ -23,7 +24,10 @@ pub(crate) fn explain(
     waits: &LogWaits,
 ) -> Option<(Cause, BrokerId)> {
     use Cause::*;
-    if matches!(sampled, BrokerStopped | FileSystemFrozen | CpuQuota | DiskLimit | Discard) {
+    if matches!(
+        sampled,
+        BrokerStopped | FileSystemFrozen | CpuQuota | DiskLimit | Discard | OtherWriter
+    ) {
         return None;
     }
     let is_on_path = |id: BrokerId| acks == Acks::All || episode.hold.leader == Some(id);
@@ -39,15 +43,8 @@ pub(crate) fn explain(
 /// acknowledgement did not hold the record up.
 fn covered_ns(record_ns: &Range<u64>, waits: &[LogWait], awaited: Awaited) -> u64 {
     let inside =
-        waits.iter().filter(|it| it.awaited == awaited && record_ns.contains(&it.until_ns));
-    let mut inside = Vec::from_iter(inside);
-    inside.sort_unstable_by_key(|wait| wait.from_ns);
-    let (mut total_ns, mut counted_until_ns) = (0, record_ns.start);
-    for wait in inside {
-        total_ns += wait.until_ns.saturating_sub(wait.from_ns.max(counted_until_ns));
-        counted_until_ns = counted_until_ns.max(wait.until_ns);
-    }
-    total_ns
+        waits.iter().filter(|wait| wait.awaited == awaited && record_ns.contains(&wait.until_ns));
+    Spans::from_iter(inside.map(|wait| wait.from_ns..wait.until_ns)).covered_ns(record_ns)
 }
 
 #[cfg(test)]

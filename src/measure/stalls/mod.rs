@@ -2,11 +2,13 @@
 //!
 //! Each driver thread has a [`finder`], which groups its late batches and signals when a response
 //! is overdue. Meanwhile `environment::stall_sampler` takes [`sample`]s of the brokers' threads and
-//! devices. After the cell, [`attribution`] names each stall's [`cause`] from those samples, and
-//! [`log_waits`] from what the brokers report.
+//! devices, and notes the machine's pauses. After the cell, [`attribution`] names each stall's
+//! [`cause`] from those and from the [`log_waits`] that the brokers report.
 
 pub(crate) mod attribution;
 pub(crate) mod cause;
 pub(crate) mod finder;
 pub(crate) mod log_waits;
 pub(crate) mod sample;
+pub(crate) mod spans;
+pub(crate) mod unpaused;

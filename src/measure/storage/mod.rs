@@ -16,6 +16,8 @@ use crate::types::{LogLayout, MonotonicTime, Preparation};
 const MARKS_MAX: usize = 1 << 14;
 /// The same for reads after stalls.
 const STALLED_READS_MAX: usize = 1 << 16;
+/// Derived: a shorter background job does not explain half of the shortest stall.
+const FLUSH_MIN_NS: u64 = 5_000_000;
 
 macro_rules! counters {
     ($(#[doc = $help:literal] $variant:ident = $name:literal,)*) => {
@@ -113,7 +115,10 @@ pub(crate) struct StorageReport {
     pub(crate) stalled_reads: Vec<StalledRead>,
     #[serde(default)]
     pub(crate) waits: Vec<LogWait>,
-    /// Whether marks, waits or stalled reads of the requested period were dropped.
+    /// The start and end of background jobs, which flush and prepare segments.
+    #[serde(default)]
+    pub(crate) flushes_ns: Vec<(u64, u64)>,
+    /// Whether marks, flushes, waits or stalled reads of the requested period were dropped.
     pub(crate) is_truncated: bool,
 }
 
@@ -125,6 +130,7 @@ pub(crate) struct StorageCounters {
     marks: Mutex<VecDeque<(MonotonicTime, Counter)>>,
     stalled_reads: Mutex<VecDeque<StalledRead>>,
     waits: Mutex<VecDeque<LogWait>>,
+    flushes_ns: Mutex<VecDeque<(u64, u64)>>,
 }
 
 impl StorageCounters {
@@ -160,6 +166,16 @@ impl StorageCounters {
         push_bounded(&self.waits, wait, MARKS_MAX);
     }
 
+    /// Runs a background job, and notes its start and end if it took long.
+    pub(crate) fn time_flush(&self, job: impl FnOnce()) {
+        let from_ns = clock::now().0;
+        job();
+        let until_ns = clock::now().0;
+        if until_ns >= from_ns + FLUSH_MIN_NS {
+            push_bounded(&self.flushes_ns, (from_ns, until_ns), MARKS_MAX);
+        }
+    }
+
     pub(crate) fn get(&self, counter: Counter) -> u64 {
         self.counts[counter as usize].load(Ordering::Relaxed)
     }
@@ -178,6 +194,7 @@ impl StorageCounters {
         let marks = selected(&self.marks, |(at, _)| *at >= since);
         let stalled_reads = selected(&self.stalled_reads, |read| read.read_ns >= since.0);
         let waits = selected(&self.waits, |wait| wait.until_ns >= since.0);
+        let flushes_ns = selected(&self.flushes_ns, |(_, until_ns)| *until_ns >= since.0);
         let count = |counter: &Counter| (counter.name().to_owned(), self.get(*counter));
         StorageReport {
             process: std::process::id(),
@@ -188,11 +205,13 @@ impl StorageCounters {
             last_allocation_ns: Some(self.last_allocation_ns.load(Ordering::Relaxed))
                 .filter(|ns| *ns > 0),
             is_truncated: marks.len() == MARKS_MAX
+                || flushes_ns.len() == MARKS_MAX
                 || waits.len() == MARKS_MAX
                 || stalled_reads.len() == STALLED_READS_MAX,
             marks: marks.iter().map(|(at, counter)| (at.0, counter.name().to_owned())).collect(),
             stalled_reads,
             waits,
+            flushes_ns,
         }
     }
 }

@@ -11,6 +11,7 @@ use super::{BlockRun, Run};
 use crate::client::cluster_view::unfenced;
 use crate::config::workload::{Group, Load, Partitioner};
 use crate::driver::error::DriverError;
+use crate::driver::load::LoadMode;
 use crate::driver::options::Options;
 use crate::driver::outcome::CellOutcome;
 use crate::driver::run::observe_cell;
@@ -18,12 +19,11 @@ use crate::driver::spec::CellSpec;
 use crate::driver::tap::Tap;
 use crate::driver::{self, Phase};
 use crate::engine::allowed_cpus;
-use crate::environment::stall_sampler::{LocalBroker, StallSampler};
+use crate::environment::stall_sampler::{Effort, LocalBroker, StallSampler};
 use crate::measure::evidence::LoadEvidence;
-use crate::measure::stalls::attribution::attribute;
-use crate::results::stalls::Stall;
 use crate::scenario::deploy::deployment::Deployment;
 use crate::scenario::inject::{self, LoadOutcome};
+use crate::scenario::observe::stalls::ObservedStalls;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
 use crate::system::System;
@@ -83,18 +83,19 @@ impl BlockRun<'_, '_> {
         let load = &self.run.settings.workload.load;
         let tap = Arc::new(Tap::new(load.backlog_bytes > 0));
         let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
-        let start = || StallSampler::start(&self.local_brokers(), Arc::clone(&tap.stalls));
+        let effort = match spec.load {
+            LoadMode::OpenLoop { .. } => Effort::PACED,
+            LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => Effort::FLAT_OUT,
+        };
+        let start = || StallSampler::start(&self.local_brokers(), Arc::clone(&tap.stalls), effort);
         let sampler =
             (spec.acks != Acks::None).then(start).transpose().map_err(RunError::Thread)?;
         let driven = Subscribers::new(load, spec, &tap, &self.system)
             .on(&options.topic)
             .beside(|| self.drive_under_faults(spec, options, group))?;
         if let Some((sampler, watch)) = sampler.zip(self.watch.as_mut()) {
-            let (samples, episodes) = (sampler.finish(), tap.stalls.take());
-            let from = driven.outcome.measured_from;
-            let stall = |it| Stall::new(self.repeat, from, it, attribute(it, spec.acks, &samples));
-            let stalls = episodes.kept.iter().map(stall).collect();
-            watch.stalls = Some((episodes, stalls));
+            let (evidence, episodes) = (sampler.finish(), tap.stalls.take());
+            watch.stalls = Some(ObservedStalls { acks: spec.acks, episodes, evidence });
         }
         Ok(driven)
     }

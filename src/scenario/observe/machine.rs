@@ -3,25 +3,23 @@
 use std::time::Duration;
 
 use super::devices::recording::Recording;
+use super::stalls::ObservedStalls;
 use crate::driver::Progress;
 use crate::driver::outcome::CellOutcome;
 use crate::measure::clock;
-use crate::measure::stalls::finder::Episodes;
-use crate::measure::stalls::log_waits::{self, LogWaits};
 use crate::results::client_view::ClientView;
 use crate::results::devices::{DeviceUse, TimeSeries};
 use crate::results::schema;
-use crate::results::stalls::Stall;
 use crate::results::steady::SteadyState;
 use crate::scenario::load::steady::Judge;
-use crate::types::{Acks, MonotonicTime};
+use crate::types::MonotonicTime;
 
 /// The observers of the current repeat.
 pub(crate) struct Watch<'a> {
     pub(crate) judge: Judge<'a>,
     pub(crate) recording: Recording,
     /// Set once the load has ended, unless nothing is acknowledged.
-    pub(crate) stalls: Option<(Episodes, Vec<Stall>)>,
+    pub(crate) stalls: Option<ObservedStalls>,
 }
 
 /// The device use and steady state of a cell's completed repeats.
@@ -43,17 +41,6 @@ impl Watch<'_> {
         Some((self.judge.warmup, note))
     }
 
-    /// Corrects the cause of each stall that the waits of a broker's logs explain.
-    pub(crate) fn explain_stalls(&mut self, acks: Acks, waits: &LogWaits) {
-        let Some((episodes, stalls)) = &mut self.stalls else { return };
-        for (episode, stall) in episodes.kept.iter().zip(stalls) {
-            if let Some((cause, broker)) = log_waits::explain(episode, acks, stall.cause(), waits) {
-                stall.cause = cause.name().to_owned();
-                (stall.broker, stall.kernel_wait) = (Some(broker.0), None);
-            }
-        }
-    }
-
     pub(crate) fn finish(self, repeat: usize, outcome: &CellOutcome, cell: &mut MachineUse) {
         let from = outcome.measured_from;
         let until = from.plus(outcome.wall.min(self.judge.window));
@@ -62,10 +49,8 @@ impl Watch<'_> {
         cell.timeline.extend(timeline);
         let written = [from, until].map(|at| self.recording.written(at));
         let mut verdict = self.judge.verdict(repeat, outcome, written);
-        if let Some((window, (episodes, stalls))) = verdict.windows.first_mut().zip(self.stalls) {
-            window.stall_threshold_ns = Some(episodes.threshold_ns);
-            window.stall_count = Some(stalls.len() as u64 + episodes.dropped);
-            window.stalls = stalls;
+        if let Some((window, stalls)) = verdict.windows.first_mut().zip(self.stalls) {
+            stalls.add_to(window, from..until);
         }
         verdict.add_to(&mut cell.steady_state);
     }

@@ -12,5 +12,6 @@ pub mod links;
 pub(super) mod machine;
 pub mod partitions;
 pub(super) mod rebuilds;
+pub(crate) mod stalls;
 pub(super) mod storage;
 pub(super) mod traffic;

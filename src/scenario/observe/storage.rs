@@ -13,7 +13,7 @@ use crate::measure::stalls::log_waits::LogWaits;
 use crate::measure::storage::stalls::StalledRead;
 use crate::measure::storage::{LogWait, StorageReport};
 use crate::results::storage::{Counter, Storage, StorageMark};
-use crate::types::{LogLayout, MonotonicTime};
+use crate::types::{DurabilityMode, LogLayout, MonotonicTime};
 
 use super::machine::Watch;
 use crate::scenario::load::BlockRun;
@@ -64,7 +64,7 @@ impl BlockRun<'_, '_> {
         reports().next()?;
         let mut has_allocated = false;
         let mut reads = Vec::new();
-        let mut waits = LogWaits::new();
+        let (mut waits, mut flushes) = (LogWaits::new(), BTreeMap::new());
         let mut marks: BTreeMap<(u64, &str), u64> = BTreeMap::new();
         let measured = outcome.measured_from..outcome.measured_from.plus(outcome.wall);
         for (broker, (clock, report)) in &after.reports {
@@ -78,6 +78,8 @@ impl BlockRun<'_, '_> {
                 LogWait { from_ns, until_ns, ..*wait }
             });
             waits.insert(*broker, converted.collect());
+            let spans = report.flushes_ns.iter().map(|&(from, until)| here(from).0..here(until).0);
+            flushes.insert(*broker, spans.collect());
             for read in &report.stalled_reads {
                 // A read is identified by its exact time, which the driver converted with the
                 // offset in force when the response arrived.
@@ -98,8 +100,9 @@ impl BlockRun<'_, '_> {
                     .or_default() += 1;
             }
         }
-        if let Some(watch) = watch {
-            watch.explain_stalls(cell.acks, &waits);
+        if let Some(stalls) = watch.and_then(|watch| watch.stalls.as_mut()) {
+            (stalls.evidence.log_waits, stalls.evidence.flushes) = (waits, flushes);
+            stalls.evidence.is_unsynced = cell.durability == DurabilityMode::PageCache;
         }
         if reports().any(|report| report.is_truncated) {
             self.run.measurements.warnings.push(format!(

@@ -10,6 +10,7 @@ use crate::config::units::duration_from_str;
 use crate::measure::histogram::LatencyHistogram;
 use crate::results::client_view::ClientView;
 use crate::results::schema::Cell;
+use crate::results::stalls::{PauseCost, Shares};
 use crate::results::storage::Counter;
 use crate::survey::bottleneck::{Bottleneck, Wait};
 use crate::survey::estimate::Estimate;
@@ -102,6 +103,11 @@ pub(in crate::survey) struct UnbrokenRun {
     pub(in crate::survey) rolls: Option<Rolls>,
     #[serde(skip)]
     pub(in crate::survey) bottleneck: Option<Bottleneck>,
+    /// The causes of the records over the limit.
+    #[serde(skip)]
+    pub(in crate::survey) shares: Shares,
+    #[serde(skip)]
+    pub(in crate::survey) pauses: Option<PauseCost>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -286,6 +292,8 @@ fn described(run: &Run<'_>) -> UnbrokenRun {
         has_few_stalls: tail.is_decided_by_few_stalls(0.99),
         rolls: rolls.cloned(),
         bottleneck: run.bottleneck(),
+        shares: run.shares().unwrap_or_default(),
+        pauses: cell.pause_cost(),
     }
 }
 

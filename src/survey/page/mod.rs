@@ -32,7 +32,7 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     let mut blocks = vec![Block::note(format!("{started_at} · {}", drive::heading(survey)))];
     blocks.extend(screen::findings(survey, summary, 0));
     blocks.push(Block::Warnings(cautions::urgent(survey)));
-    let mut stalls = Vec::from_iter(screen::worst_stalls(survey));
+    let mut stalls = screen::worst_stalls(survey);
     stalls.push(Block::Gallery(pictures::over_time(survey).into_iter().map(Block::from).collect()));
     blocks.push(Block::section("Stalls, and latency over time", stalls));
     for gallery in pictures::of(survey, &summary.findings) {

@@ -69,10 +69,10 @@ pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
     })
 }
 
-pub(super) fn worst_stalls(survey: &Survey) -> Option<Block> {
+pub(super) fn worst_stalls(survey: &Survey) -> Vec<Block> {
     let runs = labelled_runs(survey);
     let runs = Vec::from_iter(runs.iter().map(|(label, cell)| (label.as_str(), *cell)));
-    stalls::table(&runs, STALL_ROWS).map(Block::from)
+    stalls::blocks(&runs, STALL_ROWS)
 }
 
 /// What [`render`] leaves out.
@@ -80,7 +80,7 @@ pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
     let heading = [&summary.host, &summary.setup, &summary.uncertainty];
     let mut blocks = vec![Block::group(heading.map(Block::note).into())];
     blocks.extend(sections(summary));
-    blocks.push(Block::section("Stalls", Vec::from_iter(worst_stalls(survey))));
+    blocks.push(Block::section("Stalls", worst_stalls(survey)));
     blocks.push(Block::Warnings(summary.cautions.clone()));
     document::text(&blocks, DETAILS_WIDTH)
 }

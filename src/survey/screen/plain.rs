@@ -2,13 +2,14 @@
 
 use super::{labelled, unmeasured_rolls, untested};
 use crate::report::document::{Block, Table};
+use crate::report::stalls::{SHARES_WIDTH, pauses_text, shares_text};
 use crate::statistics::median::median;
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::latency::{Latency, Load, Writer};
 use crate::survey::findings::outages::Outages;
 use crate::survey::findings::scale::Steady;
-use crate::survey::findings::stalls::{Origin, Stalls};
+use crate::survey::findings::stalls::Stalls;
 use crate::survey::judge::LATE_SHARE_MAX;
 use crate::survey::limit::Limit;
 use crate::survey::outage::Outage;
@@ -59,6 +60,7 @@ pub(super) fn findings(survey: &Survey, findings: &Findings, dropped: usize) -> 
             ("Drive", drive::speeds(record)),
             ("Slow", drive::slow_drives(record)),
             ("Tail", findings.stalls.as_ref().map(stalls)),
+            ("Machine", findings.stalls.as_ref().and_then(pauses)),
             ("Rolls", rolls(findings, load)),
             ("Fast", fast),
             ("Zones", zones),
@@ -156,14 +158,15 @@ fn legend(findings: &Findings, tail_load: Load, shown: &[Figure]) -> String {
         .join("; ")
 }
 
-fn stalls(Stalls { count, seconds, worst_ms, origin }: &Stalls) -> String {
-    let origin = match origin {
-        None => return format!("no stall in {seconds:.0} s"),
-        Some(Origin::Cause(cause)) => format!("main cause: {}", cause.label()),
-        Some(Origin::Stage(stage)) => format!("cause unknown, in {stage}"),
-    };
-    let stalls = counted(*count as usize, "stall");
-    format!("{stalls} of up to {} ms in {seconds:.0} s; {origin}", number(*worst_ms))
+fn stalls(Stalls { count, seconds, shares, .. }: &Stalls) -> String {
+    let Some(shares) = shares_text(shares) else { return format!("no stall in {seconds:.0} s") };
+    let both = format!("{} in {seconds:.0} s; {shares}", counted(*count as usize, "stall"));
+    if both.len() <= SHARES_WIDTH { both } else { shares }
+}
+
+fn pauses(stalls: &Stalls) -> Option<String> {
+    let (mode, cost) = stalls.pauses.as_ref()?;
+    Some(pauses_text(*cost, &format!("{} ", mode_label(mode))))
 }
 
 /// Describes the costliest rolls that were shrunken, or that were not met and could move a p99.

@@ -3,6 +3,7 @@
 use super::{WIDTH, labelled, unmeasured_rolls, untested};
 use crate::config::units::show_size;
 use crate::report::document::{Block, Entry, Table};
+use crate::report::stalls::{pauses_text, shares_text};
 use crate::survey::bottleneck::Bottleneck;
 use crate::survey::figure::Figure;
 use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun, Verdict};
@@ -51,6 +52,7 @@ pub(super) fn findings(
             .then(|| "retention: the logs grew too slowly".to_owned())
     };
     let bottleneck = run.and_then(|run| run.bottleneck);
+    let pauses = run.and_then(|run| run.pauses);
     let rolls = run
         .and_then(|run| run.rolls.as_ref())
         .filter(|rolls| open.is_some() || rolls.is_shrunken());
@@ -63,7 +65,8 @@ pub(super) fn findings(
         (record.system() == System::Ackmark, record.system() == System::Existing);
     let unseen = "the cluster's drives, segment rolls, write-back and other load";
     let mut bottom = vec![labelled(vec![
-        ("Cause", bottleneck.map(Bottleneck::words)),
+        ("Cause", run.and_then(cause)),
+        ("Machine", pauses.map(|cost| pauses_text(cost, "")).filter(|_| dropped < 5)),
         ("Broker", run.and_then(|run| run.late_brokers.as_ref()).map(system::late_brokers)),
         ("Quota", view.and_then(system::quota)),
         ("Changes", view.and_then(system::changes)),
@@ -174,6 +177,12 @@ fn drive_load(survey: &Survey, verdict: &Verdict) -> Option<String> {
     let (copies, bytes_per_s) = (survey.record.copies(), verdict.need.bytes_per_s);
     let (each, sum) = (number(bytes_per_s / 1e6), drive::megabytes(&survey.record, bytes_per_s));
     (copies > 1).then(|| format!("{copies} copies of {each} MB/s are {sum} MB/s on one drive"))
+}
+
+/// The late records' shares if stalls are the bottleneck, and otherwise its name.
+fn cause(run: &UnbrokenRun) -> Option<String> {
+    let is_stalls = run.shares.main_cause().map(Bottleneck::Stalls) == run.bottleneck;
+    shares_text(&run.shares).filter(|_| is_stalls).or_else(|| run.bottleneck.map(Bottleneck::words))
 }
 
 fn written(run: &UnbrokenRun) -> String {

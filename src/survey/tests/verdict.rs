@@ -7,7 +7,7 @@ use super::{assert_says, screen_of, survey};
 use crate::measure::histogram::LatencyHistogram;
 use crate::results::measured::latency;
 use crate::results::schema::{Cell, Counts, Interval, Status};
-use crate::results::stalls::{Cause, Stall};
+use crate::results::stalls::{Cause, Pauses, Stall};
 use crate::results::steady::SteadyWindow;
 use crate::survey::budget::WriteCap;
 use crate::survey::drive::Drive;
@@ -345,6 +345,9 @@ fn other_processes_excuse_only_the_waits_that_they_can_cause() {
     for (cause, key, outcome) in [
         (Cause::Device, "other_cpu_percent", Outcome::Fails),
         (Cause::Device, "other_write_bytes_per_s", Outcome::Inconclusive),
+        (Cause::OtherWriter, "timer_late_us", Outcome::Inconclusive),
+        (Cause::MachinePaused, "other_cpu_percent", Outcome::Fails),
+        (Cause::MachinePaused, "other_write_bytes_per_s", Outcome::Fails),
         (Cause::CpuContention, "other_cpu_percent", Outcome::Inconclusive),
         (Cause::CpuContention, "other_write_bytes_per_s", Outcome::Fails),
     ] {
@@ -353,6 +356,28 @@ fn other_processes_excuse_only_the_waits_that_they_can_cause() {
         survey.results[0].cells[0].repeats[0].contamination = json!({key: 1e9});
         assert_is(&survey, outcome, &[cause.label()]);
     }
+}
+
+#[test]
+fn a_verdict_gives_the_shares_and_the_p99_without_pauses_but_counts_all_records() {
+    let mut survey = verdict("fsync", 59, 1);
+    blame(&mut survey, Cause::MachinePaused);
+    let cell = &mut survey.results[0].cells[0];
+    let mut rest = LatencyHistogram::new();
+    rest.record_n_ns(2_000_000, cell.latency.acknowledged.count / 2);
+    let window = &mut cell.steady_state.get_or_insert_default().windows[0];
+    window.stalls[..30].iter_mut().for_each(|stall| stall.cause = "device".to_owned());
+    window.pauses = Some(Pauses {
+        watched_ns: 1_000,
+        paused_ns: 44,
+        unpaused_histogram_v2_deflate_base64: rest.to_base64(),
+    });
+    let phrases = [
+        "late records: 75 % paused machine, 25 % slow device.",
+        "paused 4.4 % of the time; p99",
+        "ms, 2.0 without pauses.",
+    ];
+    assert_is(&survey, Outcome::Fails, &phrases);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 use super::*;
 use crate::measure::stalls::finder::Hold;
+use crate::measure::stalls::sample::{Drives, WriteLimit};
 
 const MS: u64 = 1_000_000;
 const DRIVER: usize = 0;
@@ -21,9 +22,26 @@ enum Fact {
     Throttled,
     Stolen,
     AlwaysStolen,
+    /// The brokers may write 1 GB/s.
     Limit,
     DriveBusy,
+    /// The drive writes 100 MiB that the brokers dirtied earlier.
     Writes,
+    /// From the start of the cell on, another process writes 40 MB/s.
+    Neighbour,
+    /// The same, but nothing is completed during the wait.
+    StuckNeighbour,
+    Reader,
+    /// A flush takes the whole time, and is not counted as in flight.
+    SlowFlush,
+    /// The brokers' own bytes are not known.
+    Restarted,
+    Seals(usize),
+    /// For the first so many milliseconds.
+    Paused(u64),
+    MemoryFull,
+    /// For so many hundredths of the time.
+    Pressure(u64),
     /// Discards of this many MiB take the whole time.
     Discards(u64),
     SamplerLate,
@@ -33,11 +51,13 @@ fn sample(at_ms: u64, facts: &[Fact]) -> Option<Sample> {
     let (is_inside, passed_ms) = ((1000..1100).contains(&at_ms), at_ms.clamp(1000, 1100) - 1000);
     let thread =
         |role| Thread { id: role as u32, role, state: State::Sleeping, ran_ns: 0, queued_ns: 0 };
-    let mut threads =
-        [(); 3].map(|()| [Role::EventLoop, Role::Writer, Role::Background].map(thread));
+    let mut threads = [(); 3].map(|()| [Role::EventLoop, Role::Writer].map(thread));
     let during = |state| if is_inside { state } else { State::Sleeping };
     let mut sample = Sample { at_ns: at_ms * MS, ..Sample::default() };
     let (mut process, mut drives) = (Process::default(), Drives::default());
+    drives.charged_bytes = Some(0);
+    drives.busy_ns = at_ms * MS;
+    let (mut is_limited, mut reads_in_flight) = (false, 0);
     for fact in facts {
         match *fact {
             Fact::Stopped(who) => threads[who][0].state = during(State::Stopped),
@@ -59,9 +79,22 @@ fn sample(at_ms: u64, facts: &[Fact]) -> Option<Sample> {
             Fact::Throttled => process.throttled_ns = Some(passed_ms * MS),
             Fact::Stolen => sample.stolen_ns = Some(passed_ms * MS),
             Fact::AlwaysStolen => sample.stolen_ns = Some(at_ms * MS),
-            Fact::Limit => process.has_disk_limit = true,
+            Fact::Limit => is_limited = true,
             Fact::DriveBusy => drives.in_flight = is_inside.into(),
-            Fact::Writes => drives.written_bytes = passed_ms << 20,
+            Fact::Writes => {
+                drives.written_bytes = passed_ms << 20;
+                drives.charged_bytes = Some((at_ms.min(900) / 9) << 20);
+            }
+            Fact::Neighbour => drives.written_bytes = 40_000 * at_ms,
+            Fact::StuckNeighbour => drives.written_bytes = 40_000 * (at_ms - passed_ms),
+            Fact::Reader => (reads_in_flight, drives.read_bytes) = (4, at_ms << 20),
+            Fact::SlowFlush => drives.flush_ns = passed_ms / 100 * 100 * MS,
+            Fact::Restarted => drives.charged_bytes = None,
+            Fact::Seals(_) | Fact::Paused(_) => {}
+            Fact::MemoryFull => process.memory_limit_hits = at_ms,
+            Fact::Pressure(percent) => {
+                process.memory_wait_ns = Some(passed_ms * MS * percent / 100)
+            }
             Fact::Discards(mebibytes) => {
                 drives.discard_ns = passed_ms * MS;
                 drives.discarded_bytes = (mebibytes << 20) * passed_ms / 100;
@@ -72,6 +105,10 @@ fn sample(at_ms: u64, facts: &[Fact]) -> Option<Sample> {
             Fact::SamplerLate => sample.late_ns = if at_ms == 1100 { 95 * MS } else { 0 },
         }
     }
+    let limit = WriteLimit { bytes_per_s: 1_000_000_000, writes_in_flight: drives.in_flight };
+    process.write_limit = is_limited.then_some(limit);
+    drives.in_flight += reads_in_flight;
+    drives.volume_bytes = drives.written_bytes;
     sample.processes.extend(threads.into_iter().zip(0..).map(|(threads, id)| Process {
         broker: (id > 0).then_some(BrokerId(id)),
         threads: threads.into(),
@@ -86,14 +123,31 @@ fn episode(stage: Option<Stage>, hold_ms: u64) -> Episode {
     Episode { span_ns: 1000 * MS..1120 * MS, worst_ns: 1000 * MS..1100 * MS, records: 1, hold }
 }
 
-fn samples(facts: &[Fact]) -> Vec<Sample> {
+fn evidence(facts: &[Fact]) -> Evidence {
     let times = [0, 900].into_iter().chain((1010..=1100).step_by(10)).chain([5000]);
-    times.filter_map(|at_ms| sample(at_ms, facts)).collect()
+    let mut evidence = Evidence {
+        samples: times.filter_map(|at_ms| sample(at_ms, facts)).collect(),
+        drive_sharers: vec![vec![BrokerId(1), BrokerId(2)]; 3],
+        ..Evidence::default()
+    };
+    let first = |ms: u64| Spans::from_iter(Some(1000 * MS..(1000 + ms) * MS));
+    for fact in facts {
+        match *fact {
+            Fact::Seals(who) => evidence.flushes.extend([(BrokerId(who as i32), first(100))]),
+            Fact::Paused(ms) => evidence.pauses = Some(first(ms)),
+            _ => {}
+        }
+    }
+    evidence
+}
+
+fn attribute(episode: &Episode, acks: Acks, evidence: &Evidence) -> Attribution {
+    Rules::new(evidence, acks, MS).attribute(episode)
 }
 
 fn check(table: &[(Stage, &[Fact], Cause, Option<i32>)]) {
     for &(stage, facts, cause, broker) in table {
-        let found = attribute(&episode(Some(stage), 98), Acks::All, &samples(facts));
+        let found = attribute(&episode(Some(stage), 98), Acks::All, &evidence(facts));
         assert_eq!(
             (found.cause, found.broker),
             (cause, broker.map(BrokerId)),
@@ -103,7 +157,7 @@ fn check(table: &[(Stage, &[Fact], Cause, Option<i32>)]) {
 }
 
 const SYNC: Fact = Fact::Blocked(FOLLOWER, Role::Writer, "jbd2_log_wait_commit");
-const SEAL: Fact = Fact::Blocked(FOLLOWER, Role::Background, "folio_wait_bit");
+const SEAL: Fact = Fact::Seals(FOLLOWER);
 
 fn leader_in(wait: &'static str) -> Fact {
     Fact::Blocked(LEADER, Role::EventLoop, wait)
@@ -160,43 +214,64 @@ fn coincidence_is_no_cause() {
 }
 
 #[test]
-fn stolen_time_is_charged_to_writes_only_if_it_comes_with_them_in_other_stalls_too() {
+fn a_pause_is_named_if_it_explains_the_delay() {
+    use {Fact::*, Stage::*};
+    check(&[
+        (FollowerSync, &[SYNC, DriveBusy, Paused(60)], Cause::MachinePaused, None),
+        (Return, &[SamplerLate, Paused(95)], Cause::MachinePaused, None),
+        (FollowerSync, &[SYNC, DriveBusy, Paused(10)], Cause::Device, Some(2)),
+        (FetchWait, &[Stopped(FOLLOWER), Paused(60)], Cause::BrokerStopped, Some(2)),
+        (Send, &[Queued(LEADER), Stolen, DriveBusy, Writes, SEAL], Cause::CpuStolen, Some(1)),
+    ]);
+}
+
+#[test]
+fn a_drive_is_slow_only_if_it_did_little() {
     use Fact::*;
-    let burst = [Queued(LEADER), Stolen, DriveBusy, Writes, SEAL];
-    for (facts, busy_in_stalls, busy_between, cause) in [
-        (&burst[..], 1, 0, Cause::RollFlush),
-        (&burst[..4], 1, 0, Cause::WriteBack),
-        (&burst[..2], 1, 0, Cause::CpuStolen),
-        (&burst[..], 0, 0, Cause::CpuStolen),
-        (&burst[..], 1, 1, Cause::CpuStolen),
+    const ON_ANOTHER_DRIVE: usize = 3;
+    for (facts, cause) in [
+        (&[SYNC, DriveBusy, Neighbour][..], Cause::OtherWriter),
+        (&[SYNC, DriveBusy, Neighbour, SEAL, Limit], Cause::OtherWriter),
+        (&[SYNC, DriveBusy, Neighbour, Restarted], Cause::Unknown),
+        (&[SYNC, DriveBusy, StuckNeighbour], Cause::Device),
+        (&[SYNC, DriveBusy, Reader], Cause::Unknown),
+        (&[SYNC, Reader, Limit], Cause::DiskLimit),
+        (&[SYNC, DriveBusy, Writes, Limit], Cause::DiskLimit),
+        (&[SYNC, DriveBusy, Writes, Seals(LEADER)], Cause::RollFlush),
+        (&[SYNC, DriveBusy, Writes, Seals(ON_ANOTHER_DRIVE)], Cause::WriteBack),
+        (&[SYNC, SlowFlush], Cause::Device),
+        (&[SYNC, SlowFlush, Limit], Cause::Device),
     ] {
-        let mut all = samples(facts);
-        let mut later = all[all.len() - 1].clone();
-        for step in 0..30 {
-            later.is_baseline = step % 10 == 0;
-            later.at_ns += 10 * MS;
-            later.stolen_ns = later.stolen_ns.map(|ns| ns + 10 * MS);
-            for drives in later.processes.iter_mut().flat_map(|it| &mut it.drives) {
-                drives.in_flight = if later.is_baseline { busy_between } else { busy_in_stalls };
-            }
-            all.push(later.clone());
-        }
-        let found = attribute(&episode(Some(Stage::Send), 98), Acks::All, &all);
-        assert_eq!(found.cause, cause, "{facts:?} {busy_in_stalls} {busy_between}");
+        check(&[(Stage::FollowerSync, facts, cause, Some(2))]);
+    }
+}
+
+#[test]
+fn memory_is_named_only_if_it_was_both_full_and_waited_for() {
+    use Fact::*;
+    let page = leader_in("folio_wait_bit");
+    for (facts, cause) in [
+        (&[page, DriveBusy, MemoryFull, Pressure(50)][..], Cause::Memory),
+        (&[SamplerLate, MemoryFull, Pressure(50)], Cause::Memory),
+        (&[leader_in("__mem_cgroup_handle_over_high")], Cause::Memory),
+        (&[page, DriveBusy, MemoryFull, Pressure(1)], Cause::Device),
+        (&[page, DriveBusy, Pressure(50)], Cause::Device),
+    ] {
+        check(&[(Stage::Send, facts, cause, Some(1))]);
     }
 }
 
 #[test]
 fn followers_do_not_delay_acks_1() {
-    let samples = samples(&[Fact::Stopped(FOLLOWER)]);
-    let cause = |acks| attribute(&episode(None, 98), acks, &samples).cause;
+    let evidence = evidence(&[Fact::Stopped(FOLLOWER)]);
+    let cause = |acks| attribute(&episode(None, 98), acks, &evidence).cause;
     assert_eq!([Acks::Leader, Acks::All].map(cause), [Cause::Unknown, Cause::BrokerStopped]);
 }
 
 #[test]
 fn a_backlog_behind_slow_syncs_is_not_the_drivers_fault() {
-    let samples = samples(&[SYNC, Fact::DriveBusy]);
-    let found = attribute(&episode(Some(Stage::FollowerSync), 5), Acks::All, &samples);
+    let evidence = evidence(&[SYNC, Fact::DriveBusy]);
+    let found = attribute(&episode(Some(Stage::FollowerSync), 5), Acks::All, &evidence);
     assert_eq!((found.cause, found.stage), (Cause::Device, Some(Stage::ScheduleLag)));
 }
 
@@ -204,5 +279,5 @@ fn a_backlog_behind_slow_syncs_is_not_the_drivers_fault() {
 fn without_samples_only_the_stage_and_the_leader_are_known() {
     let (stage, broker) = (Some(Stage::LeaderSync), Some(BrokerId(1)));
     let expected = Attribution { cause: Cause::Unknown, broker, stage, kernel_wait: None };
-    assert_eq!(attribute(&episode(stage, 98), Acks::All, &[]), expected);
+    assert_eq!(attribute(&episode(stage, 98), Acks::All, &Evidence::default()), expected);
 }

@@ -1,0 +1,147 @@
+//! Why I/O was slow, given that a record waited for it.
+//!
+//! A drive that worked hard is not slow: the cause is then whoever gave it the work. The fitted
+//! thresholds are checked by `make stall-check`.
+
+use super::Suspect;
+use crate::measure::stalls::cause::Cause;
+use crate::measure::stalls::sample::{Drives, Process};
+use crate::measure::stalls::spans::Spans;
+
+/// Fitted: smaller discards that take long have waited for a slow drive themselves.
+const DISCARD_BYTES_MIN: u64 = 32 << 20;
+/// Derived: a drive of 800 MB/s writes this much during the shortest stall.
+const BURST_BYTES_MIN: u64 = 8 << 20;
+/// Fitted: a drive works hard from this share of its best speed on.
+const WORKING_SHARE: f64 = 1.0 / 3.0;
+/// Fitted: less is no work for any drive, and may be the file system's own.
+const WORK_BYTES_MIN: u64 = 1 << 20;
+const WORK_REQUESTS_MIN: u64 = 32;
+/// Fitted: a limit is reached from this share of it on.
+const LIMIT_SHARE: f64 = 0.8;
+/// Fitted: a drive that needs so long for nothing but commits does not carry the load.
+const OVERLOAD_NS: u64 = 500_000_000;
+
+/// What the drives completed between two samples.
+struct Work {
+    time_ns: u64,
+    bytes: u64,
+    requests: u64,
+    read_bytes: u64,
+    own_bytes: u64,
+    other_bytes: u64,
+    /// What the brokers handed to the kernel meanwhile.
+    charged_bytes: u64,
+}
+
+impl Work {
+    fn per_ns(&self, amount: u64) -> f64 {
+        amount as f64 / self.time_ns.max(1) as f64
+    }
+}
+
+impl Suspect<'_> {
+    /// `None` if the drives had nothing to do and no limit kept it from them.
+    pub(super) fn drives(&self) -> Option<Cause> {
+        let window = self.window;
+        let increase = |of: fn(Drives) -> u64| self.increase(&|process| process.drives.map(of));
+        let (first, last) = window.core()?;
+        let (during, cell) = (self.work(first, last)?, self.work(0, window.all.len() - 1)?);
+        // Before Linux 6.10 a flush is not in flight, but its time is counted when it ends.
+        let flush_ns = increase(|drives| drives.flush_ns).0.min(window.length_ns);
+        let is_flushing = window.is_most(flush_ns);
+        let own_per_ns = during.per_ns(during.own_bytes).max(cell.per_ns(cell.own_bytes));
+        if self.mostly(&|process| is_limited(process, own_per_ns, is_flushing)) {
+            return Some(Cause::DiskLimit);
+        }
+        let is_busy = |process: &Process| process.drives.is_some_and(|drives| drives.in_flight > 0);
+        let busy_ns = self.time(&is_busy).max(flush_ns);
+        if !window.is_most(busy_ns) {
+            return None;
+        }
+        // The usual bytes say nothing here: discards of free space are huge and take no time.
+        let (discard_ns, usual_ns) = increase(|drives| drives.discard_ns);
+        if window.is_most(discard_ns.saturating_sub(usual_ns))
+            && increase(|drives| drives.discarded_bytes).0 >= DISCARD_BYTES_MIN
+        {
+            return Some(Cause::Discard);
+        }
+        // A drive's cache takes a burst at once, and the flush that follows pays for it.
+        let began_ns = self.own_flush_began().filter(|_| is_flushing).unwrap_or(u64::MAX);
+        let lead = self.work(window.last_before(began_ns.min(window.wait.start)), last)?;
+        let usual_bytes = cell.per_ns(cell.bytes) * (lead.time_ns + window.length_ns) as f64;
+        Some(if self.is_hard(&during) {
+            self.owner(&during)
+        } else if lead.bytes >= usual_bytes as u64 + BURST_BYTES_MIN {
+            self.owner(&lead)
+        } else if window.is_most(busy_ns.saturating_sub(window.paused_ns)) {
+            Cause::Device
+        } else {
+            Cause::Unknown
+        })
+    }
+
+    fn work(&self, from: usize, to: usize) -> Option<Work> {
+        let (all, written) = (self.window.all, &self.rules.ledgers[self.index].written);
+        let [then, now] = [from, to].map(|at| all[at].processes[self.index].drives);
+        let (then, now) = then.zip(now)?;
+        let since = |of: fn(&Drives) -> u64| of(&now).saturating_sub(of(&then));
+        Some(Work {
+            time_ns: all[to].at_ns - all[from].at_ns,
+            bytes: since(Drives::bytes),
+            requests: since(Drives::requests),
+            read_bytes: since(|drives| drives.read_bytes),
+            own_bytes: written[to].own - written[from].own,
+            other_bytes: written[to].others - written[from].others,
+            charged_bytes: since(|drives| drives.charged_bytes.unwrap_or(0)),
+        })
+    }
+
+    fn is_hard(&self, work: &Work) -> bool {
+        let best = &self.rules.ledgers[self.index];
+        let reaches = |amount, least, best_per_ns: f64| {
+            amount >= least && work.per_ns(amount) >= WORKING_SHARE * best_per_ns
+        };
+        reaches(work.bytes, WORK_BYTES_MIN, best.bytes_per_ns)
+            || reaches(work.requests, WORK_REQUESTS_MIN, best.requests_per_ns)
+    }
+
+    /// Names whoever gave the drives two thirds of `work`. A bare majority would not do, because
+    /// some file systems write the brokers' bytes twice.
+    fn owner(&self, work: &Work) -> Cause {
+        let all = work.own_bytes + work.other_bytes + work.read_bytes;
+        let prevails = |bytes: u64| bytes >= WORK_BYTES_MIN && 3 * bytes >= 2 * all;
+        if prevails(work.other_bytes) {
+            Cause::OtherWriter
+        } else if !prevails(work.own_bytes) {
+            Cause::Unknown
+        } else if self.own_flush_began().is_some() {
+            Cause::RollFlush
+        } else if work.own_bytes >= 2 * work.charged_bytes + BURST_BYTES_MIN {
+            Cause::WriteBack
+        } else if self.is_syncing && self.window.length_ns >= OVERLOAD_NS {
+            Cause::Device
+        } else {
+            Cause::Unknown
+        }
+    }
+
+    /// When the brokers on these drives began to flush segments, if they did for most of the wait.
+    fn own_flush_began(&self) -> Option<u64> {
+        let (wait, evidence) = (&self.window.wait, self.rules.evidence);
+        let sharing = evidence.drive_sharers.get(self.index)?.iter();
+        let each = sharing.filter_map(|broker| evidence.flushes.get(broker));
+        let flushes = Spans::from_iter(each.flat_map(|own| own.touching(wait)).cloned());
+        let first = flushes.touching(wait).first()?;
+        self.window.is_most(flushes.covered_ns(wait)).then_some(first.start)
+    }
+}
+
+/// A control group holds requests back before the drive counts them. Its limit is the cause if the
+/// drive has no write to work on, or if the brokers write as much as it allows.
+fn is_limited(process: &Process, own_bytes_per_ns: f64, is_flushing: bool) -> bool {
+    process.write_limit.is_some_and(|limit| {
+        (limit.writes_in_flight == 0 && !is_flushing)
+            || 1e9 * own_bytes_per_ns >= LIMIT_SHARE * limit.bytes_per_s as f64
+    })
+}
