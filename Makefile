@@ -291,9 +291,9 @@ event-check: build
 calibrate: build
 	$(CALIBRATE) $(PARTS)
 
-# inject five causes of stalls and count how often each is named (one minute); needs root
+# compare the named causes of stalls with injected ones (three minutes); needs root; SEED=n, TRIALS: docs/calibration.md
 stall-check: build
-	$(CALIBRATE) stalls
+	$(CALIBRATE) stalls --trials $(TRIALS)
 
 # random faults for ten minutes: nothing acknowledged may be lost; SEED=n, PRESET=fast
 torture: build

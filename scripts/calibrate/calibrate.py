@@ -37,6 +37,9 @@ PARTS = {
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--parts", nargs="*", choices=PARTS, help="default: all")
+    parser.add_argument(
+        "--trials", nargs="*", choices=stalls.TRIALS, help="of stalls; default: all"
+    )
     parser.add_argument("--seed", type=int, default=1, help="draws the drives' values")
     parser.add_argument("--ackmark", default="target/release/ackmark")
     parser.add_argument(
@@ -64,6 +67,8 @@ def main() -> int:
             options.data,
             Random(f"{part} {options.seed}"),
             options.screens,
+            stall_trials=options.trials or (),
+            drops_root=options.seed % 2 == 0,
         )
         print(
             f"### {part}, seed {options.seed}\n\n| Condition | Truth | Reported | Target |\n|---|---|---|---|"

@@ -57,6 +57,9 @@ class Harness:
     data: Path
     random: Random
     shows_screens: bool
+    # The part `stalls` runs these trials, or else all, and may run ackmark as nobody.
+    stall_trials: Sequence[str] = ()
+    drops_root: bool = False
 
     def survey(
         self,

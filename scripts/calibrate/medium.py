@@ -2,6 +2,7 @@
 
 import errno
 import math
+import multiprocessing
 import os
 import struct
 import time
@@ -50,13 +51,24 @@ class Behaviour:
     cliff_loss: float = 0.0
 
 
+class Gates:
+    """While another process holds one of these locks, the drive stands still at such a request."""
+
+    def __init__(self) -> None:
+        processes = multiprocessing.get_context("fork")
+        self.writes, self.flushes = processes.Lock(), processes.Lock()
+
+
 class Medium:
-    def __init__(self, size_bytes: int, behaviour: Behaviour, formatted: Event) -> None:
+    def __init__(
+        self, size_bytes: int, behaviour: Behaviour, formatted: Event, gates: Gates
+    ) -> None:
         self.size_bytes, self.behaviour, self.formatted = (
             size_bytes,
             behaviour,
             formatted,
         )
+        self.gates = gates
         self.contents = os.memfd_create("medium")
         os.ftruncate(self.contents, size_bytes)
         self.written_bytes, self.busy_until = 0, 0.0
@@ -84,13 +96,16 @@ class Medium:
         match operation:
             case Operation.WRITE:
                 position, _ = TRANSFER.unpack_from(arguments)
-                began = time.monotonic()
+                with self.gates.writes:
+                    began = time.monotonic()
                 count = os.pwrite(self.contents, arguments[TRANSFER.size :], position)
                 if self.formatted.is_set():
                     self.occupy(began - CATCH_UP_S, self.transfer_s(count))
                 return struct.pack("=I4x", count)
             case Operation.FSYNC:
-                self.occupy(time.monotonic(), self.behaviour.flush_s)
+                with self.gates.flushes:
+                    began = time.monotonic()
+                self.occupy(began, self.behaviour.flush_s)
                 return b""
             case Operation.READ:
                 position, count = TRANSFER.unpack_from(arguments)

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from medium import Behaviour, Medium
+from medium import Behaviour, Gates, Medium
 
 SIZE_BYTES = 12 << 30
 CGROUPS = Path("/sys/fs/cgroup")
@@ -45,7 +45,7 @@ def memory_drive() -> Iterator[Path]:
 
 
 @contextmanager
-def drive(behaviour: Behaviour) -> Iterator[Path]:
+def drive(behaviour: Behaviour, gates: Gates | None = None) -> Iterator[Path]:
     """A loop device over a file that behaves as told."""
     processes = multiprocessing.get_context("fork")
     formatted = processes.Event()
@@ -58,7 +58,7 @@ def drive(behaviour: Behaviour) -> Iterator[Path]:
         def serve() -> None:
             # It must outlive Ctrl-C, or the file system could not be unmounted.
             os.setsid()
-            Medium(SIZE_BYTES, behaviour, formatted).serve(channel)
+            Medium(SIZE_BYTES, behaviour, formatted, gates or Gates()).serve(channel)
 
         image.touch()
         options = f"fd={channel},rootmode=100600,user_id=0,group_id=0"

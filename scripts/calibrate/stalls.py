@@ -1,11 +1,11 @@
-"""Inject five causes of stalls into runs, and count how often each is named.
+"""Give runs known causes of stalls, and count the late records by the cause that was named.
 
-Each cause must be named for at least 9 of 10 injections, and a wrong one for at most 1. An
-injection is judged by the worst stall that overlaps it.
+Stalls that fall into real pauses of the host count only in the row of pauses.
 """
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -13,178 +13,267 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
+from itertools import cycle, islice
 from pathlib import Path
-from typing import Any
+from random import Random
+from typing import Literal, NamedTuple
 
+import injections as inject
 from harness import Harness, Row
-from rig import IS_V2, call, in_group, memory_drive, new_group, whole_device
+from injections import Rig
+from medium import Behaviour, Gates
+from pauses import now_ms, paused_milliseconds
+from rig import IS_V2, drive, in_group, memory_drive, new_group
 
-Json = Any
+Injection = Callable[[Rig], AbstractContextManager[object]]
 
-INJECTIONS = 10
-HOLD_S = 0.25
-PERIOD_S = 0.7
-DELETED_MIB = 256
-WORKLOAD = """
-name = "stalls"
-[cluster]
-segment_bytes = "16MiB"
-[load]
-warmup = "200ms"
-duration = "60s"
-repeats = 1
-[matrix]
-acks = ["all"]
-durability = ["fsync"]
-rate = ["500/s"]
-record_bytes = ["1KiB"]
-"""
-
-
-@dataclass
-class Rig:
-    mount: Path
-    cpu_group: Path
-    io_group: Path
-
-    def brokers(self) -> list[int]:
-        """The processes in the rig's own group that have a shard."""
-        return [
-            int(pid)
-            for pid in (self.cpu_group / "cgroup.procs").read_text().split()
-            if any(
-                name.read_text() == "shard 0\n"
-                for name in Path("/proc", pid).glob("task/*/comm")
-            )
-        ]
-
-    def confined(self, command: list[str]) -> list[str]:
-        return [*in_group(self.cpu_group), *in_group(self.io_group), *command]
-
-
-@contextmanager
-def new_rig() -> Iterator[Rig]:
-    with memory_drive() as mount, new_group("cpu") as cpu, ExitStack() as stack:
-        yield Rig(mount, cpu, cpu if IS_V2 else stack.enter_context(new_group("blkio")))
-
-
-def hold(apply: Callable[[Any], object], on: object, off: object) -> None:
-    apply(on)
-    try:
-        time.sleep(HOLD_S)
-    finally:
-        apply(off)
-
-
-def freeze(rig: Rig, _number: int) -> None:
-    hold(lambda flag: call("fsfreeze", flag, rig.mount), "--freeze", "--unfreeze")
-
-
-def stop_broker(rig: Rig, number: int) -> None:
-    brokers = rig.brokers()
-    hold(
-        lambda sent: os.kill(brokers[number % len(brokers)], sent),
-        signal.SIGSTOP,
-        signal.SIGCONT,
-    )
-
-
-def limit_cpu(rig: Rig, _number: int) -> None:
-    file, unlimited = ("cpu.max", "max") if IS_V2 else ("cpu.cfs_quota_us", "-1")
-    hold((rig.cpu_group / file).write_text, "1000", unlimited)
-
-
-def limit_disk(rig: Rig, _number: int) -> None:
-    device = whole_device(rig.mount)
-    if IS_V2:
-        hold(
-            (rig.io_group / "io.max").write_text,
-            f"{device} wbps=20000",
-            f"{device} wbps=max",
-        )
-    else:
-        file = rig.io_group / "blkio.throttle.write_bps_device"
-        hold(file.write_text, f"{device} 20000", f"{device} 0")
-
-
-def write_ballast(rig: Rig) -> None:
-    for number in range(INJECTIONS):
-        target, count = f"of={rig.mount}/ballast-{number}", f"count={DELETED_MIB}"
-        call(
-            "dd", "if=/dev/zero", target, "bs=1M", count, "oflag=direct", "status=none"
-        )
-
-
-def delete(rig: Rig, number: int) -> None:
-    (rig.mount / f"ballast-{number}").unlink()
-    # The discards follow the journal's commit.
-    call("sync", rig.mount)
-    time.sleep(HOLD_S)
-
-
-CAUSES: dict[str, Callable[[Rig, int], None]] = {
-    "file_system_frozen": freeze,
-    "broker_stopped": stop_broker,
-    "cpu_quota": limit_cpu,
-    "disk_limit": limit_disk,
-    "discard": delete,
+RIGHT_MIN, WRONG_MAX = 0.8, 0.1
+PULSES = 6
+# A host that pauses less often cannot show whether its pauses are named.
+PAUSED_STALLS_MIN = 20
+NOBODY = 65534
+ONLY_IF_INJECTED = {
+    "broker_stopped",
+    "cpu_quota",
+    "disk_limit",
+    "file_system_frozen",
+    "memory",
+    "other_writer",
 }
 
 
-def measure(ackmark: str, cause: str) -> list[Json]:
-    """The worst stall of each injection; None where there was none."""
-    with tempfile.TemporaryDirectory(dir="/dev/shm") as name, new_rig() as rig:
-        folder, spans = Path(name), []
-        if cause == "discard":
-            write_ballast(rig)
-        (folder / "stalls.toml").write_text(WORKLOAD)
-        command = [ackmark, "run", f"{folder}/stalls.toml", "--no-floors"]
+@dataclass(frozen=True)
+class Trial:
+    condition: str
+    # The true causes take turns in short pulses, unless there is one that lasts.
+    causes: dict[str, Injection]
+    lasts_s: float = 0
+    beside: Injection = nullcontext
+    drive: Literal["memory", "slow", "real"] = "memory"
+    durability: str = "fsync"
+    records_per_s: int = 500
+    cluster: str = ""
+
+    def workload(self) -> str:
+        return f"""
+            name = "stalls"
+            cluster = {{ {self.cluster} }}
+            load = {{ warmup = "200ms", duration = "60s", repeats = 1 }}
+            [matrix]
+            acks = "all"
+            durability = "{self.durability}"
+            rate = "{self.records_per_s}/s"
+            record_bytes = "1KiB"
+        """
+
+
+TRIALS = {
+    "none": Trial(
+        "no injection, on DATA", {}, lasts_s=12, drive="real", records_per_s=2000
+    ),
+    "writer": Trial(
+        "a steady writer", {"other_writer": inject.write}, lasts_s=4, drive="slow"
+    ),
+    "rolls": Trial(
+        "rolls on a half-busy drive",
+        {"roll_flush": nullcontext},
+        lasts_s=8,
+        drive="slow",
+        durability="page-cache",
+        records_per_s=8000,
+        cluster='segment_bytes = "16MiB"',
+    ),
+    "reader": Trial(
+        "a write limit beside a reader",
+        {"disk_limit": inject.limit_disk},
+        beside=inject.read,
+    ),
+    "memory": Trial(
+        "a memory limit",
+        {"memory": inject.limit_memory},
+        lasts_s=6,
+        drive="slow",
+        durability="page-cache",
+        records_per_s=8000,
+        cluster='segment_bytes = "256MiB", memory_bytes_max = "4MiB"',
+    ),
+    "flush": Trial("slow flushes", {"device": inject.hold_flushes}, drive="slow"),
+    "freeze": Trial("a freeze", {"file_system_frozen": inject.freeze}),
+    "stop": Trial("SIGSTOP", {"broker_stopped": inject.stop_broker}),
+    "quota": Trial("a CPU quota", {"cpu_quota": inject.limit_cpu}),
+    "limit": Trial("a write limit", {"disk_limit": inject.limit_disk}),
+    "discard": Trial(
+        "deletions", {"discard": inject.delete_ballast}, beside=inject.ballast
+    ),
+    "drive": Trial("a pausing drive", {"device": inject.pause_drive}, drive="slow"),
+    "hog": Trial(
+        "CPU hogs", {"cpu_contention": inject.hog_cpus}, durability="page-cache"
+    ),
+    "drive+writer": Trial(
+        "a pausing drive and a writer",
+        {"device": inject.pause_drive, "other_writer": inject.write},
+        drive="slow",
+    ),
+    "flush+limit": Trial(
+        "slow flushes and a write limit",
+        {"device": inject.hold_flushes, "disk_limit": inject.limit_disk},
+        drive="slow",
+    ),
+    "hog+quota": Trial(
+        "CPU hogs and a CPU quota",
+        {"cpu_contention": inject.hog_cpus, "cpu_quota": inject.limit_cpu},
+        durability="page-cache",
+    ),
+}
+
+
+class Stall(NamedTuple):
+    span_ms: range
+    records: int
+    cause: str
+
+    def share_in(self, milliseconds: set[int]) -> float:
+        return len(milliseconds.intersection(self.span_ms)) / len(self.span_ms)
+
+
+def new_rig(stack: ExitStack, trial: Trial, data: Path, random: Random) -> Rig:
+    gates = Gates()
+    if trial.drive == "real":
+        mount = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=data)))
+        # What others have left in the page cache would be a neighbour's writes.
+        os.sync()
+    elif trial.drive == "slow":
+        mount = stack.enter_context(drive(Behaviour(random.uniform(45e6, 55e6)), gates))
+    else:
+        mount = stack.enter_context(memory_drive())
+    groups = {"cpu": stack.enter_context(new_group("cpu"))}
+    for controller in "blkio", "memory":
+        groups[controller] = (
+            groups["cpu"] if IS_V2 else stack.enter_context(new_group(controller))
+        )
+    return Rig(mount, groups, gates, random)
+
+
+def disturb(trial: Trial, rig: Rig) -> dict[str, set[int]]:
+    """Returns the milliseconds in which each cause was present."""
+    present: dict[str, set[int]] = {cause: set() for cause in trial.causes}
+    if not trial.causes:
+        time.sleep(trial.lasts_s)
+    for cause, injection in islice(
+        cycle(trial.causes.items()), 1 if trial.lasts_s else PULSES
+    ):
+        began_ms = now_ms()
+        with injection(rig):
+            time.sleep(trial.lasts_s or rig.random.uniform(0.15, 0.35))
+        present[cause].update(range(began_ms, now_ms()))
+        time.sleep(0.3)
+    return present
+
+
+def measure(
+    harness: Harness, trial: Trial, rig: Rig
+) -> tuple[list[Stall], dict[str, set[int]]]:
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as name:
+        folder, log = Path(name), Path(name, "log")
+        (folder / "stalls.toml").write_text(trial.workload())
+        command = [word for group in rig.groups.values() for word in in_group(group)]
+        program = harness.ackmark
+        if harness.drops_root:
+            command += [
+                "setpriv",
+                f"--reuid={NOBODY}",
+                f"--regid={NOBODY}",
+                "--clear-groups",
+            ]
+            program = str(shutil.copy(program, folder))
+            for path in [folder, rig.mount] + [rig.mount.parent] * (
+                trial.drive != "real"
+            ):
+                os.chown(path, NOBODY, NOBODY)
+        command += [program, "run", f"{folder}/stalls.toml", "--no-floors"]
         command += ["--data", str(rig.mount), "--out", f"{folder}/out"]
-        log = folder / "log"
         with (
             log.open("w") as output,
-            subprocess.Popen(
-                rig.confined(command), stdout=output, stderr=output
-            ) as run,
+            subprocess.Popen(command, stdout=output, stderr=output) as run,
         ):
             try:
                 while not any("cell-0-0" in path for path, _, _ in os.walk(rig.mount)):
                     if run.poll() is not None:
                         sys.exit(f"the run ended before its load:\n{log.read_text()}")
                     time.sleep(0.1)
-                time.sleep(1.5)
-                for number in range(INJECTIONS):
-                    began_ns = time.monotonic_ns()
-                    CAUSES[cause](rig, number)
-                    spans.append((began_ns, time.monotonic_ns()))
-                    time.sleep(PERIOD_S - HOLD_S)
+                time.sleep(1)
+                present = disturb(trial, rig)
             finally:
                 run.send_signal(signal.SIGINT)
+                run.wait()
+        if harness.shows_screens:
+            print(log.read_text(), file=sys.stderr)
         cell = json.loads(next(folder.glob("out/**/result.json")).read_text())["cells"][
             0
         ]
-    return [worst_stall(cell, *span) for span in spans]
+    stalls = []
+    for stall in cell["steady_state"]["windows"][0].get("stalls", []):
+        from_ns = cell["repeats"][0]["measured_from_ns"] + stall["at_us"] * 1000
+        span_ms = range(from_ns // 10**6, (from_ns + stall["duration_ns"]) // 10**6)
+        stalls.append(Stall(span_ms, stall["records"], stall["cause"]))
+    return stalls, present
 
 
-def worst_stall(cell: Json, from_ns: int, until_ns: int) -> Json:
-    zero_ns = cell["repeats"][0]["measured_from_ns"]
-    overlapping = [
-        stall
-        for stall in cell["steady_state"]["windows"][0].get("stalls", [])
-        if from_ns - stall["duration_ns"] < zero_ns + stall["at_us"] * 1000 < until_ns
-    ]
-    return max(overlapping, key=lambda stall: stall["worst_ns"], default=None)
+def shares(stalls: list[Stall]) -> tuple[dict[str, float], str]:
+    """The late records by named cause, also in words."""
+    records: Counter[str] = Counter()
+    for stall in stalls:
+        records[stall.cause] += stall.records
+    named = {cause: count / records.total() for cause, count in records.most_common()}
+    words = ", ".join(f"{cause} {100 * share:.0f} %" for cause, share in named.items())
+    return (
+        named,
+        f"{words} of {records.total()} records in {len(stalls)} stalls"
+        if stalls
+        else "no stall",
+    )
+
+
+def row(condition: str, truth: str, stalls: list[Stall]) -> Row:
+    named, words = shares(stalls)
+    wrong = sum(
+        share for cause, share in named.items() if cause not in (truth, "unknown")
+    )
+    return Row(
+        condition, truth, words, named.get(truth, 0) >= RIGHT_MIN and wrong <= WRONG_MAX
+    )
+
+
+def judge(
+    trial: Trial, stalls: list[Stall], present: dict[str, set[int]], paused: set[int]
+) -> Iterator[Row]:
+    unpaused = [stall for stall in stalls if stall.share_in(paused) < 1 / 3]
+    for truth, milliseconds in present.items():
+        caused = [stall for stall in unpaused if stall.share_in(milliseconds) >= 1 / 2]
+        yield row(trial.condition, truth, caused)
+    if not present:
+        named, words = shares(stalls)
+        is_met = ONLY_IF_INJECTED.isdisjoint(named)
+        yield Row(trial.condition, "no neighbour, limit or freeze", words, is_met)
+        caused = [stall for stall in stalls if stall.share_in(paused) >= 1 / 2]
+        if len(caused) >= PAUSED_STALLS_MIN:
+            yield row("the host's own pauses", "machine_paused", caused)
+        else:
+            print(
+                f"machine_paused is untested: only {len(caused)} stalls",
+                file=sys.stderr,
+            )
 
 
 def check(harness: Harness) -> Iterator[Row]:
-    for cause in CAUSES:
-        named = Counter(
-            stall["cause"] if stall else "no stall"
-            for stall in measure(harness.ackmark, cause)
-        )
-        wrong = INJECTIONS - named[cause] - named["unknown"] - named["no stall"]
-        is_met = named[cause] >= 0.9 * INJECTIONS and wrong <= 0.1 * INJECTIONS
-        reported = ", ".join(f"{name} {count}" for name, count in named.most_common())
-        yield Row(f"{INJECTIONS} injected stalls", cause, reported, is_met)
+    seed = harness.random.random()
+    for name in harness.stall_trials or TRIALS:
+        trial = TRIALS[name]
+        with ExitStack() as stack:
+            # A trial draws the same values whether it runs alone or not.
+            rig = new_rig(stack, trial, harness.data, Random(f"{name} {seed}"))
+            with trial.beside(rig), paused_milliseconds() as paused:
+                stalls, present = measure(harness, trial, rig)
+        yield from judge(trial, stalls, present, paused)
