@@ -32,13 +32,6 @@ const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
 /// The lowest limit, with which a roll still does not wait for its own seal.
 const SEALS_QUEUED_MIN: usize = 2;
 
-static SHIFT: std::sync::LazyLock<u32> = std::sync::LazyLock::new(|| {
-    std::env::var("TRIAL_SHIFT").ok().and_then(|text| text.parse().ok()).unwrap_or(0)
-});
-static SHARE: std::sync::LazyLock<f64> = std::sync::LazyLock::new(|| {
-    std::env::var("TRIAL_SHARE").ok().and_then(|text| text.parse().ok()).unwrap_or(0.5)
-});
-
 /// Paced write-back starts whenever this much of a segment has been written.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
 
@@ -205,16 +198,15 @@ impl Segments {
         if self.spec.defers_syncs {
             return SEALS_QUEUED_MAX;
         }
-        let seals = ((SEAL_BACKLOG_BYTES_MAX >> *SHIFT) / self.spec.capacity_bytes) as usize;
+        let seals = (SEAL_BACKLOG_BYTES_MAX / self.spec.capacity_bytes) as usize;
         seals.clamp(SEALS_QUEUED_MIN, SEALS_QUEUED_MAX)
     }
 
-    /// The backlog once a segment is written up to byte `end`. A log without a queued seal is
-    /// never slowed, and neither is one in the first half of the way from there to the limit.
+    /// The backlog once a segment is written up to byte `end`.
     pub(super) fn backlog(&self, end: u64) -> Backlog {
         let (limit, segment_bytes) = (self.seals_queued_max() as f64, self.spec.capacity_bytes);
         let headroom = limit - self.seals_queued as f64 - end as f64 / segment_bytes as f64;
-        Backlog { segment_bytes, headroom, slowed_below: (limit - 1.0) * *SHARE }
+        Backlog { segment_bytes, headroom, headroom_max: limit - 1.0 }
     }
 
     /// The throttle holds back a write to `segment`. That counts as one wait for each segment.

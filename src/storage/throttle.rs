@@ -13,14 +13,22 @@ use crate::types::MonotonicTime;
 /// several times over, and one slow seal should not slow the whole next segment as much.
 const SEALS_AVERAGED: u32 = 4;
 
+/// Writes are slowed once less than this share of the headroom is left, so that a burst is not.
+/// Cited: Linux begins to throttle a writer halfway between its two limits on dirty pages.
+const SLOWED_BELOW: f64 = 0.5;
+/// They stay slowed until this share is free again, and settle at half of it. Fitted to nine logs
+/// flat out on a virtual disk, whose worst acknowledgement was three times as long with 0.5. Rerun
+/// `scripts/bench_stream.py --only max --modes page-cache` after a change.
+const RELEASED_AT: f64 = 0.9;
+
 /// How far a log is ahead of its seals.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Backlog {
     pub(super) segment_bytes: u64,
     /// Segments that may still be written before the log has to stop.
     pub(super) headroom: f64,
-    /// The headroom below which writes are slowed.
-    pub(super) slowed_below: f64,
+    /// The headroom just after a roll, when one seal is queued.
+    pub(super) headroom_max: f64,
 }
 
 #[derive(Debug, Default)]
@@ -30,6 +38,7 @@ pub(super) struct Throttle {
     /// The number of seals that had finished by then.
     finished: u64,
     mean_seal: Option<Duration>,
+    is_slowing: bool,
     /// The end of the pause after the last write.
     pub(super) resumes_at: Option<MonotonicTime>,
 }
@@ -51,16 +60,20 @@ impl Throttle {
         self.resumes_at.take_if(|at| *at <= now || count > 0);
         if queued > 0 {
             self.sealing_since.get_or_insert(now);
+        } else {
+            self.is_slowing = false;
         }
     }
 
     /// Starts the pause that a write of `bytes` has earned, if any.
     pub(super) fn wrote(&mut self, now: MonotonicTime, bytes: usize, backlog: Backlog) {
-        let Backlog { segment_bytes, headroom, slowed_below } = backlog;
-        let Some(since) = self.sealing_since.filter(|_| headroom < slowed_below) else { return };
+        let Backlog { segment_bytes, headroom, headroom_max } = backlog;
+        let share = if self.is_slowing { RELEASED_AT } else { SLOWED_BELOW };
+        self.is_slowing = headroom < share * headroom_max;
+        let Some(since) = self.sealing_since.filter(|_| self.is_slowing) else { return };
         let seal = now.since(since).max(self.mean_seal.unwrap_or_default());
         // Headroom returns a segment at a time, so it cannot settle at less than one.
-        let factor = headroom.max(0.0) / (slowed_below / 2.0).max(1.0);
+        let factor = headroom.max(0.0) / (RELEASED_AT * headroom_max / 2.0).max(1.0);
         let pause = seal.mul_f64((bytes as f64 / segment_bytes as f64 / factor).min(1.0));
         self.resumes_at = (!pause.is_zero()).then(|| now.plus(pause));
     }

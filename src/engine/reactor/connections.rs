@@ -25,9 +25,7 @@ const SEND_PIECES_FEW: usize = 8;
 
 /// Frames that take a read each are read on up to this many bytes in one batch of events. Derived:
 /// one read of small frames takes as much.
-static READ_ON_BYTES_MAX: std::sync::LazyLock<usize> = std::sync::LazyLock::new(|| {
-    std::env::var("TRIAL_READ").ok().and_then(|text| text.parse().ok()).unwrap_or(512) << 10
-});
+const READ_ON_BYTES_MAX: usize = 512 << 10;
 
 /// The slot is in the low bits, the number of the opening above them: unique, yet found in one step.
 const CONNECTION_SLOT_BITS: u32 = 20;
@@ -278,7 +276,7 @@ impl<B: Backend> Reactor<B> {
     ) {
         self.take_in(id, result, now);
         let mut total = usize::try_from(result).unwrap_or(usize::MAX);
-        while total < *READ_ON_BYTES_MAX
+        while total < READ_ON_BYTES_MAX
             && let Some(connection) = self.open_connection(id)
             && connection.reader.is_placing()
             && !connection.is_drained

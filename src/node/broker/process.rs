@@ -49,10 +49,7 @@ impl Process {
     /// needs each batch in one piece.
     pub(super) fn frame_placer(&self) -> Option<FramePlacer> {
         let layout = self.config.storage.layout.under(self.config.log.durability);
-        if layout == LogLayout::Journal
-            || self.config.replication.has_store()
-            || std::env::var_os("TRIAL_COPY").is_some()
-        {
+        if layout == LogLayout::Journal || self.config.replication.has_store() {
             return None;
         }
         let memory = self.storage.shard_storage().frame_memory();
