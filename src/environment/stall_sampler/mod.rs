@@ -86,14 +86,6 @@ impl StallSampler {
         finders: Arc<Finders>,
         effort: Effort,
     ) -> io::Result<Self> {
-        let effort = std::env::var("STALLS_EFFORT").map_or(effort, |text| {
-            let [sleep, poll, parts] = files::numbers(&text);
-            Effort {
-                sleep: Duration::from_millis(sleep),
-                poll: Duration::from_millis(poll),
-                time_per_cost: parts as u32,
-            }
-        });
         let targets = Target::all(brokers);
         let drive_sharers = targets.iter().map(Target::sharers).collect();
         let budget = Budget::new(effort.time_per_cost);

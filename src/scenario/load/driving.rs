@@ -88,10 +88,8 @@ impl BlockRun<'_, '_> {
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => Effort::FLAT_OUT,
         };
         let start = || StallSampler::start(&self.local_brokers(), Arc::clone(&tap.stalls), effort);
-        let sampler = (spec.acks != Acks::None && std::env::var_os("STALLS_OFF").is_none())
-            .then(start)
-            .transpose()
-            .map_err(RunError::Thread)?;
+        let sampler =
+            (spec.acks != Acks::None).then(start).transpose().map_err(RunError::Thread)?;
         let driven = Subscribers::new(load, spec, &tap, &self.system)
             .on(&options.topic)
             .beside(|| self.drive_under_faults(spec, options, group))?;

@@ -23,10 +23,6 @@ pub(crate) struct ObservedStalls {
 impl ObservedStalls {
     pub(super) fn add_to(self, window: &mut SteadyWindow, measured: Range<MonotonicTime>) {
         let ObservedStalls { acks, episodes, evidence } = self;
-        if let Some(path) = std::env::var_os("STALLS_DUMP") {
-            let all = (measured.start.0, acks, episodes.median_ns, &episodes.kept, &evidence);
-            let _ = std::fs::write(path, format!("{all:?}"));
-        }
         let rules = Rules::new(&evidence, acks, episodes.median_ns);
         let stall =
             |episode| Stall::new(window.repeat, measured.start, episode, rules.attribute(episode));
