@@ -3,14 +3,14 @@
 import os
 import signal
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
 from medium import Gates
-from rig import IS_V2, call, whole_device
+from rig import IS_V2, call, in_group, whole_device
 
 HOGS_PER_CPU = 2
 
@@ -42,11 +42,11 @@ def setting(file: Path, value: str, afterwards: str) -> Iterator[None]:
 
 
 @contextmanager
-def repeating(script: str, folder: Path, niceness: int = 0) -> Iterator[None]:
+def repeating(script: str, folder: Path, prefix: Sequence[str] = ()) -> Iterator[None]:
     """On exit, the script's last round is allowed to end."""
     loop = f"trap exit TERM; while {script}; do :; done"
     with subprocess.Popen(
-        ["nice", f"-n{niceness}", "sh", "-c", loop], cwd=folder
+        [*prefix, "sh", "-c", loop], cwd=folder
     ) as process:
         try:
             yield
@@ -87,9 +87,11 @@ def limit_cpu(rig: Rig) -> Iterator[None]:
 
 @contextmanager
 def hog_cpus(rig: Rig) -> Iterator[None]:
+    # Niceness counts only within a control group.
+    prefix = [*in_group(rig.groups["cpu"]), "nice", "-n-15"]
     with ExitStack() as stack:
         for _ in range(HOGS_PER_CPU * len(os.sched_getaffinity(0))):
-            stack.enter_context(repeating(":", rig.mount, niceness=-15))
+            stack.enter_context(repeating(":", rig.mount, prefix))
         yield
 
 

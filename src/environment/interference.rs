@@ -18,6 +18,8 @@ use crate::types::cold::ColdCollect;
 
 /// Long enough not to keep a CPU out of its idle states.
 const TIMER_PERIOD: Duration = Duration::from_millis(10);
+/// Fitted: at full speed the shorter period would cost two virtual CPUs 0.5 % of their work.
+const FLAT_OUT_TIMER_PERIOD: Duration = Duration::from_millis(200);
 /// `USER_HZ` on every architecture that has io_uring, except Alpha.
 const TICKS_PER_S: f64 = 100.0;
 const PF_KTHREAD: u64 = 0x0020_0000;
@@ -96,11 +98,13 @@ impl Observation {
     pub(crate) fn full(
         directories: &[impl AsRef<Path>],
         run: Option<RunProcesses>,
+        is_flat_out: bool,
     ) -> io::Result<Observation> {
+        let period = if is_flat_out { FLAT_OUT_TIMER_PERIOD } else { TIMER_PERIOD };
         let directories = Vec::from_iter(directories.iter().map(|it| it.as_ref()));
         Ok(Observation {
             before: HostSample::sample(),
-            watch: Some(Watch::start(&directories, run)?),
+            watch: Some(Watch::start(&directories, run, period)?),
         })
     }
 
@@ -115,7 +119,11 @@ impl Observation {
 }
 
 impl Watch {
-    fn start(directories: &[&Path], run: Option<RunProcesses>) -> io::Result<Watch> {
+    fn start(
+        directories: &[&Path],
+        run: Option<RunProcesses>,
+        period: Duration,
+    ) -> io::Result<Watch> {
         let device = |it: &&Path| Some((DeviceFacts::capture(it)?.name, it.to_path_buf()));
         let devices: BTreeMap<String, PathBuf> =
             directories.iter().filter_map(device).cold_collect();
@@ -124,11 +132,11 @@ impl Watch {
         let before = Snapshot::take(&directories, run.as_ref());
         let timer = threads::start("host timer", move || {
             let (mut latest, mut from) = (Duration::ZERO, Instant::now());
-            while ended.recv_timeout(TIMER_PERIOD) == Err(RecvTimeoutError::Timeout) {
-                latest = latest.max(from.elapsed().saturating_sub(TIMER_PERIOD));
+            while ended.recv_timeout(period) == Err(RecvTimeoutError::Timeout) {
+                latest = latest.max(from.elapsed().saturating_sub(period));
                 from = Instant::now();
             }
-            latest.max(from.elapsed().saturating_sub(TIMER_PERIOD))
+            latest.max(from.elapsed().saturating_sub(period))
         })?;
         Ok(Watch { directories, run, started: Instant::now(), before, running, timer })
     }

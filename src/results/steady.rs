@@ -56,7 +56,7 @@ pub struct SteadyWindow {
     /// The late records of the remaining stalls, by cause.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unlisted_late_records: BTreeMap<String, u64>,
-    /// Absent if pauses were not watched, as under `acks=0` and by older releases.
+    /// Absent at full speed, under `acks=0` and in results of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pauses: Option<Pauses>,
     /// What each absence of a follower cost, in order of time.

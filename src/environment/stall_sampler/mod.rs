@@ -1,6 +1,6 @@
 //! Samples the threads, control groups and drives of the local brokers while a stall lasts.
 //!
-//! Between stalls the thread only polls the finders' signals and takes four baselines a second. It
+//! Between stalls the thread only polls the finders' signals and takes an occasional baseline. It
 //! reads nothing but /proc and /sys, needs no privilege, and works while the brokers cannot.
 
 mod files;
@@ -26,11 +26,8 @@ use crate::measure::stalls::sample::Sample;
 use crate::measure::{clock, threads};
 use crate::types::{BrokerId, MonotonicTime};
 
-/// The gap between samples grows with the stall, up to this. No budget makes it longer.
-const GAP_MAX: Duration = Duration::from_millis(100);
 /// The budget of so much time can be spent at once.
 const SAVINGS_MAX: Duration = Duration::from_secs(2);
-const BASELINE_EVERY: Duration = Duration::from_millis(250);
 /// Bounds the memory to about 10 MB. Beyond it, the shortest stalls lose their samples.
 const THREAD_SAMPLES_MAX: usize = 100_000;
 /// The unit of /proc/stat.
@@ -45,6 +42,9 @@ pub(crate) struct Effort {
     sleep: Duration,
     /// The sampler's sleep between stalls, and the shortest gap between samples.
     poll: Duration,
+    /// The gap between samples grows with the stall, up to this. No budget makes it longer.
+    gap_max: Duration,
+    baseline_every: Duration,
     /// Samples may take one part in so many of one CPU's time.
     time_per_cost: u32,
 }
@@ -54,13 +54,17 @@ impl Effort {
     pub(crate) const PACED: Effort = Effort {
         sleep: Duration::from_millis(4),
         poll: Duration::from_millis(5),
-        time_per_cost: 100,
+        gap_max: Duration::from_millis(100),
+        baseline_every: Duration::from_millis(250),
+        time_per_cost: 50,
     };
     /// Fitted to take less than 1 % of the CPU time of a run on two virtual CPUs.
     pub(crate) const FLAT_OUT: Effort = Effort {
-        sleep: Duration::from_millis(20),
-        poll: Duration::from_millis(25),
-        time_per_cost: 400,
+        sleep: Duration::from_millis(100),
+        poll: Duration::from_millis(100),
+        gap_max: Duration::from_millis(500),
+        baseline_every: Duration::from_secs(1),
+        time_per_cost: 500,
     };
 }
 
@@ -77,6 +81,7 @@ pub(crate) struct StallSampler {
     running: Sender<()>,
     thread: JoinHandle<Vec<Sample>>,
     pauses: PauseWatch,
+    effort: Effort,
     drive_sharers: Vec<Vec<BrokerId>>,
 }
 
@@ -88,14 +93,15 @@ impl StallSampler {
     ) -> io::Result<Self> {
         let targets = Target::all(brokers);
         let drive_sharers = targets.iter().map(Target::sharers).collect();
-        let budget = Budget::new(effort.time_per_cost);
+        let budget = Budget::new(effort);
         let sampler = Sampler { targets, finders, files: Files::new(), budget };
         let (running, ended) = mpsc::channel();
-        let thread = threads::start("stall sampler", move || sampler.run(effort.poll, &ended))?;
+        let thread = threads::start("stall sampler", move || sampler.run(effort, &ended))?;
         Ok(StallSampler {
             running,
             thread,
             pauses: PauseWatch::start(effort.sleep)?,
+            effort,
             drive_sharers,
         })
     }
@@ -107,6 +113,7 @@ impl StallSampler {
             pauses: self.pauses.finish(),
             samples: self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
             drive_sharers: self.drive_sharers,
+            misses_short_pauses: self.effort.sleep > Effort::PACED.sleep,
             ..Evidence::default()
         }
     }
@@ -120,7 +127,8 @@ struct Sampler {
 }
 
 impl Sampler {
-    fn run(mut self, poll: Duration, ended: &Receiver<()>) -> Vec<Sample> {
+    fn run(mut self, effort: Effort, ended: &Receiver<()>) -> Vec<Sample> {
+        let Effort { poll, gap_max, baseline_every, .. } = effort;
         let (first, _) = self.take(Duration::ZERO, false);
         let (mut kept, mut baseline) = (Kept::default(), None);
         let (mut stalled_since, mut sampled) = (None, MonotonicTime::ZERO);
@@ -138,12 +146,12 @@ impl Sampler {
                 baseline.take().into_iter().chain([sample]).for_each(|sample| kept.push(sample));
                 stalled_since = is_stalled.then_some(stalled_since.unwrap_or(now));
                 (sampled, busy) = (now, cost);
-            } else if now.since(sampled) >= BASELINE_EVERY {
+            } else if now.since(sampled) >= baseline_every {
                 let (sample, cost) = self.take(late, true);
                 (baseline, sampled, busy) = (Some(sample), now, cost);
             }
             let stalled = now.since(stalled_since.unwrap_or(now));
-            gap = (stalled / 4).max(self.budget.wait(now)).clamp(poll, GAP_MAX);
+            gap = (stalled / 4).max(self.budget.wait(now)).clamp(poll, gap_max);
             // Being held up while sampling is lateness too.
             due = now.plus(busy + gap);
         }
@@ -185,18 +193,19 @@ impl Sampler {
 
 /// A token bucket for the CPU time of samples.
 struct Budget {
-    time_per_cost: u32,
+    effort: Effort,
     /// When the samples so far will have been earned.
     earned: MonotonicTime,
 }
 
 impl Budget {
-    fn new(time_per_cost: u32) -> Budget {
-        Budget { time_per_cost, earned: MonotonicTime::ZERO }
+    fn new(effort: Effort) -> Budget {
+        Budget { effort, earned: MonotonicTime::ZERO }
     }
 
     fn spend(&mut self, now: MonotonicTime, cost: Duration) {
-        self.earned = self.earned.max(now).plus((cost * self.time_per_cost).min(GAP_MAX));
+        let price = (cost * self.effort.time_per_cost).min(self.effort.gap_max);
+        self.earned = self.earned.max(now).plus(price);
     }
 
     /// The time until the next sample is affordable.
@@ -256,7 +265,7 @@ mod tests {
     #[test]
     fn endless_stalls_are_sampled_within_the_budget_unless_that_would_blind_the_sampler() {
         let samples_in_100_s = |cost_us| {
-            let (mut budget, mut samples) = (Budget::new(Effort::PACED.time_per_cost), 0);
+            let (mut budget, mut samples) = (Budget::new(Effort::PACED), 0);
             for now in (10_000..110_000).map(|ms| MonotonicTime(ms * 1_000_000)) {
                 if budget.wait(now).is_zero() {
                     budget.spend(now, Duration::from_micros(cost_us));
@@ -265,7 +274,7 @@ mod tests {
             }
             samples
         };
-        assert_eq!([200, 50_000].map(samples_in_100_s), [5_100, 1_020]);
+        assert_eq!([400, 50_000].map(samples_in_100_s), [5_100, 1_020]);
     }
 
     #[test]

@@ -49,6 +49,7 @@ impl PauseWatch {
     /// `None` if the kernel does not count waits for a CPU, or refuses to pin a thread.
     pub(super) fn finish(self) -> Option<Spans> {
         drop(self.running);
+        self.sleepers.iter().for_each(|sleeper| sleeper.thread().unpark());
         let each = self
             .sleepers
             .into_iter()
@@ -75,7 +76,7 @@ fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<Spans> {
     let (mut pauses, mut before) = (Vec::new(), counters()?);
     while running.strong_count() > 0 {
         let from_ns = clock::now().0;
-        thread::sleep(period);
+        thread::park_timeout(period);
         let (slept_ns, after) = (from_ns..clock::now().0, counters()?);
         let [queued_ns, turns] = [0, 1].map(|field| after[field].saturating_sub(before[field]));
         pauses.extend(pause(slept_ns, period.as_nanos() as u64, queued_ns, turns));

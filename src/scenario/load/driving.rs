@@ -84,8 +84,8 @@ impl BlockRun<'_, '_> {
         let tap = Arc::new(Tap::new(load.backlog_bytes > 0));
         let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
         let effort = match spec.load {
-            LoadMode::OpenLoop { .. } => Effort::PACED,
-            LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => Effort::FLAT_OUT,
+            LoadMode::OpenLoop { .. } | LoadMode::ClosedLoop { .. } => Effort::PACED,
+            LoadMode::MaxThroughput => Effort::FLAT_OUT,
         };
         let start = || StallSampler::start(&self.local_brokers(), Arc::clone(&tap.stalls), effort);
         let sampler =

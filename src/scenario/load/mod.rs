@@ -264,7 +264,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let (recording, samplers) =
             self.run.measurements.devices.record().map_err(RunError::Thread)?;
         self.watch = Some(Watch { judge, recording: recording.clone(), stalls: None });
-        let (interference, flushers) = (self.run.watch_hosts()?, self.start_flushers()?);
+        let (interference, flushers) = (self.run.watch_hosts(spec.load)?, self.start_flushers()?);
         let client_watch = self.watch_as_client(&spec.topic)?;
         let driven = load(self, &spec);
         let written_back = self.finish_write_back(flushers, planned);

@@ -114,12 +114,14 @@ pub(crate) struct Slices {
 }
 
 impl<'a> Run<'a> {
-    pub(crate) fn watch_hosts(&self) -> Result<Interference<'a>, RunError> {
+    pub(crate) fn watch_hosts(&self, load: LoadMode) -> Result<Interference<'a>, RunError> {
         let directories = match self.deployment {
             Deployment::Managed { launch, .. } => launch.data_dirs(&self.settings.workload),
             Deployment::External(_) => Vec::new(),
         };
-        Interference::start(&directories, self.deployment.hosts(), self.slices.is_some())
+        let (hosts, is_flat_out) =
+            (self.deployment.hosts(), matches!(load, LoadMode::MaxThroughput));
+        Interference::start(&directories, hosts, self.slices.is_some(), is_flat_out)
             .map_err(RunError::Thread)
     }
 }

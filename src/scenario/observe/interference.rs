@@ -37,6 +37,7 @@ impl<'a> Interference<'a> {
         directories: &[&Path],
         hosts: Option<&'a Hosts>,
         is_full: bool,
+        is_flat_out: bool,
     ) -> io::Result<Interference<'a>> {
         let run = |hosts: &Hosts, kernel: &str| RunProcesses {
             folder: hosts.folder().to_owned(),
@@ -54,8 +55,10 @@ impl<'a> Interference<'a> {
         }
         let here = match hosts {
             _ if !is_full => Observation::totals(),
-            None => Observation::full(directories, None)?,
-            Some(hosts) => Observation::full(&directories[..0], Some(run(hosts, kernel_id())))?,
+            None => Observation::full(directories, None, is_flat_out)?,
+            Some(hosts) => {
+                Observation::full(&directories[..0], Some(run(hosts, kernel_id())), is_flat_out)?
+            }
         };
         Ok(Interference { here, hosts })
     }

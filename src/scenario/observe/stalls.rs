@@ -27,17 +27,18 @@ impl ObservedStalls {
         let stall =
             |episode| Stall::new(window.repeat, measured.start, episode, rules.attribute(episode));
         let mut stalls = Vec::from_iter(episodes.kept.iter().map(stall));
-        window.pauses = evidence.pauses.as_ref().map(|pauses| {
-            let named = episodes.kept.iter().zip(&stalls);
-            let paused = named.filter(|(_, stall)| stall.cause() == Cause::MachinePaused);
-            let paused = paused.map(|(episode, _)| episode.span_ns.clone()).collect();
-            let rest = unpaused::latencies(&episodes.records, pauses, &paused);
-            Pauses {
-                watched_ns: measured.end.0 - measured.start.0,
-                paused_ns: pauses.covered_ns(&(measured.start.0..measured.end.0)),
-                unpaused_histogram_v2_deflate_base64: rest.to_base64(),
-            }
-        });
+        window.pauses =
+            evidence.pauses.as_ref().filter(|_| !evidence.misses_short_pauses).map(|pauses| {
+                let named = episodes.kept.iter().zip(&stalls);
+                let paused = named.filter(|(_, stall)| stall.cause() == Cause::MachinePaused);
+                let paused = paused.map(|(episode, _)| episode.span_ns.clone()).collect();
+                let rest = unpaused::latencies(&episodes.records, pauses, &paused);
+                Pauses {
+                    watched_ns: measured.end.0 - measured.start.0,
+                    paused_ns: pauses.covered_ns(&(measured.start.0..measured.end.0)),
+                    unpaused_histogram_v2_deflate_base64: rest.to_base64(),
+                }
+            });
         window.stall_threshold_ns = Some(episodes.threshold_ns);
         window.stall_count = Some(stalls.len() as u64 + episodes.dropped);
         stalls.cold_sort_by_key(|stall| Reverse(stall.worst_ns));

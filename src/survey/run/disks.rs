@@ -221,7 +221,7 @@ impl Disks {
         let directories = Vec::from_iter(self.of_replicas());
         let hosts = self.hosts.as_ref();
         let interference =
-            Interference::start(&directories, hosts.map(|shared| &shared.hosts), true)
+            Interference::start(&directories, hosts.map(|shared| &shared.hosts), true, false)
                 .map_err(SurveyError::Probe)?;
         let writes = match hosts {
             Some(hosts) => hosts.bare(*load)?,

@@ -149,7 +149,7 @@ impl Agent {
             HostRequest::Connect { address, greeting } => json!(connect(address, &greeting)),
             HostRequest::Observe(run) => {
                 self.observation = Some(match run {
-                    Some(run) => Observation::full(&self.folders, Some(run))?,
+                    Some(run) => Observation::full(&self.folders, Some(run), false)?,
                     None => Observation::totals(),
                 });
                 Value::Null

@@ -17,6 +17,13 @@ const WORKING_SHARE: f64 = 1.0 / 3.0;
 /// Fitted: less is no work for any drive, and may be the file system's own.
 const WORK_BYTES_MIN: u64 = 1 << 20;
 const WORK_REQUESTS_MIN: u64 = 32;
+/// Fitted: requests of this mean size take their time for their bytes.
+const LARGE_REQUEST_BYTES: u64 = 64 << 10;
+/// Derived: with time for so many requests, a working drive completes over a third of them.
+const REQUESTS_TO_JUDGE: u64 = 4;
+/// Fitted: the few samples of a shorter wait may all meet a request by chance. The drive is then
+/// slow only if it completed next to nothing.
+const WELL_SAMPLED_NS: u64 = 50_000_000;
 /// Fitted: a limit is reached from this share of it on.
 const LIMIT_SHARE: f64 = 0.8;
 /// Fitted: a drive that needs so long for nothing but commits does not carry the load.
@@ -70,11 +77,17 @@ impl Suspect<'_> {
         let began_ns = self.own_flush_began().filter(|_| is_flushing).unwrap_or(u64::MAX);
         let lead = self.work(window.last_before(began_ns.min(window.wait.start)), last)?;
         let usual_bytes = cell.per_ns(cell.bytes) * (lead.time_ns + window.length_ns) as f64;
+        let after = (window.last_before(window.wait.end) + 1).min(window.all.len() - 1);
+        let around = self.work(window.last_before(window.wait.start), after)?;
         Some(if self.is_hard(&during) {
             self.owner(&during)
         } else if lead.bytes >= usual_bytes as u64 + BURST_BYTES_MIN {
             self.owner(&lead)
-        } else if window.is_most(busy_ns.saturating_sub(window.paused_ns)) {
+        } else if self.is_too_short(&during, &around) {
+            self.owner(&around)
+        } else if window.is_most(busy_ns.saturating_sub(self.paused_ns()))
+            && (window.length_ns >= WELL_SAMPLED_NS || during.requests <= REQUESTS_TO_JUDGE)
+        {
             Cause::Device
         } else {
             Cause::Unknown
@@ -106,14 +119,32 @@ impl Suspect<'_> {
             || reaches(work.requests, WORK_REQUESTS_MIN, best.requests_per_ns)
     }
 
+    /// Whether even the drives' best speed would not show `during` the wait. Bytes are counted only
+    /// when a request ends, and those `around` it were large.
+    fn is_too_short(&self, during: &Work, around: &Work) -> bool {
+        let request_bytes = around.bytes / around.requests.max(1);
+        let most_bytes = self.rules.ledgers[self.index].bytes_per_ns * during.time_ns as f64;
+        around.bytes >= WORK_BYTES_MIN / 2
+            && request_bytes >= LARGE_REQUEST_BYTES
+            && (most_bytes as u64) < REQUESTS_TO_JUDGE * request_bytes.max(WORK_BYTES_MIN)
+    }
+
+    /// Where pauses may have been missed, unusual stolen time stands in for them.
+    fn paused_ns(&self) -> u64 {
+        let (window, evidence) = (self.window, self.rules.evidence);
+        let is_unsure = evidence.misses_short_pauses || evidence.pauses.is_none();
+        let stolen = window.increase(&|sample| sample.stolen_ns).filter(|_| is_unsure);
+        window.paused_ns.max(stolen.map_or(0, |(ns, usual_ns)| ns.saturating_sub(usual_ns)))
+    }
+
     /// Names whoever gave the drives two thirds of `work`. A bare majority would not do, because
     /// some file systems write the brokers' bytes twice.
     fn owner(&self, work: &Work) -> Cause {
         let all = work.own_bytes + work.other_bytes + work.read_bytes;
-        let prevails = |bytes: u64| bytes >= WORK_BYTES_MIN && 3 * bytes >= 2 * all;
-        if prevails(work.other_bytes) {
+        let prevails = |bytes: u64, least: u64| bytes >= least && 3 * bytes >= 2 * all;
+        if prevails(work.other_bytes, WORK_BYTES_MIN) {
             Cause::OtherWriter
-        } else if !prevails(work.own_bytes) {
+        } else if !prevails(work.own_bytes, WORK_BYTES_MIN / 2) {
             Cause::Unknown
         } else if self.own_flush_began().is_some() {
             Cause::RollFlush

@@ -49,6 +49,8 @@ pub(crate) struct Evidence {
     pub(crate) drive_sharers: Vec<Vec<BrokerId>>,
     /// `None` if they could not be watched.
     pub(crate) pauses: Option<Spans>,
+    /// Whether only long pauses were watched for, to spare a cluster at full speed.
+    pub(crate) misses_short_pauses: bool,
     /// Whether the brokers are known to acknowledge from the page cache.
     pub(crate) is_unsynced: bool,
     pub(crate) log_waits: LogWaits,
@@ -93,7 +95,9 @@ impl<'a> Rules<'a> {
         let delay_ns = window.length_ns.saturating_sub(self.median_ns).max(window.length_ns / 2);
         if matches!(sampled.cause, BrokerStopped | FileSystemFrozen | CpuQuota | Memory) {
             sampled
-        } else if paused_ns >= delay_ns / 2 {
+        } else if paused_ns >= delay_ns / 2
+            || sampled.cause == CpuStolen && paused_ns >= delay_ns / 4
+        {
             instead(MachinePaused, None)
         } else if sampled.cause != DiskLimit && suspects.iter().any(Suspect::is_under_pressure) {
             Attribution { cause: Memory, ..sampled }
@@ -317,6 +321,12 @@ impl Suspect<'_> {
         is(wait, MEMORY_WAITS) || self.is_memory_full() && (reclaims || is(wait, DIRTY_PAGE_WAITS))
     }
 
+    /// Nothing usual is deducted, because all throttling comes in stalls.
+    fn throttled_ns(&self) -> Option<u64> {
+        let total_ns = |sample: &Sample| sample.processes[self.index].throttled_ns;
+        total_ns(self.window.after?)?.checked_sub(total_ns(self.window.base?)?)
+    }
+
     /// A lack of CPU time often stops the sampler too. Time without samples therefore counts as
     /// possibly runnable, and the counters must confirm it.
     fn cpu(&self) -> Option<Finding> {
@@ -339,10 +349,12 @@ impl Suspect<'_> {
         let (ran_ns, queued_ns) = threads.map(times).max_by_key(|(ran, queued)| ran + queued)?;
         let (stolen_ns, usual_ns) = window.increase(&|sample| sample.stolen_ns).unwrap_or((0, 0));
         let was_held = window.is_most(seen_ns + window.late_ns) && !window.is_most(ran_ns);
-        let is_accounted_for = window.is_most(ran_ns + queued_ns);
-        let ignored_ns = STEAL_ROUNDING_NS + if is_accounted_for { usual_ns } else { 0 };
-        let cause = if was_held && window.is_most(self.increase(&|process| process.throttled_ns).0)
-        {
+        // The clock of a run queue goes on during a pause, so pauses count on neither side.
+        let is_accounted_for = ran_ns + queued_ns.saturating_sub(window.paused_ns)
+            >= (window.length_ns - window.paused_ns) / 2;
+        let ignored_ns =
+            STEAL_ROUNDING_NS + if is_accounted_for { usual_ns.max(window.paused_ns) } else { 0 };
+        let cause = if was_held && window.is_most(self.throttled_ns().unwrap_or(0)) {
             Cause::CpuQuota
         } else if was_held && window.is_most(stolen_ns.saturating_sub(ignored_ns)) {
             Cause::CpuStolen

@@ -31,6 +31,8 @@ enum Fact {
     Neighbour,
     /// The same, but nothing is completed during the wait.
     StuckNeighbour,
+    /// The brokers' bytes are written at 10 MB/s, in requests that take as long as the wait.
+    LargeWrites,
     Reader,
     /// A flush takes the whole time, and is not counted as in flight.
     SlowFlush,
@@ -86,7 +88,15 @@ fn sample(at_ms: u64, facts: &[Fact]) -> Option<Sample> {
                 drives.charged_bytes = Some((at_ms.min(900) / 9) << 20);
             }
             Fact::Neighbour => drives.written_bytes = 40_000 * at_ms,
-            Fact::StuckNeighbour => drives.written_bytes = 40_000 * (at_ms - passed_ms),
+            Fact::StuckNeighbour => {
+                drives.writes = at_ms - passed_ms;
+                drives.written_bytes = 40_000 * drives.writes;
+            }
+            Fact::LargeWrites => {
+                drives.writes = at_ms / 100;
+                drives.written_bytes = drives.writes << 20;
+                drives.charged_bytes = Some(1 << 30);
+            }
             Fact::Reader => (reads_in_flight, drives.read_bytes) = (4, at_ms << 20),
             Fact::SlowFlush => drives.flush_ns = passed_ms / 100 * 100 * MS,
             Fact::Restarted => drives.charged_bytes = None,
@@ -207,7 +217,7 @@ fn coincidence_is_no_cause() {
         (FetchWait, &[AlwaysStolen], Cause::Unknown, None),
         (Send, &[Queued(LEADER), AlwaysStolen], Cause::CpuContention, Some(1)),
         (Append, &[Running(LEADER), Stolen], Cause::BrokerBusy, Some(1)),
-        (FollowerSync, &[SYNC, DriveBusy, Stolen, Limit], Cause::Device, Some(2)),
+        (FollowerSync, &[SYNC, DriveBusy, Stolen, Limit, Paused(0)], Cause::Device, Some(2)),
         (FollowerSync, &[SYNC, DriveBusy, SEAL, Discards(1)], Cause::Device, Some(2)),
         (FollowerSync, &[Stopped(FOLLOWER), DriveBusy], Cause::BrokerStopped, Some(2)),
     ]);
@@ -239,6 +249,8 @@ fn a_drive_is_slow_only_if_it_did_little() {
         (&[SYNC, DriveBusy, Writes, Limit], Cause::DiskLimit),
         (&[SYNC, DriveBusy, Writes, Seals(LEADER)], Cause::RollFlush),
         (&[SYNC, DriveBusy, Writes, Seals(ON_ANOTHER_DRIVE)], Cause::WriteBack),
+        (&[SYNC, DriveBusy, LargeWrites, SEAL], Cause::RollFlush),
+        (&[SYNC, DriveBusy, Stolen], Cause::Unknown),
         (&[SYNC, SlowFlush], Cause::Device),
         (&[SYNC, SlowFlush, Limit], Cause::Device),
     ] {
@@ -259,6 +271,16 @@ fn memory_is_named_only_if_it_was_both_full_and_waited_for() {
     ] {
         check(&[(Stage::Send, facts, cause, Some(1))]);
     }
+}
+
+#[test]
+fn counters_are_not_compared_with_a_sample_that_was_itself_held_up() {
+    use Fact::*;
+    let mut evidence = evidence(&[Queued(LEADER), Throttled, SamplerLate]);
+    let held_up = Sample { at_ns: 1005 * MS, late_ns: 0, ..evidence.samples[2].clone() };
+    evidence.samples.insert(2, held_up);
+    let found = attribute(&episode(Some(Stage::Send), 98), Acks::All, &evidence);
+    assert_eq!(found.cause, Cause::CpuQuota);
 }
 
 #[test]

@@ -15,7 +15,7 @@ pub(super) struct Window<'a> {
     pub(super) inside: Vec<(&'a Sample, u64)>,
     pub(super) after: Option<&'a Sample>,
     /// The sample from which counters are compared.
-    base: Option<&'a Sample>,
+    pub(super) base: Option<&'a Sample>,
     /// The part of the wait in which the sampler could not run either.
     pub(super) late_ns: u64,
 }
@@ -42,7 +42,9 @@ impl<'a> Window<'a> {
         }
         let length_ns = wait.end - wait.start;
         let early = all.get(first).filter(|sample| sample.at_ns < wait.start + length_ns / 3);
-        let base = early.or(before);
+        // A sampler that was held up in the middle of a sample read the counters much later.
+        let is_whole = all.get(first + 1).is_none_or(|next| next.late_ns < length_ns / 4);
+        let base = early.filter(|_| is_whole).or(before);
         Window {
             wait,
             paused_ns,
