@@ -199,7 +199,10 @@ pub(crate) fn run_with_topics(
         Target::External(external) => {
             subject::check_factors(workload, external)?;
             cluster = Some(identity::of(external.bootstrap(), external.access())?);
-            subject::left_out(external).iter().for_each(|words| progress.note(words));
+            // A verdict depends on none of ackmark's own topic settings.
+            if unbroken.is_none() || external.has_topic_policy() {
+                subject::left_out(external).iter().for_each(|words| progress.note(words));
+            }
             measurements.power_loss_doubt =
                 Some("the cluster's flushes cannot be counted from here".to_owned());
             let environment = Environment::capture(Path::new("."));

@@ -96,7 +96,7 @@ impl Wait {
             Wait::EventLoop => "a busy or blocked broker",
             Wait::Linger => "linger",
             Wait::LateSends => "late sends",
-            Wait::Window => "full producer windows, behind slow responses",
+            Wait::Window => "full producer windows (slow responses)",
         }
     }
 

@@ -12,7 +12,6 @@ use super::need::{Finding, Need, Outcome};
 use super::plan::REPLICAS;
 use super::rolls::{Rolls, has_journal, is_zero_filled};
 use super::segments;
-use super::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES};
 use super::stored::Record;
 use super::summary::number;
 use super::system::System;
@@ -34,8 +33,6 @@ pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;
 const LONGER: [f64; 7] = [1.5, 2.0, 3.0, 5.0, 10.0, 20.0, 40.0];
 /// A drive is full from this share of its probed speed on, which is known within 10 %.
 const FULL_SHARE: f64 = 0.9;
-/// An `acks=all` record wakes the leader twice, a follower twice and the driver once.
-const WAKE_UPS_PER_WRITE: f64 = 5.0;
 
 pub(super) struct Run<'a> {
     pub(super) need: &'a Need,
@@ -347,82 +344,6 @@ impl Run<'_> {
             Finding::inconclusive(format!("{reason}, in too few stalls to be sure"))
                 .advising(self.longer(scale)),
         )
-    }
-
-    /// Why a failure may not be the cluster's.
-    fn excuse(&self) -> Option<Finding> {
-        let (bottleneck, seen) = (self.bottleneck()?, &self.repeat.contamination);
-        // If even the fastest record was late, only a backlog on this side can excuse that.
-        if bottleneck != Bottleneck::Network
-            && self.repeat.acknowledged.min_ns.is_some_and(|ns| !self.need.allows(ns as f64 / 1e6))
-            && !self.is_behind_its_driver()
-        {
-            return None;
-        }
-
-        // Behind a full window the driver is late because the brokers are.
-        let is_driver_late = self.cell.differs_in("driver")
-            || (self.cause() == Some(Cause::Driver) && self.wait != Some(Wait::Window));
-        if is_driver_late && bottleneck != Bottleneck::Bandwidth {
-            let finding = Finding::inconclusive("the load generator itself was late");
-            return Some(finding.advising(match self.need.system {
-                System::Ackmark => "more --driver-threads, or brokers on other --hosts",
-                System::Kafka | System::Existing => {
-                    "more --driver-threads, or `ackmark drive` from an idle machine"
-                }
-            }));
-        }
-        if self.need.system == System::Existing {
-            // Other processes on this machine can only have delayed the driver.
-            let finding =
-                Finding::inconclusive("the network did not deliver the load to the brokers");
-            return (bottleneck == Bottleneck::Network)
-                .then(|| finding.advising(bottleneck.advice(self.record, 0.0, None)));
-        }
-        // Other processes excuse only the waits that they can have caused.
-        let (by_cpu, by_writes) = match bottleneck {
-            Bottleneck::UsualLatency(Some(Wait::Distance | Wait::Linger))
-            | Bottleneck::Stalls(
-                Cause::BrokerStopped
-                | Cause::FileSystemFrozen
-                | Cause::MachinePaused
-                | Cause::Memory,
-            ) => (false, false),
-            Bottleneck::Stalls(Cause::CpuContention | Cause::CpuQuota | Cause::BrokerBusy) => {
-                (true, false)
-            }
-            Bottleneck::Backlog(_) => (true, true),
-            Bottleneck::Quota | Bottleneck::Network => (false, false),
-            Bottleneck::UsualLatency(_) | Bottleneck::Stalls(Cause::Unknown) => {
-                (self.may_have_waited_for_cpu(), true)
-            }
-            Bottleneck::Bandwidth | Bottleneck::Stalls(_) => (false, true),
-        };
-        (bottleneck == Bottleneck::Stalls(Cause::OtherWriter)
-            || (by_cpu && OTHER_CPU.level(seen) > 1.0)
-            || (by_writes && OTHER_WRITES.level(seen) > 1.0))
-            .then(|| {
-                Finding::inconclusive("it fell short while other processes used the machine")
-                    .advising("stop them and repeat")
-            })
-    }
-
-    fn is_behind_its_driver(&self) -> bool {
-        let sent_ns = self.cell.latency.acknowledged_service.min_ns;
-        self.cell.differs_in("driver")
-            && sent_ns.is_some_and(|ns| self.need.allows(ns as f64 / 1e6))
-    }
-
-    /// Late wake-ups also lengthen a wait for the disk. Two controls rule that out: a timer that was
-    /// never late enough, and a drive whose syncs alone exceed the limit.
-    fn may_have_waited_for_cpu(&self) -> bool {
-        let Some(limit_ms) = self.need.p99_ms.filter(|_| self.wait == Some(Wait::Disk)) else {
-            return true;
-        };
-        let delay_ms = WAKE_UPS_PER_WRITE * LATE_TIMER.amount(&self.repeat.contamination) / 1e3;
-        // A record waits for the sync in progress, and then for its own.
-        self.record.drive.sync_ms().is_none_or(|ms| 2.0 * ms <= limit_ms)
-            && self.tail.records.share_above(limit_ms + delay_ms) <= LATE_SHARE_MAX
     }
 
     fn more_space(&self) -> String {

@@ -75,6 +75,8 @@ pub(super) struct Evidence {
     pub(super) driver_cpus: Option<f64>,
     /// The share of a single machine's CPUs that the run took, with the kernel threads that did its I/O.
     pub(super) machine_cpus: Option<f64>,
+    /// The share that other processes took.
+    pub(super) other_cpus: f64,
     /// Share of a follower's fetch cycle spent writing and syncing, over all rounds.
     pub(super) syncing: Option<f64>,
     /// Over hosts: the share of that cycle, or of a produce request if larger, spent in transit.
@@ -119,6 +121,7 @@ impl Evidence {
             driver_cpus: share("driver"),
             machine_cpus: over("broker", |process| process.machine_busy_share, f64::max)
                 .map(|busy| busy - foreign),
+            other_cpus: foreign,
             syncing: stage(Stage::FollowerSync).map(|sync| sync / (sync + others)),
             in_transit: in_transit(stage).filter(|_| !cell.links.is_empty()),
         }
@@ -146,6 +149,7 @@ impl Evidence {
             _ if reaches(self.machine_cpus, SATURATED) => larger_user,
             // A starved thread also makes transfers and syncs look slow.
             _ if self.broker_thread.is_none() => Limit::Unclear,
+            _ if reaches(self.machine_cpus, SATURATED - self.other_cpus) => Limit::Unclear,
             _ if reaches(self.in_transit, NETWORK_BOUND) => Limit::Network,
             _ if self.is_memory => Limit::Unclear,
             _ if self.is_synced && reaches(self.syncing, SYNC_BOUND) => Limit::Syncs,

@@ -13,6 +13,7 @@ mod budget;
 pub(crate) mod compare;
 mod drive;
 mod estimate;
+mod excuses;
 mod figure;
 mod findings;
 mod judge;

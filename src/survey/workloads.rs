@@ -12,7 +12,7 @@ use super::plan::{Plan, RECORD_BYTES, REPLICAS};
 use super::segments::{self, LogSizes, MIB, SPACE_DIVISOR};
 use super::settings::is_of_load;
 use super::stored::Record;
-use super::system::{JAVA_BATCH, JAVA_IN_FLIGHT, System};
+use super::system::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT, System};
 use crate::config::units::{self, Scalar};
 use crate::config::workload::Cluster;
 use crate::scenario::session::{Cutoff, Method};
@@ -504,7 +504,7 @@ impl<'a> File<'a> {
 
     /// Gives the producers the defaults of Kafka's Java client. Nothing is pinned, as Kafka is not.
     fn java_producers(&mut self, need: &Need) {
-        self.set("batch_bytes", JAVA_BATCH);
+        self.set("batch_bytes", units::show_size(JAVA_BATCH_BYTES));
         self.set("in_flight_max", JAVA_IN_FLIGHT);
         self.set("partitioner", "sticky");
         self.set("retry", "until-acknowledged");

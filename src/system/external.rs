@@ -170,6 +170,11 @@ impl External {
         self.left_out.iter().all(|(unknown, _)| unknown != key)
     }
 
+    /// Whether it refused a setting that Kafka has.
+    pub(crate) fn has_topic_policy(&self) -> bool {
+        self.left_out.iter().any(is_kafka_s)
+    }
+
     /// The settings that it does not accept.
     pub fn left_out(&self) -> &[(String, String)] {
         &self.left_out

@@ -31,13 +31,14 @@ pub(in crate::cli) struct NeedFlags {
     /// The highest p99 latency at which the load counts as carried
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     p99: Option<Duration>,
-    /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync [default: fsync;
-    /// for Kafka, page-cache]
+    /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync [default: fsync]
+    /// [default for Kafka: page-cache]
     #[arg(long, value_name = "MODES", value_delimiter = ',')]
     #[arg(ignore_case = true, requires = "need")]
     #[arg(value_parser = mode_parser())]
     durability: Vec<String>,
-    /// Partitions that the load is spread over [default: one for each shard or broker]
+    /// Partitions that the load is spread over [default: one for each shard] [default for drive: one
+    /// for each broker]
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: Option<u32>,

@@ -361,7 +361,10 @@ impl MetadataClient {
             | ErrorCode::NetworkException => self.check(ApiKey::CreateTopics, result.error_code)?,
             code => {
                 let reason = result.error_message.as_ref();
-                let reason = reason.map_or(String::new(), |words| format!(": {words}"));
+                let mut reason = reason.map_or(String::new(), |words| format!(": {words}"));
+                if crate::driver::error::is_unauthorized(code) {
+                    reason += " (the user needs the Create permission on it; see --topic-prefix)";
+                }
                 return Err(DriverError::TopicRefused { topic: topic(), code, reason });
             }
         }

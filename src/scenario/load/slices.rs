@@ -156,11 +156,13 @@ impl BlockRun<'_, '_> {
                 slices.topics.insert(cell.index, Arc::new(StandingTopic::new(cell.partitions)));
             }
             let least = WARM_UP_RECORDS * f64::from(cell.partitions) / WARM_UP.as_secs_f64();
-            let (rate_per_s, duration) = match (self.system.seen(), cell.pacing.rate_per_s()) {
-                // A cluster that may be in use never gets more than the cell's rate.
-                (None, Some(rate)) => {
-                    (rate, WARM_UP.mul_f64(least / rate as f64).clamp(WARM_UP, WARM_UP_MAX))
-                }
+            let (rate_per_s, duration) = match (self.system.audited(), cell.pacing.rate_per_s()) {
+                // Other brokers may be in use or far too slow for the cell. They get only the first records,
+                // and never more than its rate.
+                (None, Some(rate)) => (
+                    rate.min(least as u64),
+                    WARM_UP.mul_f64(least / rate as f64).clamp(WARM_UP, WARM_UP_MAX),
+                ),
                 (_, rate) => (rate.unwrap_or(0).max(least as u64), WARM_UP),
             };
             let pacing = Pacing::Open { rate_per_s, arrival: Arrival::Uniform };

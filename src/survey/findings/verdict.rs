@@ -262,6 +262,9 @@ fn described(run: &Run<'_>) -> UnbrokenRun {
     let counted = |event| cell.client_view().is_none().then(|| per_log(cell, event));
     let record_bytes =
         repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64;
+    // Far behind its load, a run is still acknowledging the records of its warm-up.
+    let records =
+        (repeat.counts.acknowledged_records as f64).max(repeat.achieved_per_s * repeat.measured_s);
     let late = run.need.p99_ms.map(|ms| tail.late(ms)).map(|late| Estimate {
         value: late.share(),
         range: Some((late.at_least(1.0), late.at_most(1.0))),
@@ -275,8 +278,8 @@ fn described(run: &Run<'_>) -> UnbrokenRun {
         slowest_stage: run.wait.map(|wait| wait.words().to_owned()),
         rarest_stall_s: repeat.measured_s / STALLS_EXPECTED,
         written_bytes: f64::from(run.record.replicas())
-            * repeat.counts.acknowledged_records as f64
-            * record_bytes,
+            * records
+            * record_bytes.max(run.need.record_bytes.into()),
         rolls_per_log: counted(Counter::Rolls).or(rolls.map(|rolls| rolls.met)),
         deletions_per_log: counted(Counter::Deletions),
         segment_bytes: rolls.map(|rolls| rolls.segment_bytes),

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use super::{Options, Outcome, SurveyError, WRITE_BYTES_MAX, cost, feasible, machines};
-use crate::config::units::{show_duration, show_size};
+use crate::config::units::show_size;
 use crate::config::workload::Workload;
 use crate::environment::host_facts::HostFacts;
 use crate::results::schema::RunResult;
@@ -15,9 +15,10 @@ use crate::survey::drive::Drive;
 use crate::survey::need::Need;
 use crate::survey::plan::Plan;
 use crate::survey::schedule::{Cost, Step};
+use crate::survey::settings;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::number;
-use crate::survey::system::Cluster;
+use crate::survey::system::{Cluster, JAVA_BATCH_BYTES};
 use crate::survey::workloads::{ALL_MODES, Part, Site};
 
 /// The header of a record batch.
@@ -52,8 +53,7 @@ impl PlannedVerdict {
             settings: options.settings.clone(),
             ..Record::new(time::rfc3339(SystemTime::now()), budget.total.seconds, plan)
         };
-        let run_bytes_per_s =
-            f64::from(record.replicas()) * stored_bytes_per_s(need, record.partitions());
+        let run_bytes_per_s = f64::from(record.replicas()) * stored_bytes_per_s(need, &record);
         let run_s = budget.run_s(Step::Need, 1, run_bytes_per_s).unwrap_or(VERDICT_S_MIN);
         feasible::admits(&mut record, need, run_s, WriteCap { bytes: cap_bytes, run_bytes_per_s });
         let site =
@@ -75,14 +75,12 @@ impl PlannedVerdict {
 
     /// States what the load will cost the cluster.
     pub(crate) fn cost(&self) -> String {
-        let Workload { load, cluster, .. } = &self.workload;
         format!(
-            "This takes {} and writes about {} GB over {} replicas, to one new topic with \
+            "This takes {:.0} s and writes about {} GB over all replicas, to one new topic with \
              retention.bytes of {}, and reads it back once. Ctrl-C ends it early.",
-            show_duration(load.warmup + load.duration),
+            cost::load_s(&self.workload),
             number(self.bytes / 1e9),
-            cluster.replication_factor,
-            show_size(cluster.retention_bytes.unwrap_or(0)),
+            show_size(self.workload.cluster.retention_bytes.unwrap_or(0)),
         )
     }
 
@@ -94,9 +92,13 @@ impl PlannedVerdict {
     }
 }
 
-/// What one replica of all `partitions` stores in a second, if each batch lingers.
-fn stored_bytes_per_s(need: &Need, partitions: u32) -> f64 {
-    let records = need.records_per_s() as f64;
-    let batches = records.min(f64::from(partitions) / need.linger().as_secs_f64());
-    records * (f64::from(need.record_bytes) + cost::FRAMING_BYTES) + batches * BATCH_HEADER_BYTES
+/// What one replica of all partitions stores in a second. A batch ends when it has lingered or is full.
+fn stored_bytes_per_s(need: &Need, record: &Record) -> f64 {
+    let (records, record_bytes) =
+        (need.records_per_s() as f64, f64::from(need.record_bytes) + cost::FRAMING_BYTES);
+    let batch_bytes = settings::size(&record.settings, "batch_bytes").unwrap_or(JAVA_BATCH_BYTES);
+    let full =
+        records / ((batch_bytes as f64 - BATCH_HEADER_BYTES) / record_bytes).floor().max(1.0);
+    let lingered = f64::from(record.partitions()) / need.linger().as_secs_f64();
+    records * record_bytes + records.min(full + lingered) * BATCH_HEADER_BYTES
 }

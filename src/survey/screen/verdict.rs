@@ -4,6 +4,7 @@ use super::{WIDTH, labelled, unmeasured_rolls, untested};
 use crate::config::units::show_size;
 use crate::report::document::{Block, Entry, Table};
 use crate::report::stalls::{pauses_text, shares_text};
+use crate::results::stalls::Cause;
 use crate::survey::bottleneck::Bottleneck;
 use crate::survey::figure::Figure;
 use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun, Verdict};
@@ -65,8 +66,11 @@ pub(super) fn findings(
         (record.system() == System::Ackmark, record.system() == System::Existing);
     let unseen = "the cluster's drives, segment rolls, write-back and other load";
     let mut bottom = vec![labelled(vec![
-        ("Cause", run.and_then(cause)),
-        ("Machine", pauses.map(|cost| pauses_text(cost, "")).filter(|_| dropped < 5)),
+        ("Cause", run.and_then(|run| cause(run, is_existing))),
+        (
+            if is_existing { "Driver" } else { "Machine" },
+            pauses.map(|cost| pauses_text(cost, "")).filter(|_| dropped < 5),
+        ),
         ("Broker", run.and_then(|run| run.late_brokers.as_ref()).map(system::late_brokers)),
         ("Quota", view.and_then(system::quota)),
         ("Changes", view.and_then(system::changes)),
@@ -180,7 +184,10 @@ fn drive_load(survey: &Survey, verdict: &Verdict) -> Option<String> {
 }
 
 /// The late records' shares if stalls are the bottleneck, and otherwise its name.
-fn cause(run: &UnbrokenRun) -> Option<String> {
+fn cause(run: &UnbrokenRun, is_existing: bool) -> Option<String> {
+    if is_existing && run.bottleneck == Some(Bottleneck::Stalls(Cause::Unknown)) {
+        return Some("stalls, whose cause a client cannot see".to_owned());
+    }
     let is_stalls = run.shares.main_cause().map(Bottleneck::Stalls) == run.bottleneck;
     shares_text(&run.shares).filter(|_| is_stalls).or_else(|| run.bottleneck.map(Bottleneck::words))
 }

@@ -313,6 +313,7 @@ fn the_limit_follows_the_evidence() {
             syncing,
             in_transit: None,
             machine_cpus: None,
+            other_cpus: 0.0,
         };
         assert_eq!(evidence.limit(), limit, "{evidence:?}");
     }
@@ -333,6 +334,13 @@ fn the_limit_follows_the_evidence() {
         machine_cpus: Some(0.95),
         ..halves
     };
+    let beside = |other_cpus| Evidence {
+        machine_cpus: Some(0.6),
+        broker_thread: Some(0.5),
+        other_cpus,
+        ..by_kernel
+    };
+    assert_eq!([0.0, 0.35].map(|share| beside(share).limit()), [Limit::Syncs, Limit::Unclear]);
     assert_eq!(by_kernel.limit(), Limit::BrokerCpu);
 }
 

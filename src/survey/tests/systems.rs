@@ -7,9 +7,10 @@ use serde_json::json;
 
 use super::drive::probed;
 use super::screen_of;
-use super::verdict::{assert_is, need, observe, verdict};
+use super::verdict::{assert_is, blame, need, observe, verdict};
 use crate::config::workload::{Partitioner, Workload};
 use crate::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
+use crate::results::stalls::Cause;
 use crate::results::steady::SteadyWindow;
 use crate::survey::compare::compare;
 use crate::survey::drive::Drive;
@@ -193,4 +194,15 @@ fn a_verdict_on_ackmarks_brokers_points_to_kafka_and_is_not_compared_with_it_unm
             && !text.contains("is slower"),
         "{text}"
     );
+}
+
+#[test]
+fn an_existing_cluster_does_not_fail_for_the_drivers_machine() {
+    for (cause, outcome) in
+        [(Cause::MachinePaused, Outcome::Inconclusive), (Cause::Unknown, Outcome::Fails)]
+    {
+        let mut survey = on(System::Existing, "page-cache", 59, ClientView::default());
+        blame(&mut survey, cause);
+        assert_is(&survey, outcome, &[]);
+    }
 }

@@ -135,7 +135,7 @@ pub(super) fn observe(survey: &mut Survey, factor: &str) {
 }
 
 /// Gives the run a stall of 59 ms and this `cause` in each second.
-fn blame(survey: &mut Survey, cause: Cause) {
+pub(super) fn blame(survey: &mut Survey, cause: Cause) {
     let cause = cause.name().to_owned();
     let stall = Stall { worst_ns: 59_000_000, records: 490, cause, ..Stall::default() };
     let cell = &mut survey.results[0].cells[0];

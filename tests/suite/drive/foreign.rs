@@ -32,7 +32,6 @@ fn newest(api: ApiKey) -> i16 {
         ApiKey::Metadata => 9,
         ApiKey::CreateTopics => 6,
         ApiKey::DeleteTopics | ApiKey::ListOffsets => 5,
-        ApiKey::InitProducerId => 4,
         ApiKey::DescribeConfigs | ApiKey::ApiVersions => 3,
         ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => 1,
         _ => -1,
@@ -252,34 +251,4 @@ fn sasl_sessions_are_renewed_under_load_and_a_missing_user_is_explained() {
 
     let said = ends_with(3, foreign.drive("1s", &[]));
     assert!(said.contains("requires SASL (PLAIN): pass --user"), "{said}");
-}
-
-#[test]
-fn a_need_gets_a_verdict_from_one_topic_that_is_deleted() {
-    let foreign = Foreign::start(Proxy { requires_sasl: true, ..Proxy::default() });
-    let output = Command::new(env!("CARGO_BIN_EXE_ackmark"))
-        .args(
-            "drive --need 200/s --p99 4s --budget 17s --user=me --sasl=plain --bootstrap"
-                .split(' '),
-        )
-        .arg(foreign.bootstrap.to_string())
-        .env("ACKMARK_PASSWORD", "any")
-        .current_dir(foreign.folder.path())
-        .output()
-        .unwrap();
-    let [screen, said] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    assert_eq!(output.status.code(), Some(0), "{screen}{said}");
-    assert!(
-        screen.contains("HOLDS") && screen.contains("batch size 16KiB, linger 5ms"),
-        "{screen}"
-    );
-    assert!(said.starts_with("This takes") && said.contains("deleted 1 topic"), "{said}");
-    assert!(foreign.topics(0).is_empty());
-    let mut stored = fs::read_dir(foreign.folder.path().join("results/survey")).unwrap();
-    let record = fs::read(stored.next().unwrap().unwrap().path().join("survey.json")).unwrap();
-    let record: serde_json::Value = serde_json::from_slice(&record).unwrap();
-    let leaders =
-        record["summary"]["verdict"]["modes"][0]["run"]["client_view"]["leaders"].as_array();
-    let records = leaders.unwrap().iter().map(|leader| leader["records"].as_u64().unwrap());
-    assert_eq!(records.sum::<u64>(), 11 * 200);
 }

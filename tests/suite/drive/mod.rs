@@ -7,7 +7,7 @@ use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Output;
+use std::process::{Command, Output};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -239,4 +239,34 @@ fn a_run_goes_on_when_its_bootstrap_broker_stops() {
     let stored = fs::read_dir(folder.path().join("out/t")).unwrap().next().unwrap().unwrap();
     let result = folder::load(&stored.path()).unwrap();
     assert_eq!((result.status_reason, result.cells[0].repeats.len()), (None, 2));
+}
+
+#[test]
+fn a_need_gets_a_verdict_from_one_topic_that_is_deleted() {
+    let cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let folder = tempfile::tempdir().unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_ackmark"))
+        .args("drive --need 200/s --p99 4s --budget 17s --bootstrap".split(' '))
+        .arg(cluster.address(1).to_string())
+        .current_dir(folder.path())
+        .output()
+        .unwrap();
+    let [screen, said] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    assert_eq!(output.status.code(), Some(0), "{screen}{said}");
+    assert!(
+        screen.contains("HOLDS") && screen.contains("batch size 16KiB, linger 5ms"),
+        "{screen}"
+    );
+    assert!(said.starts_with("This takes") && said.contains("deleted 1 topic"), "{said}");
+    wait("the deletion", || {
+        command_json(cluster.address(1), &["topics", "--describe"])["topics"]
+            == serde_json::json!([])
+    });
+    let mut stored = fs::read_dir(folder.path().join("results/survey")).unwrap();
+    let record = fs::read(stored.next().unwrap().unwrap().path().join("survey.json")).unwrap();
+    let record: serde_json::Value = serde_json::from_slice(&record).unwrap();
+    let leaders =
+        record["summary"]["verdict"]["modes"][0]["run"]["client_view"]["leaders"].as_array();
+    let records = leaders.unwrap().iter().map(|leader| leader["records"].as_u64().unwrap());
+    assert_eq!(records.sum::<u64>(), 11 * 200);
 }
