@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use crate::types::MonotonicTime;
 
-/// The latest seal has one part in this many of the mean. Fitted: seals on a virtual disk vary
-/// several times over, and one slow seal should not slow the whole next segment as much.
+/// The latest seal has one part in this many of the mean. Derived: a seal that takes five times
+/// the usual time then only halves the rate of the next segment.
 const SEALS_AVERAGED: u32 = 4;
 
 /// Writes are slowed once less than this share of the headroom is left, so that a burst is not.
