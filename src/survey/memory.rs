@@ -5,12 +5,19 @@
 
 use super::plan::REPLICAS;
 use super::segments::{MIB, rounded_down};
+use super::stored::Record;
 use super::workloads::Part;
 use crate::config::workload::Workload;
 use crate::types::SystemKind;
 
 /// Fitted: the driver with its results, the requests in flight and the program's code.
 const SHARED_BYTES: u64 = 160 * MIB;
+/// Fitted to a survey of three minutes, which [`SHARED_BYTES`] covers, and extrapolated: what the
+/// slices of each further minute add to the results.
+const RESULT_BYTES_PER_MINUTE: f64 = 20.0 * MIB as f64;
+const COVERED_MINUTES: f64 = 3.0;
+/// Derived: beyond this budget slices get longer instead of more.
+const GROWING_MINUTES_MAX: f64 = 20.0;
 /// Fitted: a controller, or a broker's shard without its pool.
 const EVENT_LOOP_BYTES: u64 = 12 * MIB;
 /// Derived: every log keeps one chunk of its tail.
@@ -57,6 +64,13 @@ impl Clusters {
         let spare = memory_bytes.saturating_sub(self.bytes(0));
         rounded_down(spare / 2 / self.pools()).max(POOL_BYTES_MIN)
     }
+}
+
+/// What the driver needs in addition for the results of a long survey. A verdict keeps few.
+pub(super) fn result_bytes(record: &Record) -> u64 {
+    let minutes = (record.budget_s / 60.0).clamp(COVERED_MINUTES, GROWING_MINUTES_MAX);
+    let bytes = (minutes - COVERED_MINUTES) * RESULT_BYTES_PER_MINUTE;
+    if record.need.is_some() { 0 } else { bytes as u64 }
 }
 
 /// The memory without which the `workload` of `part` cannot run on disks with so many `modes`.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::budget::warm_up_s;
 use super::judge::BACKLOG_S_MIN;
-use super::memory::Clusters;
+use super::memory::{Clusters, result_bytes};
 use super::need::Need;
 use super::outage::{LEAD_MS, Outage};
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
@@ -235,7 +235,7 @@ impl Part {
                 None,
             ) => {}
         }
-        file.fit_memory(self, site);
+        file.fit_memory(self, record, site);
         let File {
             mut keys, fixed, matrix, faults, partitions, threads, warmup_ms, duration, ..
         } = file;
@@ -329,13 +329,13 @@ impl<'a> File<'a> {
     }
 
     /// Lowers `memory_bytes_max` if the clusters of `part` would not fit the site with it.
-    fn fit_memory(&mut self, part: Part, site: &Site) {
+    fn fit_memory(&mut self, part: Part, record: &Record, site: &Site) {
         let number = |key: &str| units::size(&Scalar::Text(self.keys.get(key)?.clone())).ok();
         let shards = number("shards").unwrap_or(1);
         let wanted =
             number("memory_bytes_max").unwrap_or(Cluster::memory_bytes_max().default as u64);
         let clusters = Clusters::of(part, site.modes.len(), shards, &self.partitions);
-        let most = clusters.pool_bytes_max(site.memory_bytes);
+        let most = clusters.pool_bytes_max(site.memory_bytes.saturating_sub(result_bytes(record)));
         if most < wanted {
             self.set("memory_bytes_max", units::show_size(most));
         }

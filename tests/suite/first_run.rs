@@ -42,7 +42,7 @@ impl Survey {
         survey
     }
 
-    /// Waits until it has so many nodes, and returns them from the oldest to the newest.
+    /// Waits until it has so many nodes, and returns them in the order of their process ids.
     fn nodes(&self, count: usize) -> Vec<Pid> {
         let parent = format!("\nPPid:\t{}\n", self.process.id());
         let child = |entry: fs::DirEntry| {

@@ -46,7 +46,7 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     ];
     let sizes = Block::Labelled(sizes.map(|(name, value)| (name.to_owned(), value)).into());
 
-    let mut warnings = [steps.cuts(&all), topology.warnings(is_pinned)].concat();
+    let mut warnings = [Vec::from_iter(steps.cuts(&all)), topology.warnings(is_pinned)].concat();
     warnings.extend(all.iter().filter_map(|step| {
         let shortage = steps.shortage(*step)?;
         Some(format!("at that speed there is no room for {}: it {shortage}", step.label()))

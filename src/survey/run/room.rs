@@ -7,12 +7,12 @@
 use super::steps::Steps;
 use super::{DELETION_REST, SurveyError};
 use crate::config::cells::Cell;
-use crate::config::units::show_size;
 use crate::config::workload::Workload;
 use crate::survey::memory;
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Step;
 use crate::survey::segments::{self, MIB, SPARE_SEGMENTS};
+use crate::survey::summary::number;
 use crate::survey::workloads::{Part, Site};
 use crate::types::SystemKind;
 
@@ -61,25 +61,24 @@ impl Steps<'_> {
     }
 
     /// Says which sizes of `all` steps were cut in a way that their figures do not show.
-    pub(super) fn cuts(&self, all: &[Step]) -> Vec<String> {
+    pub(super) fn cuts(&self, all: &[Step]) -> Option<String> {
         let under =
             |site: &Site| Vec::from_iter(all.iter().flat_map(|step| self.workloads(*step, site)));
         let own = under(&self.site);
         let ample = under(&Site { memory_bytes: u64::MAX, ..self.site.clone() });
         let pool = |(_, workload): &(Part, Workload)| workload.cluster.memory_bytes_max;
-        let mut notes = Vec::new();
+        let mut scarce = Vec::new();
         if own.iter().map(pool).ne(ample.iter().map(pool)) {
-            let limit = self.site.memory_bytes / MIB;
-            notes.push(format!("only {limit} MiB of memory: smaller caches may slow the brokers"));
+            scarce.push(format!("{} MiB of memory", self.site.memory_bytes / MIB));
         }
+        let noted_bytes = segments::wanted_bytes(&self.record) / SHRINKAGE_NOTED;
         let peak = own.iter().find(|(part, _)| *part == Part::PeakSynced);
-        if let Some(bytes) = peak.map(|(_, workload)| workload.cluster.segment_bytes)
-            && SHRINKAGE_NOTED * bytes <= segments::wanted_bytes(&self.record)
-        {
-            let size = show_size(bytes);
-            notes.push(format!("little free space: segments of {size} may lower the throughput"));
+        if peak.is_some_and(|(_, workload)| workload.cluster.segment_bytes <= noted_bytes) {
+            scarce.push(format!("{} GB of space", number(self.site.free_bytes as f64 / 1e9)));
         }
-        notes
+        // A full screen has room for one caution of one line.
+        (!scarce.is_empty())
+            .then(|| format!("sized to {}, which may slow the brokers", scarce.join(" and ")))
     }
 
     /// Says why `step` would be left out at the rates known so far.
@@ -129,7 +128,7 @@ impl Steps<'_> {
         let (modes, limit) = (self.site.modes.len(), self.site.memory_bytes);
         let each =
             workloads.iter().map(|(part, workload)| memory::needed_bytes(*part, modes, workload));
-        let needed = each.max().unwrap_or(0);
+        let needed = each.max().unwrap_or(0) + memory::result_bytes(&self.record);
         if needed > limit { Err(Shortage::Memory { needed, limit }) } else { Ok(()) }
     }
 
@@ -229,7 +228,11 @@ mod tests {
                 steps.check_room(all).unwrap();
                 let short = Vec::from_iter(all.iter().filter_map(|step| steps.shortage(*step)));
                 assert!(short.is_empty(), "{room:?}: {short:?}");
-                assert_eq!(steps.cuts(all).len(), cuts, "{room:?}");
+                assert_eq!(
+                    steps.cuts(all).unwrap_or_default().matches(" of ").count(),
+                    cuts,
+                    "{room:?}"
+                );
             });
         }
     }
@@ -241,6 +244,14 @@ mod tests {
         let Err(Shortage::Memory { needed: memory, .. }) = check((AMPLE, MIB)) else { panic!() };
         check((space, memory)).unwrap();
         assert!(check((space - 1, memory)).is_err() && check((space, memory - 1)).is_err());
+    }
+
+    #[test]
+    fn a_long_survey_needs_memory_for_its_results() {
+        planned((AMPLE, 512 * MIB), 3e8, |steps, all| {
+            steps.record.budget_s = 1_200.0;
+            assert!(matches!(steps.check_room(all), Err(Shortage::Memory { .. })));
+        });
     }
 
     #[test]
