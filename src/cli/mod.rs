@@ -75,6 +75,7 @@ Run a benchmark:
   ackmark survey /mnt/nvme
   ackmark run workload.toml --data /mnt/nvme
   ackmark run isr-gate --set durability=fsync --set rate=5k/s
+  ackmark drive --bootstrap 127.0.0.1:9092 --need 50MB/s --p99 20ms
   ackmark drive workload.toml --bootstrap 127.0.0.1:9092
 
 Start from a shipped workload:

@@ -74,7 +74,7 @@ impl Rolls {
             segment_bytes,
             scale: (segment_bytes as f64 / wanted_bytes).min(1.0),
             period_s: wanted_bytes / log_bytes_per_s,
-            met: ended.map(|mark| mark.count as f64).sum::<f64>()
+            met: ended.fold(0.0, |sum, mark| sum + mark.count as f64)
                 / (f64::from(REPLICAS) * partitions),
             bound_s: bound_s(wanted_bytes).max(flushed_s.unwrap_or(0.0)),
             affected: repeat.intervals.iter().filter(is_affected).copied().collect(),

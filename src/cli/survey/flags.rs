@@ -178,7 +178,7 @@ impl TuningFlags {
 }
 
 fn batch_bytes(text: &str) -> Result<u64, String> {
-    units::size_in(128..=1 << 20)(&scalar(text))
+    units::size_in(128..=1 << 20)(&scalar(&text.to_ascii_lowercase()))
 }
 
 fn scalar(text: &str) -> Scalar {

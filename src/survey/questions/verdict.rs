@@ -7,6 +7,7 @@ use crate::survey::stored::{Method, Record, Survey};
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number};
 use crate::survey::system::System;
 use crate::survey::workloads::Part;
+use crate::types::DurabilityMode::PageCache;
 
 const METHOD: &str = "Each mode named by --durability runs the load once, without a break, with \
     retention and segments of full size. Its p99 is within the limit if at most 1 % of the records \
@@ -129,7 +130,8 @@ pub(super) fn conclusion(verdict: &Verdict) -> String {
     let length = run.map(|run| format!(", for {:.0} s", run.measured_s)).unwrap_or_default();
     let subject = match need.system {
         System::Ackmark => format!(", {modes}"),
-        System::Kafka => format!(", {modes}, on Kafka"),
+        System::Kafka if need.durability == [PageCache.name()] => ", on Kafka".to_owned(),
+        System::Kafka => format!(", on Kafka with {modes}"),
         System::Existing => String::new(),
     };
     format!("{}: {}{subject}{length}.", verdict.outcome.name().to_uppercase(), load(need))
