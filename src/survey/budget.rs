@@ -1,7 +1,7 @@
 //! Divides a survey's time and bytes between its unbroken runs and its rounds of slices.
 //!
 //! The lengths follow from the request alone, so that equal requests give comparable results. Only
-//! a cap on writes makes them depend on the drive.
+//! a cap on writes or very slow syncs make them depend on the drive.
 
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,9 @@ const VERDICT_BYTES_SHARE: f64 = 0.8;
 const FIXED_S: f64 = 4.0;
 /// Starting a cluster, creating its topic and collecting the evidence of one run.
 pub(super) const RUN_OVERHEAD_S: f64 = 0.5;
+/// On a slow drive that takes as long as so many syncs instead. Fitted to flushes of 10 ms; the part
+/// `limits` of `make calibrate` checks it.
+const RUN_OVERHEAD_SYNCS: f64 = 150.0;
 /// Kept for the first round of slices before the tails get their share.
 const FIRST_ROUND_S: f64 = 20.0;
 /// A survey of throughput alone has a round of all modes for every so many seconds.
@@ -43,6 +46,8 @@ pub(super) struct Budget {
     steady_extra_bytes: f64,
     /// How many tenths of their usual bytes the unbroken runs may write.
     run_tenths: u8,
+    /// How long one sync takes on the slowest drive.
+    pub(super) sync_s: f64,
     /// The cap on writes that would reach steady state, if the present one cannot.
     pub(super) cap_for_steady_state: Option<f64>,
 }
@@ -106,7 +111,14 @@ impl Budget {
         let mut steps = asked.to_vec();
         steps.extend(has_half.then_some(Step::HalfTails));
         steps.extend((asked.contains(&Step::Light) && has_time).then_some(Step::LightTails));
-        Budget { total, steps, steady_extra_bytes: 0.0, run_tenths: 10, cap_for_steady_state: None }
+        Budget {
+            total,
+            steps,
+            steady_extra_bytes: 0.0,
+            run_tenths: 10,
+            sync_s: 0.0,
+            cap_for_steady_state: None,
+        }
     }
 
     /// Gives the steady state what the cap allows beyond `default_bytes`, until it outlasts caches of
@@ -180,7 +192,13 @@ impl Budget {
             Step::HalfTails | Step::LightTails => each(0.39 * for_tails),
             Step::Throughput if self.has(Step::Need) => budget_s / 60.0,
             Step::Throughput if self.is_only(step) => {
-                each(0.75 / (budget_s / THROUGHPUT_ROUND_S).ceil().min(10.0) - FIXED_S / budget_s)
+                // These runs fill the budget, so the last would be broken off if each took longer.
+                let slow_s =
+                    runs as f64 * (RUN_OVERHEAD_SYNCS * self.sync_s - RUN_OVERHEAD_S).max(0.0);
+                each(
+                    0.75 / (budget_s / THROUGHPUT_ROUND_S).ceil().min(10.0)
+                        - (FIXED_S + slow_s) / budget_s,
+                )
             }
             Step::Throughput => budget_s / 36.0 * beside_steady,
             Step::Steady => self.steady_s(),

@@ -37,6 +37,12 @@ impl Run<'_> {
         if self.need.system == System::Existing {
             return self.client_side_excuse(bottleneck);
         }
+        // With brokers on other hosts, these two were seen on the driver's.
+        if let Bottleneck::Stalls(cause @ (Cause::MachinePaused | Cause::Memory)) = bottleneck
+            && self.is_on_hosts
+        {
+            return Some(held_by_own_machine(cause));
+        }
         // Other processes excuse only the waits that they can have caused.
         let (by_cpu, by_writes) = match bottleneck {
             Bottleneck::UsualLatency(Some(Wait::Distance | Wait::Linger))
@@ -77,12 +83,7 @@ impl Run<'_> {
             Bottleneck::Stalls(cause)
                 if cause != Cause::Unknown && self.wait != Some(Wait::Window) =>
             {
-                let reason =
-                    format!("the load generator's own machine held it up ({})", cause.label());
-                Some(
-                    Finding::inconclusive(reason)
-                        .advising("`ackmark drive` from an idle machine with dedicated CPUs"),
-                )
+                Some(held_by_own_machine(cause))
             }
             _ => None,
         }
@@ -105,4 +106,12 @@ impl Run<'_> {
         self.record.drive.sync_ms().is_none_or(|ms| 2.0 * ms <= limit_ms)
             && self.tail.records.share_above(limit_ms + delay_ms) <= LATE_SHARE_MAX
     }
+}
+
+fn held_by_own_machine(cause: Cause) -> Finding {
+    Finding::inconclusive(format!(
+        "the load generator's own machine held it up ({})",
+        cause.label()
+    ))
+    .advising("repeat from an idle machine with dedicated CPUs")
 }

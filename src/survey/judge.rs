@@ -41,6 +41,7 @@ pub(super) struct Run<'a> {
     pub(super) repeat: &'a Repeat,
     pub(super) tail: Tail<'a>,
     pub(super) planned_s: f64,
+    pub(super) is_on_hosts: bool,
     /// `None` on an existing cluster, whose drives and segments are not known.
     pub(super) rolls: Option<Rolls>,
     /// What the records around the p99 mostly waited for.

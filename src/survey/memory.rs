@@ -22,7 +22,7 @@ const GROWING_MINUTES_MAX: f64 = 20.0;
 const EVENT_LOOP_BYTES: u64 = 12 * MIB;
 /// Derived: every log keeps one chunk of its tail.
 const LOG_BYTES: u64 = 64 << 10;
-/// Derived: a pool consists of slabs of this size.
+/// Derived: a pool of this size holds a whole fetch for each of a shard's three logs.
 const POOL_BYTES_MIN: u64 = 4 * MIB;
 /// Derived: a broker touches no more than this as it starts.
 const BROKER_POOLS_BYTES_MAX: u64 = 2048 * MIB;

@@ -170,6 +170,7 @@ fn run<'a>(survey: &'a Survey, need: &'a Need, part: Part, cell: &'a Cell) -> Op
         cell,
         repeat,
         tail: Tail::of(cell)?,
+        is_on_hosts: survey.is_on_hosts(),
         planned_s: duration_from_str(workload.load.get("duration")?.as_str()?).ok()?.as_secs_f64(),
         rolls: Rolls::of(&survey.record, result, cell),
         wait: match cell.client_view() {

@@ -171,6 +171,15 @@ fn the_deciding_runs_get_most_of_the_time_unless_writes_are_capped() {
 }
 
 #[test]
+fn slow_syncs_shorten_the_runs_at_full_speed_so_that_every_mode_gets_one() {
+    let mut budget = Budget::new(Cost { seconds: 30.0, bytes: 250e9 }, &[Step::Throughput]);
+    for (sync_ms, run_s) in [(0.1, 5.0), (3.0, 5.0), (22.0, 3.0), (200.0, 1.0)] {
+        budget.sync_s = sync_ms / 1e3;
+        assert_eq!(budget.run_s(Step::Throughput, 3, 1e8), Some(run_s));
+    }
+}
+
+#[test]
 fn a_cap_below_the_steady_state_is_kept_and_one_that_reaches_it_is_named() {
     let budget = |bytes, bytes_per_s| {
         let mut budget = Budget::new(Cost { seconds: 600.0, bytes }, &Step::within(LARGE_BUDGET));

@@ -77,7 +77,11 @@ fn kafka_decides_and_the_control_says_whether_the_machine_could() {
 #[test]
 fn kafkas_rolls_are_bounded_until_its_logs_have_filled_a_segment() {
     for (partitions, outcome, words) in [
-        (3, Outcome::Inconclusive, "; 0 rolls a log. Rolls not met; may hold writes up to 7168 ms every 315 s"),
+        (
+            3,
+            Outcome::Inconclusive,
+            "; 0 rolls a log. Rolls not met; may hold writes up to 7168 ms every 315 s",
+        ),
         (1, Outcome::Holds, "1 rolls a log"),
     ] {
         let mut survey = on(System::Kafka, "page-cache", 0, ClientView::default());

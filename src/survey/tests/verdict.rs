@@ -440,3 +440,12 @@ fn the_ratio_of_a_lower_bound_is_a_bound_too() {
     assert!(text(&bound, &exact).contains("under 0.50x"));
     assert!(!text(&bound, &bound).contains("1.0x"));
 }
+
+#[test]
+fn a_paused_machine_fails_a_load_only_if_the_brokers_ran_on_it() {
+    let mut survey = verdict("fsync", 59, 1);
+    blame(&mut survey, Cause::MachinePaused);
+    assert_is(&survey, Outcome::Fails, &[]);
+    survey.results[0].environment["hosts"] = json!([{}]);
+    assert_is(&survey, Outcome::Inconclusive, &["own machine held it up"]);
+}
