@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, value_parser};
 
 use super::exit::{Exit, Failure};
-use crate::environment::bare_relay::{self, Load};
+use crate::environment::bare::relay::{self, Load};
 use crate::environment::scratch::Scratch;
 use crate::node::broker::bench;
 
@@ -40,11 +40,10 @@ pub(super) fn run_relay(arguments: &BenchRelayArguments) -> Result<Exit, Failure
     let BenchRelayArguments { ref directory, bytes, rate, milliseconds } = *arguments;
     let scratch = Scratch::create(directory).map_err(|error| Failure::usage(&error))?;
     let duration = Duration::from_millis(milliseconds);
-    let cost =
-        bare_relay::run(scratch.path(), Load { request_bytes: bytes as usize, rate, duration })
-            .map_err(|error| {
-                Failure::invalid(format!("relay in {}: {error}", directory.display()))
-            })?;
+    let cost = relay::run(scratch.path(), Load { request_bytes: bytes as usize, rate, duration })
+        .map_err(|error| {
+        Failure::invalid(format!("relay in {}: {error}", directory.display()))
+    })?;
     super::print(&format!("{}\n", serde_json::json!(cost)))?;
     Ok(Exit::Done)
 }

@@ -7,7 +7,7 @@ use clap::{Args, value_parser};
 
 use super::exit::{Exit, Failure};
 use crate::config::units::{self, Scalar};
-use crate::environment::bare_stream::Load;
+use crate::environment::bare::stream::Load;
 use crate::survey::workloads::ALL_MODES;
 use crate::types::DurabilityMode;
 

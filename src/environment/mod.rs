@@ -3,37 +3,22 @@
 //! Reading order: [`Environment`] (facts and warnings), [`direct_io()`] and [`uring_available`]
 //! (capability checks), [`HostSample`] and [`DeviceCounters`] (sampled before and after a run),
 //! [`Floors`] (lower bounds for latencies), [`probe`](mod@probe) and [`fio`] (disk benchmarks).
+//!
+//! The modules at the top read facts. `probes` load the machine, `samplers` watch a run, and `bare`
+//! holds the reference programs that the brokers are compared with.
 
-mod aligned_bytes;
-pub(crate) mod bare_relay;
-pub(crate) mod bare_stream;
-pub(crate) mod bare_writer;
-pub mod contamination;
+pub(crate) mod bare;
 pub mod cpu;
-pub(crate) mod demand;
 pub mod device;
 pub mod direct_io;
 pub mod filesystem;
-pub mod fio;
-pub mod floor;
 pub(crate) mod flushers;
-pub mod flushes;
 pub(crate) mod host_facts;
-pub(crate) mod interference;
 pub mod kernel;
 pub mod limits;
-pub(crate) mod monitor;
-pub mod oom;
 pub(crate) mod owned_folder;
-mod pace;
-mod pattern;
-pub mod probe;
-pub mod process;
-pub mod samples;
-pub mod scratch;
-pub(crate) mod send_queues;
-pub(crate) mod sequential;
-pub(crate) mod stall_sampler;
+pub(crate) mod probes;
+pub(crate) mod samplers;
 mod system_calls;
 #[cfg(test)]
 mod tests;
@@ -62,7 +47,9 @@ pub use kernel::KernelFacts;
 pub use limits::LimitFacts;
 pub use oom::OomKills;
 pub use probe::{Probe, ProbeError, probe};
+pub use probes::{fio, floor, flushes, probe, samples, scratch};
 pub use process::{ProcessUse, cpu_time};
+pub use samplers::{contamination, oom, process};
 pub use samples::Samples;
 pub use uring::{UringFacts, UringUnavailable, require_locked_memory, uring_available};
 pub use warnings::Warning;

@@ -7,10 +7,10 @@ use crate::engine::Io;
 use crate::measure::threads;
 use crate::types::{Preparation, StoredFile};
 
-use super::{
-    DiskFaults, PartitionLog, StorageError, checkpoint, device, producer_state, stored_files,
-    substitute,
-};
+use super::disk::{device, substitute};
+use super::format::{checkpoint, producer_state};
+use super::recovery::stored_files;
+use super::{DiskFaults, PartitionLog, StorageError};
 
 /// Holds the offset a log was closed at. Present only while nothing was written since: removed
 /// before the first write of the next run.

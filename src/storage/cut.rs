@@ -5,11 +5,11 @@
 //! Until then [`PartitionLog::has_pending_cut`] holds, and the replica acknowledges nothing.
 
 use super::background::Gate;
+use super::background::tasks::{Task, Truncation};
 use super::contents::Contents;
 use super::journal::Change;
+use super::memory::tail_chunk::LogPosition;
 use super::segment::{Handle, Sealing, Segment, find_batch};
-use super::tail_chunk::LogPosition;
-use super::tasks::{Task, Truncation};
 use super::{PartitionLog, StorageError};
 use crate::engine::Io;
 use crate::types::Offset;

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 
-use super::checkpoint::TEMPORARY_SUFFIX;
+use super::disk::{device, space};
+use super::format::checkpoint::TEMPORARY_SUFFIX;
 use super::open::make_directory;
 use super::segment::{list_names, list_segments, remove_if_there, remove_segment, segment_path};
-use super::{PartitionLog, StorageError, device, space};
+use super::{PartitionLog, StorageError};
 use crate::engine::Io;
 use crate::types::Offset;
 

@@ -152,7 +152,7 @@ impl StorageError {
 
     /// Whether the call may succeed once space has been freed.
     pub(super) fn is_disk_full(&self) -> bool {
-        matches!(self, StorageError::Io { source, .. } if super::space::is_full(source))
+        matches!(self, StorageError::Io { source, .. } if super::disk::space::is_full(source))
     }
 }
 

@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use std::path::Path;
 
 use super::background::Gate;
+use super::background::tasks::Task;
 use super::journal::{Change, Entry, Journal};
-use super::tail::Tail;
-use super::tasks::Task;
+use super::memory::tail::Tail;
 use super::{PartitionLog, StorageError};
 use crate::measure::storage::{Counter, StorageCounters};
 use crate::types::Offset;

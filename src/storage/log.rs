@@ -9,13 +9,13 @@ use crate::record;
 use crate::types::{LeaderEpoch, Offset, ProducerId, TopicId};
 
 use super::StorageError;
+use super::background::tasks::Confirmed;
 use super::contents::Contents;
+use super::format::lookalike::Placement;
 use super::health::Health;
 use super::journaled::Journaled;
-use super::lookalike::Placement;
+use super::memory::tail_chunk::LogPosition;
 use super::segments::Segments;
-use super::tail_chunk::LogPosition;
-use super::tasks::Confirmed;
 use super::write::Writes;
 
 /// What a log has done since it was opened. Counts only grow.

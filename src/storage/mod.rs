@@ -11,91 +11,61 @@
 //!
 //! | part | modules |
 //! |---|---|
-//! | append and read | `log`, `contents`, `tail`, `spliced`, `aligned`, `lookalike`, `trailer`, `read` |
-//! | `segments` layout | `write`, `commit`, `flushing`, `throttle`, `submit`, `mode` |
+//! | append and read | `log`, `contents`, `memory`, `read` |
+//! | `segments` layout | `write` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
-//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `space`, `reserve`, `reclaim`, `recycle` |
-//! | start and stop | `open`, `recovery`, `scan`, `group_scan`, `rest`, `leftovers`, `close`, `stored_files`, `versions` |
-//! | small files | `index`, `checkpoint`, `log_start`, `producer_state`, `metadata_file` |
-//! | simulated disk | `simulated`, `substitute` |
+//! | blocking file operations | `background` |
+//! | start and stop | `open`, `recovery`, `close` |
+//! | what is stored, and where | `format`, `disk`, `simulated` |
 
-mod aligned;
-mod allocation;
 mod background;
-mod checkpoint;
 mod close;
-mod commit;
 mod contents;
 mod cut;
 mod delete;
 mod deprecated;
-mod device;
-mod disk_faults;
+mod disk;
 mod error;
-mod flushing;
-mod group_scan;
+mod format;
 mod health;
-mod index;
 mod journal;
 mod journaled;
-mod leftovers;
 mod log;
-mod log_start;
-mod lookalike;
-mod metadata_file;
-mod mode;
+mod memory;
 mod open;
-mod preparer;
-mod producer_state;
-mod queue;
 mod read;
-mod reclaim;
 mod recovery;
-mod recycle;
-pub(crate) mod reserve;
-mod rest;
 mod retention;
-mod scan;
 mod segment;
 mod segments;
 mod shard;
 pub(crate) mod simulated;
-mod space;
-mod spliced;
 mod stored;
-mod stored_files;
-mod submit;
-mod substitute;
-mod tail;
-mod tail_chunk;
-mod tasks;
-mod throttle;
-mod trailer;
 mod unwritten;
-mod versions;
 mod write;
 
 #[cfg(test)]
 mod tests;
 
+pub use background::preparer::Preparer;
 pub use close::close_all;
 pub use contents::Contents;
 pub(crate) use delete::{copy_log_from, move_log, remove_log};
-pub(crate) use device::sync_directory;
-pub use device::{DirectIo, direct_io};
-pub use disk_faults::{DiskFault, DiskFaults};
+pub(crate) use disk::device::sync_directory;
+pub use disk::device::{DirectIo, direct_io};
+pub use disk::faults::{DiskFault, DiskFaults};
+pub(crate) use disk::reserve;
+pub(crate) use disk::space::is_full;
 pub use error::StorageError;
+pub(crate) use format::metadata_file::{METADATA_COPY_FILE, MetadataFile, OUTDATED_METADATA_FILE};
+pub(crate) use format::versions::check_versions;
 pub use log::{LogStats, PartitionLog, active_segment_start, forget_oldest, memory_bytes};
-pub(crate) use metadata_file::{METADATA_COPY_FILE, MetadataFile, OUTDATED_METADATA_FILE};
-pub use mode::{default_route, validate};
-pub use preparer::Preparer;
+pub(crate) use memory::tail_chunk::Runs;
 pub use read::{DiskRead, Read};
 pub use recovery::Recovery;
+pub use recovery::stored_files::{distrust, forget_close, is_log, look_again, topic_of};
 pub use retention::SegmentSummary;
 pub(crate) use shard::{ShardStorage, StorageOptions};
-pub(crate) use space::is_full;
 pub use stored::{StoredBatch, StoredBatches};
-pub use stored_files::{distrust, forget_close, is_log, look_again, topic_of};
-pub(crate) use tail_chunk::Runs;
-pub(crate) use versions::check_versions;
+pub use write::mode::{default_route, validate};

@@ -8,10 +8,11 @@ use crate::engine::{FileId, Io, OperationId};
 use crate::record::{BatchHeader, check_crc};
 use crate::types::{LeaderEpoch, Offset};
 
-use super::scan::{Step, step};
+use super::disk::device;
+use super::format::scan::{Step, step};
+use super::memory::tail::Tail;
 use super::segments::Segments;
-use super::tail::Tail;
-use super::{PartitionLog, Runs, StorageError, device};
+use super::{PartitionLog, Runs, StorageError};
 
 /// No disk read is longer unless one batch is: larger reads block the device for others
 /// (spec/io.md section 1).

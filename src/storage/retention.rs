@@ -1,10 +1,10 @@
 //! Deleting the front of a log.
 
+use super::background::tasks::Task;
+use super::format::log_start::LogStart;
 use super::journal::Change;
-use super::log_start::LogStart;
-use super::mode::SEGMENT_BYTES_MAX;
 use super::segment::Segment;
-use super::tasks::Task;
+use super::write::mode::SEGMENT_BYTES_MAX;
 use super::{PartitionLog, StorageError};
 use crate::engine::Io;
 use crate::types::Offset;

@@ -5,9 +5,10 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::index::Index;
-use super::scan::Window;
-use super::{StorageError, device};
+use super::StorageError;
+use super::disk::device;
+use super::format::index::Index;
+use super::format::scan::Window;
 use crate::engine::{FileId, Io};
 use crate::record::BatchHeader;
 use crate::types::Offset;

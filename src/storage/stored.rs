@@ -13,10 +13,10 @@ use crate::record::BatchHeader;
 use crate::types::Offset;
 
 use super::StorageError;
-use super::group_scan::GroupScan;
-use super::scan::FileWindow;
+use super::format::group_scan::GroupScan;
+use super::format::scan::FileWindow;
+use super::format::trailer::Trailers;
 use super::segment::{list_segments, segment_path};
-use super::trailer::Trailers;
 
 /// The batches of a directory, in order, from its first segment to the first bytes that are not the
 /// batch that must come next. CRCs are not checked: that is for the reader to judge.

@@ -6,9 +6,9 @@
 use std::fs;
 
 use super::background::Gate;
-use super::queue::Executor;
-use super::space::{self, Promise};
-use super::tasks::Task;
+use super::background::queue::Executor;
+use super::background::tasks::Task;
+use super::disk::space::{self, Promise};
 use super::{PartitionLog, StorageError};
 use crate::types::Preparation;
 

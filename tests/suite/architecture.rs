@@ -70,7 +70,7 @@ const IMPORTS: [(&str, &str); 32] = [
 /// Files and folders under `src` that may say `unsafe`; each is small and says why it is sound.
 const UNSAFE: [&str; 7] = [
     "engine/",
-    "storage/aligned.rs",
+    "storage/memory/aligned.rs",
     "environment/",
     "measure/clock.rs",
     "measure/pages.rs",
@@ -214,7 +214,7 @@ fn only_the_command_line_ends_the_process() {
 #[test]
 fn a_thread_that_cannot_start_is_an_error_and_no_panic() {
     // Tests may panic; one stands in a file of the product.
-    let is_test = |file: &str| file.contains("tests") || file == "storage/aligned.rs";
+    let is_test = |file: &str| file.contains("tests") || file == "storage/memory/aligned.rs";
     let panics = ["thread::spawn(", "scope.spawn(", "spawn_blocking(", "new_multi_thread("];
     none(
         code_lines()

@@ -8,11 +8,11 @@ use serde_json::{Map, Value, json};
 
 use crate::config::hosts::HostFile;
 use crate::config::workload::Cluster as Settings;
-use crate::environment::bare_writer::{BareLoad, ReplicaWrites};
+use crate::environment::bare::writer::{BareLoad, ReplicaWrites};
 use crate::environment::cpu::topology::Topology;
 use crate::environment::host_facts::{HostFacts, Space, kernel_id};
-use crate::environment::monitor::{Directory, Request};
-use crate::environment::sequential::{Sequential, Written};
+use crate::environment::probes::sequential::{Sequential, Written};
+use crate::environment::samplers::monitor::{Directory, Request};
 use crate::environment::{Environment, Warning};
 use crate::results::schema::RunResult;
 use crate::scenario::run::RunError;

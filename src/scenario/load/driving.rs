@@ -19,7 +19,7 @@ use crate::driver::spec::CellSpec;
 use crate::driver::tap::Tap;
 use crate::driver::{self, Phase};
 use crate::engine::allowed_cpus;
-use crate::environment::stall_sampler::{Effort, LocalBroker, StallSampler};
+use crate::environment::samplers::stall_sampler::{Effort, LocalBroker, StallSampler};
 use crate::measure::evidence::LoadEvidence;
 use crate::scenario::deploy::deployment::Deployment;
 use crate::scenario::inject::{self, LoadOutcome};

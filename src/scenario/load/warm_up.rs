@@ -7,7 +7,7 @@ use crate::config::cells::{Block, Cell};
 use crate::config::workload::Pacing;
 use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
-use crate::environment::demand::Demand;
+use crate::environment::samplers::demand::Demand;
 use crate::results::steady::{NOT_LEVEL, STILL_COMPILING};
 use crate::system::member::Member;
 use crate::types::{Acks, SystemKind};

@@ -10,7 +10,7 @@ use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 
 use crate::client::blocking::Client;
-use crate::environment::send_queues::SendQueues;
+use crate::environment::samplers::send_queues::SendQueues;
 use crate::measure::clock;
 use crate::measure::evidence::ProducerEvidence;
 use crate::measure::threads::Periodic;

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::driver::{Phase, Progress};
 use crate::environment::cpu_time;
-use crate::environment::demand::{Demand, idle_time};
 use crate::environment::host_facts::kernel_id;
+use crate::environment::samplers::demand::{Demand, idle_time};
 use crate::system::embedded::Cluster;
 use crate::system::hosts::{Hosts, prefix};
 use crate::system::monitor::agent::{HostRequest, NodesUse};

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::environment::host_facts::kernel_id;
-use crate::environment::interference::{Observation, RunProcesses};
+use crate::environment::samplers::interference::{Observation, RunProcesses};
 use crate::system::hosts::Hosts;
 use crate::system::monitor::agent::HostRequest;
 

@@ -7,10 +7,12 @@ use super::format::{Change, Entry};
 use super::replay::Replay;
 use crate::config::node::LogConfig;
 use crate::record::{self, BatchHeader, parse_batch};
+use crate::storage::disk::device;
+use crate::storage::format::checkpoint;
+use crate::storage::memory::tail::Tail;
+use crate::storage::memory::tail_chunk::LogPosition;
 use crate::storage::open::{LogOptions, segment_spec};
-use crate::storage::tail::Tail;
-use crate::storage::tail_chunk::LogPosition;
-use crate::storage::{PartitionLog, StorageError, checkpoint, delete, device};
+use crate::storage::{PartitionLog, StorageError, delete};
 use crate::types::{DurabilityMode, Offset, PartitionId, Preparation, TopicId, TopicPartition};
 
 /// The net effect, in the order in which it is applied. Entries are known by their numbers.

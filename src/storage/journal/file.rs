@@ -8,11 +8,13 @@ use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 use super::format::{HEADER_BYTES, Header, Mark, RING_START, SLOT_BYTES, VERSION};
-use crate::storage::aligned::Chunk;
-use crate::storage::allocation::{PIECE_BYTES, zeros};
-use crate::storage::queue::Executor;
+use crate::storage::StorageError;
+use crate::storage::background::queue::Executor;
+use crate::storage::disk::allocation::{PIECE_BYTES, zeros};
+use crate::storage::disk::{device, space};
+use crate::storage::format::versions;
+use crate::storage::memory::aligned::Chunk;
 use crate::storage::segment::remove_if_there;
-use crate::storage::{StorageError, device, space, versions};
 
 #[derive(Debug)]
 pub(super) struct JournalFile {

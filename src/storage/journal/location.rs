@@ -13,10 +13,12 @@ use uuid::Uuid;
 
 use super::file::JournalFile;
 use super::marker::Marker;
-use crate::storage::checkpoint::{self, Lines, TEMPORARY_SUFFIX};
+use crate::storage::StorageError;
+use crate::storage::disk::device;
+use crate::storage::format::checkpoint::{self, Lines, TEMPORARY_SUFFIX};
+use crate::storage::format::versions;
 use crate::storage::open::make_directory;
 use crate::storage::segment::{list_names, remove_if_there};
-use crate::storage::{StorageError, device, versions};
 
 const LOCATION_FILE: &str = "journal-location";
 const OWNER_FILE: &str = "owner";

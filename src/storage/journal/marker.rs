@@ -5,8 +5,9 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use crate::storage::StorageError;
+use crate::storage::disk::device;
 use crate::storage::segment::{list_names, remove_if_there};
-use crate::storage::{StorageError, device};
 
 const SUFFIX: &str = ".in-use";
 

@@ -14,8 +14,9 @@ use super::format::{Entry, GROUP_HEADER_BYTES, GroupHeader, Header};
 use super::location::{Location, Owner};
 use super::marker::Marker;
 use crate::config::node::LogConfig;
-use crate::storage::scan::Window;
-use crate::storage::{Preparer, StorageError, device};
+use crate::storage::disk::device;
+use crate::storage::format::scan::Window;
+use crate::storage::{Preparer, StorageError};
 use crate::types::TopicPartition;
 
 /// Batches are held until there are this many bytes. The tests' journals are far smaller.

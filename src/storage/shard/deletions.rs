@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::engine::Waker;
-use crate::storage::queue::{Executor, Notifier, Queue};
-use crate::storage::tasks::LogFiles;
-use crate::storage::{Preparer, StorageError, delete, device};
+use crate::storage::background::queue::{Executor, Notifier, Queue};
+use crate::storage::background::tasks::LogFiles;
+use crate::storage::disk::device;
+use crate::storage::{Preparer, StorageError, delete};
 use crate::types::TopicPartition;
 
 #[derive(Clone, Debug)]

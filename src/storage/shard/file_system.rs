@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::engine::Waker;
-use crate::storage::queue::{Executor, Notifier, Queue};
-use crate::storage::{Preparer, StorageError, device};
+use crate::storage::background::queue::{Executor, Notifier, Queue};
+use crate::storage::disk::device;
+use crate::storage::{Preparer, StorageError};
 
 /// `statfs` types of ext4, XFS, btrfs and tmpfs, where syncfs(2) promises as much as an fsync(2) of
 /// every file. On others, such as FUSE, it may not reach the device.

@@ -12,10 +12,11 @@ use super::StorageOptions;
 use super::file_system::FileSystem;
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
+use crate::storage::disk::{device, reserve, space};
 use crate::storage::journal::NewJournal;
 use crate::storage::journal::location::Location;
 use crate::storage::journal::replay::Replay;
-use crate::storage::{Preparer, StorageError, delete, device, error, reserve, space};
+use crate::storage::{Preparer, StorageError, delete, error};
 use crate::types::{LogLayout, MonotonicTime, TopicPartition};
 
 /// Between attempts, unless a log was deleted: a shard opens thousands of logs in a row.

@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::inodes::{Image, Inodes, SECTOR_BYTES};
 use crate::engine::Write;
-use crate::storage::substitute::{self, Substitute};
+use crate::storage::disk::substitute::{self, Substitute};
 use crate::types::Sync;
 
 /// A tmpfs: it is fast, and numbers its inodes in the order of their creation.
@@ -253,7 +253,8 @@ impl Drop for State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::{checkpoint, device};
+    use crate::storage::disk::device;
+    use crate::storage::format::checkpoint;
 
     /// What `act` leaves of the file `name`, over many power losses.
     fn outcomes(act: impl Fn(&Drive, &Path)) -> BTreeSet<Option<Vec<u8>>> {

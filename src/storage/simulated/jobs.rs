@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crossbeam::channel::Receiver;
 
 use crate::storage::Preparer;
-use crate::storage::queue::Job;
+use crate::storage::background::queue::Job;
 
 pub(crate) struct Jobs {
     scheduled: Receiver<Arc<dyn Job>>,

@@ -8,8 +8,9 @@ mod files;
 pub(super) mod inodes;
 mod jobs;
 
-use super::aligned::Chunk;
-use super::{PartitionLog, StorageError, device};
+use super::disk::device;
+use super::memory::aligned::Chunk;
+use super::{PartitionLog, StorageError};
 use crate::types::{LeaderEpoch, Offset};
 
 pub(crate) use drive::{Drive, must};

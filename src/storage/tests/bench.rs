@@ -16,9 +16,10 @@ use crate::types::{
     ProducerId, TopicId,
 };
 
-use super::super::preparer::Preparer;
-use super::super::{PartitionLog, Read, Recovery, StorageError, default_route, device};
+use super::super::{PartitionLog, Read, Recovery, StorageError, default_route};
 use super::disk::Disk;
+use crate::storage::background::preparer::Preparer;
+use crate::storage::disk::device;
 
 pub(super) const TOPIC: TopicId = TopicId([7; 16]);
 

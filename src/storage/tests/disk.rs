@@ -14,7 +14,7 @@ use rand::RngExt;
 
 use crate::engine::tls::Tls;
 use crate::engine::{ConnectionId, FileId, Io, OperationId, Route, Waker, Write};
-use crate::storage::aligned::Chunk;
+use crate::storage::memory::aligned::Chunk;
 use crate::types::{MonotonicTime, Sync};
 
 const SECTOR_BYTES: u64 = 512;

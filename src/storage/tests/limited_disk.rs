@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io;
 use std::rc::Rc;
 
-use crate::storage::space;
-use crate::storage::substitute::{self, Substitute};
+use crate::storage::disk::space;
+use crate::storage::disk::substitute::{self, Substitute};
 
 #[derive(Default)]
 pub(super) struct LimitedDisk {

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::bench::directory;
 use super::rig::{Rig, Settings};
 use crate::record::{self, BatchBuilder};
-use crate::storage::preparer::PREPARED_SUFFIX;
+use crate::storage::background::preparer::PREPARED_SUFFIX;
 use crate::storage::segment::{list_names, segment_path};
 use crate::storage::{StoredBatches, distrust};
 use crate::types::{DurabilityMode, LeaderEpoch, LogLayout, Offset, Preparation};

@@ -12,7 +12,7 @@ use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::engine::OperationId;
 use crate::record::{self, BatchBuilder};
-use crate::storage::queue::Job;
+use crate::storage::background::queue::Job;
 use crate::storage::simulated::append_as_received;
 use crate::storage::{
     PartitionLog, Preparer, Read, ShardStorage, StorageError, StorageOptions, topic_of,

@@ -11,8 +11,9 @@ use crate::config::node::LogConfig;
 use crate::types::{DurabilityMode, LeaderEpoch, Offset};
 
 use super::super::close::CLEAN_SHUTDOWN_FILE;
-use super::super::{PartitionLog, StorageError, checkpoint, close_all};
+use super::super::{PartitionLog, StorageError, close_all};
 use super::bench::{Bench, MODES, SEGMENT_BYTES, TOPIC, config, inline};
+use crate::storage::format::checkpoint;
 
 /// Appends until the log has `segments` segments.
 fn fill(bench: &mut Bench, segments: usize) {

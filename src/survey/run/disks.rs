@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{Request, SurveyError};
-use crate::environment::bare_writer::BareLoad;
+use crate::environment::bare::writer::BareLoad;
 use crate::environment::host_facts::{HostFacts, Space, kernel_id};
-use crate::environment::monitor::Directory;
 use crate::environment::owned_folder::Leftover;
+use crate::environment::probes::sequential::Sequential;
+use crate::environment::samplers::monitor::Directory;
 use crate::environment::scratch::Scratch;
-use crate::environment::sequential::Sequential;
 use crate::environment::{direct_io, drop_cached, owned_folder, write_back};
 use crate::results::measured::latency;
 use crate::scenario::interference::Interference;

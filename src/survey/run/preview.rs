@@ -11,7 +11,7 @@ use crate::config::units::show_size;
 use crate::environment::cpu::placement::Placement;
 use crate::environment::cpu::topology::Core;
 use crate::environment::host_facts::HostFacts;
-use crate::environment::monitor::Directory;
+use crate::environment::samplers::monitor::Directory;
 use crate::environment::scratch::{ScratchError, require_writable};
 use crate::report::document::{self, Block};
 use crate::survey::drive::{Drive, Sample};

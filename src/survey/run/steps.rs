@@ -10,7 +10,7 @@ use super::machines::AGREEMENT;
 use super::{Request, SurveyError, cost};
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
-use crate::environment::bare_writer::BareLoad;
+use crate::environment::bare::writer::BareLoad;
 use crate::environment::cpu::topology::{Confinement, Topology};
 use crate::environment::{UringUnavailable, uring_available};
 use crate::results::measured::Measured;

@@ -19,7 +19,7 @@ use self::agent::{Agent, HostRequest};
 use self::remote::Remote;
 use super::child::keep::{self, BEAT, Event, LOST, SIGNAL, SILENCE_MAX};
 use super::child::lease::{self, Lease};
-use crate::environment::monitor::{Monitor, Request};
+use crate::environment::samplers::monitor::{Monitor, Request};
 
 /// How long the run's folders are kept for a driver that reconnects.
 const GRACE: Duration = Duration::from_secs(3);

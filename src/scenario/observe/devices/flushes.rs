@@ -4,7 +4,7 @@ use super::recording::{Recording, Track};
 use super::{Devices, Host, Volume};
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
-use crate::environment::monitor::Request;
+use crate::environment::samplers::monitor::Request;
 use crate::types::cold::ColdCollect;
 use crate::types::{Acks, DurabilityMode, LogLayout, Preparation};
 

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::config::workload::Workload;
-use crate::environment::monitor::{Directory, Monitor, Request};
+use crate::environment::samplers::monitor::{Directory, Monitor, Request};
 use crate::scenario::deploy::deployment::Deployment;
 use crate::scenario::load::Run;
 use crate::scenario::plan::subject::RunFolder;

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::Host;
 use crate::config::workload::{Pacing, Workload};
-use crate::environment::monitor::{BallastPlan, Request};
+use crate::environment::samplers::monitor::{BallastPlan, Request};
 use crate::scenario::load::Run;
 use crate::system::embedded::ClusterError;
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::{Devices, Host, Volume};
-use crate::environment::monitor::{Reading, Request, Sample};
+use crate::environment::samplers::monitor::{Reading, Request, Sample};
 use crate::measure::clock;
 use crate::measure::threads::Periodic;
 use crate::scenario::load::steady::Written;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::recording::Recording;
-use crate::environment::monitor::{Reading, Sample};
+use crate::environment::samplers::monitor::{Reading, Sample};
 use crate::results::devices::{self, DeviceUse, TimeSeries};
 use crate::types::MonotonicTime;
 

@@ -1,0 +1,10 @@
+//! Counters of the host, its drives and the nodes, read while a run lasts.
+
+pub mod contamination;
+pub(crate) mod demand;
+pub(crate) mod interference;
+pub(crate) mod monitor;
+pub mod oom;
+pub mod process;
+pub(crate) mod send_queues;
+pub(crate) mod stall_sampler;

@@ -1,0 +1,8 @@
+//! The file system and device below a log: alignment, space and injected faults.
+
+pub(super) mod allocation;
+pub(super) mod device;
+pub(super) mod faults;
+pub(crate) mod reserve;
+pub(super) mod space;
+pub(super) mod substitute;

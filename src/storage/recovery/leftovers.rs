@@ -1,0 +1,45 @@
+//! What recovery needs to know of the prepared files that a crash has left.
+
+use std::fs::File;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use crate::record::check_crc;
+use crate::storage::StorageError;
+use crate::storage::disk::allocation::PIECE_BYTES;
+use crate::storage::format::scan::{Step, Window, step};
+use crate::types::Offset;
+
+/// Whether nothing was ever written to a prepared file (the usual case, seen without reading it
+/// all), or it is only a second name of a segment.
+pub(crate) fn is_unused(path: &Path) -> Result<bool, StorageError> {
+    let Some(file) = open_if_there(path)? else { return Ok(true) };
+    let links = file.metadata().map_err(StorageError::io("read the file's links", path))?.nlink();
+    let mut window = Window::new(&file, path)?;
+    Ok(links > 1 || window.piece(0, PIECE_BYTES)?.iter().all(|byte| *byte == 0))
+}
+
+/// A prepared file goes when the thread that fills it learns that nobody wants it any more.
+fn open_if_there(path: &Path) -> Result<Option<File>, StorageError> {
+    match File::open(path) {
+        Ok(file) => Ok(Some(file)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(StorageError::io("open the segment", path)(error)),
+    }
+}
+
+/// Whether the file begins with a valid batch at `expected`.
+pub(crate) fn first_batch(path: &Path, expected: Offset) -> Result<bool, StorageError> {
+    let Some(file) = open_if_there(path)? else { return Ok(false) };
+    let mut window = Window::new(&file, path)?;
+    let mut wanted = 0;
+    loop {
+        let bytes = window.bytes(0, wanted)?;
+        match step(bytes, 0, expected) {
+            Step::Batch(header) => return Ok(check_crc(bytes, &header).is_ok()),
+            Step::Short(needed) if needed as u64 <= window.length() => wanted = needed,
+            Step::Padding(_) | Step::Short(_) | Step::Bad => return Ok(false),
+        }
+    }
+}
