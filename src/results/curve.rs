@@ -7,7 +7,7 @@ use super::schema::Latency;
 /// Points per further nine of the percentile, such as from p99 to p99.9.
 const POINTS_PER_STEP: u32 = 12;
 
-/// Samples that must lie beyond a point (spec/measurement.md M15).
+/// So many samples must lie beyond a point. Derived from `Percentile::samples_min`.
 const SAMPLES_BEYOND_MIN: f64 = 10.0;
 
 /// One point of the curve.

@@ -13,7 +13,8 @@ use crate::measure::catch_up::Impact;
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::periods::PeriodSamples;
 
-/// A drain is cold if the brokers read at least this share of the backlog from disk.
+/// A drain is cold if the brokers read at least this share of the backlog from disk. The value is a
+/// convention.
 const COLD_SHARE_MIN: f64 = 0.8;
 
 /// What a cell's further readers received, and what they cost its producers.

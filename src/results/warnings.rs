@@ -3,7 +3,7 @@
 use super::measured::RECONCILIATION_TOLERANCE;
 use super::schema;
 
-/// Below this share of the asked rate a cell is called overloaded.
+/// Below this share of the asked rate a cell is called overloaded. The value is a convention.
 pub(super) const ACHIEVED_SHARE_MIN: f64 = 0.98;
 /// The overload warning. It omits the rates, so that several cells can share it.
 pub(super) const OVERLOADED: &str =

@@ -10,10 +10,10 @@ use crate::results::schema::Cell;
 use crate::results::stalls::Cause;
 use crate::types::DurabilityMode;
 
-/// An `acks=all` record crosses to the leader and back, waits for the followers' fetches in flight,
-/// and is fetched and acknowledged.
+/// Derived: an `acks=all` record crosses to the leader and back, waits for the followers' fetches
+/// in flight, and is fetched and acknowledged.
 const ROUND_TRIPS_PER_WRITE: f64 = 3.0;
-/// Advice leaves this factor as a margin, which is the one at which verdicts are calibrated.
+/// Advice leaves this factor as a margin. Derived: verdicts are calibrated at this distance.
 const MARGIN: f64 = 2.0;
 /// The highest limit that `--p99` takes.
 const LIMIT_MS_MAX: f64 = 4_000.0;

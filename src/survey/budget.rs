@@ -10,31 +10,34 @@ use super::schedule::{Cost, LARGE_BUDGET, Step};
 use super::stored::Record;
 use super::system::System;
 
-/// A verdict needs a run of at least this length.
+/// A verdict needs a run of at least this length. The value is a convention.
 pub(super) const VERDICT_S_MIN: f64 = 10.0;
-/// A shorter run says no more about a tail than a slice does.
+/// A shorter run says no more about a tail than a slice does. The value is a convention.
 const TAIL_S_MIN: f64 = 2.0;
 /// The shares of the budget and of the cap on writes that go to the runs that decide a verdict.
 const VERDICT_SHARE: f64 = 2.0 / 3.0;
 const VERDICT_BYTES_SHARE: f64 = 0.8;
-/// The time for the first probes and for storing the results.
+/// The time for the first probes and for storing the results. Fitted on a virtual disk.
 const FIXED_S: f64 = 4.0;
-/// Starting a cluster, creating its topic and collecting the evidence of one run.
+/// The time to start a cluster, create its topic and collect the evidence of one run. Fitted on a
+/// virtual disk.
 pub(super) const RUN_OVERHEAD_S: f64 = 0.5;
-/// On a slow drive that takes as long as so many syncs instead. Fitted to flushes of 10 ms; the part
-/// `limits` of `make calibrate` checks it.
+/// On a slow drive the overhead is the time of so many syncs instead, the final write-back
+/// included. Fitted to flushes of 10 ms; the part `limits` of `make calibrate` checks it.
 const RUN_OVERHEAD_SYNCS: f64 = 150.0;
-/// Kept for the first round of slices before the tails get their share.
+/// The time kept for the first round of slices before the tails get their share. Fitted on a
+/// virtual disk.
 const FIRST_ROUND_S: f64 = 20.0;
 /// A survey of throughput alone has a round of all modes for every so many seconds.
 const THROUGHPUT_ROUND_S: f64 = 90.0;
 const WARM_UP_SHARE: f64 = 0.1;
 const WARM_UP_S_MAX: f64 = 2.0;
-/// The time that the steady state takes for starting, warming up and deleting.
+/// The time that the steady state takes for starting, warming up and deleting. Fitted on a virtual
+/// disk.
 const STEADY_OVERHEAD_S: f64 = 5.0;
 const STEADY_S_MIN: f64 = 5.0;
-/// A steady run writes this multiple of the drives' caches: they must be full before its last window
-/// begins, which may be after half of it, and its rate is only estimated.
+/// A steady run writes this multiple of the drives' caches. Derived: they must be full before its
+/// last window begins, which may be after half of it, and its rate is only estimated.
 const STEADY_CACHE_FILLS: f64 = 2.5;
 
 #[derive(Clone, Debug)]

@@ -11,10 +11,11 @@ use crate::statistics::median::{lower_median, median};
 
 /// A drive has slowed down if so many samples in a row are slow.
 pub(super) const SLOW_SAMPLES: usize = 4;
-/// Two speeds differ only if one is below this share of the other. It follows from the 10 % within
+/// Two speeds differ only if one is below this share of the other. Derived from the 10 % within
 /// which `make calibrate` requires each to be right.
 const SLOW_SHARE: f64 = 0.8;
-/// A drive is named for its syncs if they take this multiple of another drive's.
+/// A drive is named for its syncs if they take this multiple of another drive's. The value is a
+/// convention; two readings that are each within 20 % differ by 1.5 at most.
 const SLOW_SYNC_FACTOR: f64 = 2.0;
 
 /// Speeds are those of the slowest replica while all three write.

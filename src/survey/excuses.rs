@@ -7,7 +7,7 @@ use super::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES};
 use super::system::System;
 use crate::results::stalls::Cause;
 
-/// An `acks=all` record wakes the leader twice, a follower twice and the driver once.
+/// Derived: an `acks=all` record wakes the leader twice, a follower twice and the driver once.
 const WAKE_UPS_PER_WRITE: f64 = 5.0;
 
 impl Run<'_> {

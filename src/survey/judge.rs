@@ -21,17 +21,20 @@ use crate::results::schema::{Cell, Repeat, Status};
 use crate::results::stalls::{Cause, Shares};
 use crate::types::DurabilityMode;
 
-/// A p99 is within its limit if at most this share of the records exceeds it.
+/// Derived: a p99 is within its limit if at most this share of the records exceeds it.
 pub(super) const LATE_SHARE_MAX: f64 = 0.01;
-/// A smaller backlog, in seconds of load, may be a passing stall.
+/// A smaller backlog, in seconds of load, may be a passing stall. Fitted on a virtual disk.
 pub(super) const BACKLOG_S_MIN: f64 = 0.5;
-/// Write-back has fallen behind if so much more of the run's length is needed to finish it.
+/// Write-back has fallen behind if so much more of the run's length is needed to finish it. The
+/// value is a convention.
 const WRITE_BACK_SHARE_MAX: f64 = 0.05;
 /// With fewer device bytes per byte appended, retention deleted records before they were written.
+/// The value is a convention.
 pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;
 /// The multiples of a run's length that are tried in the search for one that would decide.
 const LONGER: [f64; 7] = [1.5, 2.0, 3.0, 5.0, 10.0, 20.0, 40.0];
-/// A drive is full from this share of its probed speed on, which is known within 10 %.
+/// A drive is full from this share of its probed speed on. Derived: that speed is known within 10
+/// %.
 const FULL_SHARE: f64 = 0.9;
 
 pub(super) struct Run<'a> {

@@ -7,6 +7,9 @@
 //! the undisturbed [`slices`]; a [`tail`], a throughput with its [`limit`] and the [`judge`]'s verdict
 //! on a [`need`] come from unbroken runs. [`questions`] arranges the findings in the tables of a
 //! [`summary`], and [`screen`], [`page`] and [`compare`] format both.
+//!
+//! A threshold is derived, cited, fitted, or a convention that no data chose. After changing a fitted
+//! one, rerun `make calibrate`, and `make survey-agreement` if it estimates a time.
 
 mod bottleneck;
 mod budget;

@@ -9,7 +9,7 @@ use super::workloads::LINGER;
 
 /// The lowest rate that `--need` takes. Below it, a slice has too few records for a percentile.
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
-/// A p99 needs so many batches.
+/// A p99 needs so many batches. Derived: ten then lie beyond it.
 pub(super) const BATCHES_MIN: f64 = 1_000.0;
 /// Up to this rate every record is a request of its own.
 const UNBATCHED_PER_S_MAX: u64 = 2_000;

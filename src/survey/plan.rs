@@ -9,32 +9,37 @@ use super::budget::Budget;
 pub(super) const REPLICAS: u32 = 3;
 /// Rates in a plan count records of this size.
 pub(super) const RECORD_BYTES: f64 = 1024.0;
-/// Below this speed per replica, windows are smaller and timeouts longer.
+/// Below this speed per replica, windows are smaller and timeouts longer. Fitted on throttled
+/// disks.
 const SLOW_DISK_BYTES_PER_S: f64 = 25e6;
-/// Roughly the most that one shard copies into the page cache.
+/// Roughly the most that one shard copies into the page cache. Fitted on two virtual CPUs.
 const SHARD_BYTES_PER_S: f64 = 1e9;
 /// Derived: in this much free space, the logs of a shard get segments of 4 MiB at full speed.
 const SHARD_FREE_BYTES: u64 = 1_500_000_000;
-/// The page cache is offered at most this multiple of the disk's speed, because the write-back after
-/// a run cannot be interrupted.
+/// The page cache is offered at most this multiple of the disk's speed, because the write-back
+/// after a run cannot be interrupted. The value is a convention.
 const WRITE_BACK_FACTOR: f64 = 1.5;
-/// The sizes that suit a drive do not hold back one that is faster by this factor.
+/// The sizes that suit a drive do not hold back one that is faster by this factor. The value is a
+/// convention.
 const SIMILAR_SPEED: f64 = 1.3;
-/// Light load keeps a drive with slow syncs busy for at most this share of the time.
+/// Light load keeps a drive with slow syncs busy for at most this share of the time. The value is a
+/// convention.
 const LIGHT_SYNC_SHARE: f64 = 1.0 / 3.0;
-/// A slice lasts at least as long as so many syncs, or round trips between zones.
+/// A slice lasts at least as long as so many syncs, or round trips between zones. Derived: that is
+/// twice the samples that a median needs.
 const SLICE_WAITS: f64 = 40.0;
 /// A median needs 20 batches.
 const SLICE_RECORDS_MIN: u32 = 25;
 const LIGHT_PER_S: u32 = 2_000;
-/// A record that three replicas sync can cost 0.7 ms of CPU time. At a higher rate requests queue for
-/// a CPU, and the load is no longer light.
+/// A record that three replicas sync can cost 0.7 ms of CPU time. At a higher rate requests queue
+/// for a CPU, and the load is no longer light. Fitted on two virtual CPUs.
 const LIGHT_PER_CPU_S: f64 = 500.0;
 /// The brokers' default.
 pub(super) const DEFAULT_SEGMENT_MIB: u16 = 64;
 /// Slices differ from each other far more than their halves do, so many short ones say most.
 const SLICE_MS_MIN: u16 = 100;
-/// The guessed throughput, as a share of what the CPUs or the disk can do alone. It only sizes runs.
+/// The guessed throughput, as a share of what the CPUs or the disk can do alone. It only sizes
+/// runs. Fitted on a virtual disk.
 const PEAK_SHARE: f64 = 0.7;
 
 /// What a plan depends on.

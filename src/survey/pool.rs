@@ -8,7 +8,7 @@ use super::slices::Slice;
 use crate::measure::histogram::LatencyHistogram;
 use crate::statistics::bootstrap;
 
-/// A percentile needs so many batches beyond it.
+/// A percentile needs so many batches beyond it. Derived from `Percentile::samples_min`.
 const BEYOND_MIN: f64 = 10.0;
 /// Ranks a record that was never acknowledged behind all others.
 const MISSING_NS: u64 = u64::MAX;

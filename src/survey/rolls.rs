@@ -13,13 +13,13 @@ use crate::results::schema::{Cell, Interval, RunResult};
 use crate::results::storage::{Counter, StorageMark};
 use crate::types::{DurabilityMode, LogLayout, Preparation, SystemKind};
 
-/// By default Linux writes a file back once it has been dirty for 30 s, and checks that every 5 s
-/// (`vm.dirty_expire_centisecs`, `vm.dirty_writeback_centisecs`).
+/// Cited: by default Linux writes a file back once it has been dirty for 30 s, and checks that
+/// every 5 s (`vm.dirty_expire_centisecs`, `vm.dirty_writeback_centisecs`).
 const DIRTY_S_MAX: f64 = 35.0;
-/// A roll syncs the next file, both of its names, the rolled segment, its index and the recovery
-/// point, and the directory after each of the last two.
+/// Derived: a roll syncs the next file, both of its names, the rolled segment, its index and the
+/// recovery point, and the directory after each of the last two.
 const SYNCS_PER_ROLL: f64 = 8.0;
-/// Paced write-back starts for each MiB, and stays one behind the appends.
+/// Derived: paced write-back starts for each MiB, and stays one behind the appends.
 const PACED_DIRTY_BYTES: f64 = 2.0 * MIB as f64;
 
 /// The rolls of one paced unbroken run.

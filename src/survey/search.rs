@@ -12,9 +12,9 @@ use crate::results::observed::keeps_up;
 use crate::types::cold::ColdCollect;
 
 /// A stall at the end of a slice makes it fall short. This much of the load is enough where the
-/// mode's throughput is known to be a rung above it.
+/// mode's throughput is known to be a rung above it. Fitted on a virtual disk.
 const SHARE_WITH_HEADROOM_MIN: f64 = 0.8;
-/// Between two rates of the search.
+/// The ratio between consecutive rates of the search, and so its resolution.
 const RUNG_FACTOR: f64 = 1.25;
 /// The search goes down to about a fifteenth of the need, or of the throughput.
 const RUNGS_BELOW: i32 = 12;

@@ -12,7 +12,8 @@ use crate::statistics::poisson_sum;
 const DROPPED_MAX: usize = 3;
 /// The ends of a quantile's range are searched in steps of this factor.
 const STEP: f64 = 1.03;
-/// A quantile is decided by few stalls if they can change it by this factor.
+/// A quantile is decided by few stalls if they can change it by this factor. The value is a
+/// convention.
 const DECIDING_FACTOR: f64 = 2.0;
 /// No workload runs longer, whatever a stored result claims.
 pub(super) const SECONDS_MAX: u64 = 86_400;

@@ -26,11 +26,11 @@ pub(super) const OUTAGE_MODES: [DurabilityMode; 2] = [PageCache, Fsync];
 pub(crate) const ALL_MODES: [DurabilityMode; 5] =
     [PageCache, Fsync, Direct, DirectFsync, DirectDsync];
 /// A paced run retains at least so many seconds, so that a stall does not make its consumer miss
-/// records; a short one, a third of its length.
+/// records; a short one, a third of its length. The value is a convention.
 const RETAINED_S: f64 = 10.0;
 /// What a write that reaches the device is padded by, or rewrites.
 pub(super) const BLOCK_BYTES: f64 = 4096.0;
-/// A log recycles from its fourth segment on, so the presets' logs fill so many.
+/// Derived: a log recycles from its fourth segment on, so the presets' logs fill so many.
 const PRESET_SEGMENTS: f64 = 6.0;
 pub(super) const MANY_PARTITIONS: u32 = 300;
 /// The round trip between zones where distance is emulated.

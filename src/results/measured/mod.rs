@@ -30,7 +30,8 @@ use super::schema;
 use super::traffic::{Flow, traffic};
 use super::warnings::warnings;
 
-/// Largest difference at p50 between the stages' sums and the latency that still counts as agreement.
+/// Largest difference at p50 between the stages' sums and the latency that still counts as
+/// agreement. The value is a convention.
 pub const RECONCILIATION_TOLERANCE: f64 = 0.05;
 
 /// The bands of [`schema::StageBand`]: a percentile and the quantiles whose records stand for it.

@@ -11,7 +11,7 @@ use crate::types::{Purpose, Replication, SystemKind};
 /// A cell is marked if this share of replicated bytes bypasses the store. Derived: it can move a
 /// p99.
 const FALLBACK_MARKED: f64 = 0.01;
-/// From this share on, the median is that of direct replication.
+/// Derived: from this share on, the median is that of direct replication.
 const FALLBACK_INVALID: f64 = 0.5;
 
 const NOT_OURS: &str = "does not apply: the brokers are not ackmark's";

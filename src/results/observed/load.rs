@@ -3,11 +3,12 @@
 use super::{Context, Observation, Verdict};
 use crate::results::warnings::ACHIEVED_SHARE_MIN;
 
-/// From this share of a CPU on, a driver thread has no headroom.
+/// From this share of a CPU on, a driver thread has no headroom. The value is a convention.
 const DRIVER_CPUS_MAX: f64 = 0.9;
 /// A median schedule lag below this is timer and wake-up latency.
 const LAG_NOTED_NS: u64 = 1_000_000;
-/// Share of the acknowledged rate that high watermarks must keep up with.
+/// Share of the acknowledged rate that high watermarks must keep up with. The value is a
+/// convention.
 const COMMITTED_SHARE_MIN: f64 = 0.95;
 
 const NO_CONSUMER: &str = "the cell has no measuring consumer";

@@ -25,11 +25,13 @@ use crate::survey::system::System;
 use crate::survey::tail::Tail;
 use crate::survey::workloads::{Part, mode_named};
 
-/// From this share of its throughput on, a mode's latency is that of queueing behind its limit.
+/// From this share of its throughput on, a mode's latency is that of queueing behind its limit. The
+/// value is a convention; an M/M/1 queue then waits over twice its service time.
 const NEAR_PEAK: f64 = 0.7;
 /// A rebuild that met fewer batches says nothing about a p99.
 const REBUILD_BATCHES_MIN: u64 = 100;
-/// A run that is so many times as long as the mean time between two stalls meets one in 95 % of cases.
+/// A run that is so many times as long as the mean time between two stalls meets one in 95 % of
+/// cases. Derived from the Poisson distribution.
 const STALLS_EXPECTED: f64 = 3.0;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -28,7 +28,7 @@ const URGENT: [&str; 8] = [
 /// Begins the note on the error that ended a survey, which the screen always shows.
 pub(in crate::survey) const ENDED_EARLY: &str = "ended early";
 
-/// The share of disturbed slices from which the screen says so.
+/// The share of disturbed slices from which the screen says so. The value is a convention.
 const DISTURBED_SHARE_NOTED: f64 = 0.1;
 
 /// The cautions that belong on the screen, in few words, the most important first.

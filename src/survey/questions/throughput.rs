@@ -12,7 +12,8 @@ use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number}
 use crate::survey::workloads::{ALL_MODES, Part};
 use crate::types::DurabilityMode;
 
-/// The page cache's intake is worth a sentence from this multiple of its throughput on.
+/// The page cache's intake is worth a sentence from this multiple of its throughput on. The value
+/// is a convention.
 const INTAKE_NOTED: f64 = 1.2;
 
 const BURST: &str = "Runs of this length cannot rule out a drive's write cache, or a cloud volume's burst \

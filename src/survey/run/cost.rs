@@ -10,7 +10,8 @@ use crate::survey::schedule::Cost;
 use crate::survey::workloads::BLOCK_BYTES;
 use crate::types::{DurabilityMode, Preparation};
 
-/// Creating a topic, draining and collecting evidence; and starting a cluster.
+/// The time to create a topic, drain it and collect evidence, and the time to start a cluster. Both
+/// are fitted on a virtual disk.
 const CELL_OVERHEAD_S: f64 = 0.1;
 const CLUSTER_OVERHEAD_S: f64 = 0.15;
 /// What a record takes in its batch beside its value.

@@ -7,7 +7,8 @@ use crate::survey::need::{BATCHES_MIN, Finding, Need};
 use crate::survey::stored::Record;
 use crate::survey::summary::number;
 
-/// Brokers with deeper queues may beat the probe, but not by this factor.
+/// Brokers with deeper queues may beat the probe, but not by this factor. The value is a
+/// convention.
 const BEYOND_PROBE: f64 = 3.0;
 
 pub(super) fn is_beyond(need: &Need, drive: &Drive) -> bool {

@@ -9,7 +9,8 @@ use crate::survey::drive::{Device, Drive};
 use crate::survey::plan::{Host, Plan, Sizes};
 use crate::survey::settings;
 
-/// The speed is probed until most probes are within this factor of the fastest.
+/// The speed is probed until most probes are within this factor of the fastest. Fitted on a virtual
+/// disk.
 pub(super) const AGREEMENT: f64 = 2.0;
 /// A need is found to be beyond the drive only after so many.
 const FIRST_PROBES_MAX: usize = 5;

@@ -54,9 +54,9 @@ const FIRST_PROBES_BYTES: f64 = 8.0 * PROBE_BYTES_MIN;
 const WATCHING_PROBES: f64 = 5.0;
 /// A drive may stall for this long after a deletion, so none comes so shortly before a tail is measured.
 const DELETION_REST: Duration = Duration::from_secs(5);
-/// The multiple of its budget that a survey may take.
+/// The multiple of its budget that a survey may take. The value is a convention.
 const OVERRUN_MAX: f64 = 1.1;
-/// An announcement that was off by this factor is corrected.
+/// An announcement that was off by this factor is corrected. The value is a convention.
 const CORRECTED_FROM: f64 = 1.5;
 
 const KAFKA_WARM_UP: &str = " The load runs on ackmark's brokers as a control, and then on Kafka. \

@@ -32,9 +32,10 @@ use crate::survey::workloads::{PRESET_SLICES, Part, Site};
 use crate::types::cold::ColdSort;
 use crate::types::{Acks, DurabilityMode};
 
-/// Until a deletion has been timed: how long it takes, as a share of the time spent writing.
+/// Until a deletion has been timed: how long it takes, as a share of the time spent writing. Fitted
+/// on a virtual disk.
 pub(super) const DELETION_SHARE: f64 = 0.08;
-/// Even a file system that discards as it deletes frees this much.
+/// Even a file system that discards as it deletes frees this much. Fitted on a virtual disk.
 const DELETED_BYTES_PER_S: f64 = 500e6;
 /// Summarising and storing one repeat of a cell.
 const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
