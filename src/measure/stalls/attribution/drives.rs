@@ -148,6 +148,8 @@ impl Suspect<'_> {
             Cause::Unknown
         } else if self.own_flush_began().is_some() {
             Cause::RollFlush
+        } else if self.rules.evidence.is_unsynced && self.has_just_reclaimed() {
+            Cause::Memory
         } else if work.own_bytes >= 2 * work.charged_bytes + BURST_BYTES_MIN {
             Cause::WriteBack
         } else if self.is_syncing && self.window.length_ns >= OVERLOAD_NS {

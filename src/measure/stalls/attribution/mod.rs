@@ -27,6 +27,11 @@ use crate::types::{Acks, BrokerId};
 /// Fitted: memory pressure explains a wait from this share of it on. The kernel averages pressure
 /// over the busy CPUs, so one waiting thread counts for less than its time.
 const PRESSURE_SHARE: f64 = 0.25;
+/// Fitted: write-back is put down to reclaim that happened at most so long before.
+const RECLAIM_LEAD_NS: u64 = 1_000_000_000;
+/// Derived: the kernel throttles reclaim for 100 ms when it meets pages under write-back, and
+/// [`PRESSURE_SHARE`] of that is counted.
+const RECLAIM_WAIT_NS_MIN: u64 = 25_000_000;
 /// Derived: the kernel reports stolen time in ticks of twice this length.
 const STEAL_ROUNDING_NS: u64 = 5_000_000;
 
@@ -95,12 +100,12 @@ impl<'a> Rules<'a> {
         let delay_ns = window.length_ns.saturating_sub(self.median_ns).max(window.length_ns / 2);
         if matches!(sampled.cause, BrokerStopped | FileSystemFrozen | CpuQuota | Memory) {
             sampled
+        } else if sampled.cause != DiskLimit && suspects.iter().any(Suspect::is_under_pressure) {
+            Attribution { cause: Memory, ..sampled }
         } else if paused_ns >= delay_ns / 2
             || sampled.cause == CpuStolen && paused_ns >= delay_ns / 4
         {
             instead(MachinePaused, None)
-        } else if sampled.cause != DiskLimit && suspects.iter().any(Suspect::is_under_pressure) {
-            Attribution { cause: Memory, ..sampled }
         } else if let Some((cause, broker)) =
             log_waits::explain(episode, self.acks, sampled.cause, log_waits)
         {
@@ -311,6 +316,19 @@ impl Suspect<'_> {
         let least_ns = PRESSURE_SHARE * self.window.length_ns as f64;
         self.is_memory_full()
             && self.increase(&|process| process.memory_wait_ns).0 as f64 >= least_ns
+    }
+
+    /// Whether it waited for memory at a limit shortly before. Reclaim that meets dirty pages starts
+    /// their write-back, which goes on after the pressure has ended.
+    fn has_just_reclaimed(&self) -> bool {
+        let Window { all, wait, after, .. } = self.window;
+        let from = all.partition_point(|sample| sample.at_ns + RECLAIM_LEAD_NS < wait.start);
+        all.get(from).zip(*after).is_some_and(|(earlier, after)| {
+            let [then, now] = [earlier, after].map(|sample| &sample.processes[self.index]);
+            let waits_ns = then.memory_wait_ns.zip(now.memory_wait_ns);
+            (now.memory_limit_hits > then.memory_limit_hits || after.is_memory_low)
+                && waits_ns.is_some_and(|(then, now)| now >= then + RECLAIM_WAIT_NS_MIN)
+        })
     }
 
     /// A group's allowance of dirty pages is a share of its limit. Where pressure is not counted, a

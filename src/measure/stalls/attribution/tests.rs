@@ -265,11 +265,25 @@ fn memory_is_named_only_if_it_was_both_full_and_waited_for() {
     for (facts, cause) in [
         (&[page, DriveBusy, MemoryFull, Pressure(50)][..], Cause::Memory),
         (&[SamplerLate, MemoryFull, Pressure(50)], Cause::Memory),
+        (&[page, MemoryFull, Pressure(50), Paused(60)], Cause::Memory),
         (&[leader_in("__mem_cgroup_handle_over_high")], Cause::Memory),
         (&[page, DriveBusy, MemoryFull, Pressure(1)], Cause::Device),
         (&[page, DriveBusy, Pressure(50)], Cause::Device),
     ] {
         check(&[(Stage::Send, facts, cause, Some(1))]);
+    }
+}
+
+#[test]
+fn write_back_that_reclaim_has_just_started_is_a_lack_of_memory() {
+    use Fact::*;
+    let facts = [leader_in("wait_transaction_locked"), DriveBusy, Writes, MemoryFull, Pressure(0)];
+    for (waited_ms, cause) in [(100, Cause::Memory), (1, Cause::WriteBack)] {
+        let mut evidence = Evidence { is_unsynced: true, ..evidence(&facts) };
+        for process in evidence.samples[1..].iter_mut().flat_map(|sample| &mut sample.processes) {
+            process.memory_wait_ns = Some(waited_ms * MS);
+        }
+        assert_eq!(attribute(&episode(Some(Stage::Send), 98), Acks::All, &evidence).cause, cause);
     }
 }
 
