@@ -65,6 +65,8 @@ pub(super) struct Evidence {
     pub(super) of_disk: Option<f64>,
     /// The share of a page-cache run that went to write-back after the load had ended.
     pub(super) writing_back: Option<f64>,
+    /// The part of that share in which the brokers still worked off the producers' backlog.
+    pub(super) draining: f64,
     /// Share of the time that the busiest thread ran or waited for a CPU.
     pub(super) broker_thread: Option<f64>,
     pub(super) driver_thread: Option<f64>,
@@ -114,6 +116,7 @@ impl Evidence {
             is_memory: false,
             of_disk,
             writing_back: None,
+            draining: 0.0,
             broker_thread: over("broker", |process| process.busiest_thread_runnable, f64::max),
             driver_thread: over("driver", |process| process.busiest_thread_runnable, f64::max),
             is_apart: of_host("driver").is_some(),
@@ -130,10 +133,13 @@ impl Evidence {
     pub(super) fn limit(&self) -> Limit {
         let reaches = |share: Option<f64>, bound| share.is_some_and(|share| share >= bound);
         // The driver's threads do the write-back, so it also lags if they are starved.
-        if !self.is_memory
-            && reaches(self.writing_back, WRITE_BACK_BOUND)
-            && !reaches(self.driver_thread, SATURATED)
-        {
+        let lags_by = |share| {
+            !self.is_memory
+                && reaches(self.writing_back, share)
+                && !reaches(self.driver_thread, SATURATED)
+        };
+        // A backlog of the producers may be the CPUs' doing, so they are asked first.
+        if lags_by(WRITE_BACK_BOUND + self.draining) {
             return Limit::WriteBack;
         }
         let both = self.broker_cpus.zip(self.driver_cpus);
@@ -145,6 +151,7 @@ impl Evidence {
             (true, true) => larger_user,
             (true, false) => Limit::BrokerCpu,
             (false, true) => Limit::Driver,
+            _ if lags_by(WRITE_BACK_BOUND) => Limit::WriteBack,
             _ if !self.is_memory && reaches(self.of_disk, DISK_BOUND) => Limit::Disk,
             _ if reaches(self.machine_cpus, SATURATED) => larger_user,
             // A starved thread also makes transfers and syncs look slow.

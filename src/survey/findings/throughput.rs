@@ -44,6 +44,11 @@ impl Peak {
             let left_s = record.write_back_s.get(index).filter(|_| part == Part::PeakCached)?;
             Some(left_s / (left_s + repeat.measured_s + cell.warmup_s().unwrap_or(0.0)))
         };
+        // The last record was due when the load ended, so its latency is the length of the drain.
+        let draining = |index: usize, repeat: &Repeat| {
+            let drain_s = repeat.intervals.last()?.max_ns? as f64 / 1e9;
+            Some(writing_back(index, repeat)? * (drain_s / record.write_back_s[index]).min(1.0))
+        };
         let rate = |index: usize, repeat: &Repeat| {
             record.megabytes(stored_per_s(cell, repeat))
                 * (1.0 - writing_back(index, repeat).unwrap_or(0.0))
@@ -53,6 +58,7 @@ impl Peak {
         let cpus = survey.results.first()?.environment["cpu"]["allowed_count"].as_f64();
         let evidence = |(index, repeat): (usize, &Repeat)| Evidence {
             writing_back: writing_back(index, repeat),
+            draining: draining(index, repeat).unwrap_or(0.0),
             is_memory: record.drive.is_memory,
             ..Evidence::of(cell, repeat, cpus, disk(index).map(|disk| rate(index, repeat) / disk))
         };

@@ -251,18 +251,31 @@ impl<'a> Steps<'a> {
         Ok(())
     }
 
-    /// The median throughput of each mode so far, in records per second.
+    /// The median throughput of each mode so far, in records per second that reached the disk.
     fn peaks(&self) -> impl Iterator<Item = (DurabilityMode, f64)> {
         let sessions = Step::Throughput.parts().iter().filter_map(|part| self.sessions.get(part));
-        sessions.flat_map(|open| open.session.cells()).filter_map(|(cell, repeats)| {
-            Some((cell.durability, median(repeats.iter().map(|repeat| repeat.achieved_per_s))?))
+        sessions.flat_map(|Open { session, workload, .. }| {
+            session.cells().filter_map(|(cell, repeats)| {
+                let is_cached = cell.durability == DurabilityMode::PageCache;
+                let rate = |(index, repeat): (usize, &Measured)| {
+                    let write_back = session.write_backs().get(index).filter(|_| is_cached);
+                    write_back.map_or(repeat.achieved_per_s, |write_back| {
+                        written_back_per_s(
+                            repeat.counts.acknowledged_records,
+                            repeat.measured_s,
+                            workload.load.warmup,
+                            *write_back,
+                        )
+                    })
+                };
+                Some((cell.durability, median(repeats.iter().enumerate().map(rate))?))
+            })
         })
     }
 
     /// The throughput of the slowest mode.
     pub(super) fn peak_bytes_per_s(&self) -> f64 {
-        let slowest =
-            self.peaks().map(|(mode, rate)| self.written_back(mode, rate)).reduce(f64::min);
+        let slowest = self.peaks().map(|(_, rate)| rate).reduce(f64::min);
         slowest.map_or(self.guessed_peak, |rate| 1e6 * self.record.megabytes(rate))
     }
 
@@ -449,7 +462,7 @@ impl<'a> Steps<'a> {
             slices.extend(
                 self.record.trials.iter().filter(|slice| slice.durability == mode.name()).cloned(),
             );
-            let next = Ladder::new(&need, slices, self.written_back(mode, peak_per_s)).next_per_s();
+            let next = Ladder::new(&need, slices, peak_per_s).next_per_s();
             let left = cost::records_within(self.bytes_left(), need.record_bytes);
             let Some((rate, open)) = next.zip(self.sessions.get(&Part::Search)) else {
                 continue;
@@ -468,16 +481,6 @@ impl<'a> Steps<'a> {
             }
         }
         Ok(has_tried)
-    }
-
-    /// The part of a run's rate that also reached the disk.
-    fn written_back(&self, mode: DurabilityMode, rate: f64) -> f64 {
-        let cached =
-            self.sessions.get(&Part::PeakCached).filter(|_| mode == DurabilityMode::PageCache);
-        let Some(Open { session, workload, .. }) = cached else { return rate };
-        let load_s = (workload.load.warmup + workload.load.duration).as_secs_f64();
-        let left_s = median(session.write_backs().iter().map(Duration::as_secs_f64));
-        rate * load_s / (load_s + left_s.unwrap_or(0.0))
     }
 
     /// The calmest outage under `acks=1` in the page cache.
@@ -512,6 +515,21 @@ impl<'a> Steps<'a> {
         });
         let (results, workloads) = finished.unzip();
         (Survey { record, results }, workloads)
+    }
+}
+
+/// The rate at which a page-cache run's records reached the disk. `write_back` begins when the load
+/// ends, so `records` must include those that were acknowledged after that.
+fn written_back_per_s(
+    records: u64,
+    measured_s: f64,
+    warmup: Duration,
+    write_back: Duration,
+) -> f64 {
+    let load_s = measured_s + warmup.as_secs_f64();
+    match measured_s > 0.0 {
+        true => records as f64 / measured_s * load_s / (load_s + write_back.as_secs_f64()),
+        false => 0.0,
     }
 }
 
@@ -552,5 +570,16 @@ fn bare_load(workload: &Workload, cell: &Cell) -> BareLoad {
         // It has no connections or caches to warm.
         warmup: workload.load.warmup / 4,
         duration: workload.load.duration,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn brokers_that_fall_behind_keep_their_rate() {
+        // They take 100 records a second of the 200 that are offered, and drain for as long again.
+        assert_eq!(written_back_per_s(1_000, 5.0, Duration::ZERO, Duration::from_secs(5)), 100.0);
     }
 }

@@ -315,6 +315,7 @@ fn the_limit_follows_the_evidence() {
             is_apart: false,
             of_disk,
             writing_back: None,
+            draining: 0.0,
             broker_thread,
             driver_thread,
             broker_cpus,
@@ -329,6 +330,9 @@ fn the_limit_follows_the_evidence() {
     let behind =
         Evidence { writing_back: Some(0.4), broker_thread: Some(0.9), ..Evidence::default() };
     assert_eq!(behind.limit(), Limit::WriteBack);
+    let draining = Evidence { draining: 0.35, ..behind };
+    assert_eq!(draining.limit(), Limit::BrokerCpu);
+    assert_eq!(Evidence { broker_thread: Some(0.1), ..draining }.limit(), Limit::WriteBack);
     assert_eq!(Evidence { is_memory: true, ..behind }.limit(), Limit::BrokerCpu);
     let starved = Evidence { broker_thread: Some(0.1), driver_thread: Some(1.0), ..behind };
     assert_eq!(starved.limit(), Limit::Driver);
