@@ -26,6 +26,8 @@ pub(super) enum Bottleneck {
     Quota,
     /// The load fell behind while its requests were mostly on their way to the brokers.
     Network,
+    /// An existing cluster fell behind in a run in which partitions changed their leader.
+    Failover,
     /// The cluster fell behind although the drive has bandwidth left.
     Backlog(Option<Wait>),
     /// Most late records were in stalls of this cause.
@@ -130,6 +132,7 @@ impl Bottleneck {
             Bottleneck::Bandwidth => "the drive's bandwidth".to_owned(),
             Bottleneck::Quota => "a produce quota".to_owned(),
             Bottleneck::Network => "the network between this machine and the brokers".to_owned(),
+            Bottleneck::Failover => "a backlog while partitions changed their leader".to_owned(),
             Bottleneck::Backlog(wait) => format!("a growing backlog{}", mostly(wait)),
             Bottleneck::Stalls(cause) => format!("of most late records: {}", cause.label()),
             Bottleneck::UsualLatency(wait) => {
@@ -156,6 +159,10 @@ impl Bottleneck {
             Bottleneck::Network => {
                 return "a client closer to the brokers, or on a faster link".to_owned();
             }
+            Bottleneck::Failover => {
+                return "read the former leader's log, and repeat once the cluster is stable"
+                    .to_owned();
+            }
             Bottleneck::Backlog(wait) => (wait, lower_need()),
             Bottleneck::Stalls(Cause::Unknown) => (None, higher_limit()),
             Bottleneck::Stalls(cause) => return cause.advice().to_owned(),
@@ -171,7 +178,10 @@ impl Bottleneck {
     /// of write-back, but writes no less and cannot help a drive or machine that stops.
     pub(super) fn is_eased_by_fast(self) -> bool {
         match self {
-            Bottleneck::Bandwidth | Bottleneck::Quota | Bottleneck::Network => false,
+            Bottleneck::Bandwidth
+            | Bottleneck::Quota
+            | Bottleneck::Network
+            | Bottleneck::Failover => false,
             Bottleneck::Backlog(wait) | Bottleneck::UsualLatency(wait) => {
                 wait != Some(Wait::Linger)
             }

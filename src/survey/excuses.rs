@@ -56,7 +56,7 @@ impl Run<'_> {
                 (true, false)
             }
             Bottleneck::Backlog(_) => (true, true),
-            Bottleneck::Quota | Bottleneck::Network => (false, false),
+            Bottleneck::Quota | Bottleneck::Network | Bottleneck::Failover => (false, false),
             Bottleneck::UsualLatency(_) | Bottleneck::Stalls(Cause::Unknown) => {
                 (self.may_have_waited_for_cpu(), true)
             }

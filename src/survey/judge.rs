@@ -108,6 +108,8 @@ impl Run<'_> {
         let is_throttled = self.cell.client_view().is_some_and(|view| view.throttled_responses > 0);
         if is_throttled && (is_late || self.rate().is_some()) {
             Some(Bottleneck::Quota)
+        } else if is_behind && self.has_failed_over() {
+            Some(Bottleneck::Failover)
         } else if is_behind && self.is_mostly_in_transit() {
             Some(Bottleneck::Network)
         } else if fails(self.write_back()) || ((is_behind || is_late) && self.fills_drive()) {
@@ -122,6 +124,12 @@ impl Run<'_> {
                 self.cause().map_or(Bottleneck::UsualLatency(self.wait), Bottleneck::Stalls)
             })
         }
+    }
+
+    /// A cluster that the survey started loses a leader only to the load, which is then the cause.
+    fn has_failed_over(&self) -> bool {
+        self.need.system == System::Existing
+            && self.cell.client_view().is_some_and(|view| !view.leader_changes.is_empty())
     }
 
     /// By Little's law, the bytes in transit over their rate are the time that a request takes to

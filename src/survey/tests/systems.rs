@@ -166,6 +166,7 @@ fn a_broker_is_named_only_if_it_stands_out() {
 fn a_leader_change_is_named_and_a_shrunken_isr_fails() {
     let event = vec![BrokerEvent { broker: 2, second: 14 }];
     let moved = ClientView { leader_changes: event.clone(), ..ClientView::default() };
+    assert_is(&behind(moved.clone()), Outcome::Fails, &["changed their leader", "leader's log"]);
     assert_is(
         &on(System::Existing, "page-cache", 0, moved),
         Outcome::Holds,
