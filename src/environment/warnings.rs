@@ -199,7 +199,7 @@ fn cpu_warnings(environment: &Environment, process_count: usize) -> Vec<Warning>
     let mut warnings = Vec::new();
     let effective = environment.effective_cpus();
     if let Some(cpus) = effective.filter(|cpus| *cpus < process_count as f64) {
-        warnings.push(Warning::Oversubscribed { cpu_count: cpus as usize, process_count });
+        warnings.push(Warning::Oversubscribed { cpu_count: (cpus as usize).max(1), process_count });
     }
     if let Some(cpus) = effective.filter(|cpus| cpu.allowed_count.is_some_and(|n| *cpus < n as f64))
     {

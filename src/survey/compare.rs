@@ -307,6 +307,10 @@ fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
     } else if open > 0 {
         sentences.push(format!("{open} of {all} figures cannot be judged: they lack a range, or differ in load, method or system."));
     }
+    let has = |metric| pairs().any(|pair| pair.column.basis.is_some_and(|(own, _)| own == metric));
+    if has(Metric::P50) && !has(Metric::P90) && !has(Metric::P99) {
+        sentences.push("No tail was compared, so stalls do not show; raise --budget.".to_owned());
+    }
     if let [Some(base), Some(new)] =
         summaries.map(|summary| Some(summary.verdict.as_ref()?.outcome.name()))
     {

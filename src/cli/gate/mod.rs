@@ -157,9 +157,14 @@ fn compare_surveys(
         let [base, new] = [base, new].map(|input| {
             Vec::from_iter(input.results.iter().map(|(_, it)| it.workload.name.as_str())).join(", ")
         });
+        let reason = match base.split(", ").any(|name| new.split(", ").any(|other| other == name)) {
+            true => {
+                "each survey chooses its own rates, so repeat the second with --rates-from BASE"
+            }
+            false => "they measure different systems or loads, which `ackmark compare` shows",
+        };
         return Err(Failure::unusable(format!(
-            "BASE ({base}) and NEW ({new}) have no cell in common; each survey chooses its own \
-             rates, so repeat the second with --rates-from BASE"
+            "BASE ({base}) and NEW ({new}) have no cell in common; {reason}"
         )));
     };
     report.only_in_base.extend(missing);

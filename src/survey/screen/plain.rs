@@ -75,9 +75,15 @@ pub(super) fn findings(survey: &Survey, findings: &Findings, dropped: usize) -> 
 
 fn cost(survey: &Survey, findings: &Findings) -> Option<String> {
     let added = |load: Load| {
-        let p50 = |mode| findings.latency(load, mode, Acks::All)?.p50.filter(|p50| !p50.too_noisy);
-        let ms = p50(Fsync)?.value() - p50(PageCache)?.value();
-        let time = if ms > 0.0 { format!("{} ms", number(ms)) } else { "nothing".to_owned() };
+        let p50 = |mode| findings.latency(load, mode, Acks::All)?.p50;
+        let (synced, cached) = (p50(Fsync)?, p50(PageCache)?);
+        let ms = synced.value() - cached.value();
+        let time = match (ms > 0.0, synced.too_noisy || cached.too_noisy) {
+            (true, false) => format!("{} ms", number(ms)),
+            (true, true) => format!("{}? ms", number(ms)),
+            (false, false) => "nothing".to_owned(),
+            (false, true) => return None,
+        };
         Some(format!("{time} at {}", rate_text(survey, load.slices())))
     };
     let added = Vec::from_iter(Load::MAIN.into_iter().filter_map(added));
