@@ -16,6 +16,7 @@ from random import Random
 
 import answers
 import drives
+import gate
 import kafka
 import limits
 import stalls
@@ -31,6 +32,7 @@ PARTS = {
     "answers": answers.check,
     "kafka": kafka.check_survey,
     "cluster": kafka.check_drive,
+    "gate": gate.check,
 }
 
 
@@ -52,9 +54,9 @@ def main() -> int:
     parts = options.parts or list(PARTS)
     if os.geteuid() != 0:
         parser.error("loop devices and control groups need root")
-    if {"drives", "verdicts", "answers"}.intersection(parts) and not shutil.which(
-        "fio"
-    ):
+    if {"drives", "verdicts", "answers", "gate"}.intersection(
+        parts
+    ) and not shutil.which("fio"):
         parser.error("the reference measurements need fio: apt-get install fio")
     if {"kafka", "cluster"}.intersection(parts) and not Path(kafka.JARS).is_dir():
         parser.error("the parts kafka and cluster need Apache Kafka: make kafka")

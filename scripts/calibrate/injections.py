@@ -45,9 +45,7 @@ def setting(file: Path, value: str, afterwards: str) -> Iterator[None]:
 def repeating(script: str, folder: Path, prefix: Sequence[str] = ()) -> Iterator[None]:
     """On exit, the script's last round is allowed to end."""
     loop = f"trap exit TERM; while {script}; do :; done"
-    with subprocess.Popen(
-        [*prefix, "sh", "-c", loop], cwd=folder
-    ) as process:
+    with subprocess.Popen([*prefix, "sh", "-c", loop], cwd=folder) as process:
         try:
             yield
         finally:
