@@ -29,6 +29,9 @@ const EVIDENCE_MAX: f64 = 3.0;
 /// A better level needs this multiple of the evidence that fails, because a wrong one would fail
 /// every later run. Derived: it takes [`SEGMENT_MIN`] clearly better runs.
 const IMPROVEMENT_EVIDENCE: f64 = SEGMENT_MIN as f64 - 0.5;
+/// Fast runs in a row replace a level of fewer runs, if there are at least so many. Derived: six runs
+/// are the fewest that give their median a 95 % confidence interval.
+const OUTNUMBERING_MIN: usize = 6;
 
 /// A run against the level.
 #[derive(Clone, Copy, Debug)]
@@ -195,7 +198,9 @@ impl<'a> Level<'a> {
         let fast = self.streak(Side::Fast);
         let gains = fast.iter().map(|run| self.evidence_of(&run.sample) - ALLOWANCE);
         let evidence: f64 = gains.map(|gain| gain.min(self.threshold())).sum();
-        fast.len() >= LASTING_RUNS || evidence > IMPROVEMENT_EVIDENCE * self.threshold()
+        // Noisy first runs would otherwise keep every better one out, and the gate as blind as they are.
+        let outnumbering = (self.baseline.runs.len() + 1).clamp(OUTNUMBERING_MIN, LASTING_RUNS);
+        fast.len() >= outnumbering || evidence > IMPROVEMENT_EVIDENCE * self.threshold()
     }
 
     /// The commit of the first pending run that is nearer to `sample` than to the level.

@@ -67,3 +67,16 @@ fn a_slower_run_never_gets_a_better_outcome() {
         assert_eq!(outcomes, in_order, "seed {seed}");
     }
 }
+
+#[test]
+fn better_runs_replace_a_short_and_noisy_level() {
+    let mut level =
+        Level::new(Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.0033 });
+    let failed = [477, 650, 449, 350, 374, 313, 311, 321, 308, 310, 620].into_iter().filter(|us| {
+        let sample = Sample { cost: f64::from(*us).ln(), error: None, commit: "" };
+        let decision = level.assess(&sample).map(|assessment| assessment.decision);
+        level.add(sample, false);
+        decision == Some(Regression)
+    });
+    assert_eq!(Vec::from_iter(failed), [620]);
+}
