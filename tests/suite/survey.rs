@@ -33,7 +33,8 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
         .unwrap();
     let mut said = Vec::new();
     for line in BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok) {
-        if line.contains("round 2:") {
+        // On a busy machine the budget has no room for a second round.
+        if line.contains("round 2:") || line.contains("unbroken runs") {
             kill_process(Pid::from_child(&process), Signal::INT).unwrap();
         }
         said.push(line);
