@@ -33,6 +33,10 @@ use crate::storage::format::trailer::{Key, TRAILER_BYTES};
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 const CHUNK_BYTES_MIN: usize = 64 << 10;
 
+/// What a chunk may borrow after [`Tail::gather_writes`]. Fitted: flat out, direct writes of this
+/// size took 4 % less of all CPU time than those of 1 MiB.
+const GATHERED_BYTES_MAX: usize = 4 << 20;
+
 /// Smaller batches are copied. Derived: up to two blocks of a batch are copied anyway, and a producer
 /// that is limited to 64 KiB should stay above it.
 pub(crate) const SPLICED_BYTES_MIN: usize = 48 << 10;
@@ -59,6 +63,8 @@ pub(crate) struct Tail {
     held_bytes: usize,
     retired: Vec<TailChunk>,
     chunk_bytes: usize,
+    /// How much of large batches a chunk borrows before the next begins.
+    borrowed_bytes_max: usize,
     memory_bytes_max: usize,
     block_bytes: usize,
     is_direct: bool,
@@ -76,13 +82,15 @@ impl Tail {
     ) -> Tail {
         let block_bytes = spec.block_bytes;
         let chunk_bytes = (config.memory_bytes / 4).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
+        let chunk_bytes = chunk_bytes.next_multiple_of(memory_alignment(block_bytes));
         let mut tail = Tail {
             chunks: VecDeque::new(),
             first_chunk: 0,
             unissued: Cursor { chunk: 0, byte: 0 },
             held_bytes: 0,
             retired: Vec::new(),
-            chunk_bytes: chunk_bytes.next_multiple_of(memory_alignment(block_bytes)),
+            chunk_bytes,
+            borrowed_bytes_max: chunk_bytes,
             memory_bytes_max: config.memory_bytes,
             block_bytes,
             is_direct: spec.direct,
@@ -91,6 +99,15 @@ impl Tail {
         };
         tail.start_chunk(start, 0);
         tail
+    }
+
+    /// Lets one direct write take more large batches. Buffered writes stay short, because they are
+    /// the steps in which write-back is paced.
+    pub(crate) fn gather_writes(&mut self) {
+        if self.is_direct {
+            self.borrowed_bytes_max =
+                (self.memory_bytes_max / 4).min(GATHERED_BYTES_MAX).max(self.chunk_bytes);
+        }
     }
 
     /// First offset that may be served from memory.
@@ -139,7 +156,10 @@ impl Tail {
         let alignment = if self.is_direct { block_bytes } else { 1 };
         let skew = batch.as_ptr().addr() % alignment;
         // The later batches of a frame cannot begin a chunk, so they may make one larger.
-        let borrowed_max = if skew == 0 { self.chunk_bytes } else { 2 * CHUNK_BYTES_MAX };
+        let borrowed_max = match skew {
+            0 => self.borrowed_bytes_max,
+            _ => self.borrowed_bytes_max.max(CHUNK_BYTES_MAX) + CHUNK_BYTES_MAX,
+        };
         let has_room = own_bytes <= active.memory.room()
             && active.memory.borrowed_bytes() <= borrowed_max.saturating_sub(batch.len());
         if has_room && active.memory.filled() % alignment == skew {
@@ -154,7 +174,7 @@ impl Tail {
         } else {
             let place =
                 LogPosition { segment: active.segment, position, offset: active.end_offset() };
-            let ends_bytes = self.chunk_bytes / batch.len() * 2 * block_bytes;
+            let ends_bytes = self.borrowed_bytes_max / batch.len() * 2 * block_bytes;
             let chunk = self.new_chunk(own_bytes.max(ends_bytes.min(self.chunk_bytes)));
             self.push_chunk(chunk, place);
         }

@@ -198,7 +198,7 @@ impl ShardStorage {
         };
         if let Some(deletions) = self.deletions.as_mut().filter(|it| it.contains(directory)) {
             let mut log = options.without_files();
-            log.writes.group_commit = self.config.group_commit;
+            log.writes.set_group_commit(self.config.group_commit);
             log.segments.background.awaits_directory = true;
             if deletions.await_directory(directory, id) {
                 // A checkpoint may have passed the deletion, and the new log's entries must not be
@@ -209,7 +209,7 @@ impl ShardStorage {
             return Ok((log, Recovery::of_nothing()));
         }
         let (mut log, recovery) = options.open()?;
-        log.writes.group_commit = self.config.group_commit;
+        log.writes.set_group_commit(self.config.group_commit);
         if log.has_files() && log.journaled.is_none() {
             // Here the limit on open files costs one partition; at a write it would end the broker.
             log.segments.active_mut().open(io, spec.direct)?;

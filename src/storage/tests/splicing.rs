@@ -7,7 +7,7 @@ use super::rig::{Rig, Settings};
 use super::shard::{EPOCH, fill};
 use crate::record::{self, BatchBuilder};
 use crate::storage::{Runs, forget_oldest};
-use crate::types::{DurabilityMode, LogLayout, Offset, Preparation};
+use crate::types::{DurabilityMode, GroupCommit, LogLayout, Offset, Preparation};
 
 const POOL_BYTES: usize = 4 << 20;
 const RECORDS_AT: usize = 77;
@@ -86,6 +86,28 @@ fn only_the_ends_of_received_batches_are_copied() {
         }
         stored
     });
+}
+
+#[test]
+fn a_whole_group_gathers_large_batches_into_longer_direct_writes() {
+    let mode = DurabilityMode::Direct;
+    for (group_commit, written) in [(GroupCommit::Bounded, 5), (GroupCommit::Whole, 20)] {
+        let Some(root) = directory(mode) else { continue };
+        let mut settings = Settings { logs: 1, ..Settings::small(mode, LogLayout::Segments) };
+        (settings.log.segment_bytes, settings.log.memory_bytes) = (8 << 20, 32 << 20);
+        settings.storage.group_commit = group_commit;
+        settings.storage.preparation = Some(Preparation::Recycle);
+        let mut rig = Rig::with_pool(root.path(), &settings, POOL_BYTES);
+        let mut expected = vec![fill(&mut rig, 1)];
+        let records = receive(&rig, &batch(200_000)).unwrap();
+        expected.extend((0..20).flat_map(|_| append(&mut rig, &records)));
+        rig.turn([0]);
+        assert!(rig.disk.pending.len() <= 2, "{group_commit:?}");
+        assert_eq!(rig.replicas[0].log.writes.tail.issued_offset(), Offset(2 + written));
+        rig.settle();
+        drop(rig);
+        assert!(Rig::start(root.path(), &settings).read(0).unwrap() == expected.concat());
+    }
 }
 
 #[test]

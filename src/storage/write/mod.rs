@@ -52,7 +52,7 @@ pub(super) struct Writes {
     plan: Plan,
     /// Commit groups in flight at most.
     pub(super) groups_max: usize,
-    pub(super) group_commit: GroupCommit,
+    group_commit: GroupCommit,
     pub(super) tail: Tail,
     pub(super) commits: Commits,
     flushing: Flushing,
@@ -85,6 +85,13 @@ impl Writes {
             undurable_bytes: 0,
             stats: LogStats::default(),
             promise: None,
+        }
+    }
+
+    pub(super) fn set_group_commit(&mut self, group_commit: GroupCommit) {
+        self.group_commit = group_commit;
+        if group_commit == GroupCommit::Whole {
+            self.tail.gather_writes();
         }
     }
 
