@@ -199,7 +199,7 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<String> {
         let mut warnings = facts.warnings.clone();
         warnings.extend(facts.topology.warnings(is_pinned));
         if facts.cpus < process_count as f64 {
-            let cpu_count = facts.cpus as usize;
+            let cpu_count = (facts.cpus as usize).max(1);
             warnings.push(Warning::Oversubscribed { cpu_count, process_count }.to_string());
         }
         if sharing.len() > 1 || has_driver {
