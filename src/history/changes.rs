@@ -16,8 +16,8 @@ pub const SEGMENT_MIN: usize = 4;
 /// The fewest runs in which to search for a change. It is a plain choice.
 pub const RUNS_MIN: usize = 10;
 
-/// Largest [`Change::probability`] of a step that is reported. A plain choice: the conventional 1
-/// %.
+/// Largest [`Change::probability`] of a step that is reported. A plain choice: the conventional
+/// 1 %.
 pub const SIGNIFICANCE: f64 = 0.01;
 
 /// The least rise of a drift that is reported, in standard errors. Fitted on `tests/benchmark.rs`.

@@ -5,8 +5,8 @@
 
 use statrs::distribution::{ContinuousCDF, Gamma};
 
-/// The chance that the true sum lies beyond one of its bounds. A plain choice: the conventional 5
-/// %.
+/// The chance that the true sum lies beyond one of its bounds. A plain choice: the conventional
+/// 5 %.
 const ERROR: f64 = 0.05;
 
 /// Allows for one more event of the weight `largest`.

@@ -33,8 +33,8 @@ const WRITE_BACK_SHARE_MAX: f64 = 0.05;
 pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;
 /// The multiples of a run's length that are tried in the search for one that would decide.
 const LONGER: [f64; 7] = [1.5, 2.0, 3.0, 5.0, 10.0, 20.0, 40.0];
-/// A drive is full from this share of its probed speed on. Derived: that speed is known within 10
-/// %.
+/// A drive is full from this share of its probed speed on. Derived: that speed is known within
+/// 10 %.
 const FULL_SHARE: f64 = 0.9;
 
 pub(super) struct Run<'a> {

@@ -20,6 +20,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::environment::fio::{self, FioEnd, FioError, FioPattern};
+use crate::environment::probe::{MODES, WRITE_BYTES};
 use crate::environment::scratch::{Scratch, ScratchError};
 use crate::environment::{
     Contamination, DirectIoUnavailable, HostSample, NotEnoughSpace, direct_io, require_free_space,
@@ -36,16 +37,6 @@ pub const IOPS_RATIO_MIN: f64 = 0.95;
 
 /// The highest acceptable ratio to fio's p99.
 pub const P99_RATIO_MAX: f64 = 1.25;
-
-const MODES: [DurabilityMode; 5] = [
-    DurabilityMode::PageCache,
-    DurabilityMode::Fsync,
-    DurabilityMode::Direct,
-    DurabilityMode::DirectFsync,
-    DurabilityMode::DirectDsync,
-];
-
-const WRITE_BYTES: [usize; 2] = [4 << 10, 64 << 10];
 
 /// How long each side of a pair is measured: enough for a thousand writes on a fast disk. A growing
 /// file may end earlier.

@@ -155,14 +155,15 @@ fn compare_surveys(
     }
     let Some(mut report) = report::joined(reports, &options(arguments)) else {
         let [base, new] = [base, new].map(|input| {
-            Vec::from_iter(input.results.iter().map(|(_, it)| it.workload.name.as_str())).join(", ")
+            Vec::from_iter(input.results.iter().map(|(_, it)| it.workload.name.as_str()))
         });
-        let reason = match base.split(", ").any(|name| new.split(", ").any(|other| other == name)) {
+        let reason = match base.iter().any(|name| new.contains(name)) {
             true => {
                 "each survey chooses its own rates, so repeat the second with --rates-from BASE"
             }
             false => "they measure different systems or loads, which `ackmark compare` shows",
         };
+        let (base, new) = (base.join(", "), new.join(", "));
         return Err(Failure::unusable(format!(
             "BASE ({base}) and NEW ({new}) have no cell in common; {reason}"
         )));

@@ -31,7 +31,7 @@ pub use bandwidth::Bandwidth;
 pub use cell::{FioCell, PacedCell, ProbeCell};
 
 /// The modes of a probe, in the order of their promise.
-const MODES: [DurabilityMode; 5] = [
+pub(crate) const MODES: [DurabilityMode; 5] = [
     DurabilityMode::PageCache,
     DurabilityMode::Fsync,
     DurabilityMode::Direct,
@@ -40,7 +40,7 @@ const MODES: [DurabilityMode; 5] = [
 ];
 
 /// Write lengths of a probe.
-const WRITE_BYTES: [usize; 2] = [4 << 10, 64 << 10];
+pub(crate) const WRITE_BYTES: [usize; 2] = [4 << 10, 64 << 10];
 
 /// One file for all tight loops: larger than any device's own small cache of hot blocks, small
 /// enough to fill quickly.
