@@ -20,6 +20,7 @@ import tomllib
 from collections.abc import Callable
 from pathlib import Path
 
+import run_results
 from bench_storage import REST_SECONDS, ROOT, WORKLOADS, Figure, Json, NotMeasured, line
 
 WORKLOAD = WORKLOADS / "backlog.toml"
@@ -60,7 +61,7 @@ def readers(ackmark: str, data: Path, mode: str, setting: str) -> Json:
     output(
         ackmark, "run", str(WORKLOAD), "--no-floors", f"--data={data}", f"--out={data}", *settings
     )
-    cell = json.loads(next(data.glob("backlog/*/result.json")).read_text())["cells"][0]
+    cell = run_results.latest(data)["cells"][0]
     for found in cell["observed"]:
         if found["factor"] in ("backlog_bytes", "rate") and found["verdict"] != "confirmed":
             raise NotMeasured(f"{found['factor']}: {found['detail']}")

@@ -21,6 +21,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import run_results
+
 # What a batch adds to the value of its only record.
 BATCH_OVERHEAD_BYTES = 70
 LARGE_BYTES = 64 << 10
@@ -119,9 +121,7 @@ class Bench:
             file.write_text("\n".join(lines) + "\n")
             options = ["--no-floors", "--data", self.options.data, "--out", out]
             execute(self.options.ackmark, "run", file, *options)
-            result = json.loads(next(Path(out).glob("*/*/result.json")).read_text())
-        if result["tool"]["build"] != "release":
-            print("debug build: the figures are not valid", file=sys.stderr)
+            result = run_results.latest(out)
         cell = result["cells"][0]
         cpus = {
             node["name"]: node["process"]["measured_cpus"]

@@ -27,6 +27,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import run_results
 from bench_request import rounded
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -150,10 +151,8 @@ class Bench:
         command = [self.options.ackmark, "run", file, "--no-floors", "--data", self.data]
         command += ["--out", file.parent, "--kafka", self.options.kafka]
         self.execute(file.parent, command, watch_disk=watch_disk)
-        self.latest = next(file.parent.glob("*/*/result.json"))
-        result = json.loads(self.latest.read_text())
-        if result["tool"]["build"] != "release":
-            print("debug build: the figures are not valid", file=sys.stderr)
+        self.latest = run_results.latest_file(file.parent)
+        result = run_results.latest(file.parent)
         return list(result["cells"])
 
     def cell(self, name: str, cluster: Json | None = None, **factors: object) -> Json:

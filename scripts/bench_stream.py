@@ -27,6 +27,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+import run_results
 from bench_request import Row, execute, line, number, positive
 
 MODES = ("page-cache", "fsync", "direct", "direct-fsync", "direct-dsync")
@@ -155,13 +156,10 @@ class Bench:
         with tempfile.TemporaryDirectory() as scratch:
             file, out = Path(scratch, "stream.toml"), Path(self.options.out or scratch)
             file.write_text(self.workload())
-            earlier = set(out.glob("*/*/result.json"))
             flags = ["--no-floors", "--data", self.options.data, "--out", out]
             flags += [f"--set={key}" for key in variant.split()]
             execute(self.options.ackmark, "run", file, *flags)
-            result = json.loads(
-                (set(out.glob("*/*/result.json")) - earlier).pop().read_text()
-            )
+            result = run_results.latest(out)
         if len(result["cells"]) != 1:
             sys.exit(f"--variant {variant}: must give each key one value")
         cell = result["cells"][0]

@@ -8,7 +8,6 @@ Exit status: 0 if every target is met, 1 if one is missed or not measured, 2 for
 """
 
 import argparse
-import json
 import subprocess
 import sys
 import tempfile
@@ -18,6 +17,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 from typing import Any
+
+import run_results
 
 Json = Any
 # The values of each figure, one per outage. Times are in ms.
@@ -113,8 +114,7 @@ class Bench:
                     f"--kafka={self.options.kafka}",
                 )
                 self.ackmark("run", *arguments, "--no-floors", *places)
-                result = next(Path(folder).glob("*/*/result.json"))
-                self.measured[arguments] = json.loads(result.read_text())["cells"]
+                self.measured[arguments] = run_results.latest(folder)["cells"]
         return self.measured[arguments]
 
     def changed(

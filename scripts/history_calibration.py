@@ -20,6 +20,8 @@ import time
 from collections import Counter, defaultdict
 from pathlib import Path
 
+import run_results
+
 
 def disguise(file: Path, unchanged: Path) -> None:
     """Gives a slowed result the settings of an unchanged one, as a real regression would have."""
@@ -44,7 +46,7 @@ def job(
         done = subprocess.run([*run, "--out", out], capture_output=True, text=True, check=False)
         if done.returncode != 0:
             sys.exit(done.stderr)
-        file = next(Path(out).glob("*/*/result.json"))
+        file = run_results.latest_file(out)
         if slowed:
             disguise(file, history.parent / "unchanged.json")
         else:

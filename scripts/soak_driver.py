@@ -6,13 +6,14 @@ Needs an otherwise idle machine: waiting for a CPU is schedule lag too.
 """
 
 import argparse
-import json
 import os
 import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
+
+import run_results
 
 # The driver keeps 8 MiB of slow transfers each time it doubles their threshold.
 GROWTH_MIB_MAX = 16
@@ -65,7 +66,7 @@ def main() -> int:
                 time.sleep(1)
         if driver.returncode:
             return driver.returncode
-        result = json.loads(next(Path(out).glob("*/*/result.json")).read_text())
+        result = run_results.latest(out)
     lag = result["cells"][0]["latency"]["schedule_lag"]
     peaks = [max(memory[: len(memory) * tenth // 10]) for tenth in range(1, 11)]
     growth, lag_ms = peaks[9] - peaks[4], lag["max_ns"] / 1e6

@@ -19,6 +19,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import run_results
+
 Json = Any
 # Whether a target is met, and the figures.
 Verdict = tuple[bool, str]
@@ -59,8 +61,7 @@ class Bench:
             done = subprocess.run(command, capture_output=True, text=True, check=False)
             if done.returncode != 0:
                 raise NotMeasuredError(f"exit status {done.returncode}: {done.stderr[-600:]}")
-            result = next(Path(folder).glob("*/*/result.json"))
-            return list(json.loads(result.read_text())["cells"])
+            return list(run_results.latest(folder)["cells"])
 
 
 def distances(*round_trips_us: int) -> str:
