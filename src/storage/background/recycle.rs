@@ -16,6 +16,8 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::preparer::{Prepared, prepared_path};
 use crate::storage::StorageError;
@@ -23,8 +25,8 @@ use crate::storage::disk::allocation::SegmentSpec;
 use crate::storage::disk::{device, reserve, space};
 use crate::storage::segment::{index_path, remove_if_there};
 
-/// Spare files of a log. Retention is not in step with rolls, so two segments may expire between
-/// two rolls and none before the next.
+/// Unused spare files of a log. Retention is not in step with rolls, so two segments may expire
+/// between two rolls and none before the next.
 pub(crate) const SPARES_MAX: usize = 2;
 
 /// An expired segment under a prepared file's name.
@@ -33,6 +35,9 @@ pub(crate) struct Spare {
     pub(crate) path: PathBuf,
     bytes: u64,
     written_bytes: u64,
+    /// The event loop sets it. The task that names the file may wait behind many seals, and the
+    /// segments that expire meanwhile must still be kept.
+    is_used: Arc<AtomicBool>,
 }
 
 impl Spare {
@@ -56,12 +61,19 @@ impl Spare {
         if spec.zero_rest(&spare, written_bytes - written_bytes % spec.block_bytes as u64)? {
             written_bytes = spec.capacity_bytes;
         }
-        Ok(Some(Spare { path: spare, bytes: metadata.len().max(written_bytes), written_bytes }))
+        let bytes = metadata.len().max(written_bytes);
+        Ok(Some(Spare { path: spare, bytes, written_bytes, is_used: Arc::default() }))
+    }
+
+    /// Whether a segment is being written to it.
+    pub(crate) fn is_used(&self) -> bool {
+        self.is_used.load(Ordering::Relaxed)
     }
 
     pub(crate) fn open(self, spec: SegmentSpec) -> Result<Prepared, StorageError> {
-        let Spare { path, bytes: allocated_bytes, written_bytes } = self;
+        let Spare { path, bytes: allocated_bytes, written_bytes, is_used } = self;
         let file = device::open_segment(&path, false, spec.direct)?;
+        is_used.store(true, Ordering::Relaxed);
         Ok(Prepared {
             path,
             file,

@@ -466,7 +466,7 @@ impl LogFiles {
     /// Keeps an expired segment as a spare file, or removes it.
     fn retire(&mut self, path: &Path) -> Result<(), StorageError> {
         if self.spec.recycles()
-            && self.spares.len() < SPARES_MAX
+            && self.spares.iter().filter(|spare| !spare.is_used()).count() < SPARES_MAX
             && let Some(spare) = Spare::take(path, self.spec)?
         {
             self.spares.push(spare);

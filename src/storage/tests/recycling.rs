@@ -100,6 +100,43 @@ fn every_write_is_an_overwrite_once_files_recycle() {
 }
 
 #[test]
+fn spare_files_in_use_are_replaced_while_their_renames_wait() {
+    let (root, settings, mut rig) = start(DurabilityMode::PageCache).unwrap();
+    let write_segment = |rig: &mut Rig| {
+        rig.replicas[0].log.roll();
+        rig.append(0, LeaderEpoch(0), &[7; 3500]);
+        rig.turn([0]);
+        rig.complete_all();
+    };
+    let expire_three = |rig: &mut Rig| {
+        let log = &mut rig.replicas[0].log;
+        log.advance_log_start(&mut rig.disk, log.segments.list[3].base_offset).unwrap();
+        rig.turn([0]);
+    };
+    let spares = |rig: &Rig| rig.replicas[0].log.segments.spares.len();
+    commit(&mut rig, &[3500]);
+    for _ in 0..7 {
+        write_segment(&mut rig);
+        rig.settle();
+    }
+    expire_three(&mut rig);
+    rig.settle();
+    assert_eq!(spares(&rig), 2);
+
+    // The background threads stand still while the log uses both files.
+    expire_three(&mut rig);
+    write_segment(&mut rig);
+    write_segment(&mut rig);
+    assert_eq!(spares(&rig), 0);
+    rig.settle();
+    assert_eq!(spares(&rig), 2);
+
+    let written = rig.read(0).unwrap();
+    drop(rig);
+    assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), written);
+}
+
+#[test]
 fn a_sealed_segment_keeps_its_blocks_and_none_of_its_stale_bytes() {
     let (_root, _, mut rig) = start(DurabilityMode::Fsync).unwrap();
     commit(&mut rig, &[3500; 3]);
