@@ -24,8 +24,8 @@ use ackmark::types::BrokerId;
 
 const BROKERS: usize = 3;
 /// Allocations per second that are left to timers, so that a slow machine gives the same count.
-/// Fitted: with the journal, on a disk that stretched the test to two minutes, they made ten.
-const PER_SECOND: f64 = 15.0;
+/// Fitted: in runs that other load stretched to between 13 s and two minutes, they made 10 to 22.
+const PER_SECOND: f64 = 30.0;
 const PAGE_CACHE: &str = "[log]\ndurability = 'page-cache'";
 
 /// By shard thread, in the order of their starts, over all clusters of this process.
