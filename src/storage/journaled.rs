@@ -35,6 +35,10 @@ pub(super) struct Journaled {
     changes: Vec<Change>,
     journaled_offset: Offset,
     commits: VecDeque<Commit>,
+    /// The log start offset that is durable in the journal.
+    pub(super) start_offset: Offset,
+    /// Later ones, each with the sequence number of its group.
+    pending_starts: VecDeque<(u64, Offset)>,
     pub(super) undurable_bytes: usize,
     /// Appended since the last write to a segment was queued.
     unwritten_bytes: usize,
@@ -47,12 +51,14 @@ pub(super) struct Journaled {
 }
 
 impl Journaled {
-    pub(super) fn new(directory: &Path, end: Offset) -> Journaled {
+    pub(super) fn new(directory: &Path, start_offset: Offset, end: Offset) -> Journaled {
         Journaled {
             name: directory.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             changes: Vec::new(),
             journaled_offset: end,
             commits: VecDeque::new(),
+            start_offset,
+            pending_starts: VecDeque::new(),
             undurable_bytes: 0,
             unwritten_bytes: 0,
             file_writes: VecDeque::new(),
@@ -96,7 +102,11 @@ impl PartitionLog {
         let (topic_id, name) = (self.topic_id, log.name.as_str());
         let mut last = None;
         for change in log.changes.drain(..) {
-            last = Some(journal.append(&Entry { topic_id, name, change, batch: &[] })?);
+            let sequence = journal.append(&Entry { topic_id, name, change, batch: &[] })?;
+            if let Change::LogStart(start) | Change::Restart(start) = change {
+                log.pending_starts.push_back((sequence, start));
+            }
+            last = Some(sequence);
         }
         if let Some(sequence) = last {
             self.segments.background.journaled(sequence);
@@ -127,6 +137,12 @@ impl PartitionLog {
         {
             log.undurable_bytes -= commit.bytes;
             self.writes.durable_offset = self.writes.durable_offset.max(commit.end_offset);
+        }
+        while let Some(&(sequence, start)) = log.pending_starts.front()
+            && sequence < durable_sequence
+        {
+            log.start_offset = start;
+            log.pending_starts.pop_front();
         }
         let is_open = |gate| matches!(gate, Gate::JournalGroup(group) if group < durable_sequence);
         self.segments.background.release(is_open);

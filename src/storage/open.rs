@@ -204,7 +204,9 @@ impl<'a> LogOptions<'a> {
             health: Health::good(directory.clone()),
             contents: Contents { log_end_offset: end, epochs, producers },
             start_offset,
-            journaled: self.is_journaled.then(|| Box::new(Journaled::new(&directory, end))),
+            journaled: self
+                .is_journaled
+                .then(|| Box::new(Journaled::new(&directory, start_offset, end))),
             segments: Segments::new(directory, spec, segments, background, preparer.clone()),
             writes: Writes::new(Plan::new(config), config.commit_pipeline_depth, tail, end),
             cuts: 0,

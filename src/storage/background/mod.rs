@@ -123,9 +123,11 @@ impl Background {
 }
 
 impl PartitionLog {
-    /// The log start offset that its files have.
+    /// The log start offset that its files have, and its journal if there is one. The files alone do
+    /// not suffice, since replaying an earlier restart or deletion rebuilds them from the journal.
     pub(crate) fn stored_start_offset(&self) -> Offset {
-        self.confirmed.start_offset.min(self.start_offset)
+        let in_files = self.confirmed.start_offset.min(self.start_offset);
+        self.journaled.as_ref().map_or(in_files, |log| log.start_offset.min(in_files))
     }
 
     /// Whether a crash could undo a truncation, a restart, or the deletion of an earlier log in

@@ -331,3 +331,26 @@ fn no_power_loss_leaves_records_without_their_topic_id() {
     }
     assert!(with_records > 0);
 }
+
+#[test]
+fn a_stored_log_start_survives_the_replay_of_an_earlier_restart() {
+    for (is_journal_written, expected) in [(false, Offset(50)), (true, Offset(52))] {
+        let (root, settings) = fsync(LogLayout::Journal);
+        let mut rig = Rig::start(root.path(), &settings);
+        rig.replicas[0].log.restart_at(Offset(50)).unwrap();
+        fill(&mut rig, 2);
+        rig.replicas[0].log.expire_below(Offset(52));
+        rig.turn([0]);
+        while let Some(job) = rig.jobs.pop() {
+            job.run();
+            rig.turn(None);
+        }
+        if is_journal_written {
+            rig.complete_all();
+        }
+        assert_eq!(rig.replicas[0].log.stored_start_offset(), expected);
+        drop(rig);
+        let recovered = Rig::start(root.path(), &settings);
+        assert!(recovered.replicas[0].log.log_start_offset() >= expected);
+    }
+}
