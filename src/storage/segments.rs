@@ -66,7 +66,8 @@ pub(super) struct Segments {
     slowed_since: Option<MonotonicTime>,
     /// The last segment whose writes it held back.
     slowed_segment: Option<Offset>,
-    /// `order` repeats one that failed.
+    /// `order` repeats one that failed, and a write has waited for nothing else since. Only then is
+    /// its failure recent enough to end the log.
     is_reordered: bool,
 }
 
@@ -166,6 +167,7 @@ impl Segments {
             return self.prepare_now().map(Some);
         }
         let awaits_seals = self.seals_queued >= self.seals_queued_max();
+        self.is_reordered &= !awaits_seals && self.spares.is_empty();
         if let Some(spare) = self.spares.pop_if(|_| !awaits_seals) {
             return spare.open(self.spec).map(Some);
         }
@@ -292,6 +294,7 @@ impl Segments {
             segment.base_offset
         });
         let removed = removed.collect();
+        self.is_reordered = false;
         if self.list.last().is_none_or(|active| active.handle != Handle::Missing) {
             self.end_stall();
         }

@@ -1,13 +1,17 @@
 //! A disk on which no segment or journal can be created.
 
 use std::fs;
+use std::sync::Arc;
 
 use super::limited_disk::with_disk;
 use super::rig::{Rig, Settings};
 use super::shard::{EPOCH, fill, fsync};
 use crate::storage::StorageError;
+use crate::storage::background::queue::Job;
 use crate::storage::segment::list_names;
-use crate::types::{LogLayout, MonotonicTime, PartitionId, TopicId, TopicPartition};
+use crate::types::{
+    LogLayout, MonotonicTime, Offset, PartitionId, Preparation, TopicId, TopicPartition,
+};
 
 fn finish_start(rig: &mut Rig) -> Result<(), StorageError> {
     rig.storage.finish_start(MonotonicTime(rig.disk.now), &mut rig.damages)
@@ -76,5 +80,30 @@ fn a_preparation_that_failed_before_the_roll_is_repeated() {
         written.extend(fill(&mut rig, 1));
         assert_eq!(rig.replicas[0].log.segments.list.len(), 2);
         assert!(rig.read(0).unwrap() == written);
+    });
+}
+
+#[test]
+fn a_repeated_preparation_that_a_spare_made_needless_does_not_fail_the_next_roll() {
+    with_disk(|disk| {
+        let (root, mut settings) = fsync(LogLayout::Segments);
+        settings.storage.preparation = Some(Preparation::Recycle);
+        let mut rig = Rig::start(root.path(), &settings);
+        fill(&mut rig, 4);
+        disk.is_full.set(true);
+        fill(&mut rig, 2);
+        rig.replicas[0].log.expire_below(Offset(6));
+        rig.append(0, EPOCH, &[7; 3500]);
+        rig.turn([0]);
+        let log = &mut rig.replicas[0].log;
+        let repeated = Arc::clone(log.segments.order.as_ref().unwrap());
+        assert!(repeated.is_pending());
+        repeated.run();
+        disk.is_full.set(false);
+        log.finish_background().unwrap();
+        assert_eq!(log.segments.spares.len(), 1);
+        rig.settle();
+        fill(&mut rig, 3);
+        assert_eq!(rig.replicas[0].log.segments.list.len(), 3);
     });
 }
