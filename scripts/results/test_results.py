@@ -22,7 +22,7 @@ from stored import OUTPUT, PICTURE, PUBLISHED, RESULT, ROOT, figure_lines, load,
 
 import measure
 
-BASELINE = "baselines/epyc-2cpu-virtio-ext4/default"
+BASELINE = "baselines/xeon-2cpu-virtio-ext4/default"
 
 
 def script(name: str) -> dict[str, Any]:
