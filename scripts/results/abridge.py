@@ -10,7 +10,10 @@ from pathlib import Path
 from stored import RESULT, Json, load
 
 HISTOGRAM = "histogram_v2_deflate_base64"
-NOTE = "abridged for publication: stages, timelines, stalls, ISR events and most histograms are left out"
+NOTE = (
+    "abridged for publication: stages, timelines, stalls, machine pauses, ISR events and most "
+    "histograms are left out"
+)
 
 
 def drop_histograms(value: object) -> None:
@@ -42,7 +45,7 @@ def abridge_cell(cell: Json, compared: tuple[str, ...]) -> None:
         isr["left_out_events"] += len(isr["events"])
         isr["events"] = []
     for window in cell.get("steady_state", {}).get("windows", []):
-        for key in ("stalls", "stall_count", "stall_threshold_ns"):
+        for key in ("stalls", "stall_count", "stall_threshold_ns", "pauses"):
             window.pop(key, None)
     drop_histograms([value for key, value in cell.items() if key != "repeats"])
     for repeat in cell["repeats"]:
