@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
-"""Has a release's binary write the fixtures that tests/suite/releases.rs opens. Needs kcat.
+"""Has a release's binary write the fixtures that tests/suite/releases.rs opens. Needs kcat and Java.
 
 To record a release, run this at its commit, then add it to the lists of releases in that test:
 
-    make build compat
+    make build compat kafka
     release=$(git rev-parse --short=7 HEAD)
     out=fixtures/releases/$release
     scripts/compat/record_release.py target/release/ackmark "$release"
     scripts/compat/interface.py target/release/ackmark --list > "$out/interface.txt"
     scripts/compat/rust_api.py target/doc/ackmark.json --list | gzip > "$out/rust-api.txt.gz"
+
+Fixtures that exist are kept, so run it again after a failure. Results name the directory in which they
+were measured: choose a neutral one with DATA.
 """
 
 import argparse
@@ -19,7 +22,9 @@ import re
 import signal
 import subprocess
 import tempfile
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from program import RELEASES, ROOT, TIMEOUT_S, Program, wait_until
@@ -54,10 +59,16 @@ RETAINED_RECORDS = 1800
 LAST_RECORDS = 5
 # Written at a time, so that retention frees a segment before the next one is needed.
 STEP_RECORDS = 300
+KAFKA_NEED = "--need=300/s --p99=2s"
 SURVEYS = {
-    "surveys": ["--budget=50s"],
-    "verdicts": ["--budget=35s", "--need=500/s", "--p99=500ms"],
+    "surveys": "survey . --budget=50s",
+    "verdicts": "survey . --budget=35s --need=500/s --p99=500ms",
+    "kafka-verdicts": f"survey . --budget=30s {KAFKA_NEED} --system=kafka --kafka=jars --set=level_window=200ms",
 }
+DRIVE = f"drive --budget=20s {KAFKA_NEED}"
+
+# Writes one fixture into a release's folder.
+Recording = Callable[[Path], None]
 
 
 def configure(folder: Path, logs: dict[int, str]) -> None:
@@ -193,11 +204,11 @@ def require_stale_records(folder: Path, broker: int, starts: dict[str, int]) -> 
         raise SystemExit(f"{active} holds no stale records of a recycled file; record again")
 
 
-def record_survey(program: Program, name: str, out: Path) -> None:
+def record_survey(program: Program, name: str, command: str, out: Path) -> None:
     """Keeps what a survey is read from. Its own folder becomes `survey/stored`."""
-    ended = program.run("survey", ".", "--out", name, *SURVEYS[name])
+    ended = program.run(*command.split(), "--out", name)
     folder = program.directory / name
-    record = next(folder.glob("survey/*/survey.json"), None)
+    record = next(folder.glob("*/*/survey.json"), None)
     if record is None:
         raise SystemExit(f"the survey stored nothing\n{ended.stderr}")
     files = {Path("survey/stored/survey.json"): record.read_bytes()}
@@ -206,6 +217,46 @@ def record_survey(program: Program, name: str, out: Path) -> None:
     for path, contents in files.items():
         (out / name / path).parent.mkdir(parents=True)
         (out / name / path).write_bytes(contents)
+
+
+def record_drive(program: Program, out: Path) -> None:
+    with program.background("peer", "--kafka=jars") as peer:
+        for line in peer.stdout or []:
+            if ready := re.search(r"--bootstrap (\S+);", line):
+                return record_survey(program, "cluster-verdicts", f"{DRIVE} --bootstrap={ready[1]}", out)
+    raise SystemExit("Kafka did not start")
+
+
+def record_result(program: Program, out: Path) -> None:
+    result = program.measure()
+    (out / "result.json.gz").write_bytes(gzip.compress((result / "result.json").read_bytes()))
+    program.output("trend", result, f"--history={out}", f"--commit={out.name}", "--allow=debug-build")
+
+
+def record_workloads(program: Program, out: Path) -> None:
+    names = [line.split()[0] for line in program.output("workloads").splitlines()]
+    texts = {name: program.output("workloads", name) for name in names}
+    (out / "workloads.json.gz").write_bytes(gzip.compress(json.dumps(texts).encode()))
+
+
+def stages(program: Program) -> list[dict[str, Recording]]:
+    """The recordings by the name of their fixture. Those of one stage mostly wait, and run side by side."""
+    clusters: dict[str, Recording] = {"fast-killed.tar.gz": partial(record_fast, program)}
+    for stop in ("killed", "stopped"):
+        clusters[f"storage-{stop}.tar.gz"] = partial(record_storage, program, stop)
+        for controllers in (1, 3):
+            clusters[f"{stop}-{controllers}.tar.gz"] = partial(record_cluster, program, controllers, stop)
+
+    def survey(name: str) -> dict[str, Recording]:
+        return {name: partial(record_survey, program, name, SURVEYS[name])}
+
+    return [
+        {"workloads.json.gz": partial(record_workloads, program)},
+        {"release.jsonl": partial(record_result, program)},
+        clusters | survey("verdicts"),
+        survey("kafka-verdicts") | {"cluster-verdicts": partial(record_drive, program)},
+        survey("surveys"),
+    ]
 
 
 def pack(folder: Path, out: Path) -> None:
@@ -222,24 +273,19 @@ def main() -> None:
     )
     parser.add_argument("binary", type=Path)
     parser.add_argument("release", help="its abbreviated commit")
+    parser.add_argument("--kafka", type=Path, default=ROOT / "target/kafka", help="Apache Kafka's jars")
     arguments = parser.parse_args()
     out = RELEASES / arguments.release
-    if (out / "release.jsonl").exists():
-        parser.error(f"{out}: already recorded")
     out.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(dir=os.environ.get("DATA", ROOT / "target")) as scratch:
         program = Program(arguments.binary.resolve(), Path(scratch).resolve())
-        record_fast(program, out)
-        for stop in ("killed", "stopped"):
-            record_storage(program, stop, out)
-            for controllers in (1, 3):
-                record_cluster(program, controllers, stop, out)
-        for name in SURVEYS:
-            record_survey(program, name, out)
-        result = program.measure()
-        (out / "result.json.gz").write_bytes(gzip.compress((result / "result.json").read_bytes()))
-        history = [f"--history={out}", f"--commit={arguments.release}"]
-        program.output("trend", result, *history, "--allow=debug-build")
+        (program.directory / "jars").symlink_to(arguments.kafka.resolve())
+        ended: dict[str, Future[None]] = {}
+        for stage in stages(program):
+            with ThreadPoolExecutor(len(stage)) as pool:
+                ended |= {name: pool.submit(stage[name], out) for name in stage if not (out / name).exists()}
+    if errors := [f"{name}: {job.exception()}" for name, job in ended.items() if job.exception()]:
+        raise SystemExit("\n".join(errors))
 
 
 if __name__ == "__main__":
