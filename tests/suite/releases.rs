@@ -20,11 +20,14 @@ use tempfile::TempDir;
 use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_for};
 use crate::runs::Run;
 
-const RELEASES: [&str; 5] = ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4"];
+const RELEASES: [&str; 6] = ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28"];
 /// Those with journals and retention, and the log end offset of their `retained-*` topics.
-const WITH_STORAGE: [(&str, i64); 3] = [("ce0d03a", 905), ("be93aa37", 1805), ("5c88aec4", 1805)];
+const WITH_STORAGE: [(&str, i64); 4] =
+    [("ce0d03a", 905), ("be93aa37", 1805), ("5c88aec4", 1805), ("e33e8d28", 1805)];
 /// Those with the preset `fast` and with verdicts from unbroken runs.
-const WITH_FAST: [&str; 1] = ["5c88aec4"];
+const WITH_FAST: [&str; 2] = ["5c88aec4", "e33e8d28"];
+/// Those with verdicts on Apache Kafka.
+const WITH_KAFKA: [&str; 1] = ["e33e8d28"];
 /// Record counts, as in `scripts/compat/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
@@ -252,6 +255,33 @@ fn released_surveys_and_verdicts_are_reported_and_compared() {
                 assert!(output.status.success(), "{command:?}: {output:?}");
                 assert!(String::from_utf8_lossy(&output.stdout).contains("fsync"), "{output:?}");
             }
+        }
+    }
+}
+
+#[test]
+fn released_verdicts_on_kafka_are_reported_compared_and_followed() {
+    for release in WITH_KAFKA {
+        for (name, workload) in
+            [("kafka-verdicts", "survey-kafka"), ("cluster-verdicts", "survey-cluster")]
+        {
+            let (survey, history) =
+                (fixture(release, name).join("survey/stored"), TempDir::new().unwrap());
+            let [survey, folder] = [&survey, history.path()].map(|path| path.to_str().unwrap());
+            for command in [
+                &["report", survey][..],
+                &["compare", survey, survey],
+                &["trend", survey, "--history", folder, "--allow", "debug-build"],
+            ] {
+                let output = ackmark(command);
+                assert!(
+                    output.status.success() && !output.stdout.is_empty(),
+                    "{command:?}: {output:?}"
+                );
+            }
+            let stored = history::file::load(&history.path().join("survey.jsonl")).unwrap();
+            let cell = stored.entries[0].cells.iter().find(|cell| cell.name.starts_with(workload));
+            assert_eq!(cell.unwrap().figures[0].name, "acknowledged p50", "{release} {name}");
         }
     }
 }
