@@ -33,7 +33,7 @@ inputs:
     description: Whether the run joins the history (true, false, or auto for pushed, scheduled and dispatched jobs of the default branch)
     default: auto
   accept:
-    description: Pass, and make this run the new baseline if it is recorded (true or false)
+    description: Pass, and if this run is recorded, make it the baseline of the figures that changed (true or false)
     default: "false"
 
 outputs:

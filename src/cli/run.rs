@@ -11,9 +11,10 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use crate::config::hosts::HostFile;
 use crate::config::units::{Scalar, URING_ALIASES, size_in};
 use crate::config::workload::Workload;
+use crate::config::workload::input::Input;
 use crate::config::workload::shipped::Shipped;
 use crate::report::terminal;
-use crate::results::schema::RunResult;
+use crate::results::schema::{RunResult, Status};
 use crate::results::{folder, time};
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::{self, RunError, Settings};
@@ -96,20 +97,20 @@ pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
     if name.is_some_and(|name| name == Path::new(EVENTS) && !name.is_file()) {
         return run_events(arguments, &stop);
     }
-    let (folder_name, result) = measure(arguments, workload(arguments, name)?, &stop)?;
+    let (folder_name, result) = measure_editions(arguments, editions(arguments, name)?, &stop)?;
     finish(&arguments.out, &folder_name, &result)
 }
 
 /// Runs the workloads of [`EVENTS`] in turn. Each has its own result; they share a table and a page.
 fn run_events(arguments: &RunArguments, stop: &AtomicBool) -> Result<Exit, Failure> {
     let members = Shipped::all().filter(|shipped| shipped.name.starts_with(EVENTS));
-    let workloads = members.map(|shipped| workload(arguments, Some(Path::new(shipped.name))));
+    let workloads = members.map(|shipped| editions(arguments, Some(Path::new(shipped.name))));
     let page =
         arguments.out.join(format!("{EVENTS}-{}.html", time::folder_name(SystemTime::now())));
     let (mut folders, mut results) = (Vec::new(), Vec::new());
     let mut ended = Ok(());
-    for workload in workloads.collect::<Result<Vec<_>, _>>()? {
-        ended = measure(arguments, workload, stop).and_then(|(folder_name, result)| {
+    for editions in workloads.collect::<Result<Vec<_>, _>>()? {
+        ended = measure_editions(arguments, editions, stop).and_then(|(folder_name, result)| {
             let folder = store(&arguments.out, &folder_name, &result)?;
             super::say(&format!("stored in {}", folder.display()));
             folders.push(folder);
@@ -126,6 +127,30 @@ fn run_events(arguments: &RunArguments, stop: &AtomicBool) -> Result<Exit, Failu
     }
     let exit = conclude(&results);
     ended.map(|()| exit)
+}
+
+/// Measures the editions of one workload in turn, into one result.
+fn measure_editions(
+    arguments: &RunArguments,
+    mut editions: Vec<Workload>,
+    stop: &AtomicBool,
+) -> Result<(String, RunResult), Failure> {
+    let (folder_name, mut result) = measure(arguments, editions.remove(0), stop)?;
+    for earlier in editions {
+        if result.is_interrupted() {
+            break;
+        }
+        super::say("measuring the cells again at the rate of an earlier release");
+        match measure(arguments, earlier, stop) {
+            Ok((_, measured)) => result.add_edition(measured),
+            // The cells that were measured are still stored.
+            Err(failure) => {
+                result.status = Status::Partial;
+                result.status_reason.get_or_insert(failure.message);
+            }
+        }
+    }
+    Ok((folder_name, result))
 }
 
 /// The result of `workload`, and the name of its folder.
@@ -240,15 +265,22 @@ fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
     Failure::invalid(format!("{reason}; standard output is not writable; {place}"))
 }
 
-fn workload(arguments: &RunArguments, name: Option<&Path>) -> Result<Workload, Failure> {
-    let (mut workload, _) = arguments.overrides.read_or(name, "default")?;
+/// The workload `name`, followed by its earlier editions if it is a shipped one.
+fn editions(arguments: &RunArguments, name: Option<&Path>) -> Result<Vec<Workload>, Failure> {
+    let input = name.map_or_else(|| Input::shipped("default"), Input::open);
+    let editions = input.and_then(|input| input.editions(&arguments.overrides.set));
+    let editions = editions.map_err(|error| Failure::usage(&error))?;
+    Ok(editions.into_iter().map(|workload| with_flags(arguments, workload)).collect())
+}
+
+fn with_flags(arguments: &RunArguments, mut workload: Workload) -> Workload {
     if let Some(engine) = arguments.engine {
         workload.set_engines(&[engine]);
     }
     if let Some(share) = arguments.inject_slowdown {
         workload = workload.slowed_down(share);
     }
-    Ok(if arguments.quick { workload.quick() } else { workload })
+    if arguments.quick { workload.quick() } else { workload }
 }
 
 /// This program's own file.

@@ -3,7 +3,7 @@
 //! The environment is compared by the facts of its fingerprint, except ackmark's version, since
 //! comparing versions is the purpose (spec/measurement.md M38).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
@@ -105,16 +105,7 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
             );
         }
     }
-    let implied = added_settings::implied();
-    let completed = |result: &RunResult| -> BTreeMap<String, String> {
-        let mut all = settings(result);
-        all.entry(DRIVER_ENGINE.to_owned()).or_insert_with(|| "uring".to_owned());
-        for (key, value) in &implied {
-            all.entry(key.clone()).or_insert_with(|| shown(value));
-        }
-        all
-    };
-    let mut differences = differing(&completed(base), &completed(new));
+    let mut differences = differing_settings(base, new);
     differences.retain(|(key, ..)| !super::method::explains(key, base, new));
     for (key, base, new) in differences {
         add(Kind::Workload, format!("{key} is {base} in BASE and {new} in NEW"));
@@ -132,10 +123,10 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     let known = |cell: &Cell| base.cells.iter().any(|other| are_twins(other, cell));
     if !new.cells.iter().any(known) {
         add(Kind::Workload, "BASE and NEW have no cell in common".to_owned());
-        if let [Some(base), Some(new)] = [base, new].map(|it| it.workload.matrix.get("engine"))
-            && base != new
-        {
-            add(Kind::Workload, format!("matrix.engine is {base} in BASE and {new} in NEW"));
+        for (key, base) in &base.workload.matrix {
+            if let Some(new) = new.workload.matrix.get(key).filter(|new| *new != base) {
+                add(Kind::Workload, format!("matrix.{key} is {base} in BASE and {new} in NEW"));
+            }
         }
     }
     for (side, result) in [("BASE", base), ("NEW", new)] {
@@ -147,6 +138,32 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
         }
     }
     found
+}
+
+/// The settings in which any twins differ or, without twins, the workloads.
+fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, String, String)> {
+    let implied = added_settings::implied();
+    let [of_base, of_new] = [base, new].map(|result| {
+        let mut all = settings(result);
+        all.entry(DRIVER_ENGINE.to_owned()).or_insert_with(|| "uring".to_owned());
+        for (key, value) in &implied {
+            all.entry(key.clone()).or_insert_with(|| shown(value));
+        }
+        all
+    });
+    let of_cell = |shared: &BTreeMap<String, String>, cell: &Cell| {
+        let mut all = shared.clone();
+        all.extend(cell.own_load());
+        all
+    };
+    let mut found = Vec::from_iter(new.cells.iter().filter_map(|cell| {
+        let twin = base.cells.iter().find(|twin| are_twins(twin, cell))?;
+        Some(differing(&of_cell(&of_base, twin), &of_cell(&of_new, cell)))
+    }));
+    if found.is_empty() {
+        found.push(differing(&of_base, &of_new));
+    }
+    found.into_iter().flatten().collect()
 }
 
 /// The factors that identify `cell` across runs. A rate that is a share of the saturation resolves

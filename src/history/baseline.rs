@@ -122,6 +122,11 @@ impl<'a> Baseline<'a> {
         (self.freedom > 0.0).then(|| self.variance.sqrt())
     }
 
+    /// Whether the runs say at least as much about the noise as [`Rules::assumed_noise`] does.
+    pub(super) fn knows_noise(&self) -> bool {
+        self.freedom >= ASSUMED_FREEDOM
+    }
+
     /// The upper end of the level's 95 % confidence interval, from order statistics. `None` if there
     /// are too few runs to have one.
     pub(super) fn upper_bound(&self) -> Option<f64> {

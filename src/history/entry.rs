@@ -177,6 +177,7 @@ fn rounded(value: f64) -> f64 {
 
 fn settings(result: &RunResult, cell: &Cell) -> String {
     let mut settings = comparable::settings(result);
+    settings.extend(cell.own_load());
     let mut factors = serde_json::to_value(comparable::identity(cell)).unwrap_or(Value::Null);
     let omitted = added_settings::at_default(&result.workload, &cell.factors);
     settings.retain(|key, _| !omitted.contains(key));

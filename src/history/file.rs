@@ -10,8 +10,8 @@ use crate::measure::machine;
 use crate::types::cold::ColdSort;
 
 use super::entry::{Entry, HISTORY_VERSION};
-use super::machines;
 use super::run::Run;
+use super::{machines, names};
 
 /// The extension of a history file, which is named after its workload.
 const SUFFIX: &str = "jsonl";
@@ -79,6 +79,7 @@ pub(crate) fn load_runs(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryE
     let (mut runs, complaints) = read(file)?;
     machines::unify(&mut runs);
     runs.cold_sort_by(|a, b| a.entry.started_at.cmp(&b.entry.started_at));
+    names::unify(&mut runs);
     Ok((runs, complaints))
 }
 
@@ -94,6 +95,7 @@ pub(crate) fn runs_before(
     runs.truncate(own.unwrap_or(runs.len()));
     runs.push(run.clone());
     machines::unify(&mut runs);
+    names::unify(&mut runs);
     if let Some(unified) = runs.pop() {
         *run = unified;
     }

@@ -16,7 +16,7 @@ use super::baseline::{Rules, Sample, WINDOW};
 use super::entry::{EntryCell, Figure};
 use super::level::{Assessment, Level};
 use super::run::Run;
-use super::{environment, text};
+use super::{environment, mismatch, text};
 
 /// The significance level of a single run, shared among its figures. A plain choice: the
 /// conventional 1 %.
@@ -40,7 +40,7 @@ pub(crate) struct Options<'a> {
 pub(crate) enum Outcome {
     /// The history has no run of this machine, cluster and settings.
     NotCompared,
-    /// The run's figures are the new level.
+    /// The figures that changed begin a new level.
     Accepted,
     #[serde(untagged)]
     Judged(Decision),
@@ -56,6 +56,9 @@ pub(crate) struct Judgement {
     runs: usize,
     pub(super) figures: Vec<Row>,
     notes: Vec<String>,
+    /// What differs, if the history has runs of the workload but none that is comparable.
+    #[serde(skip)]
+    pub(crate) warning: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -80,6 +83,9 @@ struct Change {
     noise: Option<f64>,
     /// The smallest regression that would fail a single run, a share like the limit.
     detectable: f64,
+    /// Whether the run was accepted as this figure's new level.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    accepted: bool,
 }
 
 /// A figure to judge.
@@ -107,11 +113,13 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     let is_here = |earlier: &Run| {
         earlier.entry.machine == run.entry.machine
             || host(run).is_some() && host(earlier) == host(run)
+            || allows(Kind::Environment)
     };
-    let comparable = Vec::from_iter(history.iter().filter(|earlier| {
-        (is_here(earlier) || allows(Kind::Environment))
-            && earlier.entry.cells.iter().any(is_measured)
-    }));
+    let comparable = Vec::from_iter(
+        history
+            .iter()
+            .filter(|earlier| is_here(earlier) && earlier.entry.cells.iter().any(is_measured)),
+    );
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
     for cell in &run.entry.cells {
         let earlier = Vec::from_iter(comparable.iter().filter_map(|run| {
@@ -151,6 +159,17 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             )
         }));
     }
+    let warning = match history.iter().rfind(|earlier| is_here(earlier)) {
+        _ if !comparable.is_empty() => None,
+        Some(latest) => Some(format!(
+            "this run shares no cell with the history: {}",
+            mismatch::between(latest, run)
+        )),
+        None => history.last().map(|latest| {
+            format!("the history is of other machines or clusters, last of {}", latest.place())
+        }),
+    };
+    notes.extend(warning.clone());
     let decision = match (run.accepted, comparable.is_empty()) {
         (true, _) => Outcome::Accepted,
         (false, true) => Outcome::NotCompared,
@@ -159,7 +178,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         }
     };
     let (limits, workload) = (options.limits, run.entry.workload.clone());
-    Judgement { decision, limits, workload, runs: comparable.len(), figures, notes }
+    Judgement { decision, limits, workload, runs: comparable.len(), figures, notes, warning }
 }
 
 /// The latencies that clients feel, the rate and the costs of outages, as far as `cell` has them.
@@ -225,6 +244,7 @@ fn row(
         runs: assessment.runs,
         noise: assessment.noise,
         detectable: level.detectable(&sample(run, figure)).exp_m1(),
+        accepted: run.accepted && level.is_change(&sample(run, figure)),
     });
     Row {
         judged: Judged { cell: cell.name.clone(), figure: name, limit, decision, reason },
@@ -283,6 +303,9 @@ impl Judgement {
         text.extend(lines(Decision::Pass));
         text.extend(self.noisy_figures());
         text.extend(lines(Decision::NotJudged).chain(lines(Decision::Regression)));
+        if self.decision == Outcome::Accepted && self.runs > 0 {
+            text.push_str(&self.accepted_figures());
+        }
         let judged = gate_text::outcome(self.figures.iter().map(|row| row.judged.decision));
         text.push_str(match self.decision {
             Outcome::NotCompared => "gate: NOT COMPARED, the history has no comparable run\n",
@@ -293,6 +316,14 @@ impl Judgement {
             Outcome::Judged(_) => &judged,
         });
         text
+    }
+
+    fn accepted_figures(&self) -> String {
+        let moved =
+            self.figures.iter().filter(|row| row.change.as_ref().is_some_and(|it| it.accepted));
+        let lines =
+            moved.map(|row| format!("new level    {}: {}\n", row.judged.cell, row.judged.figure));
+        String::from_iter(lines) + "Figures that stayed within their own noise keep their levels.\n"
     }
 
     /// A table of the inconclusive figures, if there are any.

@@ -6,7 +6,10 @@
 //!    of [`Baseline::chance`], adds up as in Page's CUSUM test. They stay out of the baseline until
 //!    the figure has recovered, so that a regression cannot become its own excuse.
 //! 2. The slowdown lasts, whatever the noise. This is also measured from the best level since the
-//!    last accepted run, which catches a creep.
+//!    last accepted change, which catches a creep.
+//!
+//! An accepted run begins a new level only if this figure changed. A level of one run is as uncertain
+//! as that run, so it would hide the next regression of every other figure.
 //!
 //! Thresholds marked as fitted were fitted on the generators of `tests/benchmark.rs`, which checks
 //! them, and on public benchmark histories of hyper, congee and Mozilla's Talos.
@@ -32,6 +35,9 @@ const IMPROVEMENT_EVIDENCE: f64 = SEGMENT_MIN as f64 - 0.5;
 /// Fast runs in a row replace a level of fewer runs, if there are at least so many. Derived: six runs
 /// are the fewest that give their median a 95 % confidence interval.
 const OUTNUMBERING_MIN: usize = 6;
+/// An accepted run is a change if it is less likely than this. A plain choice: the conventional 1 %,
+/// which is not shared among the figures because the user has announced a change.
+const ACCEPTED_SIGNIFICANCE: f64 = 0.01;
 
 /// A run against the level.
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +63,7 @@ enum Side {
     Slow,
 }
 
-/// The level with the lowest [`Baseline::upper_bound`] since a run was accepted.
+/// The level with the lowest [`Baseline::upper_bound`] since a change was accepted.
 #[derive(Clone, Copy)]
 struct Best<'a> {
     bound: f64,
@@ -123,10 +129,20 @@ impl<'a> Level<'a> {
         (0..1_000).map(|step| least * 1.01_f64.powi(step)).find(fails).unwrap_or(f64::INFINITY)
     }
 
+    /// Whether accepting `sample` begins a new level: it fails, or neither noise nor spikes explain it.
+    pub(super) fn is_change(&self, sample: &Sample<'_>) -> bool {
+        let side = self.side(sample);
+        let carried = if side == Side::Slow { self.evidence } else { 0.0 };
+        self.assess(sample).is_none_or(|it| it.decision == Decision::Regression)
+            || (side != Side::Within && !self.baseline.knows_noise())
+            || carried + self.evidence_of(sample) > -ACCEPTED_SIGNIFICANCE.ln()
+    }
+
     pub(super) fn add(&mut self, sample: Sample<'a>, is_accepted: bool) {
-        let Some(assessment) = self.assess(&sample).filter(|_| !is_accepted) else {
+        let Some(assessment) = self.assess(&sample) else { return self.accept(sample) };
+        if is_accepted && self.is_change(&sample) {
             return self.accept(sample);
-        };
+        }
         let side = self.side(&sample);
         if side != Side::Slow && self.evidence > 0.0 {
             let kept = if self.is_established() { KEPT_SHARE } else { 0.0 };

@@ -15,6 +15,8 @@ pub mod file;
 pub(crate) mod gate;
 mod level;
 mod machines;
+mod mismatch;
+mod names;
 mod noise;
 pub mod page;
 pub(crate) mod run;

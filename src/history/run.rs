@@ -6,10 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::compare::blocks::complete_repeats;
 use crate::compare::cluster::Cluster;
+use crate::compare::comparable;
 use crate::measure::machine::{self, Facts};
 use crate::results::schema::RunResult;
 
 use super::entry::{Entry, EntryError};
+use super::machines::digest;
 
 /// Lines of earlier releases lack some or all of the fields after `entry`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -23,14 +25,24 @@ pub(crate) struct Run {
     /// The fewest repeats behind an interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<usize>,
-    /// Whether the user accepted its figures as the new level.
+    /// The settings behind the cells' digests. They serve only to name a difference.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) workload_settings: BTreeMap<String, String>,
+    /// Whether the user accepted the changes of its figures.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) accepted: bool,
 }
 
 impl From<Entry> for Run {
     fn from(entry: Entry) -> Run {
-        Run { entry, machine_facts: Facts::new(), cluster: None, repeats: None, accepted: false }
+        Run {
+            entry,
+            machine_facts: Facts::new(),
+            cluster: None,
+            repeats: None,
+            workload_settings: BTreeMap::new(),
+            accepted: false,
+        }
     }
 }
 
@@ -41,6 +53,7 @@ impl Run {
             machine_facts: machine::recorded(&result.environment),
             cluster: Some(Cluster::of(result)),
             repeats: repeats.filter(|count| *count > 1).min(),
+            workload_settings: workload_settings(result),
             ..Entry::new(result, commit)?.into()
         })
     }
@@ -51,7 +64,8 @@ impl Run {
         joined.repeats = runs.iter().filter_map(|run| run.repeats).min();
         workload.clone_into(&mut joined.entry.workload);
         joined.entry.cells.clear();
-        for Run { entry, .. } in runs {
+        for Run { entry, workload_settings, .. } in runs {
+            joined.workload_settings.retain(|key, value| workload_settings.get(key) == Some(value));
             for mut cell in entry.cells {
                 cell.name = format!("{}: {}", entry.workload, cell.name);
                 joined.entry.cells.push(cell);
@@ -67,6 +81,19 @@ impl Run {
             None => self.entry.machine_name.clone(),
         }
     }
+}
+
+/// A history is often published, so paths, URLs and lists of properties are stored as digests.
+fn workload_settings(result: &RunResult) -> BTreeMap<String, String> {
+    let mut settings = comparable::settings(result);
+    let matrix = result.workload.matrix.iter();
+    settings.extend(matrix.map(|(key, values)| (format!("matrix.{key}"), values.to_string())));
+    for (key, value) in &mut settings {
+        if value.contains(['/', '=']) {
+            *value = digest(&BTreeMap::from([(key.clone(), value.clone())]));
+        }
+    }
+    settings
 }
 
 /// An unknown cluster matches any.

@@ -15,6 +15,7 @@ pub mod clocks;
 pub mod curve;
 pub mod described;
 pub mod devices;
+mod editions;
 pub mod folder;
 pub mod group;
 pub mod isr;

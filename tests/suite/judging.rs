@@ -360,3 +360,46 @@ fn a_slower_controller_fails_both_gates_by_name_and_is_followed_and_exported() {
         assert!(text.contains(&format!("REGRESSION   acks=1 page-cache: {figure}")), "{text}");
     }
 }
+
+#[test]
+fn ci_replication_is_judged_against_each_release_at_that_release_s_rate() {
+    let files = Files::new();
+    let run = |workload: &str, out: &str| {
+        let (data, out) = (env!("CARGO_TARGET_TMPDIR"), files.path(out));
+        let small =
+            ["--set=acks=1", "--set=durability=page-cache", "--set=repeats=1", "--no-floors"];
+        status(&[&["run", workload, "--data", data, "--out", &out][..], &small[..]].concat(), 0);
+        let stored = fs::read_dir(format!("{out}/ci-replication")).unwrap().next().unwrap();
+        stored.unwrap().path().to_str().unwrap().to_owned()
+    };
+    let json = |arguments: &[&str]| -> Value {
+        let output = ackmark(&[arguments, &["--json", "--allow=debug-build"]].concat());
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
+    };
+    let new = run("ci-replication", "new");
+    for (release, cell) in
+        [("5c88aec4", "acks=1 page-cache 2000/s"), ("e33e8d28", "acks=1 page-cache")]
+    {
+        let texts =
+            fs::File::open(format!("fixtures/releases/{release}/workloads.json.gz")).unwrap();
+        let texts: Value = serde_json::from_reader(flate2::read::GzDecoder::new(texts)).unwrap();
+        fs::write(files.path("old.toml"), texts["ci-replication"].as_str().unwrap()).unwrap();
+        let (old, history) = (run(&files.path("old.toml"), release), files.path(release));
+        json(&["gate", &old, "--history", &history, "--record"]);
+        for gate in [
+            &["gate", &new, "--baseline", &old][..],
+            &["gate", &new, "--history", &history, "--allow=workload"],
+            &["gate", &new, "--history", &history, "--record"],
+        ] {
+            let judgement = json(gate);
+            let figures = judgement["figures"].as_array().unwrap();
+            assert!(
+                figures.len() > 1 && figures.iter().all(|it| it["cell"] == cell),
+                "{judgement}"
+            );
+        }
+        let trends = json(&["trend", "--history", &history]);
+        let continued = trends.as_array().unwrap().iter().find(|it| it["points"].get(1).is_some());
+        assert_eq!(continued.unwrap()["cell"], cell, "{release}");
+    }
+}

@@ -21,7 +21,7 @@ pub struct Arguments {
     /// Add the result to the history, as `trend` does; a regression does not become the baseline
     #[arg(long)]
     record: bool,
-    /// Record the result as the new baseline, and pass
+    /// Record the result as the baseline of the figures that changed, and pass
     #[arg(long)]
     accept: bool,
     /// Commit to record; by default the one checked out in the current directory
@@ -56,6 +56,12 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
         allow: &common.allow,
     };
     let judgement = gate::judge(&earlier, &run, &options);
+    // The text has the warning already.
+    if common.json
+        && let Some(warning) = &judgement.warning
+    {
+        say(&format!("ackmark: warning: {warning}"));
+    }
     if records {
         file::append_run(folder, run).map_err(|error| Failure::failed(&error))?;
     }

@@ -19,10 +19,12 @@ pub(crate) enum InputError {
 }
 
 /// A workload's TOML, not yet validated.
+#[derive(Clone)]
 pub(crate) struct Input {
     file: PathBuf,
     text: String,
     notes: Vec<String>,
+    shipped: Option<Shipped>,
 }
 
 impl Input {
@@ -31,7 +33,7 @@ impl Input {
         if let Some(foreign) = name.to_str().and_then(|name| name.strip_prefix(omb::PREFIX)) {
             let file = files::expand_home(foreign);
             let (text, notes) = omb::as_toml(&file)?;
-            return Ok(Input { file, text, notes });
+            return Ok(Input { file, text, notes, shipped: None });
         }
         let absent = [ErrorKind::NotFound, ErrorKind::IsADirectory, ErrorKind::NotADirectory];
         match read::text_of(name) {
@@ -42,13 +44,22 @@ impl Input {
             {
                 Input::shipped(&name.to_string_lossy())
             }
-            text => Ok(Input { file: name.to_owned(), text: text?, notes: Vec::new() }),
+            text => {
+                let text = text?;
+                let shipped = Shipped::of_file(&text);
+                Ok(Input { file: name.to_owned(), text, notes: Vec::new(), shipped })
+            }
         }
     }
 
     pub(crate) fn shipped(name: &str) -> Result<Input, InputError> {
         let shipped = Shipped::find(name).ok_or_else(|| InputError::Unknown(name.into()))?;
-        Ok(Input { file: name.into(), text: shipped.text.to_owned(), notes: Vec::new() })
+        Ok(Input {
+            file: name.into(),
+            text: shipped.text.to_owned(),
+            notes: Vec::new(),
+            shipped: Some(shipped),
+        })
     }
 
     /// The workload with `overrides` applied in order, and TOML that means the same.
@@ -60,6 +71,25 @@ impl Input {
         };
         workload.notes.extend(self.notes);
         Ok((workload, text))
+    }
+
+    /// The workload and then its earlier editions, each with `overrides`. An override of the rate
+    /// leaves only the first, because the rate tells their cells apart.
+    pub(crate) fn editions(self, overrides: &[Override]) -> Result<Vec<Workload>, InputError> {
+        let mut editions = vec![self.clone().read(overrides)?.0];
+        for mut keys in self.shipped.into_iter().flat_map(Shipped::earlier_editions) {
+            keys.extend_from_slice(overrides);
+            match self.overridden(&keys, None) {
+                Ok((earlier, _)) if earlier.matrix.pacings == editions[0].matrix.pacings => {}
+                Ok((earlier, _)) => editions.push(earlier),
+                Err(error) => {
+                    editions[0]
+                        .notes
+                        .push(format!("an earlier release's cells are left out: {error}"));
+                }
+            }
+        }
+        Ok(editions)
     }
 
     /// The file's `own_error` has a line and a column, so it is reported if it persists.
@@ -110,8 +140,12 @@ mod tests {
 
     fn read(text: &str, overrides: &str) -> Result<Workload, String> {
         let overrides = Vec::from_iter(overrides.split_whitespace().map(|it| it.parse().unwrap()));
-        let input =
-            Input { file: "w".into(), text: format!("name = 'w'\n{text}"), notes: Vec::new() };
+        let input = Input {
+            file: "w".into(),
+            text: format!("name = 'w'\n{text}"),
+            notes: Vec::new(),
+            shipped: None,
+        };
         input.read(&overrides).map(|(workload, _)| workload).map_err(|error| error.to_string())
     }
 
@@ -152,6 +186,22 @@ mod tests {
         ] {
             let message = read(FAULT, set).unwrap_err();
             assert!(message.starts_with(&format!("w --set {set}: {problem}")), "{message}");
+        }
+    }
+
+    #[test]
+    fn an_earlier_edition_takes_the_overrides_that_leave_it_distinct_and_valid() {
+        for name in ["ci-replication", "fixtures/workloads/ci-replication.toml"] {
+            let cells_and_notes = |set: &str| {
+                let editions =
+                    Input::open(name.as_ref()).unwrap().editions(&[set.parse().unwrap()]);
+                Vec::from_iter(
+                    editions.unwrap().iter().map(|it| (it.cells().len(), it.notes.len())),
+                )
+            };
+            assert_eq!(cells_and_notes("acks=1"), [(3, 0), (3, 0)]);
+            assert_eq!(cells_and_notes("rate=100/s"), [(6, 0)]);
+            assert_eq!(cells_and_notes("fault.1.for=600ms"), [(6, 1)]);
         }
     }
 

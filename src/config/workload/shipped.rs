@@ -1,7 +1,21 @@
 //! The workloads that `build.rs` embeds in the program.
 
+use super::overrides::Override;
+
 /// Name and file content, sorted by name.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/workloads.rs"));
+
+/// A shipped workload's cells are a released interface, since baselines and histories hold them. Where
+/// releases disagree, these overrides give the earlier edition, which has a rate of its own.
+const EARLIER_EDITIONS: [(&str, &[(&str, &str)]); 1] = [(
+    "ci-replication",
+    &[
+        ("matrix.rate", "2000/s"),
+        ("load.duration", "1500ms"),
+        ("fault.1.every", "508ms"),
+        ("fault.2.every", "508ms"),
+    ],
+)];
 
 /// A workload that runs without a checkout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +39,18 @@ impl Shipped {
             let mut found = Shipped::all().filter(|one| one.name.ends_with(&format!("/{name}")));
             found.next().filter(|_| found.next().is_none())
         })
+    }
+
+    /// The workload whose file in a checkout has exactly this content.
+    pub(super) fn of_file(content: &str) -> Option<Shipped> {
+        Shipped::find(FILES.iter().find(|(_, text)| *text == content)?.0)
+    }
+
+    /// The overrides that turn this workload into each of its earlier editions.
+    pub(super) fn earlier_editions(self) -> impl Iterator<Item = Vec<Override>> {
+        let set = |&(key, value): &(&str, &str)| Override { key: key.into(), value: value.into() };
+        let own = EARLIER_EDITIONS.iter().filter(move |(name, _)| *name == self.name);
+        own.map(move |(_, keys)| keys.iter().map(set).collect())
     }
 
     /// The first sentence of the leading comment.

@@ -147,8 +147,9 @@ fn a_creep_fails_until_it_is_fixed_or_accepted() {
 fn a_familiar_slow_mode_fails_only_if_it_lasts() {
     let mut history = steady(10);
     let early = jobs(&mut history, &[140.0, 100.0, 101.0].repeat(2));
-    assert_eq!(early[..4], [Regression, Pass, Pass, Inconclusive]);
-    assert!(!early[4..].contains(&Regression));
+    // The second spike counts as noise, so that a run at the level passes only after some more.
+    assert_eq!(early, [Regression, Pass, Pass, Inconclusive, Inconclusive, Inconclusive]);
+    assert_eq!(jobs(&mut history.clone(), &[100.0; 10])[5..], [Pass; 5]);
     assert_eq!(jobs(&mut history.clone(), &[300.0]), [Regression]);
     let lasting = jobs(&mut history, &[140.0; 8]);
     assert_eq!((lasting[0], lasting[7]), (Inconclusive, Regression));
@@ -196,5 +197,63 @@ fn a_noisy_figure_is_listed_with_the_change_that_would_fail_it() {
     for (share, decision) in [(0.95, Inconclusive), (1.01, Regression)] {
         let run = with_p99(21, 1.0 + share * detectable);
         assert_eq!(judged(&history, &run).decision, Outcome::Judged(decision));
+    }
+}
+
+/// The p99 is accepted at three times its level, while the p50 has a usual run, a fast one or a spike.
+#[test]
+fn an_acceptance_changes_no_later_decision_on_another_figure() {
+    let p50_us = |at: usize| match at % 10 {
+        3 => 74.0,
+        7 => 130.0,
+        _ => 100.0 + (at % 3) as f64,
+    };
+    for accepted_at in [43, 47, 49] {
+        let plain = Vec::from_iter((0..accepted_at + 30).map(|at| {
+            let mut run = run(at, p50_us(at) * if at > accepted_at { 1.4 } else { 1.0 });
+            run.entry.cells[0].figures[1].value = if at < accepted_at { 1e6 } else { 3e6 };
+            run
+        }));
+        let mut accepted = plain.clone();
+        accepted[accepted_at].accepted = true;
+        let text = judged(&accepted[..accepted_at], &accepted[accepted_at]).text();
+        let moved = Vec::from_iter(text.lines().filter(|line| line.starts_with("new level")));
+        assert!(moved.len() == 1 && moved[0].ends_with("p99"), "{text}");
+        let later = |runs: &[Run], figure: usize| {
+            let decision =
+                |at: usize| judged(&runs[..at], &runs[at]).figures[figure].judged.decision;
+            Vec::from_iter((accepted_at + 1..runs.len()).map(decision))
+        };
+        assert_eq!(later(&accepted, 0), later(&plain, 0), "{accepted_at}");
+        assert_eq!(later(&accepted, 0).last(), Some(&Regression), "{accepted_at}");
+        assert_eq!(later(&accepted, 1), [Pass; 29], "{accepted_at}");
+    }
+}
+
+#[test]
+fn a_history_without_a_shared_cell_says_what_differs() {
+    let warning = |change: fn(&mut Run)| {
+        let (mut history, mut changed) = (steady(1), run(1, 100.0));
+        history[0].workload_settings.insert("load.linger".to_owned(), "0s".to_owned());
+        changed.entry.cells[0].settings = "other".to_owned();
+        change(&mut changed);
+        let judgement = judged(&history, &changed);
+        assert_eq!(judgement.decision, Outcome::NotCompared);
+        assert!(judgement.text().contains(judgement.warning.as_ref().unwrap()));
+        judgement.warning.unwrap()
+    };
+    for (said, expected) in [
+        (
+            warning(|run| run.workload_settings = [("load.linger".into(), "5ms".into())].into()),
+            "load.linger was 0s and is 5ms",
+        ),
+        (warning(|run| run.entry.cells[0].figures[3].value = 500.0), "was 2000/s and is 500/s"),
+        (warning(|run| run.entry.cells[0].name = "acks=1".to_owned()), "and are acks=1"),
+        (warning(|run| run.entry.machine = "other".to_owned()), "other machines"),
+    ] {
+        assert!(said.contains(expected), "{said}");
+    }
+    for history in [steady(0), steady(1)] {
+        assert_eq!(judged(&history, &run(1, 100.0)).warning, None);
     }
 }

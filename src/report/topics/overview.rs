@@ -41,11 +41,15 @@ pub(crate) fn shape(result: &RunResult) -> String {
         }
         _ => format!("engine {}", engines.join(if engines.len() > 2 { ", " } else { " and " })),
     };
+    let own = result.cells.iter().filter_map(|cell| cell.observation("load.duration"));
+    let mut durations = vec![setting(&workload.load, "duration")];
+    durations.extend(own.map(|duration| duration.asked.clone()));
+    durations.dedup();
     format!(
         "{} cells x {} repeats of {}, RF {}, min ISR {}, {load}, {subject}",
         result.cells.len(),
         setting(&workload.load, "repeats"),
-        setting(&workload.load, "duration"),
+        durations.join(" or "),
         setting(&workload.cluster, "replication_factor"),
         setting(&workload.cluster, "min_isr"),
     )

@@ -1,0 +1,41 @@
+//! Explains why a run shares no cell with the history of its workload.
+
+use super::entry::EntryCell;
+use super::names::without_rate;
+use super::run::Run;
+
+/// Achieved rates within this ratio may come from one setting. It is a plain choice.
+const RATE_RATIO_MAX: f64 = 1.1;
+
+/// What differs between the cells of two runs.
+pub(super) fn between(earlier: &Run, run: &Run) -> String {
+    let changed = Vec::from_iter(earlier.workload_settings.iter().filter_map(|(key, then)| {
+        let now = run.workload_settings.get(key)?;
+        (now != then).then(|| format!("{key} was {then} and is {now}"))
+    }));
+    if !changed.is_empty() {
+        return changed.join("; ");
+    }
+    // The lines of earlier releases have only names, digests and figures.
+    let namesakes = earlier.entry.cells.iter().find_map(|then| {
+        let is_namesake = |now: &&EntryCell| without_rate(&now.name) == without_rate(&then.name);
+        Some((then, run.entry.cells.iter().find(is_namesake)?))
+    });
+    let Some((then, now)) = namesakes else {
+        let [then, now] = [earlier, run].map(|run| {
+            Vec::from_iter(run.entry.cells.iter().map(|cell| cell.name.as_str())).join(", ")
+        });
+        return format!("the cells were {then} and are {now}");
+    };
+    let rates = match rate(then).zip(rate(now)) {
+        Some((then, now)) if then.max(now) > RATE_RATIO_MAX * then.min(now) => {
+            format!(", and its rate was {then:.0}/s and is {now:.0}/s")
+        }
+        _ => String::new(),
+    };
+    format!("{} has other settings{rates}; `ackmark compare` on both results names them", now.name)
+}
+
+fn rate(cell: &EntryCell) -> Option<f64> {
+    cell.figures.iter().find(|figure| figure.name == "rate").map(|figure| figure.value)
+}
