@@ -46,8 +46,6 @@ MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka
 CALIBRATE = scripts/calibrate/calibrate.py --ackmark $(ACKMARK) --data "$(DATA)" --seed $(SEED) --parts
 # Read by src/main.rs. Sources unpacked inside another repository must not take its commit.
 STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
-# Test filters for the modules with uncommitted changes. Without any, all unit tests run.
-CHANGED_MODULES = $(shell git status --porcelain -- src | sed -nE 's|.* src/([a-z_]+)/.*|\1::|p' | sort -u)
 
 .DEFAULT_GOAL := help
 
@@ -68,17 +66,13 @@ quick: build
 build:
 	$(STAMP) $(CARGO) build --release
 
-# check format, module rules and the changed modules' unit tests, before each commit
-test-quick:
+# check the format, and run all unit tests with fewer seeds and a few clusters, before each commit
+test-quick: check-sources
 	$(CARGO) fmt --check
-	@# These tests use only std, so they need not wait for the library.
-	mkdir -p target
-	rustc --edition 2024 --test tests/suite/architecture.rs -o target/architecture
-	target/architecture --quiet
-	$(CARGO) test --lib -- --quiet $(CHANGED_MODULES)
+	CARGO="$(CARGO)" scripts/test.sh --quick
 
 # run all tests and list the skipped ones; EXPECTED_SKIPS=FILE fails on a skip that FILE does not list
-test:
+test: check-sources
 	CARGO="$(CARGO)" scripts/test.sh
 
 # list the targets
@@ -211,7 +205,7 @@ soak-driver: build
 	scripts/soak_driver.py --ackmark $(ACKMARK) --data "$(DATA)"
 
 ## Lints and packaging
-.PHONY: check fix lint-scripts compat check-features deploy-check dist install-check clean
+.PHONY: check check-sources fix lint-scripts compat check-features deploy-check dist install-check clean
 
 # check format, lints and documentation; changes nothing
 check:
@@ -219,6 +213,17 @@ check:
 	$(CARGO) clippy --all-targets -- -D warnings
 	$(CARGO) clippy --test report_check -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --no-deps --document-private-items
+
+# check module rules, citations and the size of the published results, in seconds
+check-sources:
+	@# These tests use only std, so they need not wait for the library.
+	mkdir -p target
+	for test in architecture citations; do \
+		rustc --edition 2024 --test tests/suite/$$test.rs -o target/$$test && target/$$test --quiet || exit; \
+	done
+	@# Without Python 3.11, the suite reports this test as skipped.
+	if python3 -c 'import tomllib' 2>/dev/null; then cd scripts/results && python3 -m unittest \
+		test_results.Results.test_the_published_results_take_less_than_a_megabyte; fi
 
 # format, and apply what clippy can apply
 fix:
@@ -273,7 +278,7 @@ sim: build
 model:
 	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966
 
-# check the log's shared memory for undefined behaviour; needs nightly Rust with Miri
+# check the log's shared memory and the frame readers for undefined behaviour; needs nightly Rust with Miri
 miri:
 	scripts/miri.sh
 

@@ -1,19 +1,32 @@
 #!/usr/bin/env bash
-# Runs all tests, then lists the skipped ones. A test skips by printing a line that starts with
-# SKIPPED. If EXPECTED_SKIPS names a file of regular expressions, a skip that matches none fails.
+# Runs all tests, then lists the slowest, each phase's time and the skips.
+# A test skips by printing a line that starts with SKIPPED.
+# If EXPECTED_SKIPS names a file of regular expressions, a skip that matches none fails.
 # Arguments go to `cargo test`: scripts/test.sh --test suite faults::
+# A first argument --quick runs the unit tests with fewer seeds, and those of tests/suite/quick.txt.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 read -ra cargo <<<"${CARGO:-cargo}"
-skips=$(mktemp)
-trap 'rm -f "$skips"' EXIT
+skips=$(mktemp) times=$(mktemp) phases=$(mktemp)
+trap 'rm -f "$skips" "$times" "$phases"' EXIT
 
-# Removes the captured output of passing tests from the stream and saves the skips in it.
-collect_skips() {
+if [[ ${1-} == --quick ]]; then
+    export TEST_LIST=tests/suite/quick.txt PROPTEST_CASES=${PROPTEST_CASES:-32} STORAGE_SEEDS=${STORAGE_SEEDS:-1}
+    set -- --lib --test suite "${@:2}"
+fi
+
+# Removes the captured output of passing tests from the stream and saves its skips and times.
+collect() {
     local line test='' captured=false
     while IFS= read -r line; do
+        # Cargo writes nothing here until it has built the tests.
+        [[ -s $phases ]] || echo "$SECONDS build" >"$phases"
+        if [[ $line =~ ^test\ ([^ ]+)\ .*\<([0-9.]+)s\>$ ]]; then
+            echo "${BASH_REMATCH[2]} ${BASH_REMATCH[1]}" >>"$times"
+        fi
         case $line in
+        'phase: '*) echo "${line#phase: }" >>"$phases" && continue ;;
         successes:) captured=true ;;
         failures: | 'test result: '*) captured=false ;;
         '---- '*' stdout ----') read -r _ test _ <<<"$line" ;;
@@ -27,7 +40,16 @@ collect_skips() {
 unset RUST_TEST_NOCAPTURE
 status=0
 runner="target.'cfg(all())'.runner = 'scripts/test_runner.sh'"
-"${cargo[@]}" test --config "$runner" --no-fail-fast "$@" -- --show-output | collect_skips || status=$?
+"${cargo[@]}" test --config "$runner" --no-fail-fast "$@" -- --show-output | collect || status=$?
+
+# Prints up to twenty lines of the form "SECONDS NAME".
+show_times() {
+    LC_ALL=C awk 'NR <= 20 { seconds = $1; $1 = ""; printf "%6.0f s %s\n", seconds, $0 }'
+}
+echo "slowest tests:"
+LC_ALL=C sort -rn "$times" | show_times
+echo "phases:"
+echo "$SECONDS in all" | cat "$phases" - | show_times
 
 sort -u -o "$skips" "$skips"
 echo "skipped: $(wc -l <"$skips")"

@@ -1,25 +1,41 @@
 #!/usr/bin/env bash
 # Cargo's runner for scripts/test.sh: test_runner.sh BINARY [ARGUMENT...]
-# Runs the tests of tests/suite side by side, one process each, and any other binary unchanged.
+# Runs the tests of tests/suite side by side, one process each, and any other binary whole.
 # A cluster's ports are free while its nodes restart, so each test gets its own network namespace.
-# From the environment: TEST_JOBS (tests at once).
+# From the environment: TEST_JOBS (tests at once), TEST_LIST (a file that selects among the suite's).
 set -euo pipefail
 
-[[ ${1##*/} == suite-* ]] || exec "$@"
+# Documentation tests are built elsewhere, and take no options.
+[[ $1 == */deps/* ]] || exec "$@"
 
-isolated=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
+if [[ ${1##*/} != suite-* ]]; then
+    binary=${1##*/} status=0
+    # On a stable toolchain, libtest reports times only under RUSTC_BOOTSTRAP.
+    RUSTC_BOOTSTRAP=1 "$@" -Z unstable-options --report-time || status=$?
+    ((SECONDS == 0)) || echo "phase: $SECONDS tests of ${binary%-*}"
+    exit "$status"
+fi
+
+loopback=(sh -c 'ip link set lo up && exec "$@"' sh)
+isolated=(unshare --net "${loopback[@]}")
+if ((EUID != 0)); then
+    # The inner namespace gives up root again, so that the tests that need it still skip.
+    isolated=(unshare --map-root-user --net "${loopback[@]}" unshare "--map-user=$EUID" "--map-group=$(id -g)")
+fi
 jobs=${TEST_JOBS:-$(($(nproc) / 2 + 2))}
 # Several processes must not rewrite one file of expectations.
 if ((jobs == 1)) || [[ -n ${UPDATE_EXPECT:-} ]]; then
-    exec "$@" --test-threads=1
+    jobs=1 isolated=(env)
 elif ! "${isolated[@]}" true 2>/dev/null; then
-    echo "cannot create a network namespace (needs root and ip): running one test at a time" >&2
-    exec "$@" --test-threads=1
+    echo "cannot create a network namespace (needs ip, and root or user namespaces): running one test at a time" >&2
+    jobs=1 isolated=(env)
 fi
 
 export suite=$1 logs
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
+
+patterns() { sed -E '/^(#|$)/d' "$1"; }
 
 # run_one [PREFIX...] TEST: leaves its output in TEST.ok or TEST.FAILED.
 run_one() {
@@ -27,12 +43,20 @@ run_one() {
     "${@:1:$#-1}" "$suite" --exact "$test" --show-output >"$logs/$test" 2>&1 </dev/null ||
         outcome=FAILED
     mv "$logs/$test" "$logs/$test.$outcome"
-    echo "test $test ... $outcome ($((SECONDS - start)) s)"
+    echo "test $test ... $outcome <$((SECONDS - start))s>"
 }
 export -f run_one
 
-"$@" --list | sed -n 's/: test$//p' >"$logs/all"
-alone=$(sed -E '/^(#|$)/d' tests/suite/alone.txt)
+selected=.
+if [[ -n ${TEST_LIST:-} ]]; then
+    selected=$(patterns "$TEST_LIST") known=$("$suite" --list)
+    while IFS= read -r pattern; do
+        grep -Eq -e "$pattern" <<<"$known" || { echo "$TEST_LIST: $pattern matches no test" >&2 && exit 1; }
+    done <<<"$selected"
+fi
+"$@" --list | sed -n 's/: test$//p' >"$logs/listed"
+grep -E -e "$selected" "$logs/listed" >"$logs/all" || (($? == 1))
+alone=$(patterns tests/suite/alone.txt)
 grep -Ev -e "$alone" "$logs/all" >"$logs/shared" || (($? == 1))
 grep -E -e "$alone" "$logs/all" >"$logs/alone" || (($? == 1))
 shopt -s nullglob
@@ -40,9 +64,12 @@ shopt -s nullglob
 echo "running $(wc -l <"$logs/shared") tests, $jobs at a time"
 xargs --no-run-if-empty --max-args=1 --max-procs="$jobs" \
     bash -c 'run_one "$@"' bash "${isolated[@]}" <"$logs/shared"
+shared_s=$SECONDS
+echo "phase: $shared_s suite, $jobs at a time"
 
 echo "running $(wc -l <"$logs/alone") tests alone"
 while IFS= read -r test; do run_one "$test"; done <"$logs/alone"
+echo "phase: $((SECONDS - shared_s)) suite, alone"
 
 # In libtest's format, from which scripts/test.sh collects the skips.
 passed=("$logs"/*.ok) failed=("$logs"/*.FAILED)

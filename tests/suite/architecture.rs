@@ -1,5 +1,4 @@
-//! The rooms keep their walls: who may import whom, where `unsafe` may stand, who may end the
-//! process.
+//! Checks module dependencies, and which files may use `unsafe` or end the process.
 
 use std::path::{Path, PathBuf};
 

@@ -12,6 +12,10 @@ const CLUSTER: &str = "[cluster]\nsegment_bytes = \"2MiB\"\nsession_timeout = \"
                        heartbeat_interval = \"100ms\"\nreplica_fetch_backoff = \"50ms\"\n\
                        replica_lag_time_max = \"1s\"\n";
 
+/// For tests in which no session has to expire: a busy machine fences nobody.
+const PATIENT_CLUSTER: &str = "[cluster]\nsegment_bytes = \"2MiB\"\nsession_timeout = \"9s\"\n\
+                               heartbeat_interval = \"100ms\"\nreplica_fetch_backoff = \"50ms\"\n";
+
 pub(super) struct Ended {
     /// Kept until the result was read.
     folder: tempfile::TempDir,
@@ -287,7 +291,9 @@ fn a_lost_page_cache_costs_the_page_cache_mode_what_it_acknowledged() {
 /// Through whichever broker is asked to the controller, and back by any.
 #[test]
 fn settings_change_under_load_and_are_changed_back() {
-    let ended = run("[load]\nwarmup = \"100ms\"\nduration = \"3s\"\nrepeats = 1\n\
+    let ended = run_on(
+        PATIENT_CLUSTER,
+        "[load]\nwarmup = \"100ms\"\nduration = \"3s\"\nrepeats = 1\n\
                      request_timeout = \"1s\"\n[matrix]\nrate = [\"500/s\"]\n\
                      durability = [\"direct-dsync\"]\n\
                      [[fault]]\nkind = \"elr-level\"\nto = 0\ntarget = \"leader\"\nat = \"300ms\"\n\
@@ -295,7 +301,8 @@ fn settings_change_under_load_and_are_changed_back() {
                      [[fault]]\nkind = \"min-isr\"\nto = 1\ntarget = \"follower\"\nat = \"1200ms\"\n\
                      for = \"500ms\"\n\
                      [[fault]]\nkind = \"elr-level\"\nto = 1\ntarget = \"broker-2\"\nat = \"2s\"\n\
-                     for = \"500ms\"\n");
+                     for = \"500ms\"\n",
+    );
     let result = ended.result();
     let events = events(&result, &[("elr-level", 300), ("min-isr", 1_200), ("elr-level", 2_000)]);
     let expected = [

@@ -1,7 +1,7 @@
 //! Tiny versions of the experiments on the high watermark's gate, on real child processes: what
 //! `isr-gate` and `heartbeat-partition` show at length must hold in every change. No absolute time.
 
-use ackmark::measure::isr::{IsrChange, IsrEventKind, IsrOutcome};
+use ackmark::measure::isr::{IsrChange, IsrEventKind, IsrOutcome, StallReason};
 use ackmark::results::isr::Isr;
 use ackmark::results::schema::{Cell, RunResult};
 
@@ -64,7 +64,14 @@ fn the_gate_holds_the_high_watermark_until_the_controller_has_committed_the_retu
     assert!(stalls_under_min_isr(isr) > 0, "{isr:#?}");
     let commits = isr.around_stalls.iter().find(|around| around.latency == "committed");
     let commits = commits.expect("records were committed");
-    assert!(commits.met.max_ns > commits.outside.max_ns, "stalls are the longest waits");
+    assert!(commits.met.count > 0, "no record met a stall: {isr:#?}");
+    let spans_a_return = |kind: &IsrEventKind| match kind {
+        IsrEventKind::Stall { reason: StallReason::UnderMinIsr, since_ns, until_ns, .. } => {
+            waited.iter().any(|(committed, _)| (since_ns..=until_ns).contains(&committed))
+        }
+        _ => false,
+    };
+    assert!(isr.events.iter().any(|event| spans_a_return(&event.event.kind)), "{isr:#?}");
 
     let (_, isr) = cell(&result, "legacy");
     let ran_on = returns(isr);

@@ -507,9 +507,10 @@ fn the_terminal_is_given_back_however_a_run_ends() {
         assert!(!during.contains("records/s"), "the report is no part of the view");
         assert!(after.contains(status), "{status}: {after}");
         assert!(after.contains("same modes"), "{status}: {after}");
-        assert_eq!(after.contains("ackmark report out/t/"), after.contains("records/s"), "{after}");
         assert!(!after.contains("peak memory"), "a terminal gets the brief report: {after}");
         let is_orderly = matches!(status, "status 0") || after.contains("PARTIAL");
-        assert_eq!(is_orderly, after.contains("stored in out/t/"), "{status}: {after}");
+        for text in ["records/s", "ackmark report out/t/", "stored in out/t/"] {
+            assert_eq!(after.contains(text), is_orderly, "{text}, {status}: {after}");
+        }
     }
 }

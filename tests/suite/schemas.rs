@@ -162,12 +162,16 @@ fn every_shell_completes_every_command() {
 
 #[test]
 fn the_version_names_the_commit() {
-    let head = Command::new("git").args(["rev-parse", "--short=12", "HEAD"]).output();
-    let head = head.ok().filter(|output| output.status.success());
-    let commit = head.map_or("unknown".to_owned(), |output| {
-        String::from_utf8_lossy(&output.stdout).trim().to_owned()
-    });
-    let version = ackmark(&["--version"]);
-    let expected = format!("ackmark {} ({commit}", env!("CARGO_PKG_VERSION"));
-    assert!(version.starts_with(&expected), "{version} is not {expected})");
+    // The program was linked at the library's commit or at a later one, and HEAD may have moved since.
+    let library = env!("ACKMARK_COMMIT").trim_end_matches("-dirty");
+    let reflog = std::fs::read(std::path::Path::new("src").join(env!("ACKMARK_REFLOG"))).unwrap();
+    let reflog = String::from_utf8_lossy(&reflog);
+    let heads = reflog.lines().filter_map(|entry| entry.split(' ').nth(1)?.get(..12));
+    let commits = Vec::from_iter(heads.skip_while(|head| *head != library).chain([library]));
+    let version = ackmark(&["--version"]).replace("-dirty", "");
+    let line = |commit: &&str| format!("ackmark {} ({commit})\n", env!("CARGO_PKG_VERSION"));
+    assert!(
+        commits.iter().any(|commit| version == line(commit)),
+        "{version} is of none of {commits:?}"
+    );
 }
