@@ -5,10 +5,9 @@
 # From the environment: TEST_JOBS (tests at once), TEST_LIST (a file that selects among the suite's).
 set -euo pipefail
 
-# Documentation tests are built elsewhere, and take no options.
-[[ $1 == */deps/* ]] || exec "$@"
-
 if [[ ${1##*/} != suite-* ]]; then
+    # Documentation tests are built elsewhere, and take no options.
+    [[ $1 == */deps/* ]] || exec "$@"
     binary=${1##*/} status=0
     # On a stable toolchain, libtest reports times only under RUSTC_BOOTSTRAP.
     RUSTC_BOOTSTRAP=1 "$@" -Z unstable-options --report-time || status=$?
