@@ -3,14 +3,24 @@
 
 use std::collections::BTreeMap;
 
+use super::entry::EntryCell;
 use super::run::Run;
 
-/// Gives each cell the name that it has in the last of `runs` that measured it.
+/// Gives each cell the name that it has in the last of `runs` that measured it. It keeps its rate if
+/// that alone told it from another cell of some run.
 pub(super) fn unify(runs: &mut [Run]) {
-    let mut latest = BTreeMap::new();
-    for cell in runs.iter_mut().rev().flat_map(|run| &mut run.entry.cells) {
-        let series = (without_rate(&cell.name).to_owned(), cell.settings.clone());
-        let name = latest.entry(series).or_insert_with(|| cell.name.clone());
+    let series = |cell: &EntryCell| (without_rate(&cell.name).to_owned(), cell.settings.clone());
+    let mut names: BTreeMap<(String, String), String> = BTreeMap::new();
+    for cells in runs.iter().rev().map(|run| &run.entry.cells) {
+        for cell in cells {
+            let name = names.entry(series(cell)).or_insert_with(|| cell.name.clone());
+            if *name != cell.name && cells.iter().any(|other| other.name == *name) {
+                name.clone_from(&cell.name);
+            }
+        }
+    }
+    for cell in runs.iter_mut().flat_map(|run| &mut run.entry.cells) {
+        let name = &names[&series(cell)];
         cell.name.clone_from(name);
     }
 }
