@@ -45,9 +45,13 @@ pub(super) const MOVE_CANCELLED: &str = "reassignments cancelled";
 pub(super) const LASTING_FULL_DISK: &str = "partitions live beside a full disk";
 pub(super) const LASTING_SLOW_SYNCS: &str = "partitions live beside slow syncs";
 pub(super) const LASTING_DELETIONS: &str = "partitions live under constant deletions";
+pub(super) const FULL_BESIDE_FULL: &str = "full leaders of full followers";
+pub(super) const FULL_BESIDE_SILENT: &str = "full leaders of silent followers";
 pub(super) const CONTROLLERS_RESTORED: &str = "controllers restored from a backup";
 
-pub(super) const OF_STORAGE: [&str; 23] = [
+pub(super) const OF_STORAGE: [&str; 25] = [
+    FULL_BESIDE_FULL,
+    FULL_BESIDE_SILENT,
     LASTING_FULL_DISK,
     LASTING_SLOW_SYNCS,
     LASTING_DELETIONS,

@@ -16,7 +16,7 @@ use crate::sim::scenarios;
 use crate::types::{Acks, BrokerId, Offset, TopicPartition};
 
 /// Each partition gets a record this often. Derived: it exceeds two round trips on a calm network.
-const TICK: Duration = Duration::from_millis(30);
+pub(super) const TICK: Duration = Duration::from_millis(30);
 /// Derived: 12 s exceed the longest pause between handovers that the earlier faults can build up.
 const TICKS_MAX: usize = 400;
 /// The delay that slow syncs add to a write or a task. Derived: the log start moves at least once
@@ -90,7 +90,7 @@ impl World<'_> {
         replicas.map(|(machine, _)| machine.high_watermark()).max().unwrap_or(Offset::ZERO)
     }
 
-    fn require_writes(&mut self, live: &[TopicPartition]) -> Outcome {
+    pub(super) fn require_writes(&mut self, live: &[TopicPartition]) -> Outcome {
         let goal = |&id| {
             let end = self.cluster.leader_end(id).unwrap_or_else(|| self.high_watermark(id));
             (id, end.plus(RECORDS))

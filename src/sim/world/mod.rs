@@ -15,6 +15,7 @@ mod recovery;
 mod replacements;
 mod restore;
 mod store;
+mod two_faults;
 
 use std::time::Duration;
 
@@ -167,7 +168,11 @@ impl<'t> World<'t> {
             self.stay_live()?;
         }
         self.heal()?;
-        self.write_everywhere()
+        self.write_everywhere()?;
+        if self.random.faults.chance(500) {
+            self.survive_two_faults()?;
+        }
+        Ok(())
     }
 
     /// Runs until `is_done` holds. Exceeding `limit` violates the invariant `what`.
