@@ -12,9 +12,9 @@ use super::error::HostError;
 use super::message::{Message, Part, PartitionResponse, ShardId, ToController};
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
-use crate::protocol::broker::{DamagedLogs, Unable, UnwritableLogs};
+use crate::protocol::broker::{DamagedLogs, Handovers, UnwritableLogs};
 use crate::protocol::metadata::ClusterMetadata;
-use crate::protocol::partition::DeletedTopics;
+use crate::protocol::partition::{DeletedTopics, IsrProposal};
 use crate::types::Spares;
 use crate::types::striping::thread_of;
 use crate::types::{
@@ -71,6 +71,7 @@ pub struct Shard {
     pub(super) unverified_stop: Option<BrokerEpoch>,
     pub(super) damaged: DamagedLogs,
     pub(super) unwritable: UnwritableLogs,
+    pub(super) handovers: Handovers,
     /// Emptied record lists of sent fetch responses, which reads reuse instead of allocating.
     pub(super) spare_records: Spares<Bytes>,
     pub(super) spare_steps: Spares<HighWatermarkStep>,
@@ -88,6 +89,10 @@ impl Shard {
             client_id: format!("ackmark-broker-{}", config.node_id),
             damaged: DamagedLogs::new(config.node_id),
             unwritable: UnwritableLogs::new(config.node_id),
+            handovers: Handovers::new(
+                config.node_id,
+                config.replica_fetch_wait_max * 2 + config.replica_fetch_backoff,
+            ),
             config,
             metadata: ClusterMetadata::default(),
             deleted_topics: DeletedTopics::default(),
@@ -169,13 +174,10 @@ impl Shard {
         }
     }
 
-    /// A replica takes no records for a reason of this broker's. Asks the controller to move its
-    /// leadership, and to take it out of the ISR.
+    /// Sends the controller a notice about a partition.
     #[cold]
-    pub(super) fn hand_over(&mut self, id: TopicPartition, unable: Unable) {
-        if let Some(notice) = self.unwritable.refused(self.now, &self.metadata, id, unable) {
-            self.post(ShardId::FIRST, Message::ToController(ToController::Propose(id, notice)));
-        }
+    pub(super) fn notify(&mut self, id: TopicPartition, notice: IsrProposal) {
+        self.post(ShardId::FIRST, Message::ToController(ToController::Propose(id, notice)));
     }
 
     /// Ends the broker in a state that only a bug can cause.

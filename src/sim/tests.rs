@@ -95,3 +95,15 @@ fn defect_of_a_follower_that_restarts_for_ever_is_found() {
     let failure = first_failure(stored::Defect::FetchAfterRestart);
     assert_eq!(failure.invariant, "joins_despite_fault", "{}", failure.what);
 }
+
+#[test]
+fn defect_of_a_handover_to_a_silent_or_full_follower_is_found() {
+    let blind = Simulation { defect: Some(stored::Defect::BlindHandover), ..Simulation::STORAGE };
+    let mut failures =
+        (0..300).filter_map(|seed| run(seed, blind, None, &mut Trace::default()).err());
+    let mut missing = vec!["successor_is_alive", "successor_holds_records"];
+    while !missing.is_empty() {
+        let failure = failures.next().unwrap_or_else(|| panic!("no seed breaks {missing:?}"));
+        missing.retain(|invariant| failure.invariant != *invariant);
+    }
+}

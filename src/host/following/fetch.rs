@@ -169,12 +169,12 @@ impl BatchLists {
         };
         // Divergence may restart the log, and a log without files reopens at offset 0.
         if checked.is_ok() && (!self.batches.is_empty() || response.diverging.is_some()) {
-            checked = replica.require_files(cx.shard);
+            checked = replica.require_files(cx);
         }
         if checked.is_ok() {
             // On a full disk only the leader's offsets are taken: retention needs them to free space.
             if !self.batches.is_empty()
-                && let Err(error) = replica.require_space(cx.shard)
+                && let Err(error) = replica.require_space(cx)
             {
                 self.batches.clear();
                 self.spans.clear();

@@ -184,7 +184,7 @@ fn finish_lookup<P: ShardEnv>(
     if let Input::LeaderOffsets { log_start_offset, .. } = input
         && log_start_offset > Offset::ZERO
         && let Some(replica) = replicas.get_mut(lookup.slot)
-        && let Err(error) = replica.require_files(cx.shard)
+        && let Err(error) = replica.require_files(cx)
     {
         input = Input::FetchFailed { request_leader_epoch: lookup.fetch.leader_epoch, error };
     }

@@ -105,12 +105,12 @@ impl<L: Log> Replicas<L> {
         if cx.shard.is_stopping {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let (acks, deadline) = self.completion(cx.shard, part, produce);
+        let (mut acks, deadline) = self.completion(cx.shard, part, produce);
         let replica = self.get_mut(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let admitted = replica.retention.admit(cx.shard.config.log.message_bytes_max);
         if admitted.is_err() && replica.machine.is_leader() {
             // Another broker may have a durability mode that suits the topic.
-            cx.shard.hand_over(replica.id, Unable::Append);
+            replica.seek_successor(cx, Unable::Append);
         }
         let bytes_max = admitted?;
         let header = record::validate_produced(&produce.records, bytes_max)
@@ -118,9 +118,10 @@ impl<L: Log> Replicas<L> {
         let append_started = if produce.wants_stamps { cx.read_clock() } else { cx.shard.now };
         if replica.machine.is_leader() {
             replica.retention.check_timestamps(&header, cx.env)?;
-            replica.require_space(cx.shard)?;
+            replica.require_space(cx)?;
             replica.roll_if_old(append_started);
-            replica.require_files(cx.shard)?;
+            replica.require_files(cx)?;
+            acks = cx.shard.handovers.admit(cx.shard.now, replica.id, acks);
         }
         let sequence = sequence(cx.shard, replica.id.topic, &replica.log, &header);
         let input = Input::Produce {

@@ -2,11 +2,13 @@
 //!
 //! In reading order: `dispatch` (partition requests), `stepping` (steps a state machine and carries
 //! out its outputs), `serving` and `reading` (fetches), `writing` (appends and their completion),
-//! `overview` (totals and timers). Off the request path: `retention`, `by_time`, `followed`, `tally`.
+//! `overview` (totals and timers). Off the request path: `retention`, `by_time`, `followed`, `tally`,
+//! `handover`.
 
 mod by_time;
 mod dispatch;
 mod followed;
+mod handover;
 mod overview;
 mod reading;
 mod retention;

@@ -100,8 +100,11 @@ impl<L: Log> Replicas<L> {
         {
             replica.trace.acknowledged(id, fetch.fetch.acknowledged(), stamps, fetch.received);
         }
+        let (fetcher, received) = (fetch.fetch.fetcher, fetch.received);
+        let seeks_successor = cx.shard.handovers.is_searching(cx.shard.now, replica.id);
         if let Some(session) = fetch.session.filter(|_| fetch.needs_result) {
-            let parked_max = cx.shard.config.replica_lag_time_max / 4;
+            let lag_max = cx.shard.config.replica_lag_time_max;
+            let parked_max = if seeks_successor { Duration::ZERO } else { lag_max / 4 };
             adapt_to_session(&replica.machine, &mut fetch, session.is_repeated, parked_max);
             if session.known != Some(log_offsets(&replica.machine)) {
                 replica.send_offsets_soon(fetch.received);
@@ -114,6 +117,9 @@ impl<L: Log> Replicas<L> {
             self.serving.active.insert(request, read);
         }
         self.step_with(cx, slot, input, &InputData::Nothing);
+        if seeks_successor && let Some(replica) = self.get(slot) {
+            replica.consider_successor(cx.shard, fetcher, received);
+        }
     }
 
     /// An id for a read, in case it needs the disk.

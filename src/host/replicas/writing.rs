@@ -7,7 +7,7 @@ use super::stepping::InputData;
 use super::{OPERATION_BITS, Replica, Replicas, check, object_events};
 use crate::engine::OperationId;
 use crate::host::env::{Log, ShardEnv};
-use crate::host::shard::{Context, Shard};
+use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::protocol::broker::{Unable, VouchedLog};
 use crate::protocol::partition::{BatchSpan, Input};
@@ -15,20 +15,33 @@ use crate::types::{ErrorCode, FollowerStamps, MonotonicTime, Offset, TopicPartit
 
 impl<L: Log> Replica<L> {
     /// Creates the log's files if it has none. If a limit prevents that, only this partition fails.
-    pub(in crate::host) fn require_files(&mut self, shard: &mut Shard) -> Result<(), ErrorCode> {
-        match check(shard, self.log.make_files()) {
+    pub(in crate::host) fn require_files<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+    ) -> Result<(), ErrorCode> {
+        match check(cx.shard, self.log.make_files()) {
             Some(true) => Ok(()),
-            Some(false) | None => self.refuse(shard),
+            Some(false) | None => self.refuse(cx),
         }
     }
 
     /// Checks that the disk takes records.
-    pub(in crate::host) fn require_space(&mut self, shard: &mut Shard) -> Result<(), ErrorCode> {
-        if self.log.has_space() { Ok(()) } else { self.refuse(shard) }
+    pub(in crate::host) fn require_space<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+    ) -> Result<(), ErrorCode> {
+        if self.log.has_space() { Ok(()) } else { self.refuse(cx) }
     }
 
-    fn refuse(&self, shard: &mut Shard) -> Result<(), ErrorCode> {
-        shard.hand_over(self.id, Unable::Append);
+    #[cold]
+    fn refuse<P: ShardEnv>(&self, cx: &mut Context<'_, P>) -> Result<(), ErrorCode> {
+        if self.machine.is_leader() {
+            self.seek_successor(cx, Unable::Append);
+        } else if let Some(notice) =
+            cx.shard.unwritable.refused(cx.shard.now, &cx.shard.metadata, self.id)
+        {
+            cx.shard.notify(self.id, notice);
+        }
         Err(ErrorCode::KafkaStorageError)
     }
 }

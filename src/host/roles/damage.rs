@@ -6,10 +6,11 @@ use std::{fmt, io};
 use bytes::{Bytes, BytesMut};
 
 use crate::host::env::{Log, ShardEnv};
-use crate::host::message::{Message, ShardId, ToController};
 use crate::host::replicas::{Replica, Replicas};
-use crate::host::shard::{Context, Shard};
-use crate::protocol::partition::{IsrProposal, PartitionMetadata};
+use crate::host::shard::Context;
+use crate::protocol::broker::Unable;
+use crate::protocol::controller::Notice;
+use crate::protocol::partition::PartitionMetadata;
 use crate::storage::StorageError;
 use crate::types::{Offset, TopicPartition};
 
@@ -51,28 +52,28 @@ impl<L: Log> Replica<L> {
         if !is_damage {
             return cx.env.log(format_args!("{}: read: {error}", self.log.name()));
         }
-        if !cx.shard.damaged.contains(self.id) {
+        if cx.shard.damaged.found(self.id) {
             cx.env.log(format_args!(
-                "{}: damaged: {error}; another in-sync replica leads if there is one, and this log \
+                "{}: damaged: {error}; a replica with all records leads if there is one, and this log \
                  is rebuilt once min.insync.replicas others, at least 2, are in sync",
                 self.log.name()
             ));
         }
-        if let Some(notice) = cx.shard.damaged.found(cx.io.now(), &cx.shard.metadata, self.id) {
-            send(cx.shard, self.id, notice);
+        self.seek_successor(cx, Unable::Read);
+    }
+}
+
+/// Asks the controller to remove from their ISRs the damaged replicas that can be spared. A leader
+/// has to hand over first.
+pub(super) fn send_notices<P: ShardEnv>(cx: &mut Context<'_, P>, replicas: &Replicas<P::Log>) {
+    for id in cx.shard.damaged.spared(&cx.shard.metadata) {
+        if let Some(leader) = replicas.find(id).filter(|replica| replica.machine.is_leader()) {
+            leader.seek_successor(cx, Unable::Read);
+        } else if let Some(partition) = cx.shard.metadata.partition(id) {
+            let notice = Notice::Damage.at(partition.leader_epoch, partition.partition_epoch);
+            cx.shard.notify(id, notice);
         }
     }
-}
-
-/// Asks the controller to remove from their ISRs the damaged replicas that can be spared.
-pub(super) fn send_notices(shard: &mut Shard) {
-    for (id, notice) in shard.damaged.notices(&shard.metadata) {
-        send(shard, id, notice);
-    }
-}
-
-fn send(shard: &mut Shard, id: TopicPartition, notice: IsrProposal) {
-    shard.post(ShardId::FIRST, Message::ToController(ToController::Propose(id, notice)));
 }
 
 /// The partition and its state, if its log is damaged and is to be deleted now.

@@ -17,7 +17,7 @@ use super::replicas::{Replica, Replicas, check};
 use super::shard::{Context, Shard};
 use super::slots::Slot;
 use super::trace::Trace;
-use crate::protocol::broker::{Unable, lacks_earlier_run, may_take_roles};
+use crate::protocol::broker::{lacks_earlier_run, may_take_roles};
 use crate::protocol::metadata::{ClusterMetadata, Record, Touched};
 use crate::protocol::partition::{
     Input, LeaderEpochs, LogState, Partition, PartitionMetadata, Settings,
@@ -41,6 +41,8 @@ pub(super) struct Roles {
     deleting: Vec<(PartitionId, Slot)>,
     /// Partitions that may need one of these directories, and are opened once it is gone.
     postponed: BTreeSet<TopicPartition>,
+    /// The logs found at the start. One that cannot be opened may have records that no other has.
+    stored: BTreeSet<TopicPartition>,
     /// Partitions that a limit, such as a full disk, has kept from being opened.
     unserved: BTreeSet<TopicPartition>,
     /// The last of those that was tried again.
@@ -94,15 +96,16 @@ impl Roles {
             }
             self.has_roles = true;
             let removals = std::mem::take(&mut self.removals);
-            if let Err(error) = set_unknown_logs_aside(cx, &self.touched, &removals) {
-                return cx.shard.fail(error);
+            match set_unknown_logs_aside(cx, &self.touched, &removals) {
+                Ok(stored) => self.stored = stored,
+                Err(error) => return cx.shard.fail(error),
             }
         }
         if self.has_roles {
             let touched = std::mem::take(&mut self.touched);
+            cx.shard.handovers.follow(&cx.shard.metadata);
             self.take_roles(cx, replicas, touched);
-            damage::send_notices(cx.shard);
-            self.unserved.iter().for_each(|&id| cx.shard.hand_over(id, Unable::Open));
+            damage::send_notices(cx, replicas);
         }
         if cx.shard.is_halted {
             return;
@@ -144,6 +147,8 @@ impl Roles {
         for (id, last) in removed {
             self.unserved.remove(&id);
             cx.shard.unwritable.forget(id);
+            cx.shard.handovers.forget(id);
+            self.stored.remove(&id);
             if let Some(slot) = replicas.slot(id) {
                 drop_replica(cx, replicas, id, last);
                 self.deleting.push((id.partition, slot));
@@ -189,7 +194,13 @@ impl Roles {
         match slot {
             Some(_) => self.unserved.remove(&id),
             None => {
-                cx.shard.hand_over(id, Unable::Open);
+                if !self.stored.contains(&id)
+                    && let Some(partition) = cx.shard.metadata.partition(id)
+                    && let Some(offer) =
+                        cx.shard.handovers.offer_empty(cx.shard.now, (id, partition))
+                {
+                    cx.shard.notify(id, offer);
+                }
                 self.unserved.insert(id)
             }
         };
@@ -216,16 +227,18 @@ fn removed_replica(shard: &Shard, record: &Record) -> Option<TopicPartition> {
 /// its replica's removal. Otherwise a snapshot may have replaced that record, but the controllers
 /// may also have lost their data or been restored from a backup. A backup can also end between a
 /// replica's removal and its return, so a removal counts only if no replica was added after it.
+/// Returns all logs found.
 fn set_unknown_logs_aside<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     touched: &Touched,
     removals: &BTreeMap<TopicPartition, Offset>,
-) -> Result<(), HostError> {
+) -> Result<BTreeSet<TopicPartition>, HostError> {
     let deleted: BTreeSet<TopicId> = touched.removed.iter().map(|(id, _)| id.topic).collect();
     let is_own = |name: &str, id: TopicPartition| {
         super::shard_of(name, id.partition, &cx.shard.config) == cx.shard.id
     };
-    for id in cx.env.stored_logs(&is_own)? {
+    let stored = cx.env.stored_logs(&is_own)?;
+    for &id in &stored {
         let partition = cx.shard.metadata.partition(id);
         let is_assigned =
             partition.is_some_and(|it| it.replicas.contains(&cx.shard.config.node_id));
@@ -234,7 +247,7 @@ fn set_unknown_logs_aside<P: ShardEnv>(
             cx.env.set_stored_log_aside(id)?;
         }
     }
-    Ok(())
+    Ok(stored.into_iter().collect())
 }
 
 /// The partition and its state, if it is this shard's and not assigned to this broker. As in Kafka,

@@ -6,7 +6,8 @@
 //!
 //! A request on a closed connection may still reach the controller, even after its retry was
 //! rejected with INELIGIBLE_REPLICA. That error then does not prove that nothing was applied, so
-//! the proposal is withdrawn instead, which ends its partition epoch.
+//! the proposal is withdrawn instead, which ends its partition epoch. So is a refused handover,
+//! since its leader waits for that epoch to end.
 //!
 //! Source: spec/kip966.md 1.6.
 
@@ -209,7 +210,13 @@ impl IsrProposals {
             if sent.binary_search(&id).is_err() {
                 continue;
             }
-            if self.in_doubt.remove(&id).is_some() && result == Err(ErrorCode::IneligibleReplica) {
+            let doubt = self.in_doubt.remove(&id);
+            let withdraws = if self.queue.get(&id).and_then(Notice::of) == Some(Notice::Handover) {
+                doubt != Some(Doubt::Withdraw) && result != Err(ErrorCode::InvalidUpdateVersion)
+            } else {
+                doubt.is_some() && result == Err(ErrorCode::IneligibleReplica)
+            };
+            if withdraws {
                 self.in_doubt.insert(id, Doubt::Withdraw);
                 continue;
             }

@@ -7,6 +7,7 @@ mod backoff;
 mod clean_shutdown;
 mod damaged_logs;
 mod earlier_run;
+mod handovers;
 mod isr_proposals;
 mod lifecycle;
 mod unwritable_logs;
@@ -20,6 +21,7 @@ pub use clean_shutdown::{
 };
 pub(crate) use damaged_logs::DamagedLogs;
 pub(crate) use earlier_run::{EarlierRun, lacks_earlier_run};
+pub(crate) use handovers::{FollowerReport, Handovers, Unable};
 pub use isr_proposals::{IsrProposals, IsrProposalsInput, IsrProposalsOutput, PartitionAnswer};
 pub use lifecycle::{Lifecycle, LifecycleInput, LifecycleOutput, LifecycleState, may_take_roles};
-pub(crate) use unwritable_logs::{Unable, UnwritableLogs};
+pub(crate) use unwritable_logs::UnwritableLogs;

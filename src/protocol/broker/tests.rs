@@ -360,6 +360,20 @@ fn a_refused_retry_is_withdrawn_because_its_first_copy_may_still_arrive() {
 }
 
 #[test]
+fn a_handover_that_the_controller_refuses_or_does_not_know_is_withdrawn_once() {
+    use crate::protocol::controller::Notice;
+    for error in [ErrorCode::IneligibleReplica, ErrorCode::FencedLeaderEpoch] {
+        let (mut queue, offer) =
+            (queue(), Notice::handover(PartitionEpoch(4), vec![(BrokerId(2), None)]));
+        ask(&mut queue, 1, IsrProposalsInput::Propose(id(0), offer));
+        let out = ask(&mut queue, 2, answer(&[(0, Err(error))]));
+        let [IsrProposalsOutput::Send(request)] = &out[..] else { panic!("{out:?}") };
+        assert_eq!(Notice::of(&request.proposals[0].1), Some(Notice::Withdrawal));
+        assert_eq!(ask(&mut queue, 3, answer(&[(0, Err(error))])), []);
+    }
+}
+
+#[test]
 fn a_second_proposal_of_a_partition_is_not_attempted_and_the_first_is_kept() {
     let mut queue = queue();
     propose(&mut queue, 0, 4);

@@ -1,5 +1,5 @@
-//! Replicas that cannot append, for lack of space or files or because of their broker's settings:
-//! when to ask the controller to do without them.
+//! Followers that cannot append, for lack of space or files: when to ask the controller to do
+//! without them. The response that they refuse shows that their leader is alive and ahead of them.
 //!
 //! Every refusal is an occasion, so a notice that is lost or outdated is repeated. The replica keeps
 //! its log, and rejoins the ISR like any follower once it can append again.
@@ -11,15 +11,6 @@ use crate::protocol::controller::Notice;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::protocol::partition::IsrProposal;
 use crate::types::{BrokerId, MonotonicTime, TopicPartition};
-
-/// What a replica is unable to do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unable {
-    /// It still serves fetches, so followers can join it and then take over.
-    Append,
-    /// It serves nothing.
-    Open,
-}
 
 /// The replicas of one shard that have refused records.
 #[derive(Debug)]
@@ -44,16 +35,11 @@ impl UnwritableLogs {
         now: MonotonicTime,
         metadata: &ClusterMetadata,
         id: TopicPartition,
-        unable: Unable,
     ) -> Option<IsrProposal> {
         let partition =
             metadata.partition(id).filter(|partition| partition.isr.contains(&self.broker))?;
-        let is_useful = if partition.leader == Some(self.broker) {
-            let has_eligible = partition.elr.iter().any(|&member| metadata.is_active(member));
-            partition.isr.len() > 1 || (unable == Unable::Open && has_eligible)
-        } else {
-            Notice::Unwritable.can_spare(metadata, id, self.broker)
-        };
+        let is_useful = partition.leader != Some(self.broker)
+            && Notice::Unwritable.can_spare(metadata, id, self.broker);
         (is_useful && self.logs.entry(id).or_insert(Backoff::NONE).admits(now))
             .then(|| Notice::Unwritable.at(partition.leader_epoch, partition.partition_epoch))
     }

@@ -29,7 +29,7 @@ impl Controller {
     ) -> Result<AlteredPartition, ErrorCode> {
         let partition = find(&self.cluster.metadata, id)?;
         if let Some(notice) = Notice::of(proposal) {
-            return Err(self.cluster.take_notice(sender, id, notice, proposal.partition_epoch));
+            return Err(self.cluster.take_notice(sender, id, notice, proposal));
         }
         check(sender, partition, proposal)?;
         check_members(&self.cluster.metadata, &proposal.isr)?; // 11

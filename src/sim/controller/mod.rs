@@ -315,7 +315,7 @@ impl Controllers {
             for (_, proposal) in &mut request.proposals {
                 // The controller ignores a notice of an earlier epoch.
                 proposal.partition_epoch.0 -=
-                    i32::from(Notice::of(proposal) == Some(Notice::Unwritable));
+                    i32::from(Notice::of(proposal) == Some(Notice::Handover));
             }
         }
         if let Request::RegisterBroker(registration) = &body {

@@ -108,6 +108,10 @@ impl Machine {
         self.shared.is_on_reserve.set(is_on_reserve);
     }
 
+    pub(crate) fn hands_over_blindly(&self) -> bool {
+        self.shared.is_on_reserve.get() && self.shared.defect == Some(Defect::BlindHandover)
+    }
+
     pub(crate) fn earlier_run(&self) -> EarlierRun {
         must(log_manager::earlier_run(self.drive().path(), |line| panic!("{line}")))
     }

@@ -33,6 +33,8 @@ pub(crate) enum Defect {
     TrustedRestore,
     /// A replica that cannot append keeps its leadership.
     NoHandover,
+    /// A full leader offers its partition to any in-sync replica, without hearing from it.
+    BlindHandover,
     /// A follower fetches only once its restart is stored.
     FetchAfterRestart,
 }

@@ -9,6 +9,7 @@
 
 use super::liveness::TICK;
 use super::{Address, Outcome, World, expect};
+use crate::protocol::controller::{AlterPartition, Notice, Request};
 use crate::sim::clients::TOPIC_NAME;
 use crate::sim::options::VOTERS;
 use crate::sim::scenarios;
@@ -82,6 +83,19 @@ impl World<'_> {
         }
     }
 
+    /// The request that a leader sends only as a negative control.
+    fn blind_offer(&self, id: TopicPartition, broker: BrokerId) -> Option<Request> {
+        let machine = self.cluster.brokers[self.cluster.index_of(broker)?].machine.as_ref()?;
+        if !machine.hands_over_blindly() {
+            return None;
+        }
+        let metadata = self.cluster.metadata();
+        let (partition, epoch) = (metadata.partition(id)?, metadata.broker(broker)?.epoch);
+        let &next = partition.isr.iter().find(|&&member| member != broker)?;
+        let proposals = vec![(id, Notice::handover(partition.partition_epoch, vec![(next, None)]))];
+        Some(Request::AlterPartition(AlterPartition { broker, epoch, proposals }))
+    }
+
     /// Sends an `acks=1` record at every tick, and checks each change of leader.
     fn watch_successors(
         &mut self,
@@ -93,6 +107,9 @@ impl World<'_> {
         for _ in 0..ticks {
             let Some(leader) = leader_of(self) else { break };
             self.with_clients(|clients, io, _, _| clients.write(io, id, (Acks::Leader, 1), leader));
+            if let Some(offer) = self.blind_offer(id, leader) {
+                self.administer(offer)?;
+            }
             self.reaches_within(TICK, |world| leader_of(world) != Some(leader))?;
             let Some(next) = leader_of(self).filter(|&next| next != leader) else { continue };
             let [had, has] = [leader, next].map(|broker| {

@@ -10,7 +10,7 @@ use crate::protocol::metadata::{
     ConfigResource, DirectoryId, ELR_FEATURE, METADATA_VERSION_FEATURE, PartitionRegistration,
     Record, topic_config,
 };
-use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 
 const BACK: BrokerId = BrokerId(1);
 /// The epoch that [`registered`] gives broker 1.
@@ -195,13 +195,12 @@ fn send(world: &mut World, sender: i32, notice: Notice) {
 }
 
 #[test]
-fn a_replica_that_cannot_read_its_log_stops_leading_and_leaves_the_isr_if_it_can_be_spared() {
+fn only_a_follower_that_cannot_read_its_log_leaves_the_isr_if_it_can_be_spared() {
     // Min ISR, ISR, sender; then leader, ISR and leader epoch.
     for (min_isr, isr, sender, expected) in [
-        ("2", &[1, 2, 3][..], 2, (3, vec![1, 3], 8)),
+        ("2", &[1, 2, 3][..], 2, (2, vec![1, 2, 3], 7)),
         ("2", &[1, 2, 3], 3, (2, vec![1, 2], 8)),
-        ("3", &[1, 2, 3], 2, (3, vec![1, 2, 3], 8)),
-        ("1", &[1, 2], 2, (1, vec![1, 2], 8)),
+        ("3", &[1, 2, 3], 3, (2, vec![1, 2, 3], 7)),
         ("1", &[1, 2], 1, (2, vec![1, 2], 7)),
         ("1", &[2], 2, (2, vec![2], 7)),
     ] {
@@ -218,15 +217,15 @@ fn a_replica_that_cannot_read_its_log_stops_leading_and_leaves_the_isr_if_it_can
 }
 
 #[test]
-fn a_replica_that_cannot_append_hands_over_and_leaves_the_isr_down_to_min_isr() {
+fn only_a_follower_that_cannot_append_leaves_the_isr_down_to_min_isr() {
     // Min ISR, ISR, ELR, sender; then leader and ISR.
     for (min_isr, isr, elr, sender, expected) in [
-        ("2", &[1, 2, 3][..], &[][..], 2, (3, vec![1, 3])),
-        ("3", &[1, 2, 3], &[], 2, (3, vec![1, 2, 3])),
-        ("1", &[1, 2], &[], 2, (1, vec![1])),
+        ("2", &[1, 2, 3][..], &[][..], 3, (2, vec![1, 2])),
+        ("3", &[1, 2, 3], &[], 3, (2, vec![1, 2, 3])),
+        ("1", &[1, 2], &[], 2, (2, vec![1, 2])),
         ("1", &[1, 2], &[], 1, (2, vec![2])),
         ("1", &[2], &[], 2, (2, vec![2])),
-        ("2", &[2], &[3], 2, (3, vec![3])),
+        ("2", &[2], &[3], 2, (2, vec![2])),
     ] {
         let mut world = world(2, min_isr, &[Given { isr, elr, leader: Some(2), ..LAST }]);
         world.heartbeat(BACK, false, false);
@@ -249,5 +248,22 @@ fn only_the_leaders_withdrawal_raises_the_partition_epoch_and_only_once() {
             *world.partition(0),
             PartitionRegistration { partition_epoch, ..before.clone() }
         );
+    }
+}
+
+#[test]
+fn a_leader_hands_over_only_to_the_in_sync_process_that_it_names_and_stays_in_the_isr() {
+    // Sender, successor and its broker epoch; then the leader.
+    for (sender, successor, named_epoch, leader) in
+        [(2, 3, 103, 3), (2, 3, 7, 2), (2, 1, LAST_EPOCH, 2), (3, 3, 103, 2)]
+    {
+        let mut world = world(2, "1", &[Given { isr: &[2, 3], elr: &[], leader: Some(2), ..LAST }]);
+        world.heartbeat(BACK, false, false);
+        let named = vec![(BrokerId(successor), Some(BrokerEpoch(named_epoch)))];
+        let proposals = vec![(partition_id(0), Notice::handover(PartitionEpoch(20), named))];
+        let (broker, epoch) = (BrokerId(sender), world.epoch(BrokerId(sender)));
+        world.ask(Request::AlterPartition(AlterPartition { broker, epoch, proposals }));
+        assert_eq!(world.partition(0).leader, Some(BrokerId(leader)), "{sender} {successor}");
+        assert_eq!(world.partition(0).isr, brokers(&[2, 3]));
     }
 }
