@@ -34,7 +34,7 @@ pub(crate) fn earlier_run(data_dir: &Path, warn: Warn) -> io::Result<EarlierRun>
             path.display()
         ));
     }
-    Ok(metadata.map_or(EarlierRun::Unknown, |metadata| EarlierRun::ActedOn(metadata.mark())))
+    Ok(metadata.map_or(EarlierRun::Unknown, |metadata| EarlierRun::ActedOn(metadata.lineage())))
 }
 
 impl LogManager {

@@ -54,12 +54,16 @@ fn backed_up(controllers: usize) -> Cluster {
         "topics --create --topic t --replica-assignment 1:2 --config min.insync.replicas=1",
     );
     append(&cluster, "t", "early");
-    with_controllers_down(&mut cluster, |data| {
+    back_up(&mut cluster);
+    cluster
+}
+
+fn back_up(cluster: &mut Cluster) {
+    with_controllers_down(cluster, |data| {
         let copied =
             Command::new("cp").arg("-a").arg(data).arg(data.with_extension("backup")).status();
         assert!(copied.unwrap().success());
     });
-    cluster
 }
 
 fn restore(cluster: &mut Cluster) {
@@ -75,6 +79,19 @@ fn rebuild(cluster: &mut Cluster, copy: &Path) {
         fs::create_dir(data).unwrap();
         fs::copy(copy, data.join(copy.file_name().unwrap())).unwrap();
     });
+}
+
+/// Returns the broker that the controller names if it refuses the copy of broker `id`.
+fn rebuild_from(cluster: &mut Cluster, id: i32) -> Option<i32> {
+    let copy = cluster.data_dir(id).join(COPY);
+    rebuild(cluster, &copy);
+    wait_for("the verdict", || {
+        let log = cluster.controller_log();
+        if log.contains("rebuilt from") {
+            return Some(None);
+        }
+        log.split_once("metadata-copy of broker ")?.1.split_once(' ')?.0.parse().ok().map(Some)
+    })
 }
 
 fn leave_one_copy(cluster: &Cluster) {
@@ -100,15 +117,11 @@ fn brokers_ignore_restored_controllers_until_those_are_rebuilt_from_a_copy() {
         restarted.clone().for_each(|id| cluster.kill_broker(id));
         restore(&mut cluster);
         restarted.for_each(|id| cluster.restart_broker(id));
-        let offset = |id: &i32| {
-            wait_for("the report", || {
-                let log = cluster.said_by_broker(*id);
-                log.split_once("acted on up to offset ")?.1.split_once(':')?.0.parse::<i64>().ok()
-            })
-        };
-        let copy = cluster.data_dir((1..=3).max_by_key(offset).unwrap()).join(COPY);
+        wait("the report", || cluster.said_by_broker(1).contains("does not continue"));
         assert!(produce(cluster.address(1), "t", Acks::Leader, "refused").is_err());
-        rebuild(&mut cluster, &copy);
+        if let Some(named) = rebuild_from(&mut cluster, 1) {
+            assert_eq!(rebuild_from(&mut cluster, named), None);
+        }
         assert_serves(&cluster, "t", &["early"]);
         assert_serves(&cluster, "later", &["late"]);
         assert!((1..=3).all(|id| cluster.is_running(id)));
@@ -157,4 +170,23 @@ fn a_directory_that_cannot_show_the_restore_keeps_what_it_truncates() {
     wait("the copy", || cluster.said_by_broker(2).contains("are kept in"));
     let kept = fs::read_dir(cluster.data_dir(2).join("stray")).unwrap().next().unwrap().unwrap();
     assert_eq!(StoredBatches::open(&kept.path()).unwrap().map(Result::unwrap).count(), 1);
+}
+
+#[test]
+fn the_copy_of_a_broker_that_followed_restored_controllers_is_refused() {
+    let mut cluster = Cluster::start(Shape::plain(DurabilityMode::Fsync));
+    cluster.stop_broker(3);
+    back_up(&mut cluster);
+    administer(&cluster, "topics --create --topic later --replica-assignment 1:2");
+    append(&cluster, "later", "late");
+    restore(&mut cluster);
+    cluster.restart_broker(3);
+    // The restored log outgrows the original.
+    let replicas = ["3"; 30].join(",");
+    let create = ["topics", "--create", "--topic", "other", "--replica-assignment", &replicas];
+    wait_for("the topic", || try_command_json(cluster.address(3), &create));
+    let named = rebuild_from(&mut cluster, 3).expect("a refusal");
+    assert_eq!(rebuild_from(&mut cluster, named), None);
+    assert!(cluster.controller_log().contains("will not rejoin: 3;"));
+    assert_serves(&cluster, "later", &["late"]);
 }

@@ -6,11 +6,12 @@ use bytes::Bytes;
 
 use crate::host::error::HostError;
 use crate::host::shard::Shard;
-use crate::protocol::metadata::{MetadataMark, Record, Timeline};
+use crate::protocol::metadata::{Lineage, Record, Timeline};
 use crate::record;
 use crate::types::{ErrorCode, Offset, PartitionId, TopicId};
 use crate::wire::{
-    self, ApiKey, FetchPartition, FetchRequest, FetchTopic, FetchingReplica, Response, TopicRef,
+    self, ApiKey, FetchPartition, FetchRequest, FetchTopic, FetchingReplica, ForgottenTopic,
+    Response, TopicRef,
 };
 
 /// The long poll's wait, as in Kafka.
@@ -31,10 +32,6 @@ pub(super) struct Position {
 impl Position {
     pub(super) const START: Position =
         Position { end: Offset::ZERO, timeline: Timeline::FIRST, reloaded: None };
-
-    pub(super) fn mark(&self) -> MetadataMark {
-        MetadataMark { timeline: self.timeline, end: self.end }
-    }
 
     /// A new connection may lead to another log, which has to be checked before it is reloaded.
     pub(super) fn cancel_reload(&mut self) {
@@ -91,12 +88,16 @@ pub(super) enum FetchOutcome {
 /// A long-polled fetch at `position`.
 pub(super) fn request(shard: &Shard, position: &Position) -> Bytes {
     let timeline = position.reloaded.is_none().then_some(position.timeline);
-    fetch(shard, (timeline, position.fetch_offset()), WAIT_MS, BYTES_MAX)
+    fetch(shard, (timeline, position.fetch_offset()), WAIT_MS, BYTES_MAX, Vec::new())
 }
 
-/// A fetch that is answered at once, only to have the controller check the cluster id and `mark`.
-pub(super) fn probe(shard: &Shard, mark: MetadataMark) -> Bytes {
-    fetch(shard, (Some(mark.timeline), mark.end), 0, 1)
+/// A fetch that is answered at once, only to have the controller check the cluster id and mark.
+/// A controller that is being rebuilt also needs the earlier timelines. They travel as forgotten
+/// partitions, which mean nothing without a session.
+pub(super) fn probe(shard: &Shard, lineage: &Lineage) -> Bytes {
+    let (mark, topic) = (lineage.mark(), TopicRef::by_id(TopicId::METADATA));
+    let partitions = lineage.to_words().into_iter().map(PartitionId).collect();
+    fetch(shard, (Some(mark.timeline), mark.end), 0, 1, vec![ForgottenTopic { topic, partitions }])
 }
 
 fn fetch(
@@ -104,6 +105,7 @@ fn fetch(
     (timeline, from): (Option<Timeline>, Offset),
     wait_ms: i32,
     bytes_max: i32,
+    forgotten: Vec<ForgottenTopic>,
 ) -> Bytes {
     let partition = FetchPartition {
         last_fetched_epoch: timeline.map(Timeline::to_epoch),
@@ -113,6 +115,7 @@ fn fetch(
     let request = FetchRequest {
         cluster_id: Some(shard.config.cluster_id.clone().into()),
         replica: Some(FetchingReplica { id: shard.config.node_id, epoch: None }),
+        forgotten,
         ..FetchRequest::plain(
             wait_ms,
             bytes_max,

@@ -204,13 +204,13 @@ impl ControllerLink {
         connection: ConnectionId,
     ) {
         if self.requests.id() == Some(connection) {
-            let mark = self.acted_on();
-            if mark.end == Offset::ZERO && cx.shard.epoch.is_none() {
+            let lineage = self.acted_on(cx.shard);
+            if lineage.end == Offset::ZERO && cx.shard.epoch.is_none() {
                 // The registration carries the cluster id, and there is nothing else to check.
                 return self.open_requests(cx, connection);
             }
-            self.probed_end = mark.end;
-            let probe = metadata_feed::probe(cx.shard, mark);
+            self.probed_end = lineage.end;
+            let probe = metadata_feed::probe(cx.shard, &lineage);
             cx.send_to_controller(connection, probe);
         } else if self.feed.id() == Some(connection) {
             self.feed = Channel::Up(connection);

@@ -12,9 +12,9 @@ use crate::engine::ConnectionId;
 use crate::host::env::ShardEnv;
 use crate::host::metadata_copy;
 use crate::host::roles::{RESTORE_MANUAL, halt};
-use crate::host::shard::Context;
+use crate::host::shard::{Context, Shard};
 use crate::protocol::broker::EarlierRun;
-use crate::protocol::metadata::MetadataMark;
+use crate::protocol::metadata::Lineage;
 
 impl ControllerLink {
     /// The link of a broker whose data directory tells `earlier_run`.
@@ -23,10 +23,12 @@ impl ControllerLink {
     }
 
     /// The latest metadata that this process or an earlier one has acted on.
-    pub(super) fn acted_on(&self) -> MetadataMark {
-        match self.earlier_run {
-            EarlierRun::ActedOn(stored) if stored.end > self.position.end => stored,
-            _ => self.position.mark(),
+    pub(super) fn acted_on(&self, shard: &Shard) -> Lineage {
+        match &self.earlier_run {
+            EarlierRun::ActedOn(stored) if stored.end > shard.metadata.end_offset() => {
+                stored.clone()
+            }
+            _ => shard.metadata.lineage(),
         }
     }
 
@@ -79,9 +81,10 @@ impl ControllerLink {
             "controllers: the metadata log of {} does not continue the one that this broker has \
              acted on up to offset {}: they were restored from a backup, or lost their data. The \
              broker ignores them and keeps its logs. Start each controller on a data directory that \
-             holds only the file {} of the broker that names the highest offset; {RESTORE_MANUAL}",
+             holds only a broker's file {}; they name the right broker if that one is wrong; \
+             {RESTORE_MANUAL}",
             self.address(),
-            self.acted_on().end,
+            self.acted_on(cx.shard).end,
             metadata_copy::FILE,
         ));
         if cx.shard.epoch.is_none() {

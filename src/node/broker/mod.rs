@@ -183,7 +183,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             ShardId::FIRST => {
                 let registration = registration_of(&config, data_directory.id)?;
                 let link = ControllerLink::new(&config, registration, CONTROLLER_SILENCE_MAX);
-                (Some(link.after(earlier_run)), metrics)
+                (Some(link.after(earlier_run.clone())), metrics)
             }
             _ => (None, None),
         };

@@ -27,7 +27,6 @@ mod shell;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -45,6 +44,7 @@ pub(super) use self::metadata_log::DIRECTORY as METADATA_LOG_DIRECTORY;
 pub use self::metadata_log::{MetadataLogError, Recovery};
 use self::raft::Quorum;
 pub use self::raft::{QuorumError, QuorumView, VoterView};
+use self::rebuild::Rebuild;
 pub use self::seed::{SeedError, seed};
 use self::shell::Shell;
 use super::data_directory::{self, DataDirectoryError, Owner};
@@ -52,6 +52,7 @@ use super::{announce, logging};
 use crate::config::node::ControllerConfig;
 pub use crate::deprecated::{Workbench, WorkbenchError};
 use crate::measure::exporter;
+use crate::types::Offset;
 
 /// Requests queued for the machine; each connection has at most one.
 const QUEUE_LENGTH: usize = 1024;
@@ -163,14 +164,31 @@ async fn serve(
     on_listening: impl FnOnce(Listening, Recovery) -> io::Result<()>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), ControllerError> {
-    let listen = |source| ControllerError::Listen { address: config.listen, source };
-    let listener = TcpListener::bind(config.listen).await.map_err(listen)?;
-    let address = listener.local_addr().map_err(listen)?;
+    tokio::pin!(stop);
+    let (listener, address) = bind(config.listen).await?;
 
     raft::check_versions(&config.data_dir).map_err(QuorumError::from)?;
     let owner = Owner { role: "controller", node: config.node_id, cluster_id: &config.cluster_id };
     let _data_directory = data_directory::claim(&config.data_dir, owner)?;
-    rebuild::from_copy(&config).map_err(QuorumError::from)?;
+    let exporter = match config.metrics_listen {
+        Some(address) => Some(bind(address).await?),
+        None => None,
+    };
+    let (exporter, metrics) = exporter.unzip();
+    let mut on_listening = Some(on_listening);
+    let mut announce_once = |recovery| match on_listening.take() {
+        Some(announce) => announce(Listening { address, metrics }, recovery)
+            .map_err(|source| ControllerError::Announce { source }),
+        None => Ok(()),
+    };
+    if let Some(rebuild) = Rebuild::find(&config).map_err(QuorumError::from)? {
+        // A rebuild waits for brokers, which the caller may start only after the announcement.
+        announce_once(Recovery { truncated_bytes: 0, end_offset: Offset::ZERO })?;
+        tokio::select! {
+            rebuilt = rebuild.run(&listener) => rebuilt.map_err(QuorumError::from)?,
+            () = &mut stop => return Ok(()),
+        }
+    }
     let (quorum, recovery) = Quorum::start(&config).await?;
     let active = Rc::new(watch::Sender::new(None));
     let (queue, asked) = mpsc::channel(QUEUE_LENGTH);
@@ -185,40 +203,31 @@ async fn serve(
     let to_itself = queue.clone();
     let service = Service { queue, reader, quorum: quorum.clone(), request_bytes_max };
     tokio::task::spawn_local(accept(listener, Rc::new(service)));
-    let metrics = match config.metrics_listen {
-        Some(address) => {
-            let (quorum, active, queue) = (quorum.clone(), active.clone(), to_itself.clone());
-            let render = move || {
-                let queue_length = queue.max_capacity() - queue.capacity();
-                quorum.metrics(active.borrow().is_some(), queue_length)
-            };
-            Some(export(address, render).await?)
-        }
-        None => None,
-    };
+    if let Some(listener) = exporter {
+        let (quorum, active, queue) = (quorum.clone(), active.clone(), to_itself.clone());
+        let render = move || {
+            let queue_length = queue.max_capacity() - queue.capacity();
+            quorum.metrics(active.borrow().is_some(), queue_length)
+        };
+        tokio::task::spawn_local(exporter::serve(listener, render));
+    }
     let mut shell = Shell::new(&config, quorum.clone(), active, to_itself);
     if quorum.is_alone() {
         // Become active before announcing, so that the caller can send requests at once.
         shell.wait_until_active().await?;
     }
-    let listening = Listening { address, metrics };
-    on_listening(listening, recovery).map_err(|source| ControllerError::Announce { source })?;
+    announce_once(recovery)?;
     let ended = shell.run(asked, stop).await;
     // A failed Raft instance may never finish stopping.
     let _ = tokio::time::timeout(STOP_TIMEOUT, quorum.stop()).await;
     Ok(ended?)
 }
 
-/// Starts serving metrics and returns the bound address.
-async fn export(
-    address: SocketAddr,
-    render: impl Fn() -> Result<String, fmt::Error> + 'static,
-) -> Result<SocketAddr, ControllerError> {
+async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), ControllerError> {
     let listen = |source| ControllerError::Listen { address, source };
     let listener = TcpListener::bind(address).await.map_err(listen)?;
     let bound = listener.local_addr().map_err(listen)?;
-    tokio::task::spawn_local(exporter::serve(listener, render));
-    Ok(bound)
+    Ok((listener, bound))
 }
 
 async fn accept(listener: TcpListener, service: Rc<Service>) {

@@ -3,15 +3,15 @@
 //! The rule: a broker acts only on a metadata log that continues that metadata. With a copy, the
 //! controller checks this exactly. Without one, the broker looks for epochs that the log lacks.
 
-use crate::protocol::metadata::MetadataMark;
+use crate::protocol::metadata::Lineage;
 use crate::types::{BrokerEpoch, Offset};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum EarlierRun {
     /// It has no copy of the metadata: it is new, or of an earlier release.
     Unknown,
-    /// The end of the broker's copy of the metadata.
-    ActedOn(MetadataMark),
+    /// The timelines and the end of the broker's copy of the metadata.
+    ActedOn(Lineage),
     /// A process found that the logs are ahead of the metadata. That is final, because the
     /// metadata's epochs would catch up in time.
     FoundOutdated,

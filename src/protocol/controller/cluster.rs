@@ -25,7 +25,7 @@ pub(super) struct Cluster {
     batch: Vec<Record>,
     changes: Changes,
     /// Begins with the first record, so that a takeover costs no commit of its own.
-    pub(super) new_timeline: Option<Timeline>,
+    pub(super) new_timeline: Option<(Timeline, Option<i64>)>,
 }
 
 /// What has changed since the recovery manager last looked.
@@ -81,8 +81,12 @@ impl Cluster {
 
     /// Applies a record at once and queues it for appending.
     pub(super) fn write(&mut self, record: Record) {
-        if let Some(timeline) = self.new_timeline.take() {
-            self.write(timeline.record(self.next_offset));
+        if let Some((timeline, began_ms)) = self.new_timeline.take() {
+            let start = self.next_offset;
+            self.write(timeline.record(start));
+            if let Some(began_ms) = began_ms {
+                self.write(Timeline::time_record(start, began_ms));
+            }
         }
         let applied = self.metadata.apply(self.next_offset, &record);
         assert!(applied.is_ok(), "decided on a record that does not fit: {applied:?}");
@@ -331,7 +335,7 @@ impl Cluster {
 
     /// The kind of an automatic election for this partition.
     pub(super) fn election_mode(&self, id: TopicPartition) -> Election {
-        self.topic_rules(id.topic).map_or(Election::Online, |rules| rules.election())
+        self.election_rules(id).map_or(Election::Online, |rules| rules.election())
     }
 
     fn change_registration(

@@ -14,7 +14,7 @@ use super::{
 use crate::protocol::metadata::{
     ClusterMetadata, DirectoryId, ELR_FEATURE, PartitionRegistration, topic_config,
 };
-use crate::types::{BrokerId, ErrorCode, MonotonicTime, TopicId, TopicPartition};
+use crate::types::{BrokerId, ErrorCode, MonotonicTime, TopicPartition};
 
 impl Controller {
     pub(super) fn elect_leaders(
@@ -40,12 +40,12 @@ impl Controller {
     }
 
     /// Longest-log and designated elections need the unclean recovery manager.
-    fn check_manager(&self, topic: TopicId, wish: &Wish) -> Result<(), Refusal> {
+    fn check_manager(&self, id: TopicPartition, wish: &Wish) -> Result<(), Refusal> {
         let by_manager = match wish {
             Wish::Recover(_) | Wish::Elect(Election::Chosen(_)) => true,
             Wish::Elect(Election::Preferred | Election::Unclean | Election::Online) => false,
         };
-        let rules = self.cluster.topic_rules(topic);
+        let rules = self.cluster.election_rules(id);
         if !by_manager || rules.is_some_and(|rules| rules.recovery_manager) {
             return Ok(());
         }
@@ -70,7 +70,7 @@ impl Controller {
         deadline: Option<MonotonicTime>,
     ) -> Result<(), Refusal> {
         let (id, partition) = named(&self.cluster.metadata, name)?;
-        self.check_manager(id.topic, &wish)?;
+        self.check_manager(id, &wish)?;
         check_need(partition, &wish)?;
         let election = match wish {
             Wish::Recover(mode) => {

@@ -12,6 +12,7 @@ mod alter_partition;
 mod capacity;
 mod cluster;
 mod configs;
+mod copy_check;
 mod election;
 mod heartbeat;
 mod leadership;
@@ -34,6 +35,7 @@ use std::collections::VecDeque;
 pub use capacity::{
     FILES_PER_REPLICA, Load, Resources, check_room, connections_max, limit_beside, replicas_max,
 };
+pub(crate) use copy_check::{CopyCheck, CopyVerdict};
 pub use heartbeat::{BrokerState, BrokerView, next_state};
 pub(crate) use notice::Notice;
 pub(crate) use recovery::paused_count;
@@ -144,8 +146,9 @@ impl Controller {
     }
 
     /// As [`Controller::start`]. Its records begin `timeline`, by which brokers notice a restore.
+    /// It comes with the wall-clock time in milliseconds, if there is such a clock.
     pub(crate) fn start_on(
-        timeline: Option<Timeline>,
+        timeline: Option<(Timeline, Option<i64>)>,
         settings: Settings,
         metadata: ClusterMetadata,
         log_end_offset: Offset,

@@ -8,9 +8,9 @@ use super::election::Election;
 use super::settings::{LastKnown, Quirks, Settings};
 
 use crate::protocol::metadata::{
-    ClusterMetadata, ConfigResource, ELR_FEATURE, TopicConfig, topic_config,
+    ClusterMetadata, ConfigResource, ELR_FEATURE, PartitionRegistration, TopicConfig, topic_config,
 };
-use crate::types::TopicId;
+use crate::types::{TopicId, TopicPartition, UncleanRecovery};
 
 /// Level of [`ELR_FEATURE`] from which partitions are recovered from their logs.
 pub(super) const RECOVERY_LEVEL: i16 = 2;
@@ -52,6 +52,18 @@ impl TopicRules {
         }
     }
 
+    /// The rules for electing a leader of `partition`. A rebuild from outdated metadata has emptied
+    /// its ISR although no replica has failed, so no setting may elect before all logs are compared.
+    pub(super) fn electing(mut self, partition: &PartitionRegistration) -> TopicRules {
+        if partition.is_distrusted() {
+            if !self.recovery_manager || self.config.unclean_recovery != UncleanRecovery::Manual {
+                self.config.unclean_recovery = UncleanRecovery::Balanced;
+            }
+            self.recovery_manager = true;
+        }
+        self
+    }
+
     /// The kind of an automatic election. It is never unclean with the recovery manager, which
     /// inspects logs first.
     pub(super) fn election(&self) -> Election {
@@ -68,6 +80,11 @@ impl Cluster {
     pub(super) fn topic_rules(&self, topic: TopicId) -> Option<TopicRules> {
         let name = &self.metadata.topic(topic)?.name;
         Some(TopicRules::of(&self.settings, &self.metadata, name))
+    }
+
+    /// See [`TopicRules::electing`].
+    pub(super) fn election_rules(&self, id: TopicPartition) -> Option<TopicRules> {
+        Some(self.topic_rules(id.topic)?.electing(self.metadata.partition(id)?))
     }
 
     /// The departures in force at cluster level.

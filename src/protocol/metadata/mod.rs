@@ -3,6 +3,7 @@
 
 mod cluster;
 mod described;
+mod lineage;
 pub(crate) mod log_policy;
 mod outdated;
 mod page;
@@ -18,6 +19,7 @@ mod tests;
 
 pub use cluster::{ApplyError, ClusterMetadata, Misfit, TopicMetadata};
 pub use described::{ConfigSource, DescribedConfig};
+pub(crate) use lineage::Lineage;
 pub use page::{PAGE_PARTITIONS_MAX, Page, PageRequest, PageTopic};
 pub use record::{
     BrokerRegistrationChange, ConfigResource, DirectoryId, Endpoint, FeatureRange, IncarnationId,

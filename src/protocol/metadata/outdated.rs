@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::ClusterMetadata;
+use super::{ClusterMetadata, PartitionRegistration};
 
 /// Added to offsets and leader epochs, to pass those that were lost. Derived: a change every second
-/// takes 194 days to use it up, and an epoch has room for 127 such steps.
+/// takes 194 days to use it up, and an epoch has room for 63 rebuilds.
 const STEP: i32 = 1 << 24;
 /// Producer ids are handed out a thousand per record.
 const PRODUCER_ID_STEP: i64 = 1000 * STEP as i64;
@@ -22,8 +22,18 @@ impl ClusterMetadata {
                 (partition.leader, partition.recovering) = (None, false);
                 (partition.isr, partition.elr) = (Vec::new(), Vec::new());
                 partition.last_known_elr.clone_from(&partition.replicas);
-                partition.leader_epoch.0 = partition.leader_epoch.0.saturating_add(STEP);
+                let steps = partition.leader_epoch.0 / STEP + 2;
+                partition.leader_epoch.0 = steps.saturating_mul(STEP);
             }
         }
+    }
+}
+
+impl PartitionRegistration {
+    /// Whether it has had no leader since [`ClusterMetadata::distrust`]. The leader epoch shows that
+    /// to every later controller: it is a multiple of the step until the first election.
+    pub(crate) fn is_distrusted(&self) -> bool {
+        let epoch = self.leader_epoch.0;
+        epoch > 0 && epoch % STEP == 0 && self.isr.is_empty() && self.elr.is_empty()
     }
 }

@@ -6,17 +6,20 @@
 //!
 //! The ids are settings of broker -1, which no request can change and earlier releases ignore.
 
+use super::lineage::{Lineage, Takeover};
 use super::{ClusterMetadata, ConfigResource, Record};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 
 const RESOURCE: ConfigResource = ConfigResource::Broker(BrokerId(-1));
 /// Followed by the first offset, of a fixed width so that the keys sort by it.
 const KEY_PREFIX: &str = "ackmark.timeline.";
+/// Likewise, for the wall-clock time at which that timeline began.
+const TIME_PREFIX: &str = "ackmark.takeover-ms.";
 
 /// Identifies the records of one active controller. A metadata fetch carries it as its last fetched
 /// epoch; it lies above every Raft term, which other readers put there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Timeline(i32);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Timeline(pub(super) i32);
 
 impl Timeline {
     /// The records before the first id, which an earlier release wrote.
@@ -36,6 +39,17 @@ impl Timeline {
         Record::Config { resource: RESOURCE, name, value: Some(self.0.to_string()) }
     }
 
+    /// The record that dates the timeline which begins at `offset`.
+    pub(crate) fn time_record(offset: Offset, began_ms: i64) -> Record {
+        let (name, value) = (time_key(offset), Some(began_ms.to_string()));
+        Record::Config { resource: RESOURCE, name, value }
+    }
+
+    /// Whether `record` begins or dates a timeline.
+    pub(crate) fn owns(record: &Record) -> bool {
+        matches!(record, Record::Config { resource, .. } if *resource == RESOURCE)
+    }
+
     /// The timeline that `record` begins, if any.
     pub(crate) fn begun_by(record: &Record) -> Option<Timeline> {
         match record {
@@ -45,6 +59,10 @@ impl Timeline {
             _ => None,
         }
     }
+}
+
+fn time_key(start: Offset) -> String {
+    format!("{TIME_PREFIX}{:020}", start.0)
 }
 
 fn parse(key: &str, value: &str) -> Option<(Offset, Timeline)> {
@@ -74,9 +92,14 @@ impl ClusterMetadata {
         settings.filter_map(|(key, value)| parse(key, value))
     }
 
-    pub(crate) fn mark(&self) -> MetadataMark {
-        let timeline = self.timelines().next().map_or(Timeline::FIRST, |(_, latest)| latest);
-        MetadataMark { timeline, end: self.end_offset() }
+    pub(crate) fn lineage(&self) -> Lineage {
+        let takeover = |(start, timeline)| {
+            let began = self.config(&RESOURCE, &time_key(start)).and_then(|ms| ms.parse().ok());
+            Takeover { start, timeline, began_ms: began.unwrap_or(0) }
+        };
+        let mut takeovers: Vec<Takeover> = self.timelines().map(takeover).collect();
+        takeovers.reverse();
+        Lineage { takeovers, end: self.end_offset() }
     }
 
     /// `None` if this log continues the one that `mark` identifies. Otherwise the diverging epoch
@@ -118,7 +141,8 @@ mod tests {
         for (log, past) in logs.iter().zip(pasts) {
             let mut snapshot = ClusterMetadata::default();
             snapshot.take_all(log.to_records()).unwrap();
-            let continued = (0..6).filter(|&at| snapshot.divergence(logs[at].mark()).is_none());
+            let continued =
+                (0..6).filter(|&at| snapshot.divergence(logs[at].lineage().mark()).is_none());
             assert_eq!(Vec::from_iter(continued), past);
         }
     }

@@ -90,7 +90,7 @@ impl Touched {
             | Record::BrokerRegistrationChange(_) => self.brokers = true,
             Record::Partition(id, _) => _ = self.partitions.insert(*id),
             Record::PartitionChange(change) => _ = self.partitions.insert(change.id),
-            Record::Config { .. } if Timeline::begun_by(record).is_some() => {}
+            Record::Config { .. } if Timeline::owns(record) => {}
             // The defaults of topic settings depend on the feature level.
             Record::Config { .. } | Record::FeatureLevel { .. } => self.settings = true,
             Record::ClearElr { .. } => {

@@ -152,7 +152,7 @@ impl Controllers {
         let (settings, end) = (self.settings.clone(), self.committed_end);
         let mut outputs = Vec::new();
         self.life += 1;
-        let timeline = Some(Timeline::new((self.life as u32) << 2));
+        let timeline = Some((Timeline::new((self.life as u32) << 2), None));
         self.machine =
             Controller::start_on(timeline, settings, metadata, end, out.io.now(), &mut outputs);
         self.active = voter;

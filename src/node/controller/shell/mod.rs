@@ -192,7 +192,8 @@ impl Shell {
         logging::info(format_args!("active controller in epoch {epoch}, at metadata offset {end}"));
         let mut outputs = Vec::new();
         let settings = self.settings.clone();
-        let timeline = Some(Timeline::new(uuid::Uuid::new_v4().as_fields().0));
+        let timeline =
+            Some((Timeline::new(uuid::Uuid::new_v4().as_fields().0), Some(wall_clock_ms())));
         let controller =
             Controller::start_on(timeline, settings, metadata, end, clock::now(), &mut outputs);
         let mut machine = Machine {

@@ -44,11 +44,11 @@ fn a_lone_voter_purges_its_log_and_restarts_from_the_snapshot() {
     let mut client = process.connect();
     assert_eq!(client.metadata(), before);
     assert!(log_start(&process) > 0);
-    // The new timeline begins with the registration.
+    // The new timeline and its time precede the registration.
     client.register(brokers + 1, 1).unwrap();
-    assert_eq!(client.metadata().end_offset(), before.end_offset().plus(2));
+    assert_eq!(client.metadata().end_offset(), before.end_offset().plus(3));
     process.crash();
-    assert_eq!(super::trio::stored(dir.path()).end_offset(), before.end_offset().plus(2));
+    assert_eq!(super::trio::stored(dir.path()).end_offset(), before.end_offset().plus(3));
 }
 
 #[test]

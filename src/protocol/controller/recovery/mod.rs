@@ -207,7 +207,7 @@ impl Recovery {
     fn recover(&mut self, now: MonotonicTime, id: TopicPartition, cluster: &mut Cluster) {
         let metadata = &cluster.metadata;
         let leaderless = metadata.partition(id).filter(|partition| partition.leader.is_none());
-        let rules = cluster.topic_rules(id.topic).filter(|rules| {
+        let rules = cluster.election_rules(id).filter(|rules| {
             leaderless.is_some_and(|partition| is_managed(&cluster.settings, rules, partition))
         });
         let (Some(partition), Some(rules)) = (leaderless, rules) else { return self.end(id) };
@@ -249,7 +249,11 @@ fn is_managed(settings: &Settings, rules: &TopicRules, partition: &PartitionRegi
 pub(crate) fn paused_count(settings: &Settings, metadata: &ClusterMetadata) -> usize {
     let by_topic = metadata.topics().map(|topic| {
         let rules = TopicRules::of(settings, metadata, &topic.name);
-        topic.partitions.values().filter(|partition| is_paused(settings, &rules, partition)).count()
+        topic
+            .partitions
+            .values()
+            .filter(|partition| is_paused(settings, &rules.electing(partition), partition))
+            .count()
     });
     by_topic.sum()
 }

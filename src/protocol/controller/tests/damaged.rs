@@ -267,3 +267,26 @@ fn a_leader_hands_over_only_to_the_in_sync_process_that_it_names_and_stays_in_th
         assert_eq!(world.partition(0).isr, brokers(&[2, 3]));
     }
 }
+
+#[test]
+fn after_a_rebuild_from_outdated_metadata_no_setting_elects_before_the_logs_are_compared() {
+    for (compat, level, key, value) in [
+        (Compat::Kip, 0, topic_config::UNCLEAN_ELECTION, "true"),
+        (Compat::Kip, 1, topic_config::UNCLEAN_ELECTION, "true"),
+        (Compat::Kip, 1, topic_config::UNCLEAN_RECOVERY, "Manual"),
+        (Compat::Kip, 2, topic_config::UNCLEAN_ELECTION, "true"),
+        (Compat::Kafka42, 1, topic_config::COMPAT, "kafka-4.2"),
+    ] {
+        let given = Given { isr: &[2, 3], elr: &[], leader: Some(2), ..LAST };
+        let mut metadata = world(level, "2", &[given]).metadata().clone();
+        metadata.distrust();
+        let mut records =
+            Vec::from_iter(metadata.to_records().into_iter().map(|(_, record)| record));
+        let (name, value) = (key.to_owned(), Some(value.to_owned()));
+        records.push(Record::Config { resource: ConfigResource::Cluster, name, value });
+        let mut world = World::of(settings(compat), &records);
+        come_back(&mut world, &[]);
+        let found = (world.partition(0).leader, world.controller.recovery_count());
+        assert_eq!(found, (None, 1), "level {level}, {key}");
+    }
+}
