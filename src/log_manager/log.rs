@@ -66,11 +66,11 @@ impl Log {
         if offset >= self.unverified_end {
             return;
         }
-        self.unverified_end = offset;
+        let end = std::mem::replace(&mut self.unverified_end, offset);
         let directory = self.log.directory();
         let name = format!("truncated-{}", uuid::Uuid::new_v4().simple());
         let copy = directory.with_file_name(STRAY_DIRECTORY).join(name);
-        match storage::copy_log_from(directory, offset, &copy) {
+        match storage::keep_records(directory, offset..end, &copy) {
             Ok(()) => (self.warn)(format_args!(
                 "{}: the records from offset {offset} on are kept in {}, which can be removed \
                  unless the controllers were restored from a backup",

@@ -8,11 +8,9 @@ use uuid::Uuid;
 
 use super::disk::{device, space};
 use super::format::checkpoint::TEMPORARY_SUFFIX;
-use super::open::make_directory;
 use super::segment::{list_names, list_segments, remove_if_there, remove_segment, segment_path};
 use super::{PartitionLog, StorageError};
 use crate::engine::Io;
-use crate::types::Offset;
 
 /// Suffix of a directory that is being removed. A partition's directory ends in digits.
 const DELETED_SUFFIX: &str = ".deleted-log";
@@ -44,27 +42,6 @@ pub(crate) fn move_log(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
     let mut parents = [to, from].into_iter().filter_map(Path::parent);
     parents.try_for_each(|parent| device::sync_all(&File::open(parent)?))
-}
-
-/// Before a log drops its records from `offset` on: durably copies their segments into the
-/// directory `to`. A segment that is dropped whole only gets a second name. Blocks.
-pub(crate) fn copy_log_from(
-    directory: &Path,
-    offset: Offset,
-    to: &Path,
-) -> Result<(), StorageError> {
-    make_directory(to)?;
-    let segments = list_segments(directory)?;
-    let first = segments.partition_point(|base| *base <= offset).saturating_sub(1);
-    for &base in &segments[first..] {
-        let (segment, copy) = (segment_path(directory, base), segment_path(to, base));
-        let copied = match base > offset {
-            true => fs::hard_link(segment, &copy),
-            false => fs::copy(segment, &copy).and_then(|_| device::sync_all(&File::open(&copy)?)),
-        };
-        copied.map_err(StorageError::io("copy the segment", &copy))?;
-    }
-    device::sync_directory(to)
 }
 
 /// Frees the name `directory`, and gives the path to remove once its parent has been synced.

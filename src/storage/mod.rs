@@ -14,7 +14,7 @@
 //! | append and read | `log`, `contents`, `memory`, `read` |
 //! | `segments` layout | `write` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
-//! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
+//! | rolling and shortening | `segments`, `segment`, `cut`, `salvage`, `retention`, `delete`, `unwritten` |
 //! | blocking file operations | `background` |
 //! | start and stop | `open`, `recovery`, `close` |
 //! | what is stored, and where | `format`, `disk`, `simulated` |
@@ -37,6 +37,7 @@ mod open;
 mod read;
 mod recovery;
 mod retention;
+mod salvage;
 mod segment;
 mod segments;
 mod shard;
@@ -51,7 +52,7 @@ mod tests;
 pub use background::preparer::Preparer;
 pub use close::close_all;
 pub use contents::Contents;
-pub(crate) use delete::{copy_log_from, move_log, remove_log};
+pub(crate) use delete::{move_log, remove_log};
 pub(crate) use disk::device::sync_directory;
 pub use disk::device::{DirectIo, direct_io};
 pub use disk::faults::{DiskFault, DiskFaults};
@@ -66,6 +67,7 @@ pub use read::{DiskRead, Read};
 pub use recovery::Recovery;
 pub use recovery::stored_files::{distrust, forget_close, is_log, look_again, topic_of};
 pub use retention::SegmentSummary;
+pub(crate) use salvage::keep_records;
 pub(crate) use shard::{ShardStorage, StorageOptions};
 pub use stored::{StoredBatch, StoredBatches};
 pub use write::mode::{default_route, validate};
