@@ -73,6 +73,10 @@ pub trait ShardEnv {
     /// below `metadata_end`.
     fn adding_replica(&mut self, _id: TopicPartition, _metadata_end: Offset) {}
 
+    /// The log that is opened next should have no batch of a leader epoch above `current`.
+    #[doc(hidden)]
+    fn expect_epoch(&mut self, _current: LeaderEpoch) {}
+
     /// The highest offset that an earlier process passed to [`ShardEnv::adding_replica`].
     fn last_replica_added_at(&self) -> Offset {
         Offset::ZERO

@@ -23,11 +23,11 @@ pub(crate) use self::metadata_copy::earlier_run;
 use self::stored_logs::StoredLogs;
 use crate::config::node::BrokerConfig;
 use crate::engine::{Io, OperationId};
-use crate::host::{HostError, Opened};
-use crate::protocol::broker::VouchedLog;
+use crate::host::{self, HostError, Opened};
+use crate::protocol::broker::{VouchedLog, is_damaged_epoch};
 use crate::protocol::group::coordinator::OFFSETS_TOPIC;
 use crate::storage::{self, Recovery, ShardStorage, StorageError};
-use crate::types::{MonotonicTime, Offset, TopicPartition};
+use crate::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
 /// Between attempts at what a limit has prevented.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -44,6 +44,8 @@ pub(crate) struct LogManager {
     metadata: MetadataCopy,
     /// The directory had no copy of the metadata, so a restore may go unnoticed.
     pub(crate) is_unverified: bool,
+    /// The leader epoch of the partition that is opened next.
+    expected_epoch: LeaderEpoch,
     /// Of all shards.
     open: OpenReplicas,
     /// Replicas that a limit has kept from being opened.
@@ -67,6 +69,7 @@ impl LogManager {
             stored,
             metadata: MetadataCopy::Inherited,
             is_unverified: false,
+            expected_epoch: LeaderEpoch(i32::MAX),
             open,
             unserved,
             retry_at: None,
@@ -115,7 +118,32 @@ impl LogManager {
         if self.is_unverified {
             log.unverified_end = recovery.log_end_offset;
         }
+        self.drop_damaged_epoch(&mut log, io)?;
         Ok(Opened::Log(log))
+    }
+
+    pub(crate) fn expect_epoch(&mut self, current: LeaderEpoch) {
+        self.expected_epoch = current;
+    }
+
+    /// Ends a log before a batch whose leader epoch is damaged, as recovery does before a bad
+    /// checksum. With that epoch the log would win an unclean recovery, or pass for a sign of a restore.
+    fn drop_damaged_epoch(&self, log: &mut Log, io: &mut dyn Io) -> Result<(), StorageError> {
+        let Some(lone) = log.log.lone_epoch() else { return Ok(()) };
+        if lone.is_contradicted
+            || is_damaged_epoch(lone.epoch, self.expected_epoch, !self.is_unverified)
+        {
+            (self.warn)(format_args!(
+                "{}: damaged: leader epoch {} at offset {} is out of order; the log ends before it",
+                log.log.directory().display(),
+                lone.epoch,
+                lone.offset
+            ));
+            let unverified_end =
+                std::mem::replace(&mut log.unverified_end, log.log.log_end_offset());
+            log.unverified_end = host::Log::truncate(log, io, lone.offset)?.min(unverified_end);
+        }
+        Ok(())
     }
 
     /// Clears the way for the log.
@@ -127,6 +155,7 @@ impl LogManager {
     ) -> Result<(), StorageError> {
         self.finish_start(now)?;
         self.stored.claim(id, directory)?;
+        storage::doubt_epochs_above(directory, self.expected_epoch)?;
         self.open.check_descriptors().map_err(|source| StorageError::Io {
             action: "open the log",
             path: directory.to_owned(),

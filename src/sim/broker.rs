@@ -27,7 +27,9 @@ use crate::protocol::metadata::{ClusterMetadata, DirectoryId, IncarnationId, Rec
 use crate::protocol::partition::Partition;
 use crate::protocol::remote_wal::event::METADATA_TOPIC;
 use crate::storage::StorageError;
-use crate::types::{BrokerEpoch, BrokerId, ClockId, MonotonicTime, Offset, TopicPartition};
+use crate::types::{
+    BrokerEpoch, BrokerId, ClockId, LeaderEpoch, MonotonicTime, Offset, TopicPartition,
+};
 
 /// A shard's simulated environment.
 pub(super) struct SimEnv {
@@ -135,6 +137,10 @@ impl ShardEnv for SimEnv {
 
     fn adding_replica(&mut self, id: TopicPartition, metadata_end: Offset) {
         self.stored.iter_mut().for_each(|stored| stored.logs.adding_replica(id, metadata_end));
+    }
+
+    fn expect_epoch(&mut self, current: LeaderEpoch) {
+        self.stored.iter_mut().for_each(|stored| stored.logs.expect_epoch(current));
     }
 
     fn last_replica_added_at(&self) -> Offset {

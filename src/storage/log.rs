@@ -15,6 +15,7 @@ use super::format::lookalike::Placement;
 use super::health::Health;
 use super::journaled::Journaled;
 use super::memory::tail_chunk::LogPosition;
+use super::recovery::lone_epoch::LoneEpoch;
 use super::segments::Segments;
 use super::write::Writes;
 
@@ -62,6 +63,7 @@ pub struct PartitionLog {
     /// Truncations and restarts so far: a disk read from before one is stale.
     pub(super) cuts: u64,
     pub(super) confirmed: Confirmed,
+    pub(super) lone_epoch: Option<LoneEpoch>,
 }
 
 impl PartitionLog {

@@ -65,6 +65,7 @@ pub use log::{LogStats, PartitionLog, active_segment_start, forget_oldest, memor
 pub(crate) use memory::tail_chunk::Runs;
 pub use read::{DiskRead, Read};
 pub use recovery::Recovery;
+pub(crate) use recovery::lone_epoch::doubt_epochs_above;
 pub use recovery::stored_files::{distrust, forget_close, is_log, look_again, topic_of};
 pub use retention::SegmentSummary;
 pub(crate) use salvage::keep_records;

@@ -213,6 +213,7 @@ impl<'a> LogOptions<'a> {
             confirmed: Confirmed { start_offset, cuts: 0 },
             has_files,
             is_deleted: false,
+            lone_epoch: recovered.lone_epoch,
         }
     }
 }

@@ -190,3 +190,27 @@ fn the_copy_of_a_broker_that_followed_restored_controllers_is_refused() {
     assert!(cluster.controller_log().contains("will not rejoin: 3;"));
     assert_serves(&cluster, "later", &["late"]);
 }
+
+#[test]
+fn a_flipped_bit_in_a_leader_epoch_is_one_damaged_log_and_no_restore() {
+    let mut cluster = Cluster::start(Shape::plain(DurabilityMode::Fsync));
+    // The topic, the damaged batch, and the damaged byte of its header.
+    let flips = [("first", 0, 14), ("middle", 1, 15), ("last", 2, 12)];
+    for (topic, ..) in flips {
+        let replicas = "--replica-assignment 1:2 --config min.insync.replicas=2";
+        administer(&cluster, &format!("topics --create --topic {topic} {replicas}"));
+        ["a", "b", "c"].iter().for_each(|value| append(&cluster, topic, value));
+    }
+    (1..=2).for_each(|id| cluster.kill_broker(id));
+    for (topic, batch, byte) in flips {
+        let log = cluster.data_dir(2).join(format!("{topic}-0"));
+        let before = StoredBatches::open(&log).unwrap().take(batch);
+        let position: usize = before.map(|batch| batch.unwrap().bytes.len()).sum();
+        let segment = log.join("00000000000000000000.log");
+        let mut bytes = fs::read(&segment).unwrap();
+        bytes[position + byte] ^= 1;
+        fs::write(segment, bytes).unwrap();
+    }
+    (1..=2).for_each(|id| cluster.restart_broker(id));
+    flips.iter().for_each(|(topic, ..)| assert_serves(&cluster, topic, &["a", "b", "c"]));
+}

@@ -163,12 +163,15 @@ impl<L: Log> Replicas<L> {
     }
 
     pub(super) fn insert(&mut self, replica: Replica<L>) -> Slot {
-        let id = replica.id;
+        let (id, was_cut) = (replica.id, replica.log.has_pending_cut());
         let slot = self.slots.insert(|slot| Replica {
             next_operation: (u64::from(slot.index()) + 1) << OPERATION_BITS,
             ..replica
         });
         self.by_partition.insert(id, slot);
+        if was_cut {
+            self.mark_dirty(slot);
+        }
         slot
     }
 

@@ -294,10 +294,12 @@ fn open<P: ShardEnv>(
     if cx.shard.metadata.partition(id)?.adding.contains(&cx.shard.config.node_id) {
         cx.env.adding_replica(id, cx.shard.metadata.end_offset());
     }
+    let current = cx.shard.metadata.partition(id)?.leader_epoch;
+    cx.env.expect_epoch(current);
     let opened = cx.env.open_log(id, name, cx.io);
     let Opened::Log(log) = check(cx.shard, opened)? else { return None };
     if let Some(&(written, _)) = log.contents().epochs.last()
-        && written > cx.shard.metadata.partition(id)?.leader_epoch
+        && written > current
         && may_take_roles(&cx.shard.metadata, cx.shard.config.node_id, Some(epoch))
     {
         halt_outdated(cx, format_args!("leader epoch {written} in {} shows that", log.name()));

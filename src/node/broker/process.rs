@@ -22,7 +22,7 @@ use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
 use crate::protocol::metadata::{ClusterMetadata, Record};
 use crate::storage::{self, ShardStorage, StorageError, reserve};
-use crate::types::{BrokerEpoch, LogLayout, MonotonicTime, Offset, TopicPartition};
+use crate::types::{BrokerEpoch, LeaderEpoch, LogLayout, MonotonicTime, Offset, TopicPartition};
 use crate::wire;
 
 /// The most protocol errors that a shard logs.
@@ -161,6 +161,10 @@ impl ShardEnv for Process {
 
     fn adding_replica(&mut self, id: TopicPartition, metadata_end: Offset) {
         self.storage.adding_replica(id, metadata_end);
+    }
+
+    fn expect_epoch(&mut self, current: LeaderEpoch) {
+        self.storage.expect_epoch(current);
     }
 
     fn last_replica_added_at(&self) -> Offset {

@@ -4,7 +4,10 @@
 //! controller checks this exactly. Without one, the broker looks for epochs that the log lacks.
 
 use crate::protocol::metadata::Lineage;
-use crate::types::{BrokerEpoch, Offset};
+use crate::types::{BrokerEpoch, LeaderEpoch, Offset};
+
+/// A partition's leader rarely changes this often between two of its batches.
+const UNLIKELY_ELECTIONS: i32 = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum EarlierRun {
@@ -29,9 +32,36 @@ pub(crate) fn lacks_earlier_run(
     stopped >= Some(epoch) || (registered.is_some() && registered < stopped) || added_at.0 > epoch.0
 }
 
+/// Whether `written`, the leader epoch of a single batch, is damage and no sign of a restore. The
+/// partition is at `current`. Unless a copy has verified the metadata, it must look like a flipped bit.
+pub(crate) fn is_damaged_epoch(
+    written: LeaderEpoch,
+    current: LeaderEpoch,
+    is_verified: bool,
+) -> bool {
+    let mut high_bits = (UNLIKELY_ELECTIONS.ilog2()..i32::BITS - 1).map(|bit| 1 << bit);
+    let is_far = written.0.saturating_sub(current.0) >= UNLIKELY_ELECTIONS;
+    written > current
+        && (is_verified || (is_far && high_bits.any(|bit: i32| (written.0 ^ bit) <= current.0)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn without_a_copy_only_a_far_epoch_that_is_one_bit_off_counts_as_damage() {
+        for (written, is_verified, is_damaged) in [
+            (3, true, false),
+            (4, true, true),
+            (4, false, false),
+            (258, false, true),
+            (300, false, false),
+        ] {
+            let found = is_damaged_epoch(LeaderEpoch(written), LeaderEpoch(3), is_verified);
+            assert_eq!(found, is_damaged, "{written} {is_verified}");
+        }
+    }
 
     #[test]
     fn a_log_must_have_the_registration_and_the_reassignment_that_a_directory_names() {

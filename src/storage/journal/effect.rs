@@ -161,6 +161,10 @@ impl Effect {
         options.is_journaled = true;
         // The scan keeps the valid prefix of the files, which reaches the checkpoint at least.
         let (mut log, _) = options.open()?;
+        if let Some(damaged) = log.lone_epoch().filter(|lone| lone.is_contradicted) {
+            // The journal may still hold that batch and those behind it.
+            log.truncate_to(damaged.offset)?;
+        }
         if let Some(at) = self.restart {
             log.restart_at(at)?;
         }

@@ -6,6 +6,7 @@
 //! that it cannot come back.
 
 pub(super) mod leftovers;
+pub(super) mod lone_epoch;
 pub(super) mod rest;
 pub(super) mod stored_files;
 
@@ -18,6 +19,7 @@ use crate::record::{BatchHeader, Producers, TIMESTAMP_AHEAD_MS_MAX, check_crc};
 use crate::types::{LeaderEpoch, Offset};
 
 use self::leftovers::{first_batch, is_unused};
+use self::lone_epoch::LoneEpoch;
 use self::rest::examine_rest;
 use super::StorageError;
 use super::background::preparer::PREPARED_SUFFIX;
@@ -72,6 +74,7 @@ pub(super) struct Recovered {
     /// In order, without a gap; may be empty.
     pub(super) segments: Vec<Segment>,
     pub(super) epochs: Vec<(LeaderEpoch, Offset)>,
+    pub(super) lone_epoch: Option<LoneEpoch>,
     pub(super) producers: Producers,
     /// Everything below is on the device and has its index; not above the log's end.
     pub(super) recovery_point: Offset,
@@ -87,6 +90,7 @@ impl Recovered {
         Recovered {
             segments: vec![Segment::new(directory, Offset::ZERO, Handle::Closed)],
             epochs: Vec::new(),
+            lone_epoch: None,
             producers: Producers::starting_at(Offset::ZERO),
             recovery_point: Offset::ZERO,
             is_clean: true,
@@ -155,6 +159,7 @@ fn recover_from(
         segments: Vec::new(),
         epochs: checkpoint::load_epochs(directory)?,
         producers: producer_state::load(directory, start_offset),
+        lone_epoch: None,
         has_scanned: false,
         is_torn: false,
         end_offset: start_offset,
@@ -210,6 +215,7 @@ struct Recoverer<'d> {
     epochs: Vec<(LeaderEpoch, Offset)>,
     /// Taken in up to where they were written down, and from there on from the batches.
     producers: Producers,
+    lone_epoch: Option<LoneEpoch>,
     has_scanned: bool,
     /// Nothing that follows belongs to the log.
     is_torn: bool,
@@ -336,22 +342,35 @@ impl Recoverer<'_> {
     ) -> Result<(), StorageError> {
         let mut latest = self.epochs.last().map(|(epoch, _)| *epoch);
         let is_of_broker = self.is_of_broker;
+        let mut fell_to = None;
         let mut is_valid = |header: &BatchHeader, bytes: &[u8], follows_padding: bool| {
-            latest.replace(header.leader_epoch).is_none_or(|epoch| epoch <= header.leader_epoch)
-                && (has_counts(bytes) || !(follows_padding && is_of_broker))
-                && check_crc(bytes, header).is_ok()
+            let is_intact = (has_counts(bytes) || !(follows_padding && is_of_broker))
+                && check_crc(bytes, header).is_ok();
+            if is_intact && latest.replace(header.leader_epoch) > Some(header.leader_epoch) {
+                fell_to = Some(header.leader_epoch);
+                return false;
+            }
+            is_intact
         };
         let mut group = Vec::new();
         while scan.next_group(window, &mut is_valid, &mut group)? {
             for (position, header) in &group {
-                if self.epochs.last().is_none_or(|(epoch, _)| *epoch != header.leader_epoch) {
-                    self.epochs.push((header.leader_epoch, header.base_offset));
+                let (epoch, offset) = (header.leader_epoch, header.base_offset);
+                self.lone_epoch = None;
+                if self.epochs.last().is_none_or(|(last, _)| *last != epoch) {
+                    self.epochs.push((epoch, offset));
+                    self.lone_epoch = Some(LoneEpoch { epoch, offset, is_contradicted: false });
                 }
                 segment.note(header.base_offset, *position, header, || modified_ms);
                 self.producers.append(header, header.base_offset);
                 self.report.batches += 1;
                 self.end_offset = header.end_offset();
             }
+        }
+        // In a recycled file, what follows the last trailer may be stale.
+        if let (Some(lone), Some(next), None) = (&mut self.lone_epoch, fell_to, self.trailers) {
+            let before = self.epochs.iter().nth_back(1);
+            lone.is_contradicted = before.is_none_or(|(epoch, _)| *epoch <= next);
         }
         Ok(())
     }
@@ -416,6 +435,7 @@ impl Recoverer<'_> {
         Ok(Recovered {
             segments,
             epochs,
+            lone_epoch: self.lone_epoch,
             producers,
             recovery_point,
             is_clean,
