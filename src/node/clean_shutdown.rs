@@ -108,6 +108,13 @@ pub(super) fn check_version(path: &Path) -> io::Result<()> {
 /// [`LastStopError`]: the marker has a newer version or cannot be deleted, or a directory or log
 /// cannot be read.
 pub fn take_marker(log_dir: &Path) -> Result<LastStop, LastStopError> {
+    let last_stop = read_marker(log_dir)?;
+    remove_marker(log_dir)?;
+    Ok(last_stop)
+}
+
+/// The check of [`take_marker`]. A process that opens no log leaves the marker for the next one.
+pub(super) fn read_marker(log_dir: &Path) -> Result<LastStop, LastStopError> {
     let path = log_dir.join(FILE_NAME);
     check_version(&path)?;
     let directories = log_directories(log_dir)?;
@@ -130,12 +137,15 @@ pub fn take_marker(log_dir: &Path) -> Result<LastStop, LastStopError> {
             LastStop { unusable_marker, ..LastStop::default() }
         }
     };
-    match fs::remove_file(&path) {
-        Ok(()) => File::open(log_dir)?.sync_all()?,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => return Err(error.into()),
-    }
     Ok(last_stop)
+}
+
+pub(super) fn remove_marker(log_dir: &Path) -> io::Result<()> {
+    match fs::remove_file(log_dir.join(FILE_NAME)) {
+        Ok(()) => File::open(log_dir)?.sync_all(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 fn examine(

@@ -4,12 +4,12 @@
 //! It measures nothing; experiments use [`super::embedded`].
 
 use std::fs;
-use std::io;
+use std::io::{self, BufRead, Seek};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -28,6 +28,11 @@ use super::child::{Child, ChildError, Launch, START_TIMEOUT, free_addresses, sto
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between metadata polls.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
+
+/// A start that takes longer is reported. Derived: it exceeds the default `session_timeout`.
+const SLOW_START: Duration = Duration::from_secs(15);
+/// How the warnings begin that explain why a node does not serve.
+const HOLDUPS: [&str; 2] = ["controllers: ", "metadata log: "];
 
 /// The offset of the controllers' ports from the brokers'.
 const CONTROLLER_PORTS_AFTER: u16 = 100;
@@ -86,6 +91,8 @@ pub enum LocalClusterError {
 #[derive(Debug)]
 pub struct Node {
     child: Child,
+    /// The bytes of its log that earlier processes wrote, or that have been read.
+    log_position: u64,
     /// Where it listens.
     pub address: SocketAddr,
     /// Its configuration.
@@ -103,6 +110,23 @@ impl Node {
     /// Its process id.
     pub fn pid(&self) -> u32 {
         self.child.pid()
+    }
+
+    /// Reports the [`HOLDUPS`] that it has logged since the last call.
+    fn relay_holdups(&mut self, report: &mut dyn FnMut(&str)) -> io::Result<()> {
+        let mut log = io::BufReader::new(fs::File::open(log_of(&self.file))?);
+        log.seek(io::SeekFrom::Start(self.log_position))?;
+        let mut line = String::new();
+        while log.read_line(&mut line)? > 0 && line.ends_with('\n') {
+            self.log_position += line.len() as u64;
+            if let Some((_, warning)) = line.trim_end().split_once(" WARN ")
+                && HOLDUPS.iter().any(|start| warning.starts_with(start))
+            {
+                report(&format!("{}: {warning}", self.name()));
+            }
+            line.clear();
+        }
+        Ok(())
     }
 }
 
@@ -133,16 +157,17 @@ impl LocalCluster {
         let mut cluster = LocalCluster { nodes: Vec::new() };
         for role in ["controller", "broker"] {
             let files = node_files(&plan.folder, role).map_err(|e| files(&plan.folder, e))?;
-            let started: Vec<(Child, PathBuf)> = files
+            let started: Vec<(Child, PathBuf, u64)> = files
                 .into_iter()
                 .map(|file| {
                     check(role, &file)?;
-                    Ok((start(plan, role, &file)?, file))
+                    let log_position = fs::metadata(log_of(&file)).map_or(0, |log| log.len());
+                    Ok((start(plan, role, &file)?, file, log_position))
                 })
                 .collect::<Result<_, LocalClusterError>>()?;
-            for (mut child, file) in started {
+            for (mut child, file, log_position) in started {
                 let address = child.listening(START_TIMEOUT)?;
-                cluster.nodes.push(Node { child, address, file, role });
+                cluster.nodes.push(Node { child, log_position, address, file, role });
             }
         }
         Ok(cluster)
@@ -156,9 +181,21 @@ impl LocalCluster {
     /// # Errors
     /// [`ChildError::Ended`]: a node ended instead.
     pub fn await_served(&mut self, stop: &AtomicBool) -> Result<(), LocalClusterError> {
+        self.await_served_reporting(stop, &mut |_| {})
+    }
+
+    /// As [`LocalCluster::await_served`], and reports what holds the nodes up.
+    pub(crate) fn await_served_reporting(
+        &mut self,
+        stop: &AtomicBool,
+        report: &mut dyn FnMut(&str),
+    ) -> Result<(), LocalClusterError> {
+        let mut slow_at = Some(Instant::now() + SLOW_START);
         while !stop.load(Ordering::Relaxed) {
             for node in &mut self.nodes {
                 node.child.check_running()?;
+                // An unreadable log must not end the cluster; a slow start is reported anyway.
+                let _ = node.relay_holdups(report);
             }
             let mut brokers = self.nodes.iter().filter(|node| node.role == "broker");
             let count = brokers.clone().count();
@@ -167,6 +204,13 @@ impl LocalCluster {
             };
             if brokers.all(sees_all) {
                 return Ok(());
+            }
+            if slow_at.take_if(|at| *at <= Instant::now()).is_some() {
+                let logs = self.nodes.iter().map(|node| log_of(&node.file).display().to_string());
+                report(&format!(
+                    "still waiting for all brokers to serve; Ctrl-C stops all nodes; see {}",
+                    Vec::from_iter(logs).join(", ")
+                ));
             }
             thread::sleep(ASK_AGAIN);
         }
@@ -199,6 +243,10 @@ impl LocalCluster {
         complaints.extend(stop_all(controllers.into_iter().map(|node| node.child)));
         complaints
     }
+}
+
+fn log_of(node_file: &Path) -> PathBuf {
+    node_file.with_extension("log")
 }
 
 /// The folder's node files of one role, by name.

@@ -30,15 +30,19 @@ fn signal(pid: &str, signal: &str) {
 }
 
 impl Running {
-    pub fn start(folder: &Path) -> Running {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_ackmark"))
+    fn spawn(folder: &Path) -> Child {
+        Command::new(env!("CARGO_BIN_EXE_ackmark"))
             .arg("cluster")
             .arg(folder)
             .args(["--brokers", "2", "--port", "0"])
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .unwrap();
+            .unwrap()
+    }
+
+    pub fn start(folder: &Path) -> Running {
+        let mut child = Running::spawn(folder);
         let mut out = BufReader::new(child.stdout.take().unwrap());
         let errors = BufReader::new(child.stderr.take().unwrap());
         let mut nodes = Vec::new();
@@ -139,4 +143,19 @@ fn a_cluster_that_cannot_be_is_refused_in_words() {
     assert_eq!(output.status.code(), Some(2));
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(said.contains("controller-100.toml") && said.contains("cluster_id"), "{said}");
+}
+
+#[test]
+fn halted_brokers_are_reported_and_keep_their_clean_shutdown_markers() {
+    let parent = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let folder = parent.path().join("kept");
+    Running::start(&folder).stop();
+    std::fs::remove_dir_all(folder.join("controller-100")).unwrap();
+    let mut halted = Running::spawn(&folder);
+    let mut errors = BufReader::new(halted.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let said = errors.find(|line| line.contains("broker-"));
+    signal(&halted.id().to_string(), "-TERM");
+    assert!(halted.wait().unwrap().success());
+    assert!(said.as_ref().is_some_and(|line| line.contains("does not continue")), "{said:?}");
+    assert!((1..=2).all(|id| folder.join(format!("broker-{id}/.kafka_cleanshutdown")).exists()));
 }

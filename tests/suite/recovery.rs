@@ -163,7 +163,7 @@ fn an_operator_sees_and_ends_what_the_loss_of_every_electable_replica_left() {
         let half = json!({ "leader": null, "isr": [], "elr": [1], "last_known_elr": [2] });
         wait_until(bystander, topic, &half);
     }
-    assert!(!marker.exists(), "the mark is used once");
+    wait_for("the mark to be used up", || (!marker.exists()).then_some(()));
     the_elr_was_left_before_the_registration(cluster.controller_address(), BrokerId(2));
 
     cluster.restart_broker(1);

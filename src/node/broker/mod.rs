@@ -263,14 +263,14 @@ fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<
     Ok(shard.into_result()?)
 }
 
-/// Builds the broker's registration, consuming the clean shutdown marker.
+/// Builds the broker's registration from the clean shutdown marker.
 fn registration_of(
     config: &BrokerConfig,
     data_directory: DirectoryId,
 ) -> Result<Registration, BrokerError> {
     let failed = |source| BrokerError::DataDirectory { path: config.data_dir.clone(), source };
     let LastStop { previous_epoch, damaged, damages, unusable_marker } =
-        clean_shutdown::take_marker(&config.data_dir).map_err(|error| match error {
+        clean_shutdown::read_marker(&config.data_dir).map_err(|error| match error {
             LastStopError::Io(source) => failed(source),
             LastStopError::Storage(error) => error.into(),
         })?;

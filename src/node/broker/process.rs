@@ -152,6 +152,9 @@ impl ShardEnv for Process {
         &mut self,
         is_own: &dyn Fn(&str, TopicPartition) -> bool,
     ) -> Result<Vec<TopicPartition>, HostError> {
+        // Shard 0 gets here before any shard changes a log, and a halted broker does not.
+        clean_shutdown::remove_marker(&self.config.data_dir)
+            .map_err(|source| self.directory_error(source))?;
         self.storage.stored_logs(is_own)
     }
 

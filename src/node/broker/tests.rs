@@ -361,12 +361,17 @@ fn a_clean_stop_leaves_the_mark_of_its_epoch_once_every_shard_has_closed() {
     assert!(broker.shard.is_finished() && mark.exists());
     broker.shard.into_result().expect("an orderly end");
 
-    for previous in [OWN_EPOCH.0, -1] {
+    for _start_without_roles in 0..2 {
         let mut next = Broker::start(dir.path(), 1);
         let asked = next.io.take_requests(ConnectionId(0), Listener::Controller);
         let [Request::BrokerRegistration(request)] = &asked[..] else { panic!("{asked:?}") };
-        assert_eq!(request.previous_broker_epoch, previous);
+        assert_eq!(request.previous_broker_epoch, OWN_EPOCH.0);
     }
+    Broker::registered(dir.path(), 1).apply(vec![registration(
+        OWN_ID,
+        OWN_EPOCH,
+        "127.0.0.1:9094",
+    )]);
     let left = clean_shutdown::take_marker(dir.path()).unwrap();
     assert_eq!(left.previous_epoch, None, "once");
 }
