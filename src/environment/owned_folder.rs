@@ -9,9 +9,12 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
+
 use super::filesystem::{StorageClass, kind_of};
 use super::host_facts::kernel_id;
 use super::system_calls;
+pub(crate) use crate::storage::remove_tree;
 
 const PREFIX: &str = "ackmark-";
 const MARKER: &str = ".ackmark-owner";
@@ -57,6 +60,7 @@ impl Leftover {
         entries
             .filter(|entry| entry.file_name().to_string_lossy().starts_with(PREFIX))
             .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+            .filter(|entry| !is_mount_point(&entry.path()))
             .filter_map(|entry| Leftover::claim(entry.path()))
             .collect()
     }
@@ -88,7 +92,7 @@ impl Leftover {
     }
 }
 
-/// Deletes everything in `folder` except its marker. A folder that is gone counts as empty.
+/// Deletes everything in `folder` except its marker and mounts. A folder that is gone counts as empty.
 pub(crate) fn clear(folder: &Path) -> io::Result<()> {
     let entries = match fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -96,10 +100,7 @@ pub(crate) fn clear(folder: &Path) -> io::Result<()> {
     };
     let mut outcome = Ok(());
     for entry in entries.flatten().filter(|entry| entry.file_name() != MARKER) {
-        outcome = outcome.and(match entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            true => fs::remove_dir_all(entry.path()),
-            false => fs::remove_file(entry.path()),
-        });
+        outcome = outcome.and(remove_tree(entry.path()));
     }
     outcome
 }
@@ -125,7 +126,7 @@ fn remove(folder: &Path, marker: Option<File>) -> io::Result<()> {
     let _ = fs::remove_file(folder.join(MARKER));
     // NFS and FUSE keep a deleted file in its folder for as long as it is open.
     drop(marker);
-    fs::remove_dir_all(folder)
+    remove_tree(folder)
 }
 
 fn is_local(path: &Path) -> bool {
@@ -133,7 +134,15 @@ fn is_local(path: &Path) -> bool {
     kind.is_some_and(|(_, class)| class != StorageClass::Remote)
 }
 
+fn is_mount_point(path: &Path) -> bool {
+    let status = statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty());
+    status.is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+}
+
 fn bytes_below(folder: &Path) -> u64 {
+    if is_mount_point(folder) {
+        return 0;
+    }
     let of_entry = |entry: fs::DirEntry| {
         let metadata = entry.metadata().ok()?;
         Some(if metadata.is_dir() { bytes_below(&entry.path()) } else { 512 * metadata.blocks() })

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::disk::{device, space};
 use super::format::checkpoint::TEMPORARY_SUFFIX;
 use super::segment::{list_names, list_segments, remove_if_there, remove_segment, segment_path};
-use super::{PartitionLog, StorageError};
+use super::{PartitionLog, StorageError, remove_tree};
 use crate::engine::Io;
 
 /// Suffix of a directory that is being removed. A partition's directory ends in digits.
@@ -80,7 +80,7 @@ pub(super) fn remove_leftovers(data_directory: &Path) -> Result<(), StorageError
 
 pub(super) fn remove_directory(directory: &Path) -> Result<(), StorageError> {
     // The preparer may create one more file while the first pass runs.
-    match fs::remove_dir_all(directory).or_else(|_| fs::remove_dir_all(directory)) {
+    match remove_tree(directory).or_else(|_| remove_tree(directory)) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(StorageError::io("delete", directory)(error))
         }

@@ -58,6 +58,7 @@ pub use disk::device::{DirectIo, direct_io};
 pub use disk::faults::{DiskFault, DiskFaults};
 pub(crate) use disk::reserve;
 pub(crate) use disk::space::is_full;
+pub(crate) use disk::tree::remove_tree;
 pub use error::StorageError;
 pub(crate) use format::metadata_file::{METADATA_COPY_FILE, MetadataFile, OUTDATED_METADATA_FILE};
 pub(crate) use format::versions::check_versions;

@@ -1,8 +1,10 @@
 //! A broker on a small file system of its own, mounted in a namespace.
 
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use ackmark::faults::loop_disk::{LoopDisk, enter_mount_namespace};
 use ackmark::record::BatchBuilder;
@@ -168,4 +170,32 @@ fn a_leader_on_a_full_disk_hands_over_and_returns_once_there_is_space() {
         fs::remove_file(filler).unwrap();
         wait("its return", || in_sync() == 3);
     });
+}
+
+#[test]
+fn removing_a_killed_runs_folder_spares_what_is_mounted_in_it() {
+    if let Err(error) = enter_mount_namespace() {
+        return eprintln!("SKIPPED: {error}");
+    }
+    let root = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let [left, foreign] = ["ackmark-run-1", "foreign"].map(|name| root.path().join(name));
+    let (mount_point, marker) = (left.join("nodes/mounted"), left.join(".ackmark-owner"));
+    [&mount_point, &foreign].into_iter().for_each(|path| fs::create_dir_all(path).unwrap());
+    let files = [left.join("nodes/file"), foreign.join("file")];
+    files.iter().for_each(|file| fs::write(file, "records").unwrap());
+    let inode = File::create(&marker).unwrap().metadata().unwrap().ino();
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
+    fs::write(marker, format!("temporary folder ackmark-run-1\ninode {inode}\nboot {boot}"))
+        .unwrap();
+    let mounted = Command::new("mount").arg("--bind").args([&foreign, &mount_point]).status();
+    assert!(mounted.unwrap().success());
+
+    let mut probe = Command::new(env!("CARGO_BIN_EXE_ackmark"));
+    let mut probe = probe.arg("probe").arg(root.path()).stderr(Stdio::piped()).spawn().unwrap();
+    let said = BufReader::new(probe.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    probe.kill().unwrap();
+    probe.wait().unwrap();
+    assert!(Command::new("umount").arg(mount_point).status().unwrap().success());
+    assert!(said.contains("nodes/mounted is a mount point"), "{said}");
+    assert_eq!(files.map(|file| file.exists()), [false, true]);
 }

@@ -6,3 +6,4 @@ pub(super) mod faults;
 pub(crate) mod reserve;
 pub(super) mod space;
 pub(super) mod substitute;
+pub(super) mod tree;

@@ -9,6 +9,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use crate::environment::owned_folder::remove_tree;
+
 const FILE: &str = "lease";
 
 /// Keeps the folder until it is dropped.
@@ -50,7 +52,7 @@ fn remove(folder: &Path, lock: fn(&File) -> bool) {
         // Deleting takes long, and a driver that comes back makes the folder again.
         let aside = folder.with_extension("deleted");
         // Anything that cannot be removed still carries the run's name.
-        let _ = fs::remove_dir_all(fs::rename(folder, &aside).map_or(folder, |()| &aside));
+        let _ = remove_tree(fs::rename(folder, &aside).map_or(folder, |()| &aside));
     }
 }
 

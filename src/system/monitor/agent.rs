@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::environment::bare::writer::BareLoad;
 use crate::environment::cpu::topology::{Affinities, process_cpus};
 use crate::environment::host_facts::{HostFacts, Space};
+use crate::environment::owned_folder::remove_tree;
 use crate::environment::probes::sequential;
 use crate::environment::samplers::demand::Demand;
 use crate::environment::samplers::interference::{Observation, RunProcesses};
@@ -182,7 +183,7 @@ impl Agent {
                 Value::Null
             }
             HostRequest::Remove { prefix } => {
-                self.entries(&prefix).iter().try_for_each(fs::remove_dir_all)?;
+                self.entries(&prefix).iter().try_for_each(remove_tree)?;
                 Value::Null
             }
             HostRequest::Sequential { folders, probe } => {
