@@ -22,7 +22,7 @@ use crate::storage::format::log_start::{self, LogStart};
 use crate::storage::format::trailer::Trailers;
 use crate::storage::format::{checkpoint, producer_state};
 use crate::storage::segment::{
-    find_batch, index_path, remove_if_there, remove_segment, segment_path,
+    find_batch, index_path, list_segments, remove_if_there, remove_segment, segment_path,
 };
 use crate::types::{LeaderEpoch, Offset, TopicId};
 
@@ -317,6 +317,10 @@ impl LogFiles {
             Some((open, file)) if open == segment => file,
             _ => {
                 let is_new = !path.exists();
+                // Recovery begins at the lowest name, so the second must not outlive the first.
+                if is_new && self.has_unsynced_names && list_segments(&self.directory)?.len() == 1 {
+                    self.sync_names()?;
+                }
                 self.has_unsynced_names |= is_new;
                 device::open_segment(&path, is_new, self.spec.direct)?
             }

@@ -7,6 +7,7 @@ mod cuts;
 mod deletions;
 mod disk;
 mod faults;
+mod first_segment;
 mod full_disk;
 mod journals;
 mod limited_disk;
