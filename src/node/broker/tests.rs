@@ -367,11 +367,10 @@ fn a_clean_stop_leaves_the_mark_of_its_epoch_once_every_shard_has_closed() {
         let [Request::BrokerRegistration(request)] = &asked[..] else { panic!("{asked:?}") };
         assert_eq!(request.previous_broker_epoch, OWN_EPOCH.0);
     }
-    Broker::registered(dir.path(), 1).apply(vec![registration(
-        OWN_ID,
-        OWN_EPOCH,
-        "127.0.0.1:9094",
-    )]);
+    let (mut next, epoch) = (Broker::start(dir.path(), 1), BrokerEpoch(OWN_EPOCH.0 + 1));
+    let answer = BrokerRegistrationResponse::default().with_broker_epoch(epoch.0);
+    next.controller_answers(&Response::BrokerRegistration(answer));
+    next.apply(vec![registration(OWN_ID, epoch, "127.0.0.1:9094")]);
     let left = clean_shutdown::take_marker(dir.path()).unwrap();
     assert_eq!(left.previous_epoch, None, "once");
 }
