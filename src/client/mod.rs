@@ -13,7 +13,9 @@ pub mod clocks;
 pub mod cluster_view;
 pub mod describe;
 mod each_broker;
+pub(crate) mod endpoint;
 pub mod groups;
+pub(crate) mod inspection;
 pub mod leadership;
 pub mod link;
 pub mod logged_in;
@@ -29,6 +31,7 @@ pub mod traffic;
 pub mod versions;
 mod wall_clock;
 pub mod workbench;
+pub(crate) mod write_limit;
 
 #[doc(hidden)]
 pub use self::cluster_view as glance;

@@ -44,6 +44,11 @@ impl RunTopics {
         &self.prefix
     }
 
+    /// The name for requests that only validate a topic.
+    pub(crate) fn validated_name(&self, run_id: &str) -> String {
+        format!("{}asks-{run_id}", self.prefix)
+    }
+
     /// Records a topic that is about to be created; returns its name with the prefix.
     pub(crate) fn add(&self, name: &str) -> String {
         let name = format!("{}{name}", self.prefix);

@@ -4,14 +4,17 @@ use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicName};
 
 use super::access::Access;
 use super::blocking::{Client, ClientError, accepted};
-use crate::types::ErrorCode;
+use crate::types::{BrokerId, ErrorCode};
 use crate::wire::{ApiKey, millis};
 
 const CREATE_TOPICS_VERSION: i16 = 7;
@@ -66,22 +69,43 @@ pub fn would_be_created(
         creatable(&format!("{name}-{index}"), (1, 1), std::slice::from_ref(setting))
     };
     let topics: Vec<CreatableTopic> = settings.iter().enumerate().map(topic).collect();
-    validate((address, access), &topics, patience)
+    let results = validate((address, access), &topics, patience)?;
+    Ok(results.iter().map(|result| ErrorCode::from_code(result.error_code)).collect())
 }
 
-/// The result of a validate-only CreateTopics request for one topic. `shape` is its number of
-/// partitions and its replication factor.
+/// The error code and the message of a validate-only CreateTopics request for `topic`.
 pub(crate) fn validate_topic(
     broker: (SocketAddr, &Access),
+    topic: CreatableTopic,
+    timeout: Duration,
+) -> Result<(ErrorCode, Option<String>), ClientError> {
+    let result = validate(broker, &[topic], timeout)?.remove(0);
+    Ok((ErrorCode::from_code(result.error_code), result.error_message.map(|text| text.to_string())))
+}
+
+/// Has the partitions of `topic` take the replica lists of `assignment` in turn, if there are any.
+pub(crate) fn assigned(topic: CreatableTopic, assignment: &[Vec<BrokerId>]) -> CreatableTopic {
+    if assignment.is_empty() {
+        return topic;
+    }
+    let lists = (0..topic.num_partitions).zip(assignment.iter().cycle());
+    let assignments = lists.map(|(partition, replicas)| {
+        CreatableReplicaAssignment::default()
+            .with_partition_index(partition)
+            .with_broker_ids(replicas.iter().map(|id| id.0.into()).collect())
+    });
+    topic
+        .with_num_partitions(-1)
+        .with_replication_factor(-1)
+        .with_assignments(assignments.collect())
+}
+
+/// `shape` is the number of partitions and the replication factor.
+pub(crate) fn creatable(
     name: &str,
     shape: (i32, i16),
     settings: &[(String, String)],
-    timeout: Duration,
-) -> Result<ErrorCode, ClientError> {
-    Ok(validate(broker, &[creatable(name, shape, settings)], timeout)?[0])
-}
-
-fn creatable(name: &str, shape: (i32, i16), settings: &[(String, String)]) -> CreatableTopic {
+) -> CreatableTopic {
     let config = |(key, value): &(String, String)| {
         CreatableTopicConfig::default()
             .with_name(key.clone().into())
@@ -94,19 +118,19 @@ fn creatable(name: &str, shape: (i32, i16), settings: &[(String, String)]) -> Cr
         .with_configs(settings.iter().map(config).collect())
 }
 
-/// Sends a validate-only request and returns one error code per topic.
+/// Sends a validate-only request and returns one result per topic.
 fn validate(
     broker: (SocketAddr, &Access),
     topics: &[CreatableTopic],
     timeout: Duration,
-) -> Result<Vec<ErrorCode>, ClientError> {
+) -> Result<Vec<CreatableTopicResult>, ClientError> {
     let deadline = Instant::now() + timeout;
     loop {
-        let codes = validate_once(broker, topics, timeout);
-        let is_without_controller = match &codes {
-            Ok(codes) => codes.iter().any(|code| {
+        let results = validate_once(broker, topics, timeout);
+        let is_without_controller = match &results {
+            Ok(results) => results.iter().any(|result| {
                 matches!(
-                    code,
+                    ErrorCode::from_code(result.error_code),
                     ErrorCode::NotController
                         | ErrorCode::RequestTimedOut
                         | ErrorCode::LeaderNotAvailable
@@ -117,27 +141,26 @@ fn validate(
             Err(error) => matches!(error, ClientError::Broken { .. }),
         };
         if !is_without_controller || Instant::now() >= deadline {
-            return codes;
+            return results;
         }
         thread::sleep(RETRY_BACKOFF);
     }
 }
 
-fn validate_once(
+pub(super) fn validate_once(
     (address, access): (SocketAddr, &Access),
     topics: &[CreatableTopic],
     timeout: Duration,
-) -> Result<Vec<ErrorCode>, ClientError> {
+) -> Result<Vec<CreatableTopicResult>, ClientError> {
     let request = CreateTopicsRequest::default()
         .with_topics(topics.to_vec())
         .with_timeout_ms(millis(timeout))
         .with_validate_only(true);
     let mut client = Client::connect_as(access, &address.to_string(), timeout)?;
     let response = client.request(CREATE_TOPICS_VERSION, request)?;
-    let code = |topic: &CreatableTopic| {
-        let result = response.topics.iter().find(|result| result.name == topic.name);
-        result.map(|result| ErrorCode::from_code(result.error_code))
+    let result = |topic: &CreatableTopic| {
+        response.topics.iter().find(|result| result.name == topic.name).cloned()
     };
-    let codes: Option<Vec<ErrorCode>> = topics.iter().map(code).collect();
-    codes.ok_or_else(|| client.unexpected(ApiKey::CreateTopics))
+    let results: Option<Vec<_>> = topics.iter().map(result).collect();
+    results.ok_or_else(|| client.unexpected(ApiKey::CreateTopics))
 }

@@ -284,6 +284,9 @@ impl<'a> CellRun<'a> {
         if now < times.began {
             return;
         }
+        if self.producers.is_at_write_limit() {
+            return self.finish(now, true);
+        }
         if let Some(batcher) = &mut self.batcher {
             let recorder = &mut self.recorder;
             let mut round = Round { io, recorder, trackers: &mut self.trackers };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use crate::client::write_limit::WriteLimit;
 use crate::config::workload::{ConsumerThread, LingerScope, Load, Partitioner};
 use crate::driver::load::LoadMode;
 use crate::driver::spec::CellSpec;
@@ -38,6 +39,8 @@ pub(crate) struct Options {
     pub(crate) topic: Arc<StandingTopic>,
     /// If set, the records that take longer are counted for each leader.
     pub(crate) late_limit: Option<Duration>,
+    /// If set, the cell ends as interrupted once its producers reach it.
+    pub(crate) write_limit: Option<Arc<WriteLimit>>,
 }
 
 impl Default for Options {
@@ -56,6 +59,7 @@ impl Default for Options {
             tap: Arc::default(),
             warmup_ns: Arc::default(),
             late_limit: None,
+            write_limit: None,
         }
     }
 }
@@ -81,6 +85,7 @@ impl Options {
             tap: Arc::default(),
             warmup_ns: Arc::default(),
             late_limit: None,
+            write_limit: None,
         }
     }
 

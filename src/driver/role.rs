@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crate::client::write_limit::WriteLimit;
 use crate::driver::metadata::View;
 use crate::driver::options::Options;
 use crate::driver::partitioner::Partitioning;
@@ -19,7 +20,7 @@ use crate::types::{BrokerId, MonotonicTime};
 /// all threads learn the start time.
 const BEGIN_PAUSE: Duration = Duration::from_millis(5);
 
-/// What the threads of a cell share. The hot path writes none of it.
+/// What the threads of a cell share. The hot path writes only to the write limit, once a request.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) partitioning: Partitioning,
@@ -34,6 +35,7 @@ pub(super) struct Shared {
     pub(super) tap: Arc<Tap>,
     pub(super) topic: Arc<StandingTopic>,
     pub(super) late_limit: Option<Duration>,
+    pub(super) write_limit: Option<Arc<WriteLimit>>,
     warmup_ns: Arc<AtomicU64>,
     connecting: AtomicUsize,
 }
@@ -75,6 +77,7 @@ impl Role {
             other_brokers: options.other_brokers.clone(),
             assignment: options.assignment.clone(),
             late_limit: options.late_limit,
+            write_limit: options.write_limit.clone(),
             has_topic: AtomicBool::new(options.topic.exists()),
             topic: Arc::clone(&options.topic),
             has_failed: AtomicBool::new(false),

@@ -35,6 +35,10 @@ impl LoadEvidence {
             let sum = own.by_leader.entry(leader).or_default();
             sum.records += counts.records;
             sum.late_records += counts.late_records;
+            sum.late_seconds = sum.late_seconds.max(counts.late_seconds);
+        }
+        for (code, (batches, message)) in producer.refusals {
+            own.refusals.entry(code).or_insert((0, message)).0 += batches;
         }
 
         let own = &mut self.consumer;
@@ -98,6 +102,8 @@ pub(crate) struct ProducerEvidence {
     pub(crate) throttle: Throttle,
     /// Empty unless the load has a limit on its latency.
     pub(crate) by_leader: BTreeMap<BrokerId, LateCounts>,
+    /// For each error code, the batches that were refused with it and the first message.
+    pub(crate) refusals: BTreeMap<i16, (u64, Option<String>)>,
 }
 
 /// The records that a leader acknowledged, and those of them that exceeded the limit.
@@ -105,6 +111,9 @@ pub(crate) struct ProducerEvidence {
 pub(crate) struct LateCounts {
     pub(crate) records: u64,
     pub(crate) late_records: u64,
+    /// The number of different seconds of the load in which late records were due.
+    pub(crate) late_seconds: u64,
+    pub(crate) last_late_second: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]

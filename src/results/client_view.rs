@@ -22,6 +22,46 @@ pub(crate) struct ClientView {
     /// The mean of the bytes that were on their way to a broker with room for them; null if the
     /// kernel does not report them.
     pub(crate) transit_bytes: Option<f64>,
+    /// The fetch responses with a positive `throttle_time_ms`.
+    pub(crate) throttled_fetches: u64,
+    /// The latency above which a record counts as late; 0 in results of older releases.
+    pub(crate) late_limit_ms: f64,
+    /// One entry for each broker that led a partition or was probed.
+    pub(crate) brokers: Vec<BrokerView>,
+    /// The errors in produce responses, other than those that point to another leader.
+    pub(crate) refusals: Vec<Refusal>,
+}
+
+/// One broker's part in the topic, and how it responded to probes. Only the brokers of an existing
+/// cluster are probed.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct BrokerView {
+    pub(crate) broker: i32,
+    /// The number of partitions that it led at first.
+    pub(crate) led_partitions: u32,
+    /// The followers that its acknowledgements waited for; none under `acks=1`.
+    pub(crate) awaited_followers: Vec<i32>,
+    /// The number of different seconds in which its late records were due.
+    pub(crate) late_seconds: u64,
+    /// The shortest time that a probe took.
+    pub(crate) round_trip_ms: Option<f64>,
+    /// The share of the run in silences: waits for a probe of over half the limit.
+    pub(crate) silent_share: f64,
+    pub(crate) longest_silence_ms: f64,
+    /// When it began to refuse connections, in seconds of the measured part.
+    pub(crate) down_second: Option<u64>,
+}
+
+/// One kind of error in produce responses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Refusal {
+    /// Kafka's name of the error code.
+    pub(crate) error: String,
+    /// The message that came with its first occurrence.
+    pub(crate) message: Option<String>,
+    /// The batches that met it, with retries and the warm-up.
+    pub(crate) batches: u64,
 }
 
 /// The records that one broker acknowledged.

@@ -12,6 +12,7 @@
 pub(crate) mod added_settings;
 pub(crate) mod client_view;
 pub mod clocks;
+pub(crate) mod culprit;
 pub mod curve;
 pub mod described;
 pub mod devices;

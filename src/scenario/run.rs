@@ -139,7 +139,7 @@ pub fn run(
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<schema::RunResult, RunError> {
-    run_with_topics(settings, &RunTopics::default(), None, stop, progress)
+    run_on(settings, None, None, stop, progress)
 }
 
 /// A [`Subject`] whose cluster, if it is external, has responded.
@@ -149,11 +149,11 @@ enum Target<'a> {
     External(&'a External),
 }
 
-/// As [`run`]; `topics` names and records the topics created on an external cluster. There,
-/// `unbroken` makes each cell the run of a verdict.
-pub(crate) fn run_with_topics(
+/// As [`run`]; `probed` is the external cluster, if the caller has probed it. There, `unbroken`
+/// makes each cell the run of a verdict.
+pub(crate) fn run_on(
     settings: &Settings,
-    topics: &RunTopics,
+    probed: Option<&External>,
     unbroken: Option<Method>,
     stop: &AtomicBool,
     progress: &mut Progress,
@@ -162,17 +162,18 @@ pub(crate) fn run_with_topics(
     let hosts = hosts.as_ref();
     let mut fitted = space::with_retention(settings, hosts, progress);
     let connected;
-    let target = match &settings.subject {
-        Subject::Embedded(launch) => Target::Embedded(launch),
-        Subject::External(bootstrap, access) => {
+    let target = match (&settings.subject, probed) {
+        (Subject::Embedded(launch), _) => Target::Embedded(launch),
+        (Subject::External(..), Some(external)) => Target::External(external),
+        (Subject::External(bootstrap, access), None) => {
             let workload = &fitted.workload;
             subject::check_external(workload, &bootstrap.to_string())?;
             connected = subject::probe_external(
                 (*bootstrap, access),
                 workload,
                 &settings.run_id,
-                topics,
-                unbroken.is_some(),
+                &RunTopics::default(),
+                subject::TopicWishes::default(),
             )?;
             Target::External(&connected)
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::bottleneck::{Bottleneck, Wait};
 use super::budget::{self, VERDICT_S_MIN, warm_up_s};
-use super::findings::brokers::LateBrokers;
+use super::findings::brokers::{LateBrokers, culprit};
 use super::need::{Finding, Need, Outcome};
 use super::plan::REPLICAS;
 use super::rolls::{Rolls, has_journal, is_zero_filled};
@@ -176,14 +176,10 @@ impl Run<'_> {
         {
             bottleneck = Bottleneck::Stalls(Cause::Unknown);
         }
-        if let Some(late) = self
-            .late_brokers()
-            .filter(|_| self.need.system == System::Existing && bottleneck != Bottleneck::Quota)
+        if self.need.system == System::Existing
+            && let Some(culprit) = self.cell.client_view().and_then(culprit)
         {
-            return format!(
-                "check the drive, garbage collection and other load of {}",
-                late.names()
-            );
+            return culprit.advice();
         }
         bottleneck.advice(self.record, carried, self.tail.records.quantile_ms(1.0 - LATE_SHARE_MAX))
     }

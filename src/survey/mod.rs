@@ -13,6 +13,7 @@
 
 mod bottleneck;
 mod budget;
+pub(crate) mod cluster;
 pub(crate) mod compare;
 mod drive;
 mod estimate;

@@ -8,6 +8,7 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use super::budget::WriteCap;
+use super::cluster::Cluster;
 use super::drive::Drive;
 use super::findings::verdict::Verdict;
 use super::need::{Finding, Need};
@@ -16,7 +17,7 @@ use super::page;
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
 use super::slices::Slice;
 use super::summary::Summary;
-use super::system::{Cluster, System};
+use super::system::System;
 use super::workloads::Part;
 use crate::config::workload::{PRESET, Preset};
 use crate::results::folder::{self, LoadError, WriteError};
@@ -178,12 +179,18 @@ impl Record {
 
     /// An existing cluster may have too few brokers for the usual number.
     pub(super) fn replicas(&self) -> u32 {
-        self.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers.clamp(1, REPLICAS))
+        self.cluster.as_ref().map_or(REPLICAS, |cluster| {
+            cluster.replication_factor.unwrap_or(cluster.brokers.min(REPLICAS)).max(1)
+        })
     }
 
-    /// One replica may be missing, unless it is the only one.
+    /// Unless it was chosen, one of several replicas may be missing.
     pub(super) fn min_isr(&self) -> u32 {
-        (self.replicas() - 1).max(1)
+        self.cluster
+            .as_ref()
+            .and_then(|cluster| cluster.min_isr)
+            .unwrap_or(self.replicas() - 1)
+            .max(1)
     }
 
     /// How long after the needed load of `cell` the page cache was on disk.

@@ -45,11 +45,3 @@ impl System {
         }
     }
 }
-
-/// An existing cluster, as its metadata describes it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Cluster {
-    /// The servers as the user named them.
-    pub(crate) bootstrap: String,
-    pub(crate) brokers: u32,
-}

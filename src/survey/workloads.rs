@@ -515,6 +515,7 @@ impl<'a> File<'a> {
     fn existing_cluster(&mut self, record: &Record) {
         self.keys.remove("shards");
         self.keys.remove("segment_bytes");
+        self.fix("brokers", record.replicas().max(REPLICAS));
         self.fix("replication_factor", record.replicas());
         self.fix("min_isr", record.min_isr());
     }

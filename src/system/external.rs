@@ -9,10 +9,12 @@ use std::time::{Duration, Instant};
 
 use crate::client::access::Access;
 use crate::client::blocking::{Client, ClientError};
+use crate::client::endpoint::{Endpoint, METADATA_DELAY};
 use crate::client::run_topics::RunTopics;
-use crate::client::topics::{validate_topic, would_be_created};
+use crate::client::topics::{assigned, creatable, validate_topic, would_be_created};
+use crate::client::write_limit::WriteLimit;
 use crate::types::cold::ColdSort;
-use crate::types::{DurabilityMode, ErrorCode};
+use crate::types::{BrokerId, DurabilityMode, ErrorCode};
 
 use super::kafka;
 
@@ -20,10 +22,9 @@ use super::kafka;
 const BOGUS_KEY: &str = "ackmark.nobody.has.this";
 const FLUSH_INTERVAL_KEY: &str = "flush.ms";
 const RETENTION_TIME_KEY: &str = "retention.ms";
+const CLEANUP_KEY: &str = "cleanup.policy";
 const RETENTION_MS: u32 = 3_600_000;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// A broker that was just stopped leaves the metadata within this time.
-const METADATA_DELAY: Duration = Duration::from_secs(1);
 /// How long a broker that responded is used without another check.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -34,13 +35,17 @@ type Setting = (String, String);
 pub struct External {
     bootstrap: SocketAddr,
     access: Access,
-    /// Advertised and resolved addresses.
-    brokers: Vec<(String, SocketAddr)>,
+    /// Each broker with its resolved address.
+    brokers: Vec<(Endpoint, SocketAddr)>,
     /// The broker that responded last, and when.
     live: Arc<Mutex<(SocketAddr, Instant)>>,
     left_out: Vec<Setting>,
     added_settings: Vec<Setting>,
     topics: RunTopics,
+    assignment: Vec<Vec<BrokerId>>,
+    /// The error and the message with which it refused to validate the run's first topic.
+    refusal: Option<(ErrorCode, Option<String>)>,
+    write_limit: Option<Arc<WriteLimit>>,
 }
 
 impl External {
@@ -67,6 +72,9 @@ impl External {
             left_out: unknown(asked, &codes),
             added_settings: Vec::new(),
             topics: RunTopics::default(),
+            assignment: Vec::new(),
+            refusal: None,
+            write_limit: None,
         })
     }
 
@@ -103,22 +111,70 @@ impl External {
         self
     }
 
+    /// Overrides a default of compaction, under which Kafka refuses records without a key.
+    pub(crate) fn without_compaction(mut self) -> External {
+        self.added_settings.push((CLEANUP_KEY.to_owned(), "delete".to_owned()));
+        self
+    }
+
+    pub(crate) fn with_write_limit(self, limit: Arc<WriteLimit>) -> External {
+        External { write_limit: Some(limit), ..self }
+    }
+
     /// Leaves out the fewest of Kafka's settings that make the cluster's topic policy accept a topic
-    /// with `settings` and `shape` (partitions, replication factor).
+    /// with `settings` and `shape` (partitions, replication factor). Keeps `assignment` if the
+    /// cluster accepts that too.
     pub(crate) fn within_policy(
         mut self,
         name: &str,
         shape: (i32, i16),
         settings: &[Setting],
+        assignment: Vec<Vec<BrokerId>>,
     ) -> Result<External, ClientError> {
         let known = settings.iter().filter(|(key, _)| self.knows(key));
-        let wanted: Vec<Setting> = known.chain(&self.added_settings).cloned().collect();
+        let mut wanted: Vec<Setting> = known.chain(&self.added_settings).cloned().collect();
         let broker = (self.bootstrap, &self.access);
-        let rejected =
-            rejected(&wanted, |it| validate_topic(broker, name, shape, it, REQUEST_TIMEOUT))?;
+        let validate = |settings: &[Setting], assignment: &[Vec<BrokerId>]| {
+            validate_topic(
+                broker,
+                assigned(creatable(name, shape, settings), assignment),
+                REQUEST_TIMEOUT,
+            )
+        };
+        let rejected = rejected(&wanted, |settings| Ok(validate(settings, &[])?.0))?;
+        wanted.retain(|setting| !rejected.contains(setting));
+        // A service that forbids assignments may also close the connection on one.
+        if !assignment.is_empty()
+            && matches!(validate(&wanted, &assignment), Ok((ErrorCode::None, _)))
+        {
+            self.assignment = assignment;
+        } else {
+            self.refusal =
+                Some(validate(&wanted, &[])?).filter(|(error, _)| *error != ErrorCode::None);
+        }
         self.added_settings.retain(|setting| !rejected.contains(setting));
         self.left_out.extend(rejected);
         Ok(self)
+    }
+
+    /// The replica lists that a new topic's partitions take in turn. If empty, the cluster chooses.
+    pub(crate) fn assignment(&self) -> &[Vec<BrokerId>] {
+        &self.assignment
+    }
+
+    /// The error that creating the run's first topic would meet.
+    pub(crate) fn refusal(&self) -> Option<ClientError> {
+        let (error, message) = self.refusal.clone()?;
+        Some(ClientError::Refused { what: "the topic was refused".to_owned(), error, message })
+    }
+
+    pub(crate) fn write_limit(&self) -> Option<Arc<WriteLimit>> {
+        self.write_limit.clone()
+    }
+
+    /// The brokers that were running when the run began.
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        self.brokers.iter().map(|(broker, _)| broker.clone()).collect()
     }
 
     /// Topic settings to add to those of every cell.
@@ -126,7 +182,7 @@ impl External {
         &self.added_settings
     }
 
-    /// The brokers that were running when the run began.
+    /// The resolved addresses of [`External::endpoints`].
     pub(crate) fn broker_addresses(&self) -> Vec<SocketAddr> {
         self.brokers.iter().map(|(_, address)| *address).collect()
     }
@@ -138,7 +194,7 @@ impl External {
         if self.brokers.is_empty() || checked.elapsed() < LIVENESS_INTERVAL {
             return last;
         }
-        let others = self.brokers.iter().map(|(advertised, _)| advertised.clone());
+        let others = self.brokers.iter().map(|(broker, _)| broker.address.clone());
         let servers: Vec<String> = [last.to_string()].into_iter().chain(others).collect();
         let client = Client::bootstrap(&self.access, &servers.join(","), REQUEST_TIMEOUT / 2);
         *live = (client.map_or(last, |client| client.peer()), Instant::now());
@@ -182,7 +238,13 @@ impl External {
 }
 
 fn is_kafka_s((key, _): &Setting) -> bool {
-    let more = [kafka::RETENTION_KEY, RETENTION_TIME_KEY, kafka::FLUSH_KEY, FLUSH_INTERVAL_KEY];
+    let more = [
+        kafka::RETENTION_KEY,
+        RETENTION_TIME_KEY,
+        kafka::FLUSH_KEY,
+        FLUSH_INTERVAL_KEY,
+        CLEANUP_KEY,
+    ];
     kafka::TOPIC_KEYS.iter().chain(&more).any(|known| known == key)
 }
 

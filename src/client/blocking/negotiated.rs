@@ -6,15 +6,16 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{
     ApiVersionsRequest, MetadataRequest, MetadataResponse, SaslHandshakeRequest, TopicName,
 };
 
 use super::{Client, ClientError, accepted};
 use crate::client::access::Access;
+use crate::client::endpoint::Endpoint;
 use crate::client::versions;
 use crate::types::ErrorCode;
+use crate::types::cold::ColdSort;
 use crate::wire::{ApiKey, Request, Response, TypedRequest, VersionRange};
 
 const METADATA_VERSION: i16 = 12;
@@ -93,7 +94,9 @@ impl Client {
         }
         let cluster = self.metadata(Some(Vec::new()))?;
         match cluster.brokers.iter().find(|broker| broker.node_id == cluster.controller_id) {
-            Some(controller) => self.elsewhere(&address_of(controller))?.call_here(newest, request),
+            Some(controller) => {
+                self.elsewhere(&Endpoint::of(controller).address)?.call_here(newest, request)
+            }
             None => Ok(response),
         }
     }
@@ -129,39 +132,22 @@ impl Client {
         }
     }
 
-    /// Every live broker, as `host:port`.
-    pub(crate) fn broker_addresses(&mut self) -> Result<Vec<String>, ClientError> {
-        Ok(self.metadata(Some(Vec::new()))?.brokers.iter().map(address_of).collect())
+    /// Every live broker, by id.
+    pub(crate) fn endpoints(&mut self) -> Result<Vec<Endpoint>, ClientError> {
+        let mut all =
+            Vec::from_iter(self.metadata(Some(Vec::new()))?.brokers.iter().map(Endpoint::of));
+        all.cold_sort_by_key(|broker| broker.id);
+        Ok(all)
     }
 
-    /// Connects to every live broker, and returns its advertised and its resolved address.
-    pub(crate) fn reach_brokers(&mut self) -> Result<Vec<(String, SocketAddr)>, ClientError> {
-        let brokers = self.metadata(Some(Vec::new()))?.brokers;
-        let reach = |broker: &MetadataResponseBroker| {
-            let advertised = address_of(broker);
-            let peer = self.elsewhere(&advertised).and_then(|mut client| {
-                client.version(ApiKey::ApiVersions, 0)?;
-                Ok(client.peer)
-            });
-            let address = format!("broker {} at {advertised}", broker.node_id.0);
-            match peer {
-                Ok(peer) => Ok((advertised, peer)),
-                Err(ClientError::Connect { source, .. } | ClientError::Broken { source, .. }) => {
-                    let reason = format!(
-                        "{source}. The broker advertises this address: check that it is running, \
-                         and that its advertised.listeners can be reached from this host"
-                    );
-                    Err(ClientError::Connect {
-                        address,
-                        source: io::Error::new(source.kind(), reason),
-                    })
-                }
-                Err(error) => {
-                    Err(ClientError::Connect { address, source: io::Error::other(error) })
-                }
-            }
+    /// Connects to every live broker, and returns it with its resolved address.
+    pub(crate) fn reach_brokers(&mut self) -> Result<Vec<(Endpoint, SocketAddr)>, ClientError> {
+        let brokers = self.endpoints()?;
+        let reach = |broker: Endpoint| match broker.connect(&self.access, self.timeout) {
+            Ok(client) => Ok((broker, client.peer)),
+            Err(error) => Err(broker.explain(error)),
         };
-        brokers.iter().map(reach).collect()
+        brokers.into_iter().map(reach).collect()
     }
 
     /// A SASL listener disconnects on the first request after ApiVersions without giving a reason.
@@ -181,13 +167,6 @@ impl Client {
         let source = io::Error::new(io::ErrorKind::PermissionDenied, message);
         let address = self.address.clone();
         (!mechanisms.is_empty()).then_some(ClientError::Connect { address, source })
-    }
-}
-
-fn address_of(broker: &MetadataResponseBroker) -> String {
-    match broker.host.as_str() {
-        host if host.contains(':') => format!("[{host}]:{}", broker.port),
-        host => format!("{host}:{}", broker.port),
     }
 }
 

@@ -13,9 +13,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kafka_protocol::messages::create_topics_request::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
-};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse,
@@ -26,6 +23,7 @@ use kafka_protocol::protocol::StrBytes;
 use self::known::KnownBrokers;
 pub use self::view::View;
 use crate::client::link::Link;
+use crate::client::topics::{assigned, creatable};
 use crate::client::versions::{self, API_VERSIONS_VERSION};
 use crate::driver::CLIENT_ID;
 use crate::driver::error::{self, DriverError};
@@ -460,27 +458,9 @@ impl MetadataClient {
     }
 
     fn create_request(&self) -> CreateTopicsRequest {
-        let configs = self.topic.configs.iter().map(|(name, value)| {
-            CreatableTopicConfig::default()
-                .with_name(StrBytes::from_string(name.clone()))
-                .with_value(Some(StrBytes::from_string(value.clone())))
-        });
-        let assigned = (0..self.topic.partitions).zip(self.topic.assignment.iter().cycle());
-        let assignments = assigned.map(|(partition, replicas)| {
-            CreatableReplicaAssignment::default()
-                .with_partition_index(partition)
-                .with_broker_ids(replicas.iter().map(|id| id.0.into()).collect())
-        });
-        let (partitions, replication_factor) = match self.topic.assignment.is_empty() {
-            true => (self.topic.partitions, self.topic.replication_factor),
-            false => (-1, -1),
-        };
-        let topic = CreatableTopic::default()
-            .with_name(TopicName(self.topic.name.clone()))
-            .with_num_partitions(partitions)
-            .with_replication_factor(replication_factor)
-            .with_assignments(assignments.collect())
-            .with_configs(configs.collect());
+        let Topic { name, partitions, replication_factor, assignment, configs } = &self.topic;
+        let topic =
+            assigned(creatable(name, (*partitions, *replication_factor), configs), assignment);
         let timeout_ms = wire::millis(self.request_timeout);
         CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(timeout_ms)
     }

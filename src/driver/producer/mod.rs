@@ -15,12 +15,14 @@ mod turns;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 
 use crate::client::link::Link;
+use crate::client::write_limit::WriteLimit;
 use crate::config::workload::LingerScope;
 use crate::driver::CLIENT_ID;
 use crate::driver::batcher::Batcher;
@@ -147,6 +149,7 @@ struct Rules {
     /// See [`CellSpec::injected_slowdown`].
     injected_slowdown: f64,
     late_limit: Option<Duration>,
+    write_limit: Option<Arc<WriteLimit>>,
 }
 
 /// All producer connections of a cell.
@@ -231,6 +234,7 @@ impl Producers {
                     .div_ceil(spec.connections.div_ceil(role.part_of(spec.partitions as usize))),
                 injected_slowdown: spec.injected_slowdown,
                 late_limit: role.shared.late_limit,
+                write_limit: role.shared.write_limit.clone(),
             },
             began: MonotonicTime::ZERO,
             partitions: (0..partitions).map(partition).collect(),
@@ -296,6 +300,10 @@ impl Producers {
         self.producers
             .iter()
             .all(|producer| producer.link.up().is_some() || !producer.has_partitions)
+    }
+
+    pub(super) fn is_at_write_limit(&self) -> bool {
+        self.rules.write_limit.as_deref().is_some_and(WriteLimit::is_reached)
     }
 
     /// The error that ends the cell: the user may not write to its topic.
@@ -366,6 +374,7 @@ impl Producers {
         let (mut sent, mut untried) = (0, self.active.len());
         while untried > 0
             && sent < PUMP_BATCHES_MAX
+            && !self.is_at_write_limit()
             && let Some(index) = self.active.pop_front()
         {
             let count = self.send_next(round, batcher, index, PUMP_BATCHES_MAX - sent);

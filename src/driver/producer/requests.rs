@@ -75,6 +75,9 @@ impl Producers {
         if count > 0 {
             let ready = self.rules.shared_linger.map(|_| ready);
             self.send(round, index, connection, &mut batches, ready);
+            if let Some(limit) = &self.rules.write_limit {
+                limit.count(bytes as u64);
+            }
         }
         self.taken = batches;
         count

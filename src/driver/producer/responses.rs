@@ -119,7 +119,12 @@ impl Producers {
         let counts = self.evidence.by_leader.entry(leader).or_default();
         for (due, records) in batch.dues.iter().filter(|(due, _)| recorder.is_measured(*due)) {
             counts.records += records;
-            counts.late_records += if received.since(due) > limit { records } else { 0 };
+            if received.since(due) > limit {
+                let second = Some(due.since(self.began).as_secs());
+                counts.late_records += records;
+                counts.late_seconds += u64::from(second > counts.last_late_second);
+                counts.last_late_second = counts.last_late_second.max(second);
+            }
         }
     }
 
@@ -132,6 +137,12 @@ impl Producers {
         received: MonotonicTime,
     ) {
         if result.error != ErrorCode::None {
+            if result.error == ErrorCode::KafkaStorageError
+                || !messages::says_leader_moved(result.error)
+            {
+                let first = || (0, result.error_message.as_ref().map(ToString::to_string));
+                self.evidence.refusals.entry(result.error.code()).or_insert_with(first).0 += 1;
+            }
             self.fail(round, out, Failure::Broker(result.error), received);
             return;
         }

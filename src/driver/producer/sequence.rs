@@ -21,11 +21,20 @@ pub struct Sequence {
     next: i32,
     in_flight: usize,
     refusals: u32,
+    /// Whether the partition has acknowledged a batch of this epoch.
+    is_ready: bool,
 }
 
 impl Sequence {
     pub(super) fn new(id: ProducerId) -> Sequence {
-        Sequence { id, epoch: ProducerEpoch(0), next: 0, in_flight: 0, refusals: 0 }
+        Sequence {
+            id,
+            epoch: ProducerEpoch(0),
+            next: 0,
+            in_flight: 0,
+            refusals: 0,
+            is_ready: false,
+        }
     }
 
     /// Reserves `record_count` sequence numbers. Returns the producer id, the epoch and the first
@@ -41,8 +50,11 @@ impl Sequence {
     }
 
     /// Whether another batch may be sent. After a loss, all batches in flight must complete first.
+    ///
+    /// The first batch travels alone. A new partition may refuse it and be ready for the second,
+    /// after which every retry of the first would be out of order.
     pub(super) fn has_room(&self) -> bool {
-        match self.has_lost() {
+        match self.has_lost() || !self.is_ready {
             true => self.in_flight == 0,
             false => self.in_flight < IN_FLIGHT_MAX,
         }
@@ -56,7 +68,7 @@ impl Sequence {
     pub(super) fn ended(&mut self, error: Option<ErrorCode>) {
         self.in_flight -= 1;
         match error {
-            Some(ErrorCode::None) => self.refusals = 0,
+            Some(ErrorCode::None) => (self.refusals, self.is_ready) = (0, true),
             Some(ErrorCode::OutOfOrderSequenceNumber) => self.refusals += 1,
             _ => {}
         }
@@ -65,5 +77,23 @@ impl Sequence {
     /// Whether the log has lost acknowledged batches, so that no pending batch can be appended.
     pub(super) fn has_lost(&self) -> bool {
         self.refusals > REFUSALS_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_batch_follows_the_first_until_the_partition_has_taken_it() {
+        let mut sequence = Sequence::new(ProducerId(1));
+        for response in [Some(ErrorCode::UnknownTopicOrPartition), None, Some(ErrorCode::None)] {
+            assert!(sequence.has_room());
+            sequence.sent();
+            assert!(!sequence.has_room());
+            sequence.ended(response);
+        }
+        sequence.sent();
+        assert!(sequence.has_room());
     }
 }

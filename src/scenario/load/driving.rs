@@ -53,6 +53,8 @@ impl BlockRun<'_, '_> {
         if let System::External(external) = &self.system {
             options.other_brokers = external.broker_addresses();
             options.brokers = options.other_brokers.len().max(1);
+            options.assignment = external.assignment().to_vec();
+            options.write_limit = external.write_limit();
         }
         if workload.has_distance() || self.run.deployment.hosts().is_some() {
             options.assignment = assignment(&workload.cluster);

@@ -265,7 +265,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             self.run.measurements.devices.record().map_err(RunError::Thread)?;
         self.watch = Some(Watch { judge, recording: recording.clone(), stalls: None });
         let (interference, flushers) = (self.run.watch_hosts(spec.load)?, self.start_flushers()?);
-        let client_watch = self.watch_as_client(&spec.topic)?;
+        let client_watch = self.watch_as_client(&spec)?;
         let driven = load(self, &spec);
         let written_back = self.finish_write_back(flushers, planned);
         drop(samplers);
@@ -309,8 +309,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         }
         if let Some(watch) = client_watch {
             let from = outcome.measured_from;
-            let view =
-                watch.finish(&(from..from.plus(spec.duration.min(outcome.wall))), &load.producer);
+            let view = watch.finish(&(from..from.plus(spec.duration.min(outcome.wall))), &load);
             self.run.measurements.machine[planned.index].add_view(view);
         }
         let mut evidence =

@@ -131,8 +131,9 @@ impl BlockRun<'_, '_> {
         self.run.slices.as_ref().map(|it| it.method).unwrap_or_default()
     }
 
-    pub(crate) fn watch_as_client(&self, topic: &str) -> Result<Option<ClientWatch>, RunError> {
-        let watch = self.method().late_limit.map(|_| ClientWatch::start(&self.system, topic));
+    pub(crate) fn watch_as_client(&self, spec: &CellSpec) -> Result<Option<ClientWatch>, RunError> {
+        let watch =
+            self.method().late_limit.map(|limit| ClientWatch::start(&self.system, spec, limit));
         watch.transpose().map_err(RunError::Thread)
     }
 

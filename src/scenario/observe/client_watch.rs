@@ -1,6 +1,6 @@
 //! Watches a cluster from its client's side: the topic's leaders and ISRs, and the way to the brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::time::Duration;
@@ -9,32 +9,42 @@ use crossbeam::channel::{Receiver, unbounded};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 
+use super::broker_probes::BrokerProbes;
 use crate::client::blocking::Client;
+use crate::driver::spec::CellSpec;
 use crate::environment::samplers::send_queues::SendQueues;
 use crate::measure::clock;
-use crate::measure::evidence::ProducerEvidence;
+use crate::measure::evidence::LoadEvidence;
 use crate::measure::threads::Periodic;
-use crate::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
+use crate::results::client_view::{BrokerEvent, BrokerView, ClientView, LeaderRecords, Refusal};
 use crate::system::System;
-use crate::types::MonotonicTime;
+use crate::types::{Acks, BrokerId, ErrorCode, MonotonicTime};
 
 /// A follower that is back in its ISR within this time may be missed.
 const METADATA_INTERVAL: Duration = Duration::from_millis(500);
 const QUEUE_INTERVAL: Duration = Duration::from_millis(100);
 /// After this time the next broker is asked.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// So many characters of a broker's error message are kept.
+const MESSAGE_LENGTH_MAX: usize = 160;
 
 pub(crate) struct ClientWatch {
     threads: Periodic,
     /// Gets one message, when the threads end.
     changes: Receiver<Changes>,
     transit_bytes: Receiver<(MonotonicTime, u64)>,
+    /// Set on an existing cluster.
+    probes: Option<BrokerProbes>,
+    acks: Acks,
+    late_limit: Duration,
 }
 
 /// When each broker was first seen to lose a leadership or to leave an ISR.
 #[derive(Default)]
 struct Changes {
     known: BTreeMap<i32, MetadataResponsePartition>,
+    /// How many partitions each broker led when they were first seen, and who followed them.
+    led: BTreeMap<i32, (u32, BTreeSet<i32>)>,
     deposed: BTreeMap<i32, MonotonicTime>,
     dropped: BTreeMap<i32, MonotonicTime>,
 }
@@ -50,17 +60,29 @@ impl Changes {
             for broker in members.filter(|id| !partition.isr_nodes.contains(id)) {
                 self.dropped.entry(broker.0).or_insert(now);
             }
+        } else if partition.leader_id.0 >= 0 {
+            let (count, followers) = self.led.entry(partition.leader_id.0).or_default();
+            *count += 1;
+            followers.extend(
+                partition.isr_nodes.iter().filter(|id| **id != partition.leader_id).map(|id| id.0),
+            );
         }
         self.known.insert(partition.partition_index, partition);
     }
 }
 
 impl ClientWatch {
-    pub(crate) fn start(system: &System, topic: &str) -> io::Result<ClientWatch> {
-        let (access, topic) = (system.access(), TopicName(topic.to_owned().into()));
+    pub(crate) fn start(
+        system: &System,
+        spec: &CellSpec,
+        late_limit: Duration,
+    ) -> io::Result<ClientWatch> {
+        let (access, topic) = (system.access(), TopicName(spec.topic.clone().into()));
         let mut servers = vec![system.bootstrap()];
+        let mut probes = None;
         if let System::External(external) = system {
             servers.extend(external.broker_addresses());
+            probes = Some(BrokerProbes::start(&access, &external.endpoints(), late_limit)?);
         }
         let (mut threads, mut seen, mut client) = (Periodic::default(), Changes::default(), None);
         let mut poll = move || {
@@ -92,16 +114,14 @@ impl ClientWatch {
                 let _ = sender.send((clock::now(), bytes));
             }
         })?;
-        Ok(ClientWatch { threads, changes, transit_bytes })
+        Ok(ClientWatch { threads, changes, transit_bytes, probes, acks: spec.acks, late_limit })
     }
 
-    pub(crate) fn finish(
-        self,
-        measured: &Range<MonotonicTime>,
-        producer: &ProducerEvidence,
-    ) -> ClientView {
+    pub(crate) fn finish(self, measured: &Range<MonotonicTime>, load: &LoadEvidence) -> ClientView {
+        let producer = &load.producer;
+        let probed = self.probes.map(|probes| probes.finish(measured)).unwrap_or_default();
         drop(self.threads);
-        let Changes { deposed, dropped, .. } = self.changes.try_recv().unwrap_or_default();
+        let Changes { led, deposed, dropped, .. } = self.changes.try_recv().unwrap_or_default();
         let event = |(broker, at): (i32, MonotonicTime)| BrokerEvent {
             broker,
             second: at.max(measured.start).since(measured.start).as_secs(),
@@ -113,7 +133,31 @@ impl ClientWatch {
             records: counts.records,
             late_records: counts.late_records,
         });
+        let mut brokers = BTreeMap::from_iter(probed.into_iter().map(|view| (view.broker, view)));
+        for (broker, (count, followers)) in led {
+            let view = brokers
+                .entry(broker)
+                .or_insert_with(|| BrokerView { broker, ..BrokerView::default() });
+            view.led_partitions = count;
+            view.late_seconds =
+                producer.by_leader.get(&BrokerId(broker)).map_or(0, |counts| counts.late_seconds);
+            if self.acks == Acks::All {
+                view.awaited_followers.extend(followers);
+            }
+        }
+        let printable = |text: &String| -> String {
+            text.replace(char::is_control, " ").chars().take(MESSAGE_LENGTH_MAX).collect()
+        };
+        let refusals = producer.refusals.iter().map(|(code, (batches, message))| Refusal {
+            error: ErrorCode::from_code(*code).to_string(),
+            message: message.as_ref().map(printable),
+            batches: *batches,
+        });
         ClientView {
+            brokers: brokers.into_values().collect(),
+            late_limit_ms: 1e3 * self.late_limit.as_secs_f64(),
+            refusals: refusals.collect(),
+            throttled_fetches: load.consumer.throttle.responses,
             leaders: leaders.collect(),
             leader_changes: deposed.into_iter().map(event).collect(),
             isr_shrinks: dropped.into_iter().map(event).collect(),

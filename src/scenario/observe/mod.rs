@@ -1,5 +1,6 @@
 //! Samples hosts, devices and brokers before, during and after the load.
 
+mod broker_probes;
 pub(super) mod client_watch;
 pub(super) mod cpu_use;
 pub(super) mod devices;

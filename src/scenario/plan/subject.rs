@@ -17,7 +17,7 @@ use crate::environment::{
 use crate::object_storage::StoreError;
 use crate::system::external::External;
 use crate::system::kafka::Jars;
-use crate::types::{Engine, EngineKind, SystemKind};
+use crate::types::{BrokerId, Engine, EngineKind, SystemKind};
 
 use super::cell;
 
@@ -256,29 +256,43 @@ pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitE
     Err(UnfitError::Faults { bootstrap: bootstrap() })
 }
 
+/// What a run asks of its topics on an external cluster, beyond its workload.
+#[derive(Debug, Default)]
+pub(crate) struct TopicWishes {
+    /// They keep their records for an hour.
+    pub(crate) expires: bool,
+    /// They set `cleanup.policy`, since the cluster's default may be to compact.
+    pub(crate) avoids_compaction: bool,
+    /// The replica lists that their partitions take in turn.
+    pub(crate) assignment: Vec<Vec<BrokerId>>,
+}
+
 /// Connects to the brokers of the cluster at `bootstrap`, and validates the workload's topic settings
-/// there. `run_id` makes the names unique. If `expires`, the topics keep their records for an hour.
+/// there. `run_id` makes the names unique.
 pub(crate) fn probe_external(
     bootstrap: (SocketAddr, &Access),
     workload: &Workload,
     run_id: &str,
     topics: &RunTopics,
-    expires: bool,
+    wishes: TopicWishes,
 ) -> Result<External, ClientError> {
     let cells = workload.cells();
     let first = cells.first();
     let settings = first.map(|cell| cell::topic_configs(workload, cell)).unwrap_or_default();
-    let name = format!("{}asks-{run_id}", topics.prefix());
+    let name = topics.validated_name(run_id);
     let mut external = External::ask(bootstrap, &name, &settings)?.with_topics(topics);
     if let Some(cell) = first.filter(|_| !external.knows(cell::HWM_GATE)) {
         external = external.with_flushes(cell.durability);
+        if wishes.avoids_compaction {
+            external = external.without_compaction();
+        }
     }
-    if expires {
+    if wishes.expires {
         external = external.with_expiry();
     }
     let partitions = first.map_or(1, |cell| cell.partitions as i32);
     let shape = (partitions, workload.cluster.replication_factor as i16);
-    external.with_brokers()?.within_policy(&name, shape, &settings)
+    external.with_brokers()?.within_policy(&name, shape, &settings, wishes.assignment)
 }
 
 /// Checks that the cluster supports the topic setting of every factor that varies.

@@ -3,12 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::results::client_view::LeaderRecords;
-use crate::survey::judge::LATE_SHARE_MAX;
+pub(in crate::survey) use crate::results::culprit::{Culprit, culprit};
+use crate::results::culprit::{GAP, LATE_SHARE_ALLOWED, late_share};
 
-/// Brokers stand out if their late share is this multiple of every other's. It is chosen so that each
-/// share may be wrong by the factor of two at which verdicts are calibrated.
-const GAP: f64 = 4.0;
-
+/// The leaders that stand out. A slow follower may be at fault: see [`culprit`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(in crate::survey) struct LateBrokers {
     pub(in crate::survey) brokers: Vec<i32>,
@@ -24,7 +22,7 @@ impl LateBrokers {
             Vec::from_iter(leaders.iter().copied().filter(|leader| leader.records > 0));
         leaders.sort_by(|a, b| late_share(&[*b]).total_cmp(&late_share(&[*a])));
         let stands_out = |pair: &[LeaderRecords]| {
-            late_share(&pair[..1]) > LATE_SHARE_MAX.max(GAP * late_share(&pair[1..]))
+            late_share(&pair[..1]) > LATE_SHARE_ALLOWED.max(GAP * late_share(&pair[1..]))
         };
         let (late, others) = leaders.split_at(leaders.windows(2).position(stands_out)? + 1);
         Some(LateBrokers {
@@ -33,15 +31,4 @@ impl LateBrokers {
             others_late_percent: 100.0 * late_share(others),
         })
     }
-
-    /// `broker 2`, or `brokers 2, 5`
-    pub(in crate::survey) fn names(&self) -> String {
-        let ids = Vec::from_iter(self.brokers.iter().map(i32::to_string));
-        format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
-    }
-}
-
-fn late_share(leaders: &[LeaderRecords]) -> f64 {
-    let late: f64 = leaders.iter().map(|leader| leader.late_records as f64).sum();
-    late / leaders.iter().map(|leader| leader.records as f64).sum::<f64>()
 }

@@ -91,7 +91,7 @@ fn setup(survey: &Survey) -> String {
         );
         let clauses = [
             Some(system::name(record)),
-            system::topic(survey),
+            super::cluster::topic(survey),
             system::producers(survey),
             Some(records),
         ];

@@ -1,14 +1,11 @@
-//! The sentences on whose brokers a verdict is about, and on what a client saw of them.
+//! The sentences on whose brokers a verdict is about.
 
 use super::{command, counted, mode_label};
 use crate::config::units::{show_duration, show_size};
-use crate::results::client_view::{BrokerEvent, ClientView};
 use crate::results::steady::{NOT_LEVEL, STILL_COMPILING};
-use crate::survey::findings::brokers::LateBrokers;
 use crate::survey::findings::verdict::{ModeVerdict, Verdict};
 use crate::survey::need::Outcome;
 use crate::survey::stored::{Record, Survey};
-use crate::survey::summary::number;
 use crate::survey::system::System;
 use crate::survey::workloads::{Part, mode_named};
 
@@ -74,41 +71,6 @@ pub(in crate::survey) fn producers(survey: &Survey) -> Option<String> {
         show_duration(survey.record.need.as_ref()?.linger()),
         count("in_flight_max")?,
     ))
-}
-
-/// The topic as the cluster reported it.
-pub(in crate::survey) fn topic(survey: &Survey) -> Option<String> {
-    let cell = survey.cells(Part::Need).first()?;
-    let observed = |factor| cell.observation(factor)?.observed.as_deref();
-    Some(format!(
-        "{} of {}; min ISR {}; {}",
-        counted(cell.factors.partitions as usize, "partition"),
-        counted(survey.record.replicas() as usize, "replica"),
-        observed("min_isr").unwrap_or("not shown"),
-        observed("durability").map_or("syncs not shown", mode_label),
-    ))
-}
-
-pub(in crate::survey) fn late_brokers(late: &LateBrokers) -> String {
-    let [own, others] = [late.late_percent, late.others_late_percent].map(number);
-    format!("partitions led by {}: {own} % late; the others: {others} %", late.names())
-}
-
-pub(in crate::survey) fn quota(view: &ClientView) -> Option<String> {
-    let responses = counted(view.throttled_responses as usize, "produce response");
-    (view.throttled_responses > 0)
-        .then(|| format!("{responses} throttled, by up to {} ms", view.longest_throttle_ms))
-}
-
-/// `leader change: broker 2 at 14 s; shrunken ISR: broker 2 at 14 s and 1 more`
-pub(in crate::survey) fn changes(view: &ClientView) -> Option<String> {
-    let clause = |(kind, events): (&str, &Vec<BrokerEvent>)| {
-        let BrokerEvent { broker, second } = events.iter().min_by_key(|event| event.second)?;
-        let more = (events.len() > 1).then(|| format!(" and {} more", events.len() - 1));
-        Some(format!("{kind}: broker {broker} at {second} s{}", more.unwrap_or_default()))
-    };
-    let kinds = [("leader change", &view.leader_changes), ("shrunken ISR", &view.isr_shrinks)];
-    kinds.into_iter().filter_map(clause).reduce(|first, second| format!("{first}; {second}"))
 }
 
 /// What makes Kafka's figures other than those of a warm cluster in the mode asked for.

@@ -4,21 +4,20 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use super::{Options, Outcome, SurveyError, WRITE_BYTES_MAX, cost, feasible, machines};
-use crate::config::units::show_size;
 use crate::config::workload::Workload;
 use crate::environment::host_facts::HostFacts;
 use crate::results::schema::RunResult;
 use crate::results::time;
 use crate::scenario::session::Method;
 use crate::survey::budget::{Budget, VERDICT_S_MIN, WriteCap};
+use crate::survey::cluster::Cluster;
 use crate::survey::drive::Drive;
-use crate::survey::need::Need;
+use crate::survey::need::{self, Finding, Need};
 use crate::survey::plan::Plan;
 use crate::survey::schedule::{Cost, Step};
 use crate::survey::settings;
 use crate::survey::stored::{Record, Survey};
-use crate::survey::summary::number;
-use crate::survey::system::{Cluster, JAVA_BATCH_BYTES};
+use crate::survey::system::JAVA_BATCH_BYTES;
 use crate::survey::workloads::{ALL_MODES, Part, Site};
 
 /// The header of a record batch.
@@ -28,8 +27,8 @@ pub(crate) struct PlannedVerdict {
     record: Record,
     text: String,
     workload: Workload,
-    /// What all replicas will write.
-    bytes: f64,
+    /// What one replica of all partitions stores in a second.
+    pub(crate) copy_bytes_per_s: f64,
 }
 
 impl PlannedVerdict {
@@ -53,15 +52,15 @@ impl PlannedVerdict {
             settings: options.settings.clone(),
             ..Record::new(time::rfc3339(SystemTime::now()), budget.total.seconds, plan)
         };
-        let run_bytes_per_s = f64::from(record.replicas()) * stored_bytes_per_s(need, &record);
+        let copy_bytes_per_s = stored_bytes_per_s(need, &record);
+        let run_bytes_per_s = f64::from(record.replicas()) * copy_bytes_per_s;
         let run_s = budget.run_s(Step::Need, 1, run_bytes_per_s).unwrap_or(VERDICT_S_MIN);
         feasible::admits(&mut record, need, run_s, WriteCap { bytes: cap_bytes, run_bytes_per_s });
         let site =
             Site { modes: ALL_MODES.into(), free_bytes: u64::MAX, memory_bytes: u64::MAX, run_s };
         let text = Part::Need.toml(&record, &site, 1);
         let workload = Workload::from_text(Path::new("drive"), &text)?;
-        let bytes = run_bytes_per_s * cost::load_s(&workload);
-        Ok(PlannedVerdict { record, text, workload, bytes })
+        Ok(PlannedVerdict { record, text, workload, copy_bytes_per_s })
     }
 
     /// What to run and how; `None` if the verdict is known without it.
@@ -73,15 +72,9 @@ impl PlannedVerdict {
         self.record.foregone.is_none().then(|| (self.workload.clone(), method))
     }
 
-    /// States what the load will cost the cluster.
-    pub(crate) fn cost(&self) -> String {
-        format!(
-            "This takes {:.0} s and writes about {} GB over all replicas, to one new topic with \
-             retention.bytes of {}, and reads it back once. Ctrl-C ends it early.",
-            cost::load_s(&self.workload),
-            number(self.bytes / 1e9),
-            show_size(self.workload.cluster.retention_bytes.unwrap_or(0)),
-        )
+    /// Gives the verdict on a cluster that cannot take the topic.
+    pub(crate) fn decide(&mut self, outcome: need::Outcome, reason: String, advice: String) {
+        self.record.foregone = Some(Finding { outcome, reason, advice: Some(advice) });
     }
 
     pub(crate) fn finish(self, result: Option<RunResult>) -> Outcome {

@@ -61,22 +61,19 @@ pub(super) fn findings(
         verdict.outcome == Outcome::Fails && bottleneck.is_none_or(Bottleneck::is_eased_by_fast)
     });
     let offer = "the command below tries the preset fast, with the same guarantees";
-    let view = run.and_then(|run| run.client_view.as_ref());
     let (is_own, is_existing) =
         (record.system() == System::Ackmark, record.system() == System::Existing);
     let unseen = "the cluster's drives, segment rolls, write-back and other load";
-    let mut bottom = vec![labelled(vec![
+    let of_cluster = crate::survey::cluster::lines(survey).into_iter();
+    let mut lines = Vec::from_iter(of_cluster.map(|(label, text)| (label, Some(text))));
+    lines.extend([
         ("Cause", run.and_then(|run| cause(run, is_existing))),
         (
             if is_existing { "Driver" } else { "Machine" },
             pauses.map(|cost| pauses_text(cost, "")).filter(|_| dropped < 5),
         ),
-        ("Broker", run.and_then(|run| run.late_brokers.as_ref()).map(system::late_brokers)),
-        ("Quota", view.and_then(system::quota)),
-        ("Changes", view.and_then(system::changes)),
         ("Try", deciding.and_then(|mode| mode.advice.clone())),
         ("Client", system::producers(survey).filter(|_| !is_own)),
-        ("Topic", system::topic(survey).filter(|_| is_existing)),
         ("Wrote", run.map(written).filter(|_| dropped < 4)),
         ("Rolls", rolls.and_then(unmeasured_rolls)),
         (
@@ -100,7 +97,8 @@ pub(super) fn findings(
                 .map(|_| offer.to_owned())
                 .or_else(|| preset::gain(survey, &summary.findings.presets)),
         ),
-    ])];
+    ]);
+    let mut bottom = vec![labelled(lines)];
     bottom.extend(command.map(Block::Verbatim));
     if is_own {
         bottom.extend(for_kafka(survey, dropped > 0));

@@ -12,13 +12,14 @@ use crate::config::workload::{Partitioner, Workload};
 use crate::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
 use crate::results::stalls::Cause;
 use crate::results::steady::SteadyWindow;
+use crate::survey::cluster::Cluster;
 use crate::survey::compare::compare;
 use crate::survey::drive::Drive;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::run::Options;
 use crate::survey::run::existing::PlannedVerdict;
 use crate::survey::stored::Survey;
-use crate::survey::system::{Cluster, System};
+use crate::survey::system::System;
 use crate::survey::workloads::{MODES, Part, Site};
 use crate::types::SystemKind;
 
@@ -45,7 +46,7 @@ fn on(system: System, mode: &str, pause_ms: u64, view: ClientView) -> Survey {
 }
 
 fn cluster(brokers: u32) -> Cluster {
-    Cluster { bootstrap: "kafka:9092".to_owned(), brokers }
+    Cluster { bootstrap: "kafka:9092".to_owned(), brokers, ..Cluster::default() }
 }
 
 /// An existing cluster that acknowledges half the load, in requests of 40 ms.
@@ -144,7 +145,7 @@ fn a_full_window_is_the_brokers_failure_unless_the_network_or_the_driver_fills_i
 fn a_broker_is_named_only_if_it_stands_out() {
     for (late, named) in [
         ([2, 90, 5], Some("broker 2")),
-        ([80, 0, 70], Some("brokers 1, 3")),
+        ([80, 0, 70], None),
         ([60, 90, 40], None),
         ([9, 0, 0], None),
     ] {

@@ -39,10 +39,14 @@ fn newest(api: ApiKey) -> i16 {
 }
 
 #[derive(Default)]
-struct Proxy {
+pub(super) struct Proxy {
+    /// If set, the brokers report one shared volume of this size, as newer ones do.
+    volume_bytes: Option<usize>,
+    /// Three copies of what was produced.
+    pub(super) used_bytes: AtomicUsize,
     requires_sasl: bool,
     refuses_deletion: bool,
-    produced: AtomicUsize,
+    pub(super) produced: AtomicUsize,
     renewals: AtomicUsize,
     /// Requests in an unsupported version, or without a completed login.
     violations: AtomicUsize,
@@ -61,6 +65,14 @@ fn send(socket: &mut TcpStream, frame: &[u8]) -> io::Result<()> {
 }
 
 impl Proxy {
+    pub(super) fn with_volume(bytes: usize) -> Proxy {
+        Proxy { volume_bytes: Some(bytes), ..Proxy::default() }
+    }
+
+    fn newest(&self, api: ApiKey) -> i16 {
+        if api == ApiKey::DescribeLogDirs && self.volume_bytes.is_some() { 4 } else { newest(api) }
+    }
+
     fn serve(&self, mut client: TcpStream, id: i32, broker: SocketAddr) -> io::Result<()> {
         let mut broker = TcpStream::connect(broker)?;
         let mut is_logged_in = !self.requires_sasl;
@@ -75,17 +87,20 @@ impl Proxy {
                 ApiKey::SaslAuthenticate => !std::mem::replace(&mut is_logged_in, true),
                 api => is_logged_in || api == ApiKey::ApiVersions,
             };
-            if !is_allowed || head.version > newest(head.api) {
+            if !is_allowed || head.version > self.newest(head.api) {
                 self.violations.fetch_add(1, Relaxed);
                 return Ok(());
             }
-            self.produced.fetch_add((head.api == ApiKey::Produce).into(), Relaxed);
+            if head.api == ApiKey::Produce {
+                self.produced.fetch_add(1, Relaxed);
+                self.used_bytes.fetch_add(3 * frame.len(), Relaxed);
+            }
             let response = match self.intercept(id, request) {
                 Some(response) => response,
                 None => {
                     send(&mut broker, &frame)?;
                     let frame = receive(&mut broker)?;
-                    rewrite(wire::parse_response(head.api, head.version, frame).unwrap().1)
+                    rewrite(self, wire::parse_response(head.api, head.version, frame).unwrap().1)
                 }
             };
             send(&mut client, &wire::encode_response(&head, &response).unwrap())?;
@@ -118,11 +133,17 @@ impl Proxy {
     }
 }
 
-fn rewrite(mut response: Response) -> Response {
+fn rewrite(proxy: &Proxy, mut response: Response) -> Response {
     match &mut response {
         Response::Metadata(metadata) => metadata.controller_id = CONTROLLER.into(),
+        Response::DescribeLogDirs(described) => {
+            let (directory, total) = (&mut described.results[0], proxy.volume_bytes.unwrap());
+            directory.total_bytes = total as i64;
+            directory.usable_bytes = total.saturating_sub(proxy.used_bytes.load(Relaxed)) as i64;
+        }
         Response::ApiVersions(versions) => versions.api_keys.retain_mut(|served| {
-            served.max_version = ApiKey::from_code(served.api_key).map_or(-1, newest);
+            served.max_version =
+                ApiKey::from_code(served.api_key).map_or(-1, |api| proxy.newest(api));
             served.max_version >= 0
         }),
         _ => {}
@@ -130,15 +151,15 @@ fn rewrite(mut response: Response) -> Response {
     response
 }
 
-struct Foreign {
+pub(super) struct Foreign {
     cluster: Cluster,
-    proxy: Arc<Proxy>,
-    bootstrap: SocketAddr,
+    pub(super) proxy: Arc<Proxy>,
+    pub(super) bootstrap: SocketAddr,
     folder: tempfile::TempDir,
 }
 
 impl Foreign {
-    fn start(proxy: Proxy) -> Foreign {
+    pub(super) fn start(proxy: Proxy) -> Foreign {
         let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let addresses = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
         let shape = Shape::steady(DurabilityMode::PageCache);
@@ -178,7 +199,7 @@ impl Foreign {
     }
 
     /// The names of the topics, once there are `count`.
-    fn topics(&self, count: usize) -> Vec<String> {
+    pub(super) fn topics(&self, count: usize) -> Vec<String> {
         crate::client::wait_for("the expected topics", || {
             let described = crate::client::try_command_json(
                 self.cluster.address(1),

@@ -2,6 +2,7 @@
 //! the settings of topics, only those that Kafka has.
 
 mod foreign;
+mod in_use;
 
 use std::fs;
 use std::io::{self, Read, Write};

@@ -1,6 +1,15 @@
 //! `ackmark drive`: the load alone, against a cluster that runs elsewhere.
+//!
+//! The cluster may be in use. `target` reads it and plans the run by the rules of `topic` and
+//! `space`, `briefing` says what was found, and `guard` watches the free space during the run.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+mod briefing;
+mod guard;
+mod space;
+mod target;
+mod topic;
+
+use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,20 +18,20 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 
 use crate::client::access::Access;
-use crate::client::blocking::Client;
 use crate::client::run_topics::RunTopics;
-use crate::config::workload::{Preset, Workload};
-use crate::results::schema::RunResult;
+use crate::config::workload::Preset;
+use crate::results::schema::{INTERRUPTED, RunResult};
 use crate::results::time;
 use crate::scenario::run::{self, RunError, Settings};
-use crate::scenario::session::Method;
 use crate::scenario::subject::{self, Subject};
 use crate::survey::plan::Sizes;
 use crate::survey::run::Options;
-use crate::survey::run::existing::PlannedVerdict;
-use crate::survey::system::{Cluster, System};
+use crate::survey::system::System;
 use crate::survey::{settings, stored};
 
+use self::guard::SpaceGuard;
+use self::target::{Plan, Target};
+use self::topic::TopicFlags;
 use super::access::AccessArguments;
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
@@ -30,8 +39,6 @@ use super::survey::flags::{self, NeedFlags};
 use super::workloads::Overrides;
 use super::{signals, survey};
 
-/// How long each address of the bootstrap broker may take to be connected to.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Leaves room for the rest of a name within Kafka's 249 characters.
 const PREFIX_LENGTH_MAX: usize = 150;
 
@@ -40,12 +47,13 @@ const PREFIX_LENGTH_MAX: usize = 150;
 /// With --need, one topic gets that load, and the verdict is that of `ackmark survey`.
 /// A workload must name one engine and one durability mode: those ackmark's brokers run with.
 /// Kafka's topics get the mode as flush.messages and flush.ms. Every cell gets a new topic.
-/// The topics are deleted when the run ends or is interrupted.
+/// The topics are deleted when the run ends or is interrupted. A run takes at most half of the
+/// free space that the brokers report.
 #[derive(Debug, Args)]
 pub struct DriveArguments {
     /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
     #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
-    #[arg(conflicts_with_all = ["NeedFlags", "budget", "max_write", "driver_threads"])]
+    #[arg(conflicts_with_all = ["NeedFlags", "TopicFlags", "budget", "max_write", "driver_threads"])]
     workload: Option<PathBuf>,
     #[command(flatten)]
     overrides: Overrides,
@@ -58,12 +66,17 @@ pub struct DriveArguments {
     /// List the run's topics at the end instead of deleting them
     #[arg(long)]
     keep_topics: bool,
+    /// Print what was found in the cluster and what is planned, and create nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     access: AccessArguments,
     #[command(flatten)]
     live: LiveArguments,
     #[command(flatten)]
     need: NeedFlags,
+    #[command(flatten)]
+    topic: TopicFlags,
     /// Total time, 10s to 2h
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = survey::budget)]
     budget: Duration,
@@ -116,25 +129,10 @@ struct Driver<'a> {
     stop: Arc<AtomicBool>,
 }
 
-/// A cluster that has responded.
-struct Target {
-    access: Access,
-    bootstrap: SocketAddr,
-    brokers: Vec<String>,
-}
-
-impl Target {
-    fn connect(servers: &str, access: Access) -> Result<Target, Failure> {
-        let (bootstrap, brokers) = Client::bootstrap(&access, servers, CONNECT_TIMEOUT)
-            .and_then(|mut client| Ok((client.peer(), client.broker_addresses()?)))
-            .map_err(|error| Failure::failed(&error))?;
-        Ok(Target { access, bootstrap, brokers })
-    }
-}
-
 impl Driver<'_> {
     fn judge(&self) -> Result<Exit, Failure> {
-        let DriveArguments { out, budget, access, .. } = self.arguments;
+        let DriveArguments { out, budget, access, topic, dry_run, .. } = self.arguments;
+        topic.check().map_err(Failure::unusable)?;
         let options = self.verdict_options()?;
         let need = options
             .need
@@ -142,20 +140,30 @@ impl Driver<'_> {
             .ok_or_else(|| Failure::unusable("name a WORKLOAD, or --need".to_owned()))?;
         let (servers, access) = access.resolve().map_err(Failure::unusable)?;
         check_resolvable(&servers)?;
-        super::directories::prepare_out(out, stored::NAME)?;
-        let target = Target::connect(&servers, access)?;
-        let cluster = Cluster { bootstrap: servers, brokers: target.brokers.len() as u32 };
-        let planned =
-            PlannedVerdict::new(cluster, need, &options, *budget).map_err(survey::failure)?;
+        self.prepare_out(stored::NAME)?;
+        let target = self.read(servers, access)?;
+        let (verdict, plan) = target.plan_verdict(topic, need, &options, *budget)?;
         let time = time::folder_name(SystemTime::now());
-        let conclude = |outcome| {
-            survey::conclude(outcome, out, &time, *budget, self.stop.load(Ordering::Relaxed))
+        let Some(plan) = plan else {
+            let outcome = verdict.finish(None);
+            if *dry_run {
+                let reason = outcome.survey.foregone_reason().unwrap_or_default();
+                self.tell([format!("The load would not be run: {reason}.")])?;
+                return Ok(Exit::Done);
+            }
+            target.found.unreachable.iter().for_each(|(_, error)| super::say(&error.to_string()));
+            return survey::conclude(
+                outcome,
+                out,
+                &time,
+                *budget,
+                self.stop.load(Ordering::Relaxed),
+            );
         };
-        let Some((workload, method)) = planned.load() else {
-            return conclude(planned.finish(None));
-        };
-        super::say(&planned.cost());
-        self.drive(target, workload, Some(method), |result| conclude(planned.finish(Some(result))))
+        self.drive(&target, plan, |result| {
+            let is_interrupted = result.is_interrupted();
+            survey::conclude(verdict.finish(Some(result)), out, &time, *budget, is_interrupted)
+        })
     }
 
     /// The brokers are not the run's, so only the producers can be set.
@@ -185,7 +193,7 @@ impl Driver<'_> {
         let workload = arguments.overrides.read(file)?.0.for_running_cluster();
         let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
         check_resolvable(&servers)?;
-        super::directories::prepare_out(&arguments.out, &workload.name)?;
+        self.prepare_out(&workload.name)?;
         subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;
         if workload.cluster.presets() != [Preset::Default] {
             return Err(Failure::unusable(format!(
@@ -199,31 +207,88 @@ impl Driver<'_> {
              elsewhere; emulated distance needs `ackmark run`"
             )));
         }
-        let target = Target::connect(&servers, access)?;
+        let target = self.read(servers, access)?;
+        let plan = target.plan_workload(workload)?;
         let time = time::folder_name(SystemTime::now());
-        self.drive(target, workload, None, |result| {
-            super::run::finish(&arguments.out, &time, &result)
-        })
+        self.drive(&target, plan, |result| super::run::finish(&arguments.out, &time, &result))
     }
 
-    /// Runs `workload`, passes its result to `finish`, and deletes the topics whatever happened.
+    fn prepare_out(&self, name: &str) -> Result<(), Failure> {
+        if self.arguments.dry_run {
+            super::directories::check_out(&self.arguments.out, name)
+        } else {
+            super::directories::prepare_out(&self.arguments.out, name)
+        }
+    }
+
+    /// These lines are the output of a dry run, and messages in any other.
+    fn tell(&self, lines: impl IntoIterator<Item = String>) -> Result<(), Failure> {
+        for line in lines {
+            if self.arguments.dry_run {
+                super::print(&format!("{line}\n"))?;
+            } else {
+                super::say(&line);
+            }
+        }
+        Ok(())
+    }
+
+    fn read(&self, servers: String, access: Access) -> Result<Target, Failure> {
+        let target = Target::read(servers, access, &self.topics)?;
+        self.tell(briefing::warnings(&target.found, &target.cluster, self.topics.prefix()))?;
+        if self.arguments.dry_run {
+            self.tell(briefing::inventory(&target.found))?;
+        }
+        Ok(target)
+    }
+
+    /// States the plan, or refuses it if it does not fit.
+    fn announce(&self, plan: &Plan) -> Result<(), Failure> {
+        if self.arguments.dry_run {
+            self.tell(briefing::details(plan))?;
+        }
+        if let Some(shortage) = space::shortage(&plan.volumes) {
+            let sizes = if plan.unbroken.is_some() {
+                "--budget, --max-write or --need"
+            } else {
+                "load.duration, load.repeats or matrix.rate"
+            };
+            return Err(Failure::unusable(format!("{shortage}: make room, or lower {sizes}")));
+        }
+        self.tell(plan.announcement.iter().chain(&plan.workload.notes).cloned())
+    }
+
+    /// Runs `plan`, passes its result to `finish`, and deletes the topics whatever happened.
     fn drive(
         &self,
-        Target { access, bootstrap, brokers }: Target,
-        workload: Workload,
-        unbroken: Option<Method>,
+        target: &Target,
+        plan: Plan,
         finish: impl FnOnce(RunResult) -> Result<Exit, Failure>,
     ) -> Result<Exit, Failure> {
         let Driver { arguments, topics, stop } = self;
-        workload.notes.iter().for_each(|note| super::say(note));
-        let run_id = uuid::Uuid::new_v4().to_string();
+        self.announce(&plan)?;
+        let Plan { workload, unbroken, external, volumes, .. } = plan;
+        if arguments.dry_run {
+            return external.refusal().map_or(Ok(Exit::Done), |error| Err(Failure::failed(&error)));
+        }
+        let Target { access, run_id, found, .. } = target;
         super::say(&format!("topics of this run are named {}*-{run_id}", topics.prefix()));
+        let guard = SpaceGuard::start(access, &found.brokers, &volumes, Arc::clone(stop))
+            .map_err(|error| Failure::failed(&error))?;
+        let external = external.with_write_limit(guard.limit());
         let live = arguments.live.start(&workload)?;
 
-        let subject = Subject::External(bootstrap, access.clone());
-        let settings = Settings { workload, subject, run_id };
-        let outcome = run::run_with_topics(&settings, topics, unbroken, stop, &mut live.progress());
+        let subject = Subject::External(found.bootstrap, access.clone());
+        let settings = Settings { workload, subject, run_id: run_id.clone() };
+        let mut outcome =
+            run::run_on(&settings, Some(&external), unbroken, stop, &mut live.progress());
         drop(live);
+        if let (Some(reason), Ok(result)) = (guard.finish(), &mut outcome)
+            && result.is_interrupted()
+        {
+            super::say(&format!("ackmark: {reason}"));
+            explain_stop(result, &reason);
+        }
         if let Err(RunError::Driver(error)) = &outcome
             && let Some(topic) = error.uncreated_topic()
         {
@@ -234,11 +299,21 @@ impl Driver<'_> {
         if arguments.keep_topics {
             topics.names().iter().for_each(|name| super::say(&format!("kept topic {name}")));
         } else {
-            let mut servers = vec![bootstrap.to_string()];
-            servers.extend(brokers.into_iter().filter(|broker| *broker != bootstrap.to_string()));
-            delete(topics, &access, &servers.join(","));
+            delete(topics, access, &target.servers());
         }
         exit
+    }
+}
+
+/// Gives `reason` wherever `result` says that the user interrupted it.
+fn explain_stop(result: &mut RunResult, reason: &str) {
+    let mut reasons = vec![&mut result.status_reason];
+    for cell in &mut result.cells {
+        reasons.push(&mut cell.status_reason);
+        reasons.extend(cell.repeats.iter_mut().map(|repeat| &mut repeat.status_reason));
+    }
+    for text in reasons.into_iter().flatten() {
+        *text = text.replace(INTERRUPTED, reason);
     }
 }
 

@@ -1,0 +1,152 @@
+//! Stops a run once a broker's volume has lost half of its free space, whoever wrote to it.
+//!
+//! Each reading of a volume allows the producers to send what still fits. They count their own
+//! bytes, so neither a fast load nor a broker that stops responding can outrun the readings.
+
+use std::io;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use super::space::{Volume, size};
+use crate::client::access::Access;
+use crate::client::blocking::{Client, ClientError};
+use crate::client::endpoint::LogDir;
+use crate::client::inspection::LiveBroker;
+use crate::client::write_limit::WriteLimit;
+use crate::measure::threads::Periodic;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) struct SpaceGuard {
+    threads: Periodic,
+    allowances: Arc<Allowances>,
+}
+
+struct Allowances {
+    limit: Arc<WriteLimit>,
+    /// Each volume, with the count of sent bytes at which it may reach its reserve.
+    volumes: Mutex<Vec<(Volume, u64)>>,
+}
+
+impl Allowances {
+    fn new(volumes: &[Volume], stop: Arc<AtomicBool>) -> Allowances {
+        let volumes = Vec::from_iter(
+            volumes.iter().map(|volume| (volume.clone(), room(volume, volume.free_bytes))),
+        );
+        let limit = Arc::new(WriteLimit::new(stop));
+        limit.set(least(&volumes));
+        Allowances { limit, volumes: Mutex::new(volumes) }
+    }
+
+    /// Takes a reading that was requested when the producers had sent `sent_bytes`.
+    fn update(&self, broker: i32, reading: LogDir, sent_bytes: u64) {
+        let mut volumes = self.volumes.lock().unwrap_or_else(PoisonError::into_inner);
+        let directory = (broker, reading.path);
+        if !self.limit.is_reached()
+            && let Some((volume, allowed)) =
+                volumes.iter_mut().find(|(volume, _)| volume.directories.contains(&directory))
+        {
+            *allowed = sent_bytes.saturating_add(room(volume, reading.free_bytes));
+            self.limit.set(least(&volumes));
+        }
+    }
+
+    fn reason(&self) -> Option<String> {
+        let volumes = self.volumes.lock().unwrap_or_else(PoisonError::into_inner);
+        let (volume, _) = volumes.iter().min_by_key(|(_, allowed)| *allowed)?;
+        let free = size(volume.free_bytes as f64);
+        self.limit.is_reached().then(|| {
+            format!("stopped to keep half of the {free} of free space on {}", volume.name())
+        })
+    }
+}
+
+/// What the producers may still send while `volume` has `free_bytes`.
+fn room(volume: &Volume, free_bytes: u64) -> u64 {
+    free_bytes.saturating_sub(volume.reserved_bytes()) / volume.copies_max
+}
+
+fn least(volumes: &[(Volume, u64)]) -> u64 {
+    volumes.iter().map(|(_, allowed)| *allowed).min().unwrap_or(u64::MAX)
+}
+
+impl SpaceGuard {
+    pub(super) fn start(
+        access: &Access,
+        brokers: &[LiveBroker],
+        volumes: &[Volume],
+        stop: Arc<AtomicBool>,
+    ) -> io::Result<SpaceGuard> {
+        let (mut threads, allowances) =
+            (Periodic::default(), Arc::new(Allowances::new(volumes, stop)));
+        for broker in brokers.iter().filter(|broker| broker.log_dirs.is_ok()) {
+            let (access, endpoint, allowances) =
+                (access.clone(), broker.endpoint.clone(), Arc::clone(&allowances));
+            let (mut kept, mut is_denied) = (None::<Client>, false);
+            threads.add("free-space", INTERVAL, move |is_last| {
+                if is_last || is_denied {
+                    return;
+                }
+                let client = kept.take().map_or_else(|| endpoint.connect(&access, TIMEOUT), Ok);
+                let sent_bytes = allowances.limit.sent_bytes();
+                match client.and_then(|mut client| Ok((client.log_dirs()?, client))) {
+                    Ok((readings, client)) => {
+                        kept = Some(client);
+                        for reading in readings {
+                            allowances.update(endpoint.id, reading, sent_bytes);
+                        }
+                    }
+                    // The last allowance stays in force. Repeating a refused login can lock the account.
+                    Err(error) => is_denied = matches!(error, ClientError::Login { .. }),
+                }
+            })?;
+        }
+        Ok(SpaceGuard { threads, allowances })
+    }
+
+    pub(super) fn limit(&self) -> Arc<WriteLimit> {
+        Arc::clone(&self.allowances.limit)
+    }
+
+    /// Why it stopped the run, if it did.
+    pub(super) fn finish(self) -> Option<String> {
+        drop(self.threads);
+        self.allowances.reason()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering::Relaxed;
+
+    use super::*;
+
+    #[test]
+    fn a_run_stops_at_half_of_the_free_space_with_or_without_readings() {
+        // Each step sends bytes, and may then read the free space. Only the last one stops the run.
+        let silent: &[(u64, Option<u64>)] = &[(249, None), (1, None)];
+        let with_retention = &[(200, Some(900)), (199, Some(900)), (199, None), (1, Some(900))];
+        let with_neighbour = &[(1, Some(600)), (1, Some(500))];
+        for steps in [silent, with_retention, with_neighbour] {
+            let volume = |id, free_bytes| Volume {
+                directories: vec![(id, "/d".to_owned())],
+                free_bytes,
+                planned_bytes: 0.0,
+                copies_max: 2,
+            };
+            let stop = Arc::new(AtomicBool::new(false));
+            let allowances = Allowances::new(&[volume(1, 9_000), volume(2, 1_000)], stop.clone());
+            for &(bytes, free) in steps {
+                assert_eq!((stop.load(Relaxed), allowances.reason()), (false, None), "{steps:?}");
+                allowances.limit.count(bytes);
+                if let Some(free_bytes) = free {
+                    let reading = LogDir { path: "/d".to_owned(), total_bytes: None, free_bytes };
+                    allowances.update(2, reading, allowances.limit.sent_bytes());
+                }
+            }
+            assert!(stop.load(Relaxed) && allowances.reason().unwrap().contains("broker 2"));
+        }
+    }
+}

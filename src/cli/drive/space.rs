@@ -1,0 +1,279 @@
+//! Plans what a run stores on each of the brokers' volumes. It may take half of the free space.
+
+use std::collections::BTreeSet;
+
+use crate::client::endpoint::LogDir;
+use crate::client::inspection::{Defaults, LiveBroker};
+use crate::config::workload::Workload;
+use crate::report::numbers::{megabytes, significant};
+use crate::results::culprit::broker_names;
+use crate::types::BrokerId;
+
+/// The least that a record takes in its batch beside its value.
+const FRAMING_BYTES: f64 = 7.0;
+/// Kafka's defaults of `log.segment.bytes`, `log.retention.check.interval.ms` and
+/// `log.segment.delete.delay.ms`.
+const KAFKA_SEGMENT_BYTES: u64 = 1 << 30;
+const KAFKA_RETENTION_CHECK_MS: u64 = 300_000;
+const KAFKA_DELETE_DELAY_MS: u64 = 60_000;
+/// Readings of one volume on one host may differ by one part in so many. The value is a convention.
+const READING_PARTS: u64 = 200;
+
+/// What one replica of each partition of a topic is sent.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TopicLoad {
+    pub(super) partitions: u32,
+    pub(super) bytes_per_s: f64,
+    pub(super) seconds: f64,
+}
+
+impl TopicLoad {
+    /// The topics of `workload` whose rate is known beforehand. All stay until the run ends.
+    pub(super) fn all(workload: &Workload) -> Vec<TopicLoad> {
+        let seconds = (workload.load.warmup + workload.load.duration).as_secs_f64();
+        let paced = workload.cells().into_iter().filter_map(|cell| {
+            let bytes_per_s =
+                cell.pacing.rate_per_s()? as f64 * (cell.record_bytes as f64 + FRAMING_BYTES);
+            Some(TopicLoad { partitions: cell.partitions, bytes_per_s, seconds })
+        });
+        Vec::from_iter(paced).repeat(workload.load.repeats)
+    }
+}
+
+/// How a cluster applies a topic's `retention.bytes`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Retention {
+    /// What a log may keep for good: the limit and a segment, since only whole ones are deleted.
+    pub(super) log_bytes: f64,
+    /// How long a segment may stay beyond that.
+    pub(super) delay_s: f64,
+}
+
+impl Retention {
+    pub(super) fn of_kafka(limit_bytes: u64, defaults: &Defaults) -> Retention {
+        let delay_ms = defaults.retention_check_ms.unwrap_or(KAFKA_RETENTION_CHECK_MS) as f64
+            + defaults.delete_delay_ms.unwrap_or(KAFKA_DELETE_DELAY_MS) as f64;
+        let segment_bytes = defaults.segment_bytes.unwrap_or(KAFKA_SEGMENT_BYTES);
+        Retention { log_bytes: limit_bytes as f64 + segment_bytes as f64, delay_s: delay_ms / 1e3 }
+    }
+}
+
+/// The most that one copy of `topics` takes at any time.
+pub(super) fn stored_bytes(topics: &[TopicLoad], retention: Option<Retention>) -> f64 {
+    let kept = |log_bytes: f64| {
+        topics.iter().fold(0.0, |sum, topic| {
+            sum + (topic.bytes_per_s * topic.seconds).min(f64::from(topic.partitions) * log_bytes)
+        })
+    };
+    let fastest = topics.iter().map(|topic| topic.bytes_per_s).fold(0.0, f64::max);
+    let retained =
+        retention.map_or(f64::INFINITY, |rule| kept(rule.log_bytes) + fastest * rule.delay_s);
+    retained.min(kept(f64::INFINITY))
+}
+
+/// Where the replicas go.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Placement<'a> {
+    /// A verdict's topic, with the replica lists that its partitions take in turn. If there are none,
+    /// the cluster chooses. Whatever is in doubt counts against the plan.
+    Topic { partitions: usize, assignment: &'a [Vec<BrokerId>] },
+    /// A workload's topics, which are taken to spread evenly. Whatever is in doubt is left to the guard.
+    Even,
+}
+
+/// A file system that holds log directories.
+#[derive(Clone, Debug)]
+pub(super) struct Volume {
+    /// Each directory's broker and path. There is at least one.
+    pub(super) directories: Vec<(i32, String)>,
+    pub(super) free_bytes: u64,
+    pub(super) planned_bytes: f64,
+    /// The most replicas of one partition that it may hold.
+    pub(super) copies_max: u64,
+}
+
+impl Volume {
+    /// The free space that the run leaves.
+    pub(super) fn reserved_bytes(&self) -> u64 {
+        self.free_bytes / 2
+    }
+
+    pub(super) fn name(&self) -> String {
+        let brokers =
+            Vec::from_iter(BTreeSet::from_iter(self.directories.iter().map(|(id, _)| *id)));
+        match brokers[..] {
+            [id] => format!("the volume of broker {id} ({})", self.directories[0].1.escape_debug()),
+            _ => format!("the volume that {} seem to share", broker_names(&brokers)),
+        }
+    }
+}
+
+type Directory<'a> = (&'a LiveBroker, &'a [LogDir; 2]);
+
+/// The volumes that get a part of `replicas` copies of `copy_bytes`, as far as the brokers report them.
+pub(super) fn plan(
+    brokers: &[LiveBroker],
+    replicas: usize,
+    copy_bytes: f64,
+    placement: Placement<'_>,
+) -> Vec<Volume> {
+    let mut groups: Vec<Vec<Directory<'_>>> = Vec::new();
+    for broker in brokers {
+        for directory in broker.log_dirs.iter().flatten().map(|readings| (broker, readings)) {
+            match groups.iter_mut().find(|group| is_one_volume(group[0], directory, placement)) {
+                Some(group) => group.push(directory),
+                None => groups.push(vec![directory]),
+            }
+        }
+    }
+    // The part of one copy that a broker stores in some of its directories.
+    let share = |own: &[Directory<'_>]| {
+        let broker = own[0].0;
+        match placement {
+            Placement::Topic { partitions, assignment: [] } => {
+                (partitions * replicas).div_ceil(brokers.len()) as f64 / partitions as f64
+            }
+            Placement::Topic { partitions, assignment } => {
+                let lists = assignment.iter().cycle().take(partitions);
+                lists.filter(|list| list.contains(&BrokerId(broker.endpoint.id))).count() as f64
+                    / partitions as f64
+            }
+            Placement::Even => {
+                let directories = broker.log_dirs.iter().flatten().count();
+                (replicas * own.len()) as f64 / (brokers.len() * directories) as f64
+            }
+        }
+    };
+    let mut volumes = Vec::new();
+    for group in &groups {
+        let shares =
+            Vec::from_iter(group.chunk_by(|a, b| a.0.endpoint.id == b.0.endpoint.id).map(share));
+        let copies = shares.iter().sum::<f64>().min(replicas as f64);
+        if copies > 0.0 {
+            volumes.push(Volume {
+                directories: group
+                    .iter()
+                    .map(|(broker, [_, last])| (broker.endpoint.id, last.path.clone()))
+                    .collect(),
+                free_bytes: group.iter().map(|(_, [_, last])| last.free_bytes).min().unwrap_or(0),
+                planned_bytes: copies * copy_bytes,
+                copies_max: shares.len().min(replicas) as u64,
+            });
+        }
+    }
+    volumes
+}
+
+/// Kafka does not name a directory's volume, but directories on one volume have the same size, and
+/// their free space passes through the same value between the readings. On different hosts they may
+/// be containers on one disk, or new disks of one model.
+fn is_one_volume(one: Directory<'_>, other: Directory<'_>, placement: Placement<'_>) -> bool {
+    let [(low, high), (other_low, other_high)] = [one.1, other.1].map(|[first, last]| {
+        (first.free_bytes.min(last.free_bytes), first.free_bytes.max(last.free_bytes))
+    });
+    let gap = low.max(other_low).saturating_sub(high.min(other_high));
+    let hosts = [one.0.host, other.0.host];
+    let agrees = if hosts[0] == hosts[1] || hosts.iter().all(|host| host.is_loopback()) {
+        gap <= high / READING_PARTS
+    } else {
+        gap == 0 && matches!(placement, Placement::Topic { .. })
+    };
+    agrees && one.1[0].total_bytes == other.1[0].total_bytes
+}
+
+/// Names the volume that lacks the most, if any is too small.
+pub(super) fn shortage(volumes: &[Volume]) -> Option<String> {
+    let missing = |volume: &Volume| 2.0 * volume.planned_bytes - volume.free_bytes as f64;
+    let worst = volumes.iter().max_by(|a, b| missing(a).total_cmp(&missing(b)))?;
+    (missing(worst) > 0.0).then(|| {
+        format!(
+            "the run would store {} on {}, which has {} free. It takes at most half of the free \
+             space, so it needs {}",
+            size(worst.planned_bytes),
+            worst.name(),
+            size(worst.free_bytes as f64),
+            size(2.0 * worst.planned_bytes),
+        )
+    })
+}
+
+pub(super) fn size(bytes: f64) -> String {
+    if bytes < 1e9 { megabytes(bytes) } else { format!("{} GB", significant(bytes / 1e9)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::client::endpoint::Endpoint;
+
+    const TOPIC: Placement<'_> = Placement::Topic { partitions: 3, assignment: &[] };
+
+    /// Each directory has two readings of its free megabytes.
+    fn broker(id: i32, host: u8, directories: &[[u64; 2]]) -> LiveBroker {
+        let reading = |free: u64| LogDir {
+            path: "/d".to_owned(),
+            total_bytes: Some(1 << 40),
+            free_bytes: free * 1_000_000,
+        };
+        LiveBroker {
+            endpoint: Endpoint { id, address: String::new(), rack: None },
+            host: [192, 0, 2, host].into(),
+            round_trip: Duration::ZERO,
+            log_dirs: Ok(directories.iter().map(|free| free.map(reading)).collect()),
+        }
+    }
+
+    /// The megabytes on each volume, if a copy takes 100.
+    fn planned(brokers: &[LiveBroker], replicas: usize, placement: Placement<'_>) -> Vec<f64> {
+        plan(brokers, replicas, 100e6, placement)
+            .iter()
+            .map(|volume| volume.planned_bytes / 1e6)
+            .collect()
+    }
+
+    #[test]
+    fn brokers_that_share_a_volume_are_added_up() {
+        let busy =
+            [broker(1, 1, &[[900, 800]]), broker(2, 1, &[[850, 700]]), broker(3, 1, &[[500; 2]])];
+        assert_eq!(planned(&busy, 3, TOPIC), [200.0, 100.0]);
+        assert_eq!(planned(&busy, 3, Placement::Even), [200.0, 100.0]);
+        let apart =
+            [broker(1, 1, &[[900; 2]]), broker(2, 2, &[[900; 2]]), broker(3, 3, &[[901; 2]])];
+        assert_eq!(planned(&apart, 3, TOPIC), [200.0, 100.0]);
+        assert_eq!(planned(&apart, 3, Placement::Even), [100.0; 3]);
+    }
+
+    #[test]
+    fn a_topic_may_land_in_any_directory_of_the_brokers_that_it_is_assigned_to() {
+        let brokers = [broker(1, 1, &[[900; 2], [300; 2]]), broker(2, 2, &[[1; 2]])];
+        let assignment = &[vec![BrokerId(1)], vec![BrokerId(2)]];
+        assert_eq!(
+            planned(&brokers, 1, Placement::Topic { partitions: 1, assignment }),
+            [100.0; 2]
+        );
+        assert_eq!(planned(&brokers, 1, Placement::Even), [25.0, 25.0, 50.0]);
+    }
+
+    #[test]
+    fn a_run_may_take_half_of_the_free_space() {
+        let with = |free| shortage(&plan(&[broker(7, 1, &[[free; 2]])], 1, 100e6, TOPIC));
+        assert_eq!(with(200), None);
+        let text = with(199).unwrap();
+        assert!(
+            text.contains("broker 7 (/d), which has 199 MB") && text.ends_with("needs 200 MB"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn retention_counts_only_in_a_run_that_outlasts_a_segment_and_kafkas_delays() {
+        let retention = Some(Retention::of_kafka(1 << 30, &Defaults::default()));
+        let stored = |seconds| {
+            stored_bytes(&[TopicLoad { partitions: 2, bytes_per_s: 1e8, seconds }], retention)
+        };
+        assert_eq!(stored(300.0), 300e8);
+        assert_eq!(stored(7_200.0), 360e8 + 4.0 * f64::from(1 << 30));
+    }
+}

@@ -1,0 +1,145 @@
+//! Chooses the replication of a verdict's topic, and places its replicas.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+
+use crate::client::endpoint::Endpoint;
+use crate::client::inspection::Defaults;
+use crate::types::BrokerId;
+use crate::types::cold::ColdSort;
+
+/// The replication factor that Kafka's documentation advises.
+const USUAL_REPLICAS: u32 = 3;
+
+#[derive(Debug, Args)]
+pub(super) struct TopicFlags {
+    /// Replicas of each partition [default: one for each broker up to 3, or the cluster's default if
+    /// that is higher]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    replication_factor: Option<u32>,
+    /// The topic's min.insync.replicas [default: 2 from three replicas on, or the cluster's default
+    /// if that is higher]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    min_isr: Option<u32>,
+}
+
+impl TopicFlags {
+    pub(super) fn check(&self) -> Result<(), String> {
+        match self.min_isr.zip(self.replication_factor) {
+            Some((min_isr, replicas)) if min_isr > replicas => Err(format!(
+                "--min-isr {min_isr}: must be at most --replication-factor, which is {replicas}"
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// The replication factor and the min ISR on a cluster of so many `brokers`, live or not.
+    pub(super) fn choose(&self, brokers: u32, defaults: &Defaults) -> (u32, u32) {
+        let least_isr = self.min_isr.or(defaults.min_isr).unwrap_or(1);
+        let usual = brokers.clamp(1, USUAL_REPLICAS).max(defaults.replication_factor.unwrap_or(1));
+        let replicas = self.replication_factor.unwrap_or(usual.max(least_isr));
+        let usual_isr = (replicas.min(USUAL_REPLICAS) - 1).max(least_isr).clamp(1, replicas);
+        (replicas, self.min_isr.unwrap_or(usual_isr))
+    }
+}
+
+/// One list of replicas for each broker, which leads it. The partitions take the lists in turn.
+///
+/// The brokers form a ring in which each rack is spread evenly. A leader's followers are the next
+/// brokers in the least used racks, so the leaders that a slow follower delays tell which it is.
+pub(super) fn assignment(brokers: &[&Endpoint], replicas: usize) -> Vec<Vec<BrokerId>> {
+    let mut racks: BTreeMap<Option<&str>, Vec<&Endpoint>> = BTreeMap::new();
+    for &broker in brokers {
+        racks.entry(broker.rack.as_deref()).or_default().push(broker);
+    }
+    let mut ring = Vec::new();
+    for rack in racks.values() {
+        let position = |rank: usize| (rank as f64 + 0.5) / rack.len() as f64;
+        ring.extend(rack.iter().enumerate().map(|(rank, broker)| (position(rank), *broker)));
+    }
+    ring.cold_sort_by(|a, b| a.0.total_cmp(&b.0));
+    let led_by = |leader: usize| {
+        let mut left = Vec::from_iter(ring.iter().map(|(_, broker)| *broker));
+        left.rotate_left(leader);
+        let mut chosen: Vec<&Endpoint> = Vec::new();
+        while chosen.len() < replicas {
+            let in_rack = |index: &usize| {
+                chosen.iter().filter(|other| other.rack == left[*index].rack).count()
+            };
+            let Some(next) = (0..left.len()).min_by_key(in_rack) else { break };
+            chosen.push(left.remove(next));
+        }
+        Vec::from_iter(chosen.iter().map(|broker| BrokerId(broker.id)))
+    };
+    (0..ring.len()).map(led_by).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn replication_is_weaker_than_usual_or_than_the_defaults_only_if_asked() {
+        let unset = (None, None);
+        for (brokers, defaults, asked, chosen) in [
+            (1, unset, unset, (1, 1)),
+            (2, unset, unset, (2, 1)),
+            (9, (Some(1), Some(1)), unset, (3, 2)),
+            (1, (Some(3), Some(2)), unset, (3, 2)),
+            (6, (Some(4), Some(3)), unset, (4, 3)),
+            (2, (Some(1), Some(2)), unset, (2, 2)),
+            (3, (Some(3), Some(2)), (Some(1), None), (1, 1)),
+            (3, (Some(3), Some(2)), (None, Some(1)), (3, 1)),
+            (5, unset, (None, Some(4)), (4, 4)),
+        ] {
+            let flags = TopicFlags { replication_factor: asked.0, min_isr: asked.1 };
+            let defaults = Defaults {
+                replication_factor: defaults.0,
+                min_isr: defaults.1,
+                ..Defaults::default()
+            };
+            assert_eq!(
+                flags.choose(brokers, &defaults),
+                chosen,
+                "{brokers} {defaults:?} {flags:?}"
+            );
+        }
+        assert!(TopicFlags { replication_factor: Some(2), min_isr: Some(3) }.check().is_err());
+    }
+
+    #[test]
+    fn every_broker_leads_and_replicas_span_as_many_racks_as_they_can() {
+        for (racks, is_even) in [
+            ("aaaa", true),
+            ("baba", true),
+            ("aaabbbccc", true),
+            ("aabc", false),
+            ("aaaaab", false),
+        ] {
+            let endpoint = |(id, rack): (i32, char)| Endpoint {
+                id,
+                address: String::new(),
+                rack: Some(rack.into()),
+            };
+            let brokers = Vec::from_iter((0..).zip(racks.chars()).map(endpoint));
+            for replicas in 1..=4 {
+                let lists = assignment(&Vec::from_iter(&brokers), replicas);
+                assert_eq!(
+                    BTreeSet::from_iter(lists.iter().map(|list| list[0])).len(),
+                    racks.len()
+                );
+                for list in &lists {
+                    let used =
+                        BTreeSet::from_iter(list.iter().map(|id| racks.as_bytes()[id.0 as usize]));
+                    assert_eq!(used.len(), replicas.min(BTreeSet::from_iter(racks.bytes()).len()));
+                    assert_eq!(BTreeSet::from_iter(list).len(), replicas);
+                    let held = lists.iter().filter(|other| other.contains(&list[0])).count();
+                    assert!(held == replicas || !is_even, "{racks}: {lists:?}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! An existing cluster as it was found, and the sentences on what a client saw of its brokers.
+
+use serde::{Deserialize, Serialize};
+
+use super::findings::brokers::{Culprit, culprit};
+use super::questions::{counted, mode_label};
+use super::stored::Survey;
+use super::summary::number;
+use super::workloads::Part;
+use crate::results::client_view::{BrokerEvent, ClientView};
+use crate::results::culprit::broker_names;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Cluster {
+    /// The servers as the user named them.
+    pub(crate) bootstrap: String,
+    /// The number of brokers that responded.
+    pub(crate) brokers: u32,
+    pub(crate) fenced: Vec<i32>,
+    /// The brokers that were not fenced, but did not respond.
+    pub(crate) unreachable: Vec<i32>,
+    pub(crate) under_replicated_partitions: usize,
+    /// The round trip from the client to the farthest broker, before the load.
+    pub(crate) round_trip_ms: Option<f64>,
+    /// These two are the topic's. Earlier releases derived them from the number of brokers.
+    pub(crate) replication_factor: Option<u32>,
+    pub(crate) min_isr: Option<u32>,
+}
+
+impl Cluster {
+    /// What was wrong before the load; `None` if nothing was.
+    pub(crate) fn health(&self) -> Option<String> {
+        let brokers = |ids: &[i32], state: &str| {
+            (!ids.is_empty()).then(|| format!("{} {state}", broker_names(ids)))
+        };
+        let partitions = self.under_replicated_partitions;
+        clauses([
+            brokers(&self.fenced, "down (fenced)"),
+            brokers(&self.unreachable, "not responding"),
+            (partitions > 0).then(|| counted(partitions, "under-replicated partition")),
+        ])
+    }
+}
+
+/// The screen's labelled lines, the most important first. A Kafka that the survey started has only
+/// those that come from the client's view.
+pub(super) fn lines(survey: &Survey) -> Vec<(&'static str, String)> {
+    let cluster = survey.record.cluster.as_ref();
+    let views = || survey.cells(Part::Need).iter().filter_map(|cell| cell.client_view());
+    let round_trip = |ms| format!("round trip to the brokers of up to {} ms", number(ms));
+    let lines = [
+        ("Health", cluster.and_then(Cluster::health)),
+        ("Refused", views().find_map(refusal)),
+        ("Broker", views().find_map(culprit).as_ref().map(Culprit::words)),
+        ("Quota", views().find_map(quota)),
+        ("Changes", views().find_map(changes)),
+        ("Unloaded", cluster.and(views().find_map(unloaded))),
+        ("Topic", cluster.and(topic(survey))),
+        ("Network", cluster.and_then(|cluster| cluster.round_trip_ms).map(round_trip)),
+    ];
+    lines.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
+}
+
+/// The topic as the cluster reported it.
+pub(super) fn topic(survey: &Survey) -> Option<String> {
+    let cell = survey.cells(Part::Need).first()?;
+    let observed = |factor| cell.observation(factor)?.observed.as_deref();
+    Some(format!(
+        "{} of {}; min ISR {}; {}",
+        counted(cell.factors.partitions as usize, "partition"),
+        counted(survey.record.replicas() as usize, "replica"),
+        observed("min_isr").unwrap_or("not shown"),
+        observed("durability").map_or("syncs not shown", mode_label),
+    ))
+}
+
+/// The most frequent error, in the broker's own words.
+fn refusal(view: &ClientView) -> Option<String> {
+    let refusal = view.refusals.iter().max_by_key(|refusal| refusal.batches)?;
+    let message = refusal.message.as_ref().map(|text| format!(": {}", text.trim_end_matches('.')));
+    Some(format!(
+        "{}, {}{}",
+        refusal.error,
+        counted(refusal.batches as usize, "time"),
+        message.unwrap_or_default()
+    ))
+}
+
+fn quota(view: &ClientView) -> Option<String> {
+    let throttled = |count: u64, noun: &str| {
+        (count > 0).then(|| format!("{} throttled", counted(count as usize, noun)))
+    };
+    let produce = throttled(view.throttled_responses, "produce response");
+    clauses([
+        produce.map(|text| format!("{text}, by up to {} ms", view.longest_throttle_ms)),
+        throttled(view.throttled_fetches, "fetch response"),
+    ])
+}
+
+/// `leader change: broker 2 at 14 s; shrunken ISR: broker 2 at 14 s and 1 more`
+fn changes(view: &ClientView) -> Option<String> {
+    let clause = |(kind, events): (&str, &Vec<BrokerEvent>)| {
+        let BrokerEvent { broker, second } = events.iter().min_by_key(|event| event.second)?;
+        let more = (events.len() > 1).then(|| format!(" and {} more", events.len() - 1));
+        Some(format!("{kind}: broker {broker} at {second} s{}", more.unwrap_or_default()))
+    };
+    let kinds = [("leader change", &view.leader_changes), ("shrunken ISR", &view.isr_shrinks)];
+    clauses(kinds.map(clause))
+}
+
+fn unloaded(view: &ClientView) -> Option<String> {
+    let idle = view.brokers.iter().filter(|broker| broker.led_partitions == 0);
+    let ids = Vec::from_iter(idle.map(|broker| broker.broker));
+    (1..view.brokers.len())
+        .contains(&ids.len())
+        .then(|| format!("{} led no partition", broker_names(&ids)))
+}
+
+fn clauses<const N: usize>(all: [Option<String>; N]) -> Option<String> {
+    all.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"))
+}
