@@ -32,6 +32,7 @@ fn newest(api: ApiKey) -> i16 {
         ApiKey::Metadata => 9,
         ApiKey::CreateTopics => 6,
         ApiKey::DeleteTopics | ApiKey::ListOffsets => 5,
+        ApiKey::InitProducerId => 4,
         ApiKey::DescribeConfigs | ApiKey::ApiVersions => 3,
         ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => 1,
         _ => -1,
