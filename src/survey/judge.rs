@@ -276,7 +276,7 @@ impl Run<'_> {
         match (is_beyond, on_disk.is_some_and(|share| share < ON_DISK_SHARE_MIN)) {
             (true, true) => Some(Finding::fails(reason)),
             (false, false) => None,
-            (true, false) => Some(Finding::inconclusive(reason).advising(self.advice())),
+            (true, false) => Some(Finding::inconclusive(reason).advising(self.longer(2.0))),
             (false, true) => {
                 Some(Finding::inconclusive(reason).advising("--set retention_bytes=-1"))
             }
