@@ -274,6 +274,11 @@ sim: build
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile fast
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile remote-wal
 
+.PHONY: sim-verdicts
+# judge simulated machines and count the wrong verdicts: WORLDS=5000, SEED=n; docs/calibration.md
+sim-verdicts:
+	SEED=$(SEED) WORLDS=$(or $(WORLDS),5000) $(CARGO) test --lib many_worlds -- --ignored --nocapture
+
 # search the exhaustive model in wider bounds than `make test` has time for
 model:
 	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966

@@ -213,7 +213,9 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
         .filter(|(table, key, _)| *table != "load" || !LOAD_FREE.contains(key))
         // Deprecated copies of factors: cells are matched by the factors themselves.
         .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
-        .map(|(table, key, value)| (format!("{table}.{key}"), shown(value)))
+        .map(|(table, key, value)| {
+            (format!("{table}.{key}"), shown(result.series_setting(key).unwrap_or(value)))
+        })
         .chain(result.has_epoll_driver().then(|| (DRIVER_ENGINE.to_owned(), "epoll".to_owned())))
         .cold_collect()
 }

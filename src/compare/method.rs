@@ -59,7 +59,10 @@ pub(crate) fn changes(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     let change = |cell: &Cell| {
         let twin = base.cells.iter().find(|twin| super::comparable::are_twins(twin, cell))?;
         let batching = |cell: &Cell| {
-            if batches_as_kafka(cell) { BROKER_LINGER } else { "linger per partition" }.to_owned()
+            let linger =
+                if batches_as_kafka(cell) { BROKER_LINGER } else { "linger per partition" };
+            cell.method()
+                .map_or(linger.to_owned(), |measured_by| format!("{linger}, {measured_by}"))
         };
         let known = method(base, twin).zip(method(new, cell));
         let (before, after) = known.unwrap_or_else(|| (batching(twin), batching(cell)));

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::engine::affinity;
-use crate::measure::threads::Periodic;
+use crate::measure::threads::{self, Periodic};
 
 /// The pause between two passes over the files.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -29,9 +29,24 @@ pub(crate) fn start(folders: impl IntoIterator<Item = PathBuf>) -> io::Result<Pe
     Ok(threads)
 }
 
+/// Syncs the logs of all `folders` side by side, so that every drive has a deep queue until it is done.
+pub(crate) fn flush_all(folders: impl IntoIterator<Item = PathBuf>) {
+    let logs = Vec::from_iter(folders.into_iter().map(|folder| entries(&folder)));
+    std::thread::scope(|scope| {
+        for logs in &logs {
+            for share in logs.chunks(logs.len().div_ceil(THREADS_PER_FOLDER_MAX).max(1)) {
+                let work = move || share.iter().for_each(|log| flush(log));
+                if threads::start_in(scope, "write-back", work).is_err() {
+                    work();
+                }
+            }
+        }
+    });
+}
+
 /// Syncs each file from this thread, so that the limits of our control group apply. Errors are
 /// ignored: files are renamed meanwhile, and the caller ends with syncfs(2).
-pub(crate) fn flush(path: &Path) {
+fn flush(path: &Path) {
     if path.is_dir() {
         entries(path).iter().for_each(|it| flush(it));
     } else {

@@ -214,3 +214,26 @@ fn text(value: &Value) -> String {
         other => other.to_string(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::results::folder;
+    use crate::results::method::UNBROKEN_RUN;
+
+    #[test]
+    fn larger_logs_that_a_survey_chose_continue_the_series_as_a_change_of_method() {
+        let mut earlier = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        earlier.cells.iter_mut().for_each(|cell| cell.set_method(UNBROKEN_RUN));
+        let mut wide = earlier.clone();
+        wide.workload.cluster.insert("segment_bytes".to_owned(), (1 << 30).into());
+        let first = |result: &RunResult| Entry::new(result, "").unwrap().cells.remove(0);
+        assert_ne!(first(&earlier).settings, first(&wide).settings);
+
+        wide.continue_series_of(&earlier.workload);
+        assert_eq!(first(&earlier).settings, first(&wide).settings);
+        assert_ne!(first(&earlier).method, first(&wide).method);
+        assert_eq!(comparable::obstacles(&earlier, &wide), comparable::obstacles(&wide, &wide));
+        assert_eq!(method::changes(&earlier, &wide).len(), wide.cells.len());
+    }
+}

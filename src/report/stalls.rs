@@ -12,6 +12,8 @@ use crate::types::cold::ColdSort;
 /// The flags of a cell's worst stalls. Faults have numbers.
 const FLAGS: [&str; 5] = ["A", "B", "C", "D", "E"];
 const RUN_ROWS: usize = 5;
+/// Names the records in stalls. Those over a verdict's limit are others.
+pub(crate) const LATE_RECORDS: &str = "late records";
 /// The room for the shares beside a label.
 pub(crate) const SHARES_WIDTH: usize = 69;
 
@@ -52,26 +54,30 @@ pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize) -> Vec<Block> {
     let mut lines = Vec::new();
     for &(label, cell) in cells {
         let pauses = cell.pause_cost().map(|cost| format!("machine {}", pauses_text(cost, "")));
-        let texts = shares_text(&Shares::of(&[cell])).into_iter().chain(pauses);
+        let texts = shares_text(LATE_RECORDS, &Shares::of(&[cell])).into_iter().chain(pauses);
         lines.extend([label, ""].map(str::to_owned).into_iter().zip(texts));
     }
     let lines = (!lines.is_empty()).then_some(Block::Labelled(lines));
     lines.into_iter().chain(table(cells, rows).map(Block::from)).collect()
 }
 
-/// The largest shares that fit in one line; `None` without a late record.
-pub(crate) fn shares_text(shares: &Shares) -> Option<String> {
-    let visible = shares.0.iter().filter(|(_, share)| *share > 0.005);
-    let mut parts =
-        visible.map(|(cause, share)| format!("{:.0} % {}", 100.0 * share, cause.label()));
-    let mut line = format!("late records: {}", parts.next()?);
-    for part in parts {
-        if line.len() + ", ".len() + part.len() > SHARES_WIDTH {
-            break;
+/// The largest shares of `records` that fit in one line, and the rest of 100 %. `None` without any.
+pub(crate) fn shares_text(records: &str, shares: &Shares) -> Option<String> {
+    let (mut parts, mut sum, mut line) = (Vec::new(), 0.0_f64, None);
+    for (cause, share) in shares.0.iter().filter(|(_, share)| *share >= 0.01) {
+        // Rounding the sums keeps the total exact.
+        let before = sum.round();
+        sum += 100.0 * share;
+        parts.push(format!("{} % {}", sum.round() - before, cause.label()));
+        let mut longer = format!("{records}: {}", parts.join(", "));
+        if sum.round() < 100.0 {
+            longer += &format!(", {} % other", 100.0 - sum.round());
         }
-        line = format!("{line}, {part}");
+        if line.is_none() || longer.len() <= SHARES_WIDTH {
+            line = Some(longer);
+        }
     }
-    Some(line)
+    line
 }
 
 /// `whose` stands before the p99, and ends in a space unless it is empty.

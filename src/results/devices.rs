@@ -40,7 +40,9 @@ pub struct TimeSeries {
     /// The repeat's index, from 0.
     pub repeat: usize,
     /// `dirty_bytes` of a host; `written_bytes_per_s`, `utilisation`, `temperature_celsius` or
-    /// `throttled` (1 if so since the previous value) of a device.
+    /// `throttled` (1 if so since the previous value) of a device. A survey's unbroken runs add
+    /// `writes_per_s` and, for each second of the write-back after a page-cache load,
+    /// `write_back_bytes` and `write_back_writes`.
     pub metric: String,
     /// The device or host.
     pub source: String,
@@ -50,6 +52,9 @@ pub struct TimeSeries {
 
 pub(crate) const DIRTY: &str = "dirty_bytes";
 pub(crate) const WRITTEN: &str = "written_bytes_per_s";
+pub(crate) const WRITES: &str = "writes_per_s";
+pub(crate) const WRITE_BACK_WRITTEN: &str = "write_back_bytes";
+pub(crate) const WRITE_BACK_WRITES: &str = "write_back_writes";
 pub(crate) const UTILISATION: &str = "utilisation";
 pub(crate) const TEMPERATURE: &str = "temperature_celsius";
 pub(crate) const THROTTLED: &str = "throttled";

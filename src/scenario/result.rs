@@ -136,7 +136,7 @@ impl Measurements {
 
     /// Builds the result from the measurements so far. `interrupted` explains any missing repeats.
     pub(crate) fn result(
-        self,
+        &self,
         origin: &Origin<'_>,
         environment: &Environment,
         floors: &RunFloors,

@@ -32,6 +32,44 @@ use super::reason::with_sources;
 use super::result::{Measurements, Origin};
 use super::run::{RunError, Settings, run_block};
 
+/// What a survey asks of a session. Its tests put a simulated one behind it.
+pub(crate) trait Repeats {
+    /// Measures every cell once more, on the main thread. A repeat that `stop` cuts short is
+    /// discarded, unless it found wrong data or the method keeps it. Do not call it again
+    /// after a stop or an error.
+    fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError>;
+
+    /// Measures the first cell of `mode` at another rate, and returns that instead of keeping it.
+    /// A session has either trials or repeats.
+    fn trial(
+        &mut self,
+        mode: DurabilityMode,
+        rate_per_s: u64,
+        stop: &AtomicBool,
+    ) -> Result<Option<Measured>, RunError>;
+
+    /// Stops the clusters that were kept. The next repeat starts new ones.
+    fn stop_clusters(&mut self);
+
+    /// How the first node ended that was not asked to.
+    fn death(&self) -> Option<&str>;
+
+    /// Each cell with its repeats so far.
+    fn cells(&self) -> Vec<(Cell, &[Measured])>;
+
+    /// For each long page-cache run, the time from the end of its load until its data was on disk.
+    fn write_backs(&self) -> &[Duration];
+
+    /// What all replicas wrote while Kafka was warmed up.
+    fn warm_up_bytes(&self) -> f64;
+
+    /// Its folder in each data directory. Their contents may be deleted while no cluster runs.
+    fn folders(&self) -> Vec<PathBuf>;
+
+    /// Stops the clusters, and returns what was measured so far, if anything.
+    fn result(&mut self) -> Option<RunResult>;
+}
+
 /// Dropping it removes its data on this machine.
 pub(crate) struct Session {
     /// Declared first, so that the clusters stop before their folders are removed.
@@ -97,31 +135,6 @@ impl Session {
             clocks: BothClocks::read(),
             repeats: 0,
         })
-    }
-
-    /// Measures every cell once more, on the main thread. A repeat that `stop` cuts short is
-    /// discarded, unless it found wrong data or the method keeps it. Do not call it again
-    /// after a stop or an error.
-    pub(crate) fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
-        let repeat = self.repeats;
-        let machine = self.measurements.machine.clone();
-        let outcome = self.run_blocks(stop);
-        if let Err(RunError::Cluster(ClusterError::Child(error))) = &outcome {
-            self.measurements.note_death(error);
-        }
-        let is_kept = self.has_wrong_data() || self.slices.method.keeps_partial;
-        if stop.load(Ordering::Relaxed) && !is_kept {
-            self.discard(machine);
-            return Ok(());
-        }
-        self.repeats += 1;
-        if let Err(error) = &outcome {
-            let cells = self.measurements.repeats.iter().zip(&mut self.measurements.failures);
-            for (_, failure) in cells.filter(|(done, _)| done.len() <= repeat) {
-                *failure = Some(with_sources(error));
-            }
-        }
-        outcome
     }
 
     fn has_wrong_data(&self) -> bool {
@@ -193,10 +206,32 @@ impl Session {
         let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.measurements);
         act(&mut Run { slices: Some(&mut self.slices), ..run })
     }
+}
 
-    /// Measures the first cell of `mode` at another rate, and returns that instead of keeping it.
-    /// A session has either trials or repeats.
-    pub(crate) fn trial(
+impl Repeats for Session {
+    fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
+        let repeat = self.repeats;
+        let machine = self.measurements.machine.clone();
+        let outcome = self.run_blocks(stop);
+        if let Err(RunError::Cluster(ClusterError::Child(error))) = &outcome {
+            self.measurements.note_death(error);
+        }
+        let is_kept = self.has_wrong_data() || self.slices.method.keeps_partial;
+        if stop.load(Ordering::Relaxed) && !is_kept {
+            self.discard(machine);
+            return Ok(());
+        }
+        self.repeats += 1;
+        if let Err(error) = &outcome {
+            let cells = self.measurements.repeats.iter().zip(&mut self.measurements.failures);
+            for (_, failure) in cells.filter(|(done, _)| done.len() <= repeat) {
+                *failure = Some(with_sources(error));
+            }
+        }
+        outcome
+    }
+
+    fn trial(
         &mut self,
         mode: DurabilityMode,
         rate_per_s: u64,
@@ -212,48 +247,42 @@ impl Session {
         Ok(self.measurements.repeats[index].pop().filter(|it| it.cut_short.is_none()))
     }
 
-    /// Stops the clusters that were kept. The next repeat starts new ones.
-    pub(crate) fn stop_clusters(&mut self) {
+    fn stop_clusters(&mut self) {
         let standing = std::mem::take(&mut self.slices.standing);
         self.with_run(&AtomicBool::new(false), |run| {
             standing.into_iter().for_each(|cluster| run.stop_cluster(cluster));
         });
     }
 
-    /// How the first node ended that was not asked to.
-    pub(crate) fn death(&self) -> Option<&str> {
+    fn death(&self) -> Option<&str> {
         self.measurements.death.as_deref()
     }
 
-    /// Each cell with its repeats so far.
-    pub(crate) fn cells(&self) -> impl Iterator<Item = (Cell, &[Measured])> {
+    fn cells(&self) -> Vec<(Cell, &[Measured])> {
         self.settings
             .workload
             .cells()
             .into_iter()
             .zip(self.measurements.repeats.iter().map(Vec::as_slice))
+            .collect()
     }
 
-    /// For each long page-cache run, the time from the end of its load until its data was on disk.
-    pub(crate) fn write_backs(&self) -> &[Duration] {
+    fn write_backs(&self) -> &[Duration] {
         &self.slices.write_backs
     }
 
-    /// What all replicas wrote while Kafka was warmed up.
-    pub(crate) fn warm_up_bytes(&self) -> f64 {
+    fn warm_up_bytes(&self) -> f64 {
         self.slices.warm_up_bytes
     }
 
-    /// Its folder in each data directory. Their contents may be deleted while no cluster runs.
-    pub(crate) fn folders(&self) -> impl Iterator<Item = PathBuf> {
+    fn folders(&self) -> Vec<PathBuf> {
         let name = self.folder.path().file_name().unwrap_or_default();
         let others = self.settings.workload.cluster.more_data_dirs.iter();
         let own = others.chain([&self.launch.data_dir]).map(move |directory| directory.join(name));
-        own.chain(self.journal_folder.as_ref().map(|it| it.path().to_owned()))
+        own.chain(self.journal_folder.as_ref().map(|it| it.path().to_owned())).collect()
     }
 
-    /// `None` if nothing was measured.
-    pub(crate) fn finish(mut self) -> Option<RunResult> {
+    fn result(&mut self) -> Option<RunResult> {
         self.stop_clusters();
         if self.measurements.is_empty() {
             return None;

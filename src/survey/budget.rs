@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use super::need::Need;
 use super::schedule::{Cost, LARGE_BUDGET, Step};
 use super::stored::Record;
-use super::system::System;
 
 /// A verdict needs a run of at least this length. The value is a convention.
 pub(super) const VERDICT_S_MIN: f64 = 10.0;
@@ -81,7 +80,25 @@ fn each_run_s(budget_s: f64, runs: usize, alone: bool) -> f64 {
 
 /// The length of the run of each deciding mode.
 pub(super) fn verdict_s(budget_s: f64, need: &Need) -> f64 {
-    each_run_s(budget_s, need.runs(), need.system != System::Ackmark)
+    each_run_s(budget_s, need.runs(), !need.system.profile().has_own_brokers)
+}
+
+/// The length of each of the `runs` that try a change after a failed verdict. They write `bytes_per_s`,
+/// and take a part of what is `left`. `None` if they would be too short to decide.
+pub(super) fn trial_s(
+    need: &Need,
+    budget_s: f64,
+    left: Cost,
+    (runs, bytes_per_s): (usize, f64),
+) -> Option<f64> {
+    // Only ackmark's brokers have further steps, which get the rest.
+    let shared_s = (left.seconds / 3.0).max(budget_s / 10.0);
+    let wanted_s = if need.system.profile().has_own_brokers { shared_s } else { left.seconds };
+    let all_s =
+        wanted_s.min(left.seconds - FIXED_S).min(VERDICT_BYTES_SHARE * left.bytes / bytes_per_s);
+    let run_s =
+        measured_s(all_s / runs as f64 - RUN_OVERHEAD_S).min(verdict_s(budget_s, need)).floor();
+    (runs > 0 && run_s >= need.run_s_min()).then_some(run_s)
 }
 
 /// The flag for a cap of at least `bytes`.

@@ -9,6 +9,8 @@ use super::plan::REPLICAS;
 use crate::statistics::chance_difference;
 use crate::statistics::median::{lower_median, median};
 
+/// A short probe may be off by this factor, either way. The value is a convention.
+pub(super) const PROBE_ERROR: f64 = 3.0;
 /// A drive has slowed down if so many samples in a row are slow.
 pub(super) const SLOW_SAMPLES: usize = 4;
 /// Two speeds differ only if one is below this share of the other. Derived from the 10 % within
@@ -28,6 +30,9 @@ pub(super) struct Drive {
     pub(super) is_memory: bool,
     /// Sequential writes with one flush at the end, in the order of time.
     pub(super) probes: Vec<Sample>,
+    /// The same with a deep queue, if the need is beyond those probes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) deep_bytes_per_s: Option<f64>,
     /// Sequential writes with each mode's syncs, in each round of the throughput workloads.
     pub(super) synced_bytes_per_s: BTreeMap<String, Vec<f64>>,
     /// Small synced appends of each replica, one at a time.
@@ -118,13 +123,20 @@ impl Drive {
         })
     }
 
-    /// The median speed before any slowdown.
+    /// The median speed before any slowdown, or that with a deep queue if the drive needs one.
     pub(super) fn bytes_per_s(&self) -> Option<f64> {
-        self.slowdown().map(|slowdown| slowdown.from_bytes_per_s).or(speed(&self.probes))
+        let deep =
+            self.deep_bytes_per_s.filter(|deep| SLOW_SHARE * deep > self.fastest_bytes_per_s());
+        deep.or(self.slowdown().map(|slowdown| slowdown.from_bytes_per_s)).or(speed(&self.probes))
     }
 
     pub(super) fn fastest_bytes_per_s(&self) -> f64 {
         self.probes.iter().map(|probe| probe.bytes_per_s).fold(0.0, f64::max)
+    }
+
+    /// The most that any probe has seen.
+    pub(super) fn ceiling_bytes_per_s(&self) -> f64 {
+        self.fastest_bytes_per_s().max(self.deep_bytes_per_s.unwrap_or(0.0))
     }
 
     /// Whether further probes must tell if the last one was slow by chance.

@@ -11,13 +11,11 @@
 //! A threshold is derived, cited, fitted, or a convention that no data chose. After changing a fitted
 //! one, rerun `make calibrate`, and `make survey-agreement` if it estimates a time.
 
-mod bottleneck;
 mod budget;
 pub(crate) mod cluster;
 pub(crate) mod compare;
 mod drive;
 mod estimate;
-mod excuses;
 mod figure;
 mod findings;
 mod judge;
@@ -44,6 +42,7 @@ pub(crate) mod system;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod warning;
 pub(crate) mod workloads;
 
 pub(crate) use self::results::latency_results;

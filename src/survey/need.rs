@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::budget::VERDICT_S_MIN;
 use super::system::{JAVA_LINGER, System};
 use super::workloads::LINGER;
 
 /// The lowest rate that `--need` takes. Below it, a slice has too few records for a percentile.
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
 /// A p99 needs so many batches. Derived: ten then lie beyond it.
-pub(super) const BATCHES_MIN: f64 = 1_000.0;
+const BATCHES_MIN: f64 = 1_000.0;
 /// Up to this rate every record is a request of its own.
 const UNBATCHED_PER_S_MAX: u64 = 2_000;
 
@@ -32,10 +33,11 @@ pub(crate) struct Need {
 }
 
 /// Outcomes are ordered from best to worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Outcome {
     Holds,
+    #[default]
     Inconclusive,
     Fails,
 }
@@ -50,7 +52,7 @@ impl Outcome {
     }
 }
 
-/// An outcome with its reason.
+/// An outcome that is known without a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Finding {
     pub(super) outcome: Outcome,
@@ -60,16 +62,12 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    pub(super) fn holds(reason: impl ToString) -> Finding {
-        Finding { outcome: Outcome::Holds, reason: reason.to_string(), advice: None }
-    }
-
     pub(super) fn inconclusive(reason: impl ToString) -> Finding {
-        Finding { outcome: Outcome::Inconclusive, ..Finding::holds(reason) }
+        Finding { outcome: Outcome::Inconclusive, reason: reason.to_string(), advice: None }
     }
 
     pub(super) fn fails(reason: impl ToString) -> Finding {
-        Finding { outcome: Outcome::Fails, ..Finding::holds(reason) }
+        Finding { outcome: Outcome::Fails, ..Finding::inconclusive(reason) }
     }
 
     pub(super) fn advising(self, advice: impl ToString) -> Finding {
@@ -84,7 +82,7 @@ impl Need {
 
     /// Each deciding mode has one run, and on Kafka another as its control.
     pub(super) fn runs(&self) -> usize {
-        self.durability.len() * if self.system == System::Kafka { 2 } else { 1 }
+        self.durability.len() * if self.system.profile().has_control { 2 } else { 1 }
     }
 
     /// Unless the user chose it, it is the Java producer's, or on ackmark's brokers at most a tenth of
@@ -92,7 +90,7 @@ impl Need {
     pub(super) fn linger(&self) -> Duration {
         let most = self.p99_ms.map_or(LINGER, |ms| Duration::from_secs_f64(ms / 1e4).min(LINGER));
         let own = if self.records_per_s() > UNBATCHED_PER_S_MAX { most } else { Duration::ZERO };
-        let default = if self.system == System::Ackmark { own } else { JAVA_LINGER };
+        let default = if self.system.profile().has_own_brokers { own } else { JAVA_LINGER };
         self.linger_us.map_or(default, Duration::from_micros)
     }
 
@@ -100,9 +98,10 @@ impl Need {
         self.p99_ms.is_none_or(|limit| p99_ms <= limit)
     }
 
-    /// The fewest batches that it is sent in.
-    pub(super) fn batches_per_s(&self) -> f64 {
-        1.0 / (1.0 / self.records_per_s() as f64 + self.linger().as_secs_f64())
+    /// The shortest run that can decide, if the load is sent in the fewest batches.
+    pub(super) fn run_s_min(&self) -> f64 {
+        let batch_s = 1.0 / self.records_per_s() as f64 + self.linger().as_secs_f64();
+        self.p99_ms.map_or(0.0, |_| 1.05 * BATCHES_MIN * batch_s).max(VERDICT_S_MIN).ceil()
     }
 
     pub(super) fn is_decided_by(&self, mode: &str) -> bool {

@@ -208,7 +208,7 @@ impl Plan {
 }
 
 /// Rounded down to two significant digits; at least 1.
-fn two_digits(value: f64) -> u32 {
+pub(super) fn two_digits(value: f64) -> u32 {
     let value = (value as u32).max(1);
     value - value % 10_u32.pow(value.ilog10().saturating_sub(1))
 }

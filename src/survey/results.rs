@@ -15,7 +15,7 @@ pub(crate) fn latency_results(folder: &Path) -> Option<Vec<PathBuf>> {
     let base = if folder.is_dir() { folder } else { folder.parent()? };
     let names = Record::load(folder).map(|record| record.results).unwrap_or_default();
     let is_latency = |name: &String| {
-        let verdicts = System::ALL.map(System::workload_name);
+        let verdicts = System::ALL.map(|system| system.profile().workload_name);
         let slices = [Part::Light, Part::Half].map(Part::name);
         name.split('/').any(|part| verdicts.contains(&part) || slices.contains(&part))
     };

@@ -7,15 +7,15 @@
 use super::plan::REPLICAS;
 use super::segments::{self, MIB};
 use super::stored::Record;
-use super::system::System;
 use super::tail::{SECONDS_MAX, late_share};
+use super::workloads::Part;
 use crate::results::schema::{Cell, Interval, RunResult};
 use crate::results::storage::{Counter, StorageMark};
 use crate::types::{DurabilityMode, LogLayout, Preparation, SystemKind};
 
 /// Cited: by default Linux writes a file back once it has been dirty for 30 s, and checks that
 /// every 5 s (`vm.dirty_expire_centisecs`, `vm.dirty_writeback_centisecs`).
-const DIRTY_S_MAX: f64 = 35.0;
+pub(super) const DIRTY_S_MAX: f64 = 35.0;
 /// Derived: a roll syncs the next file, both of its names, the rolled segment, its index and the
 /// recovery point, and the directory after each of the last two.
 const SYNCS_PER_ROLL: f64 = 8.0;
@@ -49,13 +49,17 @@ impl Rolls {
         let partitions = f64::from(cell.factors.partitions);
         let log_bytes_per_s = records_per_s * stored_record_bytes(cell) / partitions;
         let (speed, syncs_per_s) = (record.disk_speed()?, record.drive.syncs_per_s);
+        let is_fast = record.is_fast() || result.workload.name == Part::Fast.name();
+        let is_paced = cell.factors.system != SystemKind::Kafka.name()
+            && (record.has_setting("write_back", "paced")
+                || (is_fast && !record.settings.contains_key("write_back")));
         let bound_s = |segment_bytes: f64| {
-            partitions * flushed_bytes(record, cell, segment_bytes, log_bytes_per_s) / speed
+            partitions * flushed_bytes(cell, is_paced, segment_bytes, log_bytes_per_s) / speed
                 + syncs_per_s.map_or(0.0, |per_s| SYNCS_PER_ROLL / per_s)
         };
         // A mark gives only the second of its roll.
         let lasts_s = 1.0 + bound_s(segment_bytes as f64);
-        let marks = match record.system() == System::Kafka && cell.storage.is_none() {
+        let marks = match !record.profile().has_own_brokers && cell.storage.is_none() {
             true => implied_rolls(cell, segment_bytes as f64 / log_bytes_per_s, repeat.measured_s),
             false => {
                 let marks = cell.storage.iter().flat_map(|storage| &storage.marks);
@@ -69,7 +73,7 @@ impl Rolls {
         };
         // After a run without rolls, the final write-back flushed less than a roll would have.
         let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
-        let flushed_s = record.write_back_of(cell).filter(|_| is_cached && marks.is_empty());
+        let flushed_s = record.write_back_of(result).filter(|_| is_cached && marks.is_empty());
         Some(Rolls {
             segment_bytes,
             scale: (segment_bytes as f64 / wanted_bytes).min(1.0),
@@ -134,7 +138,7 @@ fn implied_rolls(cell: &Cell, period_s: f64, length_s: f64) -> Vec<StorageMark> 
 }
 
 /// What a record takes in its segment, with its framing and padding.
-fn stored_record_bytes(cell: &Cell) -> f64 {
+pub(super) fn stored_record_bytes(cell: &Cell) -> f64 {
     let count = |counter| Some(cell.storage.as_ref()?.count(counter)? as f64);
     let counted = || {
         Some(
@@ -151,11 +155,8 @@ fn stored_record_bytes(cell: &Cell) -> f64 {
 }
 
 /// The most that one log sends to the drive at once for a roll.
-fn flushed_bytes(record: &Record, cell: &Cell, segment_bytes: f64, log_bytes_per_s: f64) -> f64 {
+fn flushed_bytes(cell: &Cell, is_paced: bool, segment_bytes: f64, log_bytes_per_s: f64) -> f64 {
     let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
-    let is_paced = cell.factors.system != SystemKind::Kafka.name()
-        && (record.has_setting("write_back", "paced")
-            || (record.is_fast() && !record.settings.contains_key("write_back")));
     let dirty = match (has_journal(cell), is_cached) {
         (false, false) => 0.0,
         (false, true) if is_paced => PACED_DIRTY_BYTES,

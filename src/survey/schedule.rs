@@ -38,6 +38,11 @@ pub(crate) enum Step {
     Preset,
     #[value(skip)]
     Need,
+    /// These two try what a failed verdict advises.
+    #[value(skip)]
+    Fast,
+    #[value(skip)]
+    Lowered,
     #[value(skip)]
     OtherModes,
     #[value(skip)]
@@ -108,6 +113,8 @@ impl Step {
             Step::Preset => &[Part::Preset],
             Step::OtherModes => &[Part::OtherModes],
             Step::Need => &[Part::Control, Part::Need],
+            Step::Fast => &[Part::Fast],
+            Step::Lowered => &[Part::Lowered],
             Step::Search => &[Part::Search],
             Step::Rebuild => &[Part::Rebuild],
             Step::Partitions => &[Part::Partitions],
@@ -125,6 +132,8 @@ impl Step {
         match self {
             Step::Throughput => "throughput",
             Step::Need => "the needed load, without a break",
+            Step::Fast => "the same load under the preset fast",
+            Step::Lowered => "a lighter load",
             Step::OtherModes => "a brief look at the other modes",
             Step::LightTails => "unbroken runs at light load",
             Step::HalfTails => "unbroken runs at half load",
@@ -159,12 +168,8 @@ impl Step {
             Step::Distance => (6.0, 0),
             Step::Isr => (8.0, 1),
             Step::IsrControls => (3.0, 0),
-            Step::Need
-            | Step::OtherModes
-            | Step::LightTails
-            | Step::HalfTails
-            | Step::Preset
-            | Step::Steady => (0.0, 0),
+            // The others run once.
+            _ => (0.0, 0),
         }
     }
 }

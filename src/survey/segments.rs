@@ -21,7 +21,7 @@ pub(super) struct LogSizes {
 
 /// The segment size that the user set, or else the brokers' default.
 pub(super) fn wanted_bytes(record: &Record) -> u64 {
-    settings::size(&record.settings, "segment_bytes").unwrap_or(record.system().segment_bytes())
+    settings::size(&record.settings, "segment_bytes").unwrap_or(record.profile().segment_bytes)
 }
 
 /// The segment size that `result` was measured with.

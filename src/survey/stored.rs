@@ -17,13 +17,12 @@ use super::page;
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
 use super::slices::Slice;
 use super::summary::Summary;
-use super::system::System;
+use super::system::{Profile, System};
 use super::workloads::Part;
 use crate::config::workload::{PRESET, Preset};
 use crate::results::folder::{self, LoadError, WriteError};
 use crate::results::schema::{Cell, RunResult};
 use crate::statistics::median::median;
-use crate::types::SystemKind;
 
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";
@@ -90,6 +89,9 @@ pub(crate) struct Record {
     /// The verdict, if it was known without running the load.
     #[serde(default)]
     pub(super) foregone: Option<Finding>,
+    /// The lighter load that was tried after the need had failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lowered: Option<Need>,
     /// Set in a survey with a need.
     #[serde(default)]
     pub(super) write_cap: Option<WriteCap>,
@@ -168,6 +170,7 @@ impl Record {
             kafka_version: None,
             cluster: None,
             foregone: None,
+            lowered: None,
             write_cap: None,
             summary: StoredSummary::default(),
         }
@@ -193,11 +196,20 @@ impl Record {
             .max(1)
     }
 
-    /// How long after the needed load of `cell` the page cache was on disk.
-    pub(super) fn write_back_of(&self, cell: &Cell) -> Option<f64> {
-        let is_control =
-            self.system() == System::Kafka && cell.factors.system != SystemKind::Kafka.name();
-        if is_control { self.control_write_back_s } else { self.need_write_back_s }
+    pub(super) fn profile(&self) -> &'static Profile {
+        self.system().profile()
+    }
+
+    /// The load that `part` runs.
+    pub(super) fn need_of(&self, part: Part) -> Option<&Need> {
+        if part == Part::Lowered { self.lowered.as_ref() } else { self.need.as_ref() }
+    }
+
+    /// How long after the needed load of `result` the page cache was on disk.
+    pub(super) fn write_back_of(&self, result: &RunResult) -> Option<f64> {
+        let (own, control) = (self.need_write_back_s, self.control_write_back_s);
+        let times = [(Part::Need, own), (Part::OtherModes, own), (Part::Control, control)];
+        times.into_iter().find(|(part, _)| part.name_in(self) == result.workload.name)?.1
     }
 
     /// Whether the user set `preset=fast`.
@@ -228,6 +240,12 @@ impl Record {
         self.drive.bytes_per_s().or_else(|| median(self.disk_bytes_per_s.iter().copied()))
     }
 
+    /// As [`Record::disk_speed`], after any lasting slowdown.
+    pub(super) fn lasting_disk_speed(&self) -> Option<f64> {
+        let slowdown = self.drive.slowdown().filter(|slowdown| !slowdown.has_recovered);
+        slowdown.map(|slowdown| slowdown.to_bytes_per_s).or(self.disk_speed())
+    }
+
     /// How many replicas share the drive that limits the cluster.
     pub(super) fn copies(&self) -> usize {
         self.drive.copies(self.devices)
@@ -252,7 +270,7 @@ impl Record {
 impl Survey {
     /// Keeps the command line, so that a verdict can show it with another preset or system.
     pub(crate) fn set_command(&mut self, words: impl Iterator<Item = String>) {
-        if self.record.need.is_some() && self.record.system() == System::Ackmark {
+        if self.record.need.is_some() && self.record.profile().has_own_brokers {
             self.record.command = words.collect();
         }
     }

@@ -26,22 +26,57 @@ pub(crate) enum System {
     Existing,
 }
 
+/// What a system shows, and what a survey may set in it.
+#[derive(Debug)]
+pub(super) struct Profile {
+    /// The name of the deciding workload. Histories keep the systems apart by it.
+    pub(super) workload_name: &'static str,
+    pub(super) segment_bytes: u64,
+    /// The brokers are ackmark's: they report their stages and rolls, have every mode and preset, and are
+    /// also run at other loads. Any others get the producers of Kafka's Java client.
+    pub(super) has_own_brokers: bool,
+    /// The brokers' drives and CPUs are watched.
+    pub(super) shows_machine: bool,
+    /// The load also runs on ackmark's brokers.
+    pub(super) has_control: bool,
+    pub(super) page_title: &'static str,
+    pub(super) for_late_driver: &'static str,
+}
+
+const ACKMARK: Profile = Profile {
+    workload_name: "survey-need",
+    segment_bytes: DEFAULT_SEGMENT_MIB as u64 * MIB,
+    has_own_brokers: true,
+    shows_machine: true,
+    has_control: false,
+    page_title: "What replicated writes cost on this machine",
+    for_late_driver: "more --driver-threads, or brokers on other --hosts",
+};
+const KAFKA: Profile = Profile {
+    workload_name: "survey-kafka",
+    segment_bytes: KAFKA_SEGMENT_BYTES,
+    has_own_brokers: false,
+    shows_machine: true,
+    has_control: true,
+    page_title: "Does Apache Kafka carry this load on this machine?",
+    for_late_driver: "more --driver-threads, or `ackmark drive` from an idle machine",
+};
+const EXISTING: Profile = Profile {
+    workload_name: "survey-cluster",
+    shows_machine: false,
+    has_control: false,
+    page_title: "Does this cluster carry the load?",
+    ..KAFKA
+};
+
 impl System {
     pub(super) const ALL: [System; 3] = [System::Ackmark, System::Kafka, System::Existing];
 
-    /// The name of the deciding workload. Histories keep the systems apart by it.
-    pub(super) fn workload_name(self) -> &'static str {
+    pub(super) fn profile(self) -> &'static Profile {
         match self {
-            System::Ackmark => "survey-need",
-            System::Kafka => "survey-kafka",
-            System::Existing => "survey-cluster",
-        }
-    }
-
-    pub(super) fn segment_bytes(self) -> u64 {
-        match self {
-            System::Ackmark => u64::from(DEFAULT_SEGMENT_MIB) * MIB,
-            System::Kafka | System::Existing => KAFKA_SEGMENT_BYTES,
+            System::Ackmark => &ACKMARK,
+            System::Kafka => &KAFKA,
+            System::Existing => &EXISTING,
         }
     }
 }

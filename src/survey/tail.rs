@@ -41,6 +41,11 @@ impl<'a> Tail<'a> {
         Some(Tail { records, seconds: &repeat.intervals, length_s: repeat.measured_s })
     }
 
+    /// Takes some records of a run, which count as one stall.
+    pub(super) fn of_part(slice: &Slice) -> Tail<'a> {
+        Tail { records: Pool::of([slice]), seconds: &[], length_s: 0.0 }
+    }
+
     pub(super) fn worst_ms(&self) -> f64 {
         self.records.quantile_ms(1.0).unwrap_or(0.0)
     }

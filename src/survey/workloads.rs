@@ -72,6 +72,9 @@ pub(super) enum Part {
     Need,
     /// The same on ackmark's brokers, if `Need` runs on Kafka.
     Control,
+    /// After a failure, the same on ackmark's brokers under the preset `fast`, and at a lighter load.
+    Fast,
+    Lowered,
     /// A brief one of each other mode.
     OtherModes,
     /// Slices of the needed load at other rates. It has no result of its own.
@@ -110,7 +113,9 @@ impl Part {
             Part::DistantGate => "survey-distant-gate",
             Part::Partitions => "survey-partitions",
             Part::Steady => "survey-steady",
-            Part::Need => System::Ackmark.workload_name(),
+            Part::Need => System::Ackmark.profile().workload_name,
+            Part::Fast => "survey-fast",
+            Part::Lowered => "survey-lowered",
             Part::Control => "survey-control",
             Part::Search => "survey-search",
             Part::Rebuild => "survey-rebuild",
@@ -118,16 +123,19 @@ impl Part {
     }
 
     pub(super) fn name_in(self, record: &Record) -> &'static str {
-        if self == Part::Need { record.system().workload_name() } else { self.name() }
+        if self == Part::Need { record.profile().workload_name } else { self.name() }
     }
 
     /// The limit against which each broker's late records are counted, where only a client can see them.
     pub(super) fn late_limit(self, record: &Record) -> Option<Duration> {
-        let need = record
-            .need
-            .as_ref()
-            .filter(|need| self == Part::Need && need.system != System::Ackmark)?;
-        Some(Duration::from_secs_f64(need.p99_ms.map_or(BACKLOG_S_MIN, |ms| ms / 1e3)))
+        let limit_s = record.need.as_ref()?.p99_ms.map_or(BACKLOG_S_MIN, |ms| ms / 1e3);
+        let is_of_client = self == Part::Need && !record.profile().has_own_brokers;
+        is_of_client.then(|| Duration::from_secs_f64(limit_s))
+    }
+
+    /// Whether it is an unbroken run that the judge looks at.
+    fn is_judged(self) -> bool {
+        matches!(self, Part::Need | Part::Control | Part::Fast | Part::Lowered | Part::OtherModes)
     }
 
     /// How often one repeat of its step measures each cell.
@@ -138,11 +146,8 @@ impl Part {
     /// An unbroken run ends early after `records_max`.
     pub(super) fn method(self, records_max: f64) -> Method {
         let is_peak = matches!(self, Part::PeakSynced | Part::PeakCached);
-        let is_unbroken = is_peak
-            || matches!(
-                self,
-                Part::LightTails | Part::HalfTails | Part::Need | Part::Control | Part::OtherModes
-            );
+        let is_unbroken =
+            is_peak || self.is_judged() || matches!(self, Part::LightTails | Part::HalfTails);
         let keeps_clusters = matches!(
             self,
             Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Search | Part::Preset
@@ -170,8 +175,10 @@ impl Part {
             Part::PeakCached => *mode == PageCache,
             Part::PeakSynced => *mode != PageCache,
             Part::Preset => *mode == Fsync,
-            Part::Need | Part::Rebuild => decides(mode),
-            Part::Control => decides(mode) && need.is_some_and(|need| need.system == System::Kafka),
+            Part::Need | Part::Fast | Part::Lowered | Part::Rebuild => decides(mode),
+            Part::Control => {
+                decides(mode) && need.is_some_and(|need| need.system.profile().has_control)
+            }
             Part::OtherModes => !decides(mode),
             _ => true,
         };
@@ -181,7 +188,7 @@ impl Part {
     pub(super) fn toml(self, record: &Record, site: &Site, repeats: usize) -> String {
         let (plan, modes) = (&record.plan, &self.modes(record.need.as_ref(), &site.modes));
         let mut file = File::new(record);
-        match (self, &record.need) {
+        match (self, record.need_of(self)) {
             (Part::PeakSynced, _) => file.peak(record, site, modes, None),
             (Part::PeakCached, _) => file.peak(record, site, modes, plan.page_cache_per_s),
             (Part::LightTails, _) => {
@@ -214,26 +221,26 @@ impl Part {
             }
             (Part::Partitions, _) => file.many_partitions(plan),
             (Part::Steady, _) => file.steady(record, site),
-            (Part::Need | Part::Control, Some(need)) if need.system != System::Ackmark => {
+            (Part::Search, Some(need)) => file.need(record, need, modes),
+            (Part::Rebuild, Some(need)) => file.rebuild(record, need, modes),
+            (_, Some(need)) => {
                 file.need(record, need, modes);
-                file.sustained(record, site, need.runs());
-                file.java_producers(need);
+                file.sustained(
+                    record,
+                    site,
+                    if self == Part::OtherModes { modes.len() } else { need.runs() },
+                );
+                if !record.profile().has_own_brokers {
+                    file.java_producers(need);
+                }
                 match (self, need.system) {
+                    (Part::Fast, _) => file.fix("preset", "fast"),
                     (Part::Need, System::Kafka) => file.matrix += "system = [\"kafka\"]\n",
                     (_, System::Existing) => file.existing_cluster(record),
                     _ => {}
                 }
             }
-            (Part::Need | Part::Control | Part::OtherModes, Some(need)) => {
-                file.need(record, need, modes);
-                file.sustained(record, site, modes.len());
-            }
-            (Part::Search, Some(need)) => file.need(record, need, modes),
-            (Part::Rebuild, Some(need)) => file.rebuild(record, need, modes),
-            (
-                Part::Need | Part::Control | Part::OtherModes | Part::Search | Part::Rebuild,
-                None,
-            ) => {}
+            (_, None) => {}
         }
         file.fit_memory(self, record, site);
         let File {

@@ -277,9 +277,12 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
             Err(error) => return Err(error),
         };
-        if let (Some(at), Some(slices)) = (written_back, &mut self.run.slices) {
-            let load_end = outcome.measured_from.plus(spec.duration.min(outcome.wall));
-            slices.write_backs.push(at.since(load_end));
+        if let Some(slices) = self.run.slices.as_mut().filter(|it| it.method.cutoff.is_some()) {
+            let loaded =
+                outcome.measured_from..outcome.measured_from.plus(spec.duration.min(outcome.wall));
+            slices.write_backs.extend(written_back.as_ref().map(|it| it.end.since(loaded.end)));
+            let machine = &mut self.run.measurements.machine[planned.index];
+            machine.add_limits(&recording, repeat, &loaded, written_back.as_ref());
         }
         self.run.measurements.clocks.clone_from(&drift.first);
         let offsets = drift.finish();

@@ -2,6 +2,7 @@
 //! cutoffs.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -184,19 +185,20 @@ impl BlockRun<'_, '_> {
     }
 
     /// After an unbroken run into the page cache, waits until its records are on disk and returns
-    /// that time.
+    /// the span of that wait.
     pub(crate) fn finish_write_back(
         &self,
         running: Option<Periodic>,
         cell: &Cell,
-    ) -> Option<MonotonicTime> {
+    ) -> Option<Range<MonotonicTime>> {
         drop(running);
         self.method().cutoff.filter(|_| cell.durability == DurabilityMode::PageCache)?;
+        let began = clock::now();
         if let (Some(cluster), None) = (self.system.seen(), self.run.deployment.hosts()) {
-            cluster.brokers().iter().for_each(|it| flushers::flush(&cluster.data_dir(it.id)));
+            flushers::flush_all(cluster.brokers().iter().map(|it| cluster.data_dir(it.id)));
         }
         self.settle();
-        Some(clock::now())
+        Some(began..clock::now())
     }
 
     /// Starts continuous write-back. On remote hosts it runs until the next [`BlockRun::settle`].

@@ -1,5 +1,6 @@
 //! The devices, the stalls and the steady state of a cell, repeat by repeat.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::devices::recording::Recording;
@@ -8,7 +9,7 @@ use crate::driver::Progress;
 use crate::driver::outcome::CellOutcome;
 use crate::measure::clock;
 use crate::results::client_view::ClientView;
-use crate::results::devices::{DeviceUse, TimeSeries};
+use crate::results::devices::{self, DeviceUse, TimeSeries};
 use crate::results::schema;
 use crate::results::steady::SteadyState;
 use crate::scenario::load::steady::Judge;
@@ -57,6 +58,24 @@ impl Watch<'_> {
 }
 
 impl MachineUse {
+    /// Adds the counters from which a verdict tells what the drives sustain.
+    pub(crate) fn add_limits(
+        &mut self,
+        recording: &Recording,
+        repeat: usize,
+        load: &Range<MonotonicTime>,
+        write_back: Option<&Range<MonotonicTime>>,
+    ) {
+        let mut add = |span: &Range<MonotonicTime>, metric: &str, of: fn(DeviceUse) -> f64| {
+            self.timeline.extend(recording.series(repeat, span, metric, of));
+        };
+        add(load, devices::WRITES, |it| (it.writes as f64 / it.measured_s).round());
+        if let Some(span) = write_back {
+            add(span, devices::WRITE_BACK_WRITTEN, |it| it.written_bytes as f64);
+            add(span, devices::WRITE_BACK_WRITES, |it| it.writes as f64);
+        }
+    }
+
     /// Adds `view` to the latest repeat.
     pub(crate) fn add_view(&mut self, view: ClientView) {
         if let Some(window) = self.steady_state.as_mut().and_then(|state| state.windows.last_mut())

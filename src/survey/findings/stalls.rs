@@ -18,7 +18,15 @@ pub(in crate::survey) struct Stalls {
 
 /// Every paced unbroken run.
 pub(in crate::survey) fn runs(survey: &Survey) -> impl Iterator<Item = (Part, &Cell)> {
-    let parts = [Part::Need, Part::Control, Part::HalfTails, Part::LightTails, Part::OtherModes];
+    let parts = [
+        Part::Need,
+        Part::Control,
+        Part::Fast,
+        Part::Lowered,
+        Part::HalfTails,
+        Part::LightTails,
+        Part::OtherModes,
+    ];
     let cells =
         parts.into_iter().flat_map(|part| survey.cells(part).iter().map(move |cell| (part, cell)));
     cells.filter(|(_, cell)| cell.is_unbroken_run())

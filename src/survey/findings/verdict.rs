@@ -7,29 +7,31 @@ use super::latency::p50_of;
 use super::throughput::Peak;
 use super::{Findings, find, is_marked, per_log};
 use crate::config::units::duration_from_str;
-use crate::measure::histogram::LatencyHistogram;
 use crate::results::client_view::ClientView;
 use crate::results::schema::Cell;
-use crate::results::stalls::{PauseCost, Shares};
 use crate::results::storage::Counter;
-use crate::survey::bottleneck::{Bottleneck, Wait};
 use crate::survey::estimate::Estimate;
 use crate::survey::figure::Figure;
-use crate::survey::judge::{LATE_SHARE_MAX, Run};
+use crate::survey::judge::LATE_SHARE_MAX;
+use crate::survey::judge::advice::{self, Change, Effect, Trials};
+use crate::survey::judge::cause::Bottleneck;
+use crate::survey::judge::drive_use::Sustained;
+use crate::survey::judge::evidence::Evidence;
+use crate::survey::judge::outcome::Decision;
+use crate::survey::judge::queues::Run;
+use crate::survey::judge::wait::Wait;
 use crate::survey::need::{Finding, Need, Outcome};
+use crate::survey::questions::reasons;
 use crate::survey::rolls::Rolls;
 use crate::survey::search::{Ladder, Rung};
 use crate::survey::slices::Slice;
 use crate::survey::stored::{Method, Survey};
-use crate::survey::system::System;
 use crate::survey::tail::Tail;
 use crate::survey::workloads::{Part, mode_named};
 
 /// From this share of its throughput on, a mode's latency is that of queueing behind its limit. The
 /// value is a convention; an M/M/1 queue then waits over twice its service time.
 const NEAR_PEAK: f64 = 0.7;
-/// A rebuild that met fewer batches says nothing about a p99.
-const REBUILD_BATCHES_MIN: u64 = 100;
 /// A run that is so many times as long as the mean time between two stalls meets one in 95 % of
 /// cases. Derived from the Poisson distribution.
 const STALLS_EXPECTED: f64 = 3.0;
@@ -43,9 +45,12 @@ pub(crate) struct Verdict {
     /// The same runs on ackmark's brokers, in a verdict on Kafka.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(in crate::survey) control: Vec<ModeVerdict>,
+    /// After a failure, the same runs on ackmark's brokers under the preset `fast`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(in crate::survey) fast: Vec<ModeVerdict>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::survey) struct ModeVerdict {
     pub(in crate::survey) durability: String,
     pub(in crate::survey) outcome: Outcome,
@@ -61,6 +66,12 @@ pub(in crate::survey) struct ModeVerdict {
     pub(in crate::survey) during_rebuild: Option<Rebuilt>,
     /// What to try next.
     pub(in crate::survey) advice: Option<String>,
+    /// The part of that advice which is known to make a failed load hold.
+    #[serde(default)]
+    pub(in crate::survey) sufficient_advice: Option<String>,
+    /// The advice after a failed run, with what is known of each piece.
+    #[serde(skip)]
+    pub(in crate::survey) changes: Vec<(Change, Effect)>,
     /// Null if the load was not run.
     pub(in crate::survey) run: Option<UnbrokenRun>,
     /// Whether its cell ran otherwise than its label says.
@@ -101,15 +112,16 @@ pub(in crate::survey) struct UnbrokenRun {
     /// Whether one or two stalls decide the p99.
     #[serde(skip)]
     has_few_stalls: bool,
+    /// From a record's due time until a consumer had it, among those that one got.
+    #[serde(default)]
+    pub(in crate::survey) end_to_end_p99_ms: Option<f64>,
+    /// Null unless a drive was seen at its limit.
+    #[serde(default)]
+    pub(in crate::survey) drive_sustained: Option<Sustained>,
     #[serde(skip)]
-    pub(in crate::survey) rolls: Option<Rolls>,
+    pub(in crate::survey) evidence: Evidence,
     #[serde(skip)]
     pub(in crate::survey) bottleneck: Option<Bottleneck>,
-    /// The causes of the records over the limit.
-    #[serde(skip)]
-    pub(in crate::survey) shares: Shares,
-    #[serde(skip)]
-    pub(in crate::survey) pauses: Option<PauseCost>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -118,6 +130,31 @@ pub(in crate::survey) struct Rebuilt {
     pub(in crate::survey) p99_ms: Option<f64>,
     /// Null unless every rebuild ended.
     pub(in crate::survey) took_s: Option<f64>,
+}
+
+impl Verdict {
+    /// Whether a run under `fast` would test a piece of advice, or tell if the machine is to blame.
+    pub(in crate::survey) fn asks_for_fast(&self) -> bool {
+        self.untested_changes().any(|change| *change == Change::Fast)
+            || (self.outcome == Outcome::Fails
+                && self.control.iter().any(|control| control.outcome != Outcome::Holds))
+    }
+
+    /// The lighter load that is advised without being known to hold.
+    pub(in crate::survey) fn untested_need(&self) -> Option<Need> {
+        let rates = self.untested_changes().filter_map(|change| match change {
+            Change::Need(bytes_per_s) if self.need.system.profile().has_own_brokers => {
+                Some(*bytes_per_s)
+            }
+            _ => None,
+        });
+        Some(Need { bytes_per_s: rates.reduce(f64::min)?, ..self.need.clone() })
+    }
+
+    fn untested_changes(&self) -> impl Iterator<Item = &Change> {
+        let open = self.modes.iter().filter(|mode| mode.sufficient_advice.is_none());
+        open.flat_map(|mode| &mode.changes).map(|(change, _)| change)
+    }
 }
 
 impl ModeVerdict {
@@ -142,8 +179,22 @@ pub(in crate::survey) fn of(survey: &Survey, findings: &Findings, need: &Need) -
         }
         return verdict;
     }
-    let modes =
-        Vec::from_iter(survey.record.modes.iter().map(|name| mode(survey, findings, need, name)));
+    let [control, fast, lowered] = [Part::Control, Part::Fast, Part::Lowered].map(|part| {
+        let of_cell = |cell: &Cell| {
+            judged(survey, &cell.factors.durability, run(survey, part, cell), Trials::default())
+        };
+        Vec::from_iter(survey.cells(part).iter().map(of_cell))
+    });
+    let of_mode = |name: &String| {
+        let effect = |tried: &[ModeVerdict]| {
+            let mode = tried.iter().find(|mode| mode.durability == *name)?;
+            Some(Effect::Tried(mode.outcome, mode.run.as_ref()?.measured_s))
+        };
+        let lowered =
+            survey.record.lowered.as_ref().map(|need| need.bytes_per_s).zip(effect(&lowered));
+        mode(survey, findings, need, name, Trials { fast: effect(&fast), lowered })
+    };
+    let modes = Vec::from_iter(survey.record.modes.iter().map(of_mode));
     let outcome = |name: &String| {
         modes
             .iter()
@@ -151,10 +202,7 @@ pub(in crate::survey) fn of(survey: &Survey, findings: &Findings, need: &Need) -
             .map_or(Outcome::Inconclusive, |mode| mode.outcome)
     };
     let outcome = need.durability.iter().map(outcome).max().unwrap_or(Outcome::Inconclusive);
-    let control = survey.cells(Part::Control).iter().map(|cell| {
-        judged(survey, &cell.factors.durability, run(survey, need, Part::Control, cell))
-    });
-    Verdict { need: need.clone(), outcome, modes, control: control.collect() }
+    Verdict { need: need.clone(), outcome, modes, control, fast }
 }
 
 /// The cell of `mode` at the needed load.
@@ -163,23 +211,11 @@ fn cell<'a>(survey: &'a Survey, mode: &str) -> Option<(Part, &'a Cell)> {
     of(Part::Need).or_else(|| of(Part::OtherModes))
 }
 
-fn run<'a>(survey: &'a Survey, need: &'a Need, part: Part, cell: &'a Cell) -> Option<Run<'a>> {
-    let (result, repeat) = (survey.result(part)?, cell.repeats.first()?);
-    let workload = &result.workload;
-    Some(Run {
-        need,
-        record: &survey.record,
-        cell,
-        repeat,
-        tail: Tail::of(cell)?,
-        is_on_hosts: survey.is_on_hosts(),
-        planned_s: duration_from_str(workload.load.get("duration")?.as_str()?).ok()?.as_secs_f64(),
-        rolls: Rolls::of(&survey.record, result, cell),
-        wait: match cell.client_view() {
-            Some(_) => Wait::seen_by_client(need, cell),
-            None => Wait::of(survey, &Slice::of_repeat(cell, repeat)),
-        },
-    })
+fn run<'a>(survey: &'a Survey, part: Part, cell: &'a Cell) -> Option<Run<'a>> {
+    let (record, result, repeat) = (&survey.record, survey.result(part)?, cell.repeats.first()?);
+    let planned = duration_from_str(result.workload.load.get("duration")?.as_str()?).ok()?;
+    let (need, planned_s) = (record.need_of(part)?, planned.as_secs_f64());
+    Some(Run { need, record, result, cell, repeat, planned_s })
 }
 
 /// The slices of `mode` at every rate.
@@ -201,31 +237,58 @@ pub(in crate::survey) fn p50_by_rate(
     ladder.rungs().filter_map(|rung| Some((rung.rate_per_s, p50_of(&rung.slices)?))).collect()
 }
 
-/// What one run shows by itself.
-fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>) -> ModeVerdict {
-    let finding = survey.record.foregone.clone().or_else(|| run.as_ref().map(Run::judge));
+/// What one run shows by itself, and what the `trials` add to its advice.
+fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trials) -> ModeVerdict {
+    let record = &survey.record;
     let Finding { outcome, reason, advice } =
-        finding.unwrap_or_else(|| Finding::inconclusive("it was not run"));
-    ModeVerdict {
+        record.foregone.clone().unwrap_or_else(|| Finding::inconclusive("it was not run"));
+    let unrun = ModeVerdict {
         durability: durability.to_owned(),
         outcome,
         reason,
         advice,
-        p99_ms: run.as_ref().and_then(|run| run.tail.bounded(0.99)),
-        is_marked: is_marked(run.as_ref().map(|run| run.cell)),
-        run: run.map(|run| described(&run)),
-        highest_bytes_per_s: None,
-        exceeded_at_bytes_per_s: None,
         is_search_unfinished: true,
-        limited_by: None,
-        during_rebuild: None,
+        ..ModeVerdict::default()
+    };
+    let Some((run, tail)) = run.and_then(|run| Some((run, Tail::of(run.cell)?))) else {
+        return unrun;
+    };
+
+    let evidence = Evidence::of(survey, run, &tail);
+    let decision = Decision::of(&evidence);
+    let cause = Bottleneck::of(&evidence, &decision);
+    let (changes, next) = match (decision.outcome, cause) {
+        (Outcome::Fails, Some(cause)) => (advice::to_hold(record, &evidence, cause, trials), None),
+        _ => (Vec::new(), advice::to_decide(&evidence, &decision)),
+    };
+
+    let words = |change: &Change| reasons::change(record, run.need, change);
+    let hopeful = changes.iter().filter(|(_, effect)| !effect.falls_short());
+    let advice = hopeful.map(|(change, _)| change).chain(&next).map(words);
+    let enough = changes.iter().find(|(_, effect)| effect.is_enough());
+    ModeVerdict {
+        outcome: decision.outcome,
+        reason: reasons::reason(&evidence, &decision),
+        advice: advice.reduce(|first, second| format!("{first}, or {second}")),
+        sufficient_advice: enough.map(|(change, _)| words(change)),
+        changes,
+        p99_ms: tail.bounded(0.99),
+        is_marked: is_marked(Some(run.cell)),
+        run: Some(described(run, &tail, evidence, cause)),
+        ..unrun
     }
 }
 
-fn mode(survey: &Survey, findings: &Findings, need: &Need, durability: &str) -> ModeVerdict {
-    let run = cell(survey, durability).and_then(|(part, cell)| run(survey, need, part, cell));
-    let judged = judged(survey, durability, run);
-    if need.system != System::Ackmark {
+fn mode(
+    survey: &Survey,
+    findings: &Findings,
+    need: &Need,
+    durability: &str,
+    trials: Trials,
+) -> ModeVerdict {
+    let own = cell(survey, durability).and_then(|(part, cell)| run(survey, part, cell));
+    let judged = judged(survey, durability, own, trials);
+    if !need.system.profile().has_own_brokers {
         return judged;
     }
     let flat_out = mode_named(durability).and_then(|mode| findings.peak(mode));
@@ -254,21 +317,26 @@ fn mode(survey: &Survey, findings: &Findings, need: &Need, durability: &str) -> 
         is_search_unfinished: !ladder.is_settled() || peak.is_none(),
         limited_by,
         during_rebuild: find(survey, Part::Rebuild, |factors| factors.durability == durability)
-            .and_then(|cell| rebuilt(need, cell)),
+            .and_then(|cell| rebuilt(run(survey, Part::Rebuild, cell)?)),
         ..judged
     }
 }
 
-fn described(run: &Run<'_>) -> UnbrokenRun {
-    let Run { cell, repeat, tail, .. } = run;
-    let rolls = run.rolls.as_ref();
+fn described(
+    run: Run<'_>,
+    tail: &Tail<'_>,
+    evidence: Evidence,
+    bottleneck: Option<Bottleneck>,
+) -> UnbrokenRun {
+    let Run { cell, repeat, .. } = run;
+    let (rolls, lateness) = (evidence.rolls.as_ref(), evidence.lateness.as_ref());
     let counted = |event| cell.client_view().is_none().then(|| per_log(cell, event));
     let record_bytes =
         repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64;
     // Far behind its load, a run is still acknowledging the records of its warm-up.
     let records =
         (repeat.counts.acknowledged_records as f64).max(repeat.achieved_per_s * repeat.measured_s);
-    let late = run.need.p99_ms.map(|ms| tail.late(ms)).map(|late| Estimate {
+    let late = lateness.map(|it| &it.late).map(|late| Estimate {
         value: late.share(),
         range: Some((late.at_least(1.0), late.at_most(1.0))),
         rounds: 1,
@@ -277,8 +345,8 @@ fn described(run: &Run<'_>) -> UnbrokenRun {
         measured_s: repeat.measured_s,
         late_percent: late.map(|late| late.map(|share| 100.0 * share)),
         worst_ms: tail.worst_ms(),
-        cause: run.cause().map(|cause| cause.name().to_owned()),
-        slowest_stage: run.wait.map(|wait| wait.words().to_owned()),
+        cause: evidence.shares.main_cause().map(|cause| cause.name().to_owned()),
+        slowest_stage: evidence.wait.map(|wait| wait.words().to_owned()),
         rarest_stall_s: repeat.measured_s / STALLS_EXPECTED,
         written_bytes: f64::from(run.record.replicas())
             * records
@@ -287,37 +355,25 @@ fn described(run: &Run<'_>) -> UnbrokenRun {
         deletions_per_log: counted(Counter::Deletions),
         segment_bytes: rolls.map(|rolls| rolls.segment_bytes),
         has_scaled_segments: rolls.is_some_and(Rolls::is_shrunken),
-        late_brokers: run.late_brokers(),
+        late_brokers: cell.client_view().and_then(|view| LateBrokers::of(&view.leaders)),
         client_view: cell.client_view().cloned(),
         unanswered_percent: 100.0 * tail.records.missing_share(),
-        unseen_late_percent: run
-            .need
-            .p99_ms
-            .zip(rolls)
-            .map(|(ms, rolls)| 100.0 * rolls.unseen_late_share(ms)),
+        unseen_late_percent: rolls.and(lateness).map(|it| 100.0 * it.unseen_share),
         has_few_stalls: tail.is_decided_by_few_stalls(0.99),
-        rolls: rolls.cloned(),
-        bottleneck: run.bottleneck(),
-        shares: run.shares().unwrap_or_default(),
-        pauses: cell.pause_cost(),
+        end_to_end_p99_ms: repeat.consumed.percentiles_ns.get("p99").map(|ns| *ns as f64 / 1e6),
+        drive_sustained: evidence.sustained,
+        evidence,
+        bottleneck,
     }
 }
 
-fn rebuilt(need: &Need, cell: &Cell) -> Option<Rebuilt> {
-    let readers = cell.readers.as_ref().filter(|readers| !readers.rebuilds.is_empty())?;
-    let during = &readers.rebuild_latency.as_ref()?.during;
-    let stored = during.histogram_v2_deflate_base64.as_deref();
-    let histogram = stored.and_then(|text| LatencyHistogram::from_base64(text).ok());
-    let p99_ms =
-        histogram.and_then(|histogram| histogram.value_at_quantile(0.99)).map(|ns| ns as f64 / 1e6);
+fn rebuilt(run: Run<'_>) -> Option<Rebuilt> {
+    let readers = run.cell.readers.as_ref().filter(|readers| !readers.rebuilds.is_empty())?;
+    let latency = readers.rebuild_latency.as_ref()?.during.clone();
+    let whole = Slice::of_repeat(run.cell, run.repeat);
+    let tail = Tail::of_part(&Slice { latency, missing_records: 0, ..whole });
     let took_s =
         readers.rebuilds.iter().try_fold(0.0, |most, rebuild| Some(rebuild.took_s?.max(most)));
-    let is_behind = cell.counts.unanswered_records + cell.counts.unsent_records > 0;
-    let outcome = match p99_ms.filter(|_| during.events() >= REBUILD_BATCHES_MIN) {
-        _ if is_behind => Outcome::Fails,
-        Some(ms) if !need.allows(ms) => Outcome::Fails,
-        Some(_) if took_s.is_some() => Outcome::Holds,
-        _ => Outcome::Inconclusive,
-    };
-    Some(Rebuilt { outcome, p99_ms, took_s })
+    let outcome = Decision::of(&Evidence::of_rebuild(run, &tail, took_s.is_some())).outcome;
+    Some(Rebuilt { outcome, p99_ms: tail.records.quantile_ms(0.99), took_s })
 }

@@ -6,7 +6,6 @@ use super::questions::{cautions, drive};
 use super::screen;
 use super::stored::Survey;
 use super::summary::Summary;
-use super::system::System;
 use crate::report::document::{self, Block};
 use crate::report::html::{self, Source};
 
@@ -42,18 +41,13 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     blocks.push(Block::note(&summary.uncertainty));
     blocks.extend(screen::sections(summary));
     let mut trust = vec![Block::note(&summary.host), Block::note(&summary.setup)];
-    let system = survey.record.system();
-    if system == System::Ackmark {
+    let profile = survey.record.profile();
+    if profile.has_own_brokers {
         trust.extend(METHOD.map(Block::note));
     }
     trust.push(Block::Warnings([&summary.cautions[..], &summary.warnings].concat()));
     blocks.extend([Block::section("How far to trust this", trust), full_reports(survey)]);
-    let title = match system {
-        System::Ackmark => "What replicated writes cost on this machine",
-        System::Kafka => "Does Apache Kafka carry this load on this machine?",
-        System::Existing => "Does this cluster carry the load?",
-    };
-    document::page(title, &blocks)
+    document::page(profile.page_title, &blocks)
 }
 
 fn full_reports(survey: &Survey) -> Block {

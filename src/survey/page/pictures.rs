@@ -12,7 +12,6 @@ use crate::survey::outage::{Point, Timeline};
 use crate::survey::plan::REPLICAS;
 use crate::survey::questions::{labelled_runs, mode_label};
 use crate::survey::stored::Survey;
-use crate::survey::system::System;
 use crate::survey::workloads::{ALL_MODES, MODES};
 use crate::types::{Acks, DurabilityMode};
 
@@ -44,10 +43,7 @@ pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
         Gallery {
             title: "Latency against throughput",
             note: "A line that turns upwards has met the mode's limit. Vertical bars are ranges.",
-            pictures: Vec::from_iter(
-                by_load(&[("", survey, findings)])
-                    .filter(|_| survey.record.system() == System::Ackmark),
-            ),
+            pictures: Vec::from_iter(by_load(&[("", survey, findings)])),
         },
         Gallery {
             title: "Latency by percentile",
@@ -177,6 +173,8 @@ pub(in crate::survey) fn by_load(surveys: &[(&str, &Survey, &Findings)]) -> Opti
         }
     }
     curves.retain(|curve| !curve.points.is_empty());
+    // Single points show nothing that the tables do not.
+    curves.iter().find(|curve| curve.points.len() > 1)?;
     let x = Axis::linear(
         "offered MB/s",
         curves.iter().flat_map(|curve| &curve.points).map(|point| point.0),

@@ -11,22 +11,8 @@ use crate::survey::findings::{is_flat_out, is_marked};
 use crate::survey::slices::{CAUSES, Cause, STOLEN, THROTTLED, disturbance, kept};
 use crate::survey::stored::{Method, Survey};
 use crate::survey::summary::{Entry, Section};
+use crate::survey::warning::Warning;
 use crate::survey::workloads::{MODES, Part};
-
-/// Beginnings of the run warnings that are cautions.
-const URGENT: [&str; 8] = [
-    "oversubscribed",
-    "virtual machine",
-    "debug build",
-    "a control group",
-    "isolated CPUs",
-    "efficiency cores",
-    "CPU frequency governor",
-    "idle states",
-];
-
-/// Begins the note on the error that ended a survey, which the screen always shows.
-pub(in crate::survey) const ENDED_EARLY: &str = "ended early";
 
 /// The share of disturbed slices from which the screen says so. The value is a convention.
 const DISTURBED_SHARE_NOTED: f64 = 0.1;
@@ -34,11 +20,9 @@ const DISTURBED_SHARE_NOTED: f64 = 0.1;
 /// The cautions that belong on the screen, in few words, the most important first.
 pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
     let mut cautions = grave(survey);
-    if let Some(index) = cautions.iter().position(|caution| caution.starts_with(ENDED_EARLY)) {
-        // The page has the last words of a node, which follow the first line.
+    if let Some(index) = cautions.iter().position(|it| Warning::of(it) == Warning::EndedEarly) {
         let ending = cautions.remove(index);
-        cautions
-            .insert(0, ending.lines().next().unwrap_or_default().trim_end_matches(':').to_owned());
+        cautions.insert(0, Warning::EndedEarly.brief(&ending).to_owned());
     }
     let cells = || survey.results.iter().flat_map(|result| &result.cells);
     let all =
@@ -57,9 +41,8 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
         }
     }
     cautions.extend(of_cpu_time(survey));
-    let hot =
-        cells().flat_map(|cell| &cell.warnings).find(|warning| warning.ends_with("overheated"));
-    cautions.extend(hot.cloned());
+    let mut of_cells = cells().flat_map(|cell| &cell.warnings);
+    cautions.extend(of_cells.find(|it| Warning::of(it) == Warning::Overheated).cloned());
     let shown = [
         Part::Light,
         Part::Half,
@@ -74,29 +57,26 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
     cautions.extend(
         marked.map(|cell| format!("*: did not run as asked ({})", cell.marks().join(", "))),
     );
-    let warnings = || survey.results.iter().flat_map(|result| &result.warnings);
-    let short = |start: &&str| {
-        let warning = warnings().find(|warning| warning.starts_with(start))?;
-        match *start {
-            "virtual machine" if survey.record.cluster.is_some() => None,
-            "virtual machine" => Some("a virtual disk may ignore flushes"),
-            _ => warning.trim_start_matches("oversubscribed: ").split([',', ':']).next(),
-        }
+    let is_shown = |kind: Warning| match kind {
+        Warning::VirtualMachine => survey.record.profile().shows_machine,
+        _ => kind.is_of_machine(),
     };
-    cautions.extend(
-        Some(Vec::from_iter(URGENT.iter().filter_map(short)).join("; "))
-            .filter(|line| !line.is_empty()),
-    );
+    cautions.extend(briefs(survey, is_shown));
     cautions
+}
+
+/// The runs' warnings of the wanted kinds, in one line.
+fn briefs(survey: &Survey, is_wanted: impl Fn(Warning) -> bool) -> Option<String> {
+    let all = survey.results.iter().flat_map(|result| &result.warnings);
+    let wanted = all.map(|text| (Warning::of(text), text)).filter(|(kind, _)| is_wanted(*kind));
+    let briefs = BTreeSet::from_iter(wanted.map(|(kind, text)| (kind, kind.brief(text))));
+    briefs.into_iter().map(|(_, brief)| brief.to_owned()).reduce(|line, next| line + "; " + &next)
 }
 
 /// What puts all figures in doubt.
 fn grave(survey: &Survey) -> Vec<String> {
     let record = &survey.record;
-    let mut warnings = survey.results.iter().flat_map(|result| &result.warnings);
-    let epoll = warnings.find(|warning| warning.starts_with("engine epoll"));
-    let mut cautions =
-        Vec::from_iter(epoll.and_then(|warning| warning.split(':').next()).map(str::to_owned));
+    let mut cautions = Vec::from_iter(briefs(survey, |kind| kind == Warning::Epoll));
     cautions.extend_from_slice(&record.notes);
     cautions.extend(super::system::cautions(survey));
     if record.method == Method::Slices {
@@ -119,20 +99,15 @@ fn grave(survey: &Survey) -> Vec<String> {
 
 /// Whether it is about the errors that the survey's own faults are meant to cause.
 fn is_provoked(cell: &Cell, warning: &str) -> bool {
-    let is_refusal = ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"]
-        .iter()
-        .any(|code| warning.contains(code));
-    !cell.is_steady() && is_refusal
+    !cell.is_steady() && Warning::of(warning) == Warning::Refusal
 }
 
 /// All cautions, and the runs' other warnings.
 pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<String>) {
     let warnings: BTreeSet<&String> =
         survey.results.iter().flat_map(|result| &result.warnings).collect();
-    let (urgent, others): (Vec<String>, _) = warnings
-        .into_iter()
-        .cloned()
-        .partition(|warning| URGENT.iter().any(|start| warning.starts_with(start)));
+    let (urgent, others): (Vec<String>, _) =
+        warnings.into_iter().cloned().partition(|it| Warning::of(it).is_of_machine());
     let mut cautions = grave(survey);
     cautions.extend(disturbances(survey));
     cautions.extend(of_unbroken_runs(survey));

@@ -87,13 +87,18 @@ pub(in crate::survey) fn slow_drives(record: &Record) -> Option<String> {
 }
 
 pub(in crate::survey) fn slowdown(record: &Record) -> Option<String> {
+    slowdown_to(record, f64::INFINITY)
+}
+
+/// As [`slowdown`], for a drive that is known to sustain at most `replica_bytes_per_s`.
+pub(in crate::survey) fn slowdown_to(record: &Record, replica_bytes_per_s: f64) -> Option<String> {
     let found = record.drive.slowdown()?;
     let [after, before] =
         <[f64; 2]>::from(found.between_bytes).map(|bytes| gigabytes(record, bytes));
     Some(format!(
         "The drive's speed fell from {} to {} MB/s after {} GB were written{}.",
         megabytes(record, found.from_bytes_per_s),
-        megabytes(record, found.to_bytes_per_s),
+        megabytes(record, found.to_bytes_per_s.min(replica_bytes_per_s)),
         if after == before { after } else { format!("{after} to {before}") },
         if found.has_recovered { ", and later recovered" } else { "" },
     ))

@@ -7,6 +7,7 @@ pub(super) mod drive;
 mod durability;
 pub(super) mod isr;
 pub(super) mod preset;
+pub(super) mod reasons;
 mod scale;
 pub(super) mod system;
 mod throughput;
@@ -16,7 +17,6 @@ use super::figure::Figure;
 use super::findings::{self, Findings};
 use super::stored::Survey;
 use super::summary::{Section, Summary, number};
-use super::system::System;
 use super::workloads::Part;
 use crate::config::units::show_size;
 use crate::report::origin;
@@ -83,7 +83,7 @@ fn distance(survey: &Survey) -> Option<String> {
 fn setup(survey: &Survey) -> String {
     let (record, plan) = (&survey.record, &survey.record.plan);
     let settings = record.settings.iter().map(|(key, value)| format!(", {key} = {value}"));
-    if record.system() != System::Ackmark {
+    if !record.profile().has_own_brokers {
         let records = format!(
             "{} records{}",
             show_size(record.record_bytes().into()),

@@ -4,14 +4,13 @@ use super::rate_text;
 use crate::survey::findings::latency::Presets;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{Column, Row, Table};
-use crate::survey::system::System;
 use crate::survey::workloads::Part;
 
 pub(super) const METHOD: &str = "The presets take turns at half load with acks=all, on two \
     clusters with equal retention and segments, which are small enough to expire. \
     The first half of their slices only fills the logs, \
     so that the others delete or recycle segments unless the load is too low for that.";
-const FLAG: &str = "--set preset=fast";
+pub(super) const FLAG: &str = "--set preset=fast";
 
 pub(super) fn table(survey: &Survey, presets: &Presets) -> Table {
     let recycled = presets
@@ -29,7 +28,7 @@ pub(super) fn table(survey: &Survey, presets: &Presets) -> Table {
 
 /// The line on the screen.
 pub(in crate::survey) fn gain(survey: &Survey, presets: &Presets) -> Option<String> {
-    if survey.record.is_fast() && survey.record.system() == System::Ackmark {
+    if survey.record.is_fast() && survey.record.profile().has_own_brokers {
         return Some(format!("every figure here is with {FLAG}"));
     }
     let ratio = presets.ratio()?.quantity("x");
@@ -37,10 +36,7 @@ pub(in crate::survey) fn gain(survey: &Survey, presets: &Presets) -> Option<Stri
 }
 
 /// The survey's own command with the preset, for a shell, continued after `width` columns. `None` if
-/// it had the preset, or ran no load that the preset could change.
+/// it is not known.
 pub(in crate::survey) fn command(record: &Record, width: usize) -> Option<String> {
-    if record.command.is_empty() || record.is_fast() || record.foregone.is_some() {
-        return None;
-    }
-    Some(super::command::with(&record.command, FLAG, width))
+    (!record.command.is_empty()).then(|| super::command::with(&record.command, FLAG, width))
 }

@@ -1,13 +1,16 @@
 //! The sentences on whose brokers a verdict is about.
 
+use std::collections::BTreeSet;
+
 use super::{command, counted, mode_label};
 use crate::config::units::{show_duration, show_size};
-use crate::results::steady::{NOT_LEVEL, STILL_COMPILING};
 use crate::survey::findings::verdict::{ModeVerdict, Verdict};
-use crate::survey::need::Outcome;
+use crate::survey::need::{Need, Outcome};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::system::System;
+use crate::survey::warning::Warning;
 use crate::survey::workloads::{Part, mode_named};
+use crate::types::DurabilityMode::{Fsync, PageCache};
 
 pub(in crate::survey) fn name(record: &Record) -> String {
     match (&record.cluster, &record.kafka_version) {
@@ -22,6 +25,9 @@ pub(in crate::survey) fn name(record: &Record) -> String {
 /// Names the run of `mode` in `part`.
 pub(in crate::survey) fn label(record: &Record, part: Part, mode: &str) -> String {
     let whose = match (record.system(), part) {
+        (System::Ackmark, Part::Fast) => return format!("{} under fast", mode_label(mode)),
+        (_, Part::Lowered) => return format!("{} at the lighter load", mode_label(mode)),
+        (_, Part::Fast) => "fast control",
         (System::Ackmark, _) => return mode_label(mode).to_owned(),
         (System::Existing, _) => "The cluster",
         (System::Kafka, Part::Control) => "control",
@@ -33,30 +39,30 @@ pub(in crate::survey) fn label(record: &Record, part: Part, mode: &str) -> Strin
     }
 }
 
-/// What Kafka's `deciding` run and its control say together.
+/// What Kafka's `deciding` run and its controls say together. The defaults have stalls of their own, so
+/// only a control under `fast` can show that the machine is to blame.
 pub(in crate::survey) fn against_control(
+    record: &Record,
     verdict: &Verdict,
     deciding: &ModeVerdict,
 ) -> Option<&'static str> {
-    let control = verdict.control.iter().find(|control| control.durability == deciding.durability);
-    // A load that is beyond the drive is not run on either.
-    let foregone = deciding.run.is_none().then_some(deciding.outcome);
-    let control = control.map(|control| control.outcome).or(foregone);
-    Some(match (deciding.outcome, control.filter(|_| verdict.need.system == System::Kafka)?) {
+    let [control, fast] = [&verdict.control, &verdict.fast].map(|runs| {
+        runs.iter().find(|run| run.durability == deciding.durability).map(|run| run.outcome)
+    });
+    let is_best = record.is_fast() || control? == Outcome::Holds;
+    Some(match (deciding.outcome, if is_best { Some(control?) } else { fast }) {
         (Outcome::Holds, _) => "Kafka carries this load on this machine.",
-        (Outcome::Fails, Outcome::Holds) => {
+        (Outcome::Fails, Some(Outcome::Holds)) => {
             "The machine could carry this load, but Kafka does not."
         }
-        (Outcome::Fails, Outcome::Fails) => {
-            "Neither Kafka nor ackmark's brokers carry this load on this machine."
+        (Outcome::Fails, Some(Outcome::Fails)) => {
+            "Neither Kafka nor ackmark's fastest brokers carry this load on this machine."
         }
-        (Outcome::Fails, Outcome::Inconclusive) => {
-            "Kafka does not carry this load; whether the machine could is open."
-        }
-        (Outcome::Inconclusive, Outcome::Holds) => {
+        (Outcome::Fails, _) => "Kafka does not carry this load; whether the machine could is open.",
+        (_, Some(Outcome::Holds)) => {
             "The machine could carry this load; whether Kafka does is open."
         }
-        (Outcome::Inconclusive, _) => return None,
+        _ => return None,
     })
 }
 
@@ -75,13 +81,11 @@ pub(in crate::survey) fn producers(survey: &Survey) -> Option<String> {
 
 /// What makes Kafka's figures other than those of a warm cluster in the mode asked for.
 pub(super) fn cautions(survey: &Survey) -> Vec<String> {
-    let Some(result) =
-        survey.result(Part::Need).filter(|_| survey.record.system() == System::Kafka)
+    let (Some(result), true) = (survey.result(Part::Need), survey.record.profile().has_control)
     else {
         return Vec::new();
     };
-    let is_cold =
-        |warning: &String| warning.contains(NOT_LEVEL) || warning.contains(STILL_COMPILING);
+    let is_cold = |warning: &String| Warning::of(warning) == Warning::ColdKafka;
     let cautions = [
         (
             result.warnings.iter().any(is_cold),
@@ -95,18 +99,27 @@ pub(super) fn cautions(survey: &Survey) -> Vec<String> {
     cautions.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
 }
 
+/// The flags that give Kafka the nearest modes, since its default is another and it has no O_DIRECT.
+pub(in crate::survey) fn kafka_modes(need: &Need) -> String {
+    let modes = need.durability.iter().filter_map(|name| mode_named(name));
+    let names = BTreeSet::from_iter(
+        modes.map(|mode| if mode.is_synced() { Fsync } else { PageCache }.name()),
+    );
+    format!("--durability {}", Vec::from_iter(names).join(","))
+}
+
 /// The command that gives the same verdict for Kafka, continued after `width` columns.
 pub(in crate::survey) fn kafka_command(survey: &Survey, width: usize) -> Option<String> {
     let record = &survey.record;
     let (need, program) = (record.need.as_ref()?, record.command.first()?);
+    let modes = kafka_modes(need);
     if survey.is_on_hosts() {
         let limit = need.p99_ms.map(|ms| format!(" --p99 {ms}ms")).unwrap_or_default();
-        let flags = format!("--bootstrap HOST:PORT --need {}MB/s{limit}", need.bytes_per_s / 1e6);
-        return Some(command::with(&[program.clone(), "drive".to_owned()], &flags, width));
+        let flags =
+            format!("drive --bootstrap HOST:PORT --need {}MB/s{limit}", need.bytes_per_s / 1e6);
+        let words = [program.clone()].into_iter().chain(flags.split(' ').map(str::to_owned));
+        return Some(command::with(&Vec::from_iter(words), &modes, width));
     }
-    let words = command::without(&record.command, "--system");
-    let is_direct =
-        need.durability.iter().filter_map(|name| mode_named(name)).any(|mode| mode.is_direct());
-    let words = if is_direct { command::without(&words, "--durability") } else { words };
-    Some(command::with(&words, "--system kafka", width))
+    let words = command::without(&command::without(&record.command, "--system"), "--durability");
+    Some(command::with(&words, &format!("--system kafka {modes}"), width))
 }

@@ -36,7 +36,10 @@ const METHOD: &str = "MB/s counts each record's value once; the disks write it t
 pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     let question = "How many MB/s does each mode carry, and what limits it?";
     let mut answers = Vec::from_iter(disk_speed(record, findings.drift));
-    answers.extend(drive::slowdown(record));
+    // A verdict has it at the top, with what the counters showed.
+    if record.need.is_none() {
+        answers.extend(drive::slowdown(record));
+    }
     let carried = Vec::from_iter(findings.peaks.iter().filter_map(|peak| {
         Some(format!("{} {} MB/s", mode_label(peak.mode.name()), peak.megabytes_per_s?.text()))
     }));

@@ -14,7 +14,8 @@ const METHOD: &str = "Each mode named by --durability runs the load once, withou
     exceed it; one that is never acknowledged counts as late. That share has 95 % bounds in which \
     stalls, not records, are the independent events. A mode holds if the upper bound is within 1 %, \
     fails if the lower bound is above it, and is inconclusive otherwise. It also fails if producers, \
-    followers or the write-back fall behind for good.";
+    followers or consumers fall behind for good, or if the drive's own counters show that it \
+    sustains less than the page cache was given.";
 const ROLLS: &str = "Rolls that the run did not meet are added to the upper bound at their true \
     frequency, as if appends waited until the drive had written what a roll flushes.";
 const JAVA_PRODUCERS: &str = "Producers batch, linger, retry and stick to a partition as Kafka's \
@@ -24,8 +25,8 @@ const KAFKA: &str = "Kafka is warmed up first, and its rolls are inferred from t
     The control has the same producers and segments.";
 const EXISTING: &str = "The cluster's drives, rolls and write-back cannot be seen. Its leaders \
     and ISRs are read twice a second.";
-const EXTRAS: &str = "The other modes get a brief look, which can \
-    fail but never holds. The highest rate is searched in steps of 25 % up to the mode's throughput, \
+const EXTRAS: &str = "After a failure, shorter runs under the same rules try the advice. The other \
+    modes run too briefly to hold. The highest rate is searched in steps of 25 % up to the mode's throughput, \
     in slices that miss rare stalls: confirm it with --need. For \
     the rebuild, one broker is killed and restarted on an empty disk after a few seconds of load; \
     its p99 is that of the records due while that broker copies its replicas. Records that meet the \

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use super::{Options, Outcome, SurveyError, WRITE_BYTES_MAX, cost, feasible, machines};
+use super::{Options, Outcome, SurveyError, WRITE_BYTES_MAX, cost, feasible, sizing};
 use crate::config::workload::Workload;
 use crate::environment::host_facts::HostFacts;
 use crate::results::schema::RunResult;
@@ -42,7 +42,7 @@ impl PlannedVerdict {
         let budget =
             Budget::new(Cost { seconds: time.as_secs_f64(), bytes: cap_bytes }, &[Step::Need]);
         // Only the driver runs on this machine, so only its threads are taken from the plan.
-        let host = machines::describe(&[HostFacts::size()], u64::MAX, &Drive::default(), options);
+        let host = sizing::describe(&[HostFacts::size()], u64::MAX, &Drive::default(), options);
         let plan = Plan::new(&host, &budget, options.sizes);
         let mut record = Record {
             cluster: Some(cluster),

@@ -1,18 +1,15 @@
 //! Verdicts that are known before the load runs, so that no budget is spent on them.
 
-use crate::survey::bottleneck::more_bandwidth;
 use crate::survey::budget::{self, VERDICT_S_MIN, WriteCap};
-use crate::survey::drive::Drive;
-use crate::survey::need::{BATCHES_MIN, Finding, Need};
+use crate::survey::drive::{Drive, PROBE_ERROR};
+use crate::survey::judge::advice::{Effect, MARGIN, lower_need, more_bandwidth};
+use crate::survey::need::{Finding, Need};
+use crate::survey::questions::reasons;
 use crate::survey::stored::Record;
 use crate::survey::summary::number;
 
-/// Brokers with deeper queues may beat the probe, but not by this factor. The value is a
-/// convention.
-const BEYOND_PROBE: f64 = 3.0;
-
 pub(super) fn is_beyond(need: &Need, drive: &Drive) -> bool {
-    !drive.probes.is_empty() && need.bytes_per_s > BEYOND_PROBE * drive.fastest_bytes_per_s()
+    !drive.probes.is_empty() && need.bytes_per_s > PROBE_ERROR * drive.ceiling_bytes_per_s()
 }
 
 /// Notes in `record` what runs of `run_s` under `cap` mean for its verdict. Returns whether they are
@@ -29,23 +26,24 @@ pub(super) fn admits(record: &mut Record, need: &Need, run_s: f64, cap: WriteCap
 /// `run_s` is the length that the budget and the cap on writes allow together.
 pub(in crate::survey) fn foregone(need: &Need, record: &Record, run_s: f64) -> Option<Finding> {
     let drive = &record.drive;
-    let for_p99_s = need.p99_ms.map_or(0.0, |_| 1.05 * BATCHES_MIN / need.batches_per_s());
-    let least_s = for_p99_s.max(VERDICT_S_MIN).ceil();
+    let least_s = need.run_s_min();
     if drive.is_memory {
         let reason = "the data directory is in memory, so there is no disk to measure";
         return Some(Finding::inconclusive(reason).advising("name a directory on the drive"));
     }
     if is_beyond(need, drive) {
-        let most = number(drive.fastest_bytes_per_s() / 1e6);
+        let most = number(drive.ceiling_bytes_per_s() / 1e6);
         let reason = format!("the disk alone writes {most} MB/s for each of the 3 replicas");
-        return Some(
-            Finding::fails(reason).advising(more_bandwidth(record, drive.fastest_bytes_per_s())),
-        );
+        let lower = lower_need(record, drive.ceiling_bytes_per_s() / MARGIN);
+        let (lower, effect) =
+            (reasons::change(record, need, &lower), reasons::effect(Effect::Untested));
+        let advice = format!("{} ({effect}), or {lower}", more_bandwidth(record));
+        return Some(Finding::fails(reason).advising(advice));
     }
     if run_s >= least_s {
         return None;
     }
-    let reason = match for_p99_s > VERDICT_S_MIN {
+    let reason = match least_s > VERDICT_S_MIN {
         true => format!("the 1,000 batches that a p99 needs take {least_s} s"),
         false => format!("a verdict needs a run of {least_s} s"),
     };

@@ -1,40 +1,41 @@
 //! Measures a survey: the runs of a verdict, rounds of slices, and then the other unbroken runs.
 
 mod cost;
-mod disks;
 pub(crate) mod existing;
 pub(super) mod feasible;
-mod machines;
+pub(super) mod machine;
 pub(crate) mod preview;
+mod probes;
+mod real;
 mod room;
+mod sizing;
 mod steps;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::{Duration, Instant, SystemTime};
-use std::{io, thread};
+use std::time::{Duration, SystemTime};
 
-use self::disks::{Disks, PROBE_BYTES_MIN};
+use self::machine::Machine;
+use self::probes::{PROBE_BYTES_MIN, Probes};
+use self::real::RealMachine;
 use self::steps::{DELETION_SHARE, Steps};
-use super::budget::{Budget, VERDICT_S_MIN, WriteCap, max_write};
+use super::budget::{Budget, VERDICT_S_MIN, WriteCap, max_write, trial_s};
 use super::drive::Drive;
 use super::need::Need;
 use super::outage::Outage;
 use super::plan::{Host, Plan, REPLICAS, Sizes};
-use super::questions::cautions::ENDED_EARLY;
 use super::schedule::{Cost, Schedule, Step};
 use super::stored::{Record, Survey};
 use super::summary::number;
-use super::system::System;
+use super::warning::ENDED_EARLY;
 use super::workloads::{ALL_MODES, MODES, Site};
 use crate::config::ConfigError;
 use crate::config::hosts::HostFile;
 use crate::config::units::show_duration;
 use crate::environment::scratch::ScratchError;
-use crate::measure::threads;
 use crate::results::time;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
@@ -46,7 +47,6 @@ pub(crate) const BUDGETS: RangeInclusive<Duration> =
     Duration::from_secs(10)..=Duration::from_secs(7_200);
 /// The default cap for each device. A 1 TB drive is rated for some 2,400 times as much.
 const WRITE_BYTES_MAX: f64 = 250e9;
-const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// The time for stopping the clusters and storing the results.
 const WIND_DOWN: Duration = Duration::from_millis(800);
 const FIRST_PROBES_BYTES: f64 = 8.0 * PROBE_BYTES_MIN;
@@ -60,7 +60,8 @@ const OVERRUN_MAX: f64 = 1.1;
 const CORRECTED_FROM: f64 = 1.5;
 
 const KAFKA_WARM_UP: &str = " The load runs on ackmark's brokers as a control, and then on Kafka. \
-    Kafka's warm-up, until its latency is level, takes up to 5 minutes beyond the budget.";
+    Kafka's warm-up, and a second control if both fail, take up to 5 minutes beyond the budget.";
+const KAFKA_EXTRA_TIME: Duration = Duration::from_secs(300);
 
 /// What was asked for.
 #[derive(Debug)]
@@ -131,7 +132,6 @@ struct Runner<'a> {
     request: &'a Request,
     interrupt: &'a AtomicBool,
     say: &'a dyn Fn(&str),
-    started: Instant,
     steps: Steps<'a>,
 }
 
@@ -141,18 +141,25 @@ pub(crate) fn run(
     interrupt: &AtomicBool,
     say: &dyn Fn(&str),
 ) -> Result<Outcome, SurveyError> {
-    let (started, started_at) = (Instant::now(), time::rfc3339(SystemTime::now()));
-    let options = &request.options;
     preview::check(request)?;
-    let mut disks = Disks::open(request)?;
+    run_on(&RealMachine::prepare(request)?, request, interrupt, say)
+}
+
+pub(super) fn run_on(
+    machine: &dyn Machine,
+    request: &Request,
+    interrupt: &AtomicBool,
+    say: &dyn Fn(&str),
+) -> Result<Outcome, SurveyError> {
+    let (options, started_at) = (&request.options, time::rfc3339(SystemTime::now()));
     // A mode that is missing is refused before the probes write.
-    modes(options.need.as_ref(), &disks)?;
-    let drives = disks.devices()?;
+    modes(options.need.as_ref(), machine)?;
+    let drives = machine.devices()?;
     let devices = drives.len();
-    disks.limit_probes(write_cap(options, devices)?);
-    let (host, drive) = machines::probe(options, &mut disks, drives)?;
-    let steps = plan(request, disks, (&host, drive), devices, started_at)?;
-    let mut runner = Runner { request, interrupt, say, started, steps };
+    let mut probes = Probes::new(machine, write_cap(options, devices)?);
+    let (host, drive) = sizing::probe(options, &mut probes, drives)?;
+    let steps = plan(request, probes, (&host, drive), devices, started_at)?;
+    let mut runner = Runner { request, interrupt, say, steps };
     let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
     // The signal that interrupts a survey may have reached its nodes too.
@@ -163,31 +170,31 @@ pub(crate) fn run(
     if interrupt.load(Ordering::Relaxed) {
         notes.push("interrupted: only finished rounds are included".to_owned());
     }
-    let (survey, workloads) = runner.steps.finish();
+    let (survey, workloads) = runner.steps.so_far();
     Ok(Outcome { survey, workloads, error })
 }
 
 /// Sizes the steps to a machine with so many `devices`.
 fn plan<'a>(
     request: &'a Request,
-    disks: Disks,
+    probes: Probes<'a>,
     (host, drive): (&Host, Drive),
     devices: usize,
     started_at: String,
 ) -> Result<Steps<'a>, SurveyError> {
     let options = &request.options;
-    let modes = modes(options.need.as_ref(), &disks)?;
+    let modes = modes(options.need.as_ref(), probes.machine)?;
     let total = Cost { seconds: request.budget.as_secs_f64(), bytes: write_cap(options, devices)? };
     let mut budget = Budget::new(total, &request.steps);
     budget.sync_s = drive.sync_ms().unwrap_or(0.0) / 1e3;
     let earlier = request.earlier.as_ref().map(|(_, record)| record);
     let shards = earlier.map(|record| record.plan.shards).or(options.sizes.shards);
     let sizes = Sizes { shards, ..options.sizes };
-    let plan = machines::beside_driver(Plan::new(host, &budget, sizes), sizes, &disks);
+    let plan = sizing::beside_driver(Plan::new(host, &budget, sizes), sizes, probes.machine);
     let loads = earlier.map_or(plan, |record| record.plan);
-    let no_direct = disks
-        .no_direct
-        .iter()
+    let no_direct = probes
+        .machine
+        .no_direct()
         .filter(|_| !drive.is_memory && options.kafka.is_none())
         .map(|why| format!("O_DIRECT was not measured: {why}"));
     let mut record = Record {
@@ -202,9 +209,11 @@ fn plan<'a>(
         drive,
         ..Record::new(started_at, total.seconds, plan)
     };
-    let peak = host.peak(plan.shards);
+    // A drive that needs a deep queue may carry the need, whatever the probes say.
+    let peak =
+        host.peak(plan.shards).max(options.need.as_ref().map_or(0.0, |need| need.bytes_per_s));
     let [default_bytes, cache_bytes] =
-        [WRITE_BYTES_MAX, machines::cache_bytes(options, &record.drive)]
+        [WRITE_BYTES_MAX, sizing::cache_bytes(options, &record.drive)]
             .map(|bytes| bytes * devices as f64);
     budget.favour_steady_state(default_bytes, cache_bytes, f64::from(REPLICAS) * peak);
     record.notes.extend(
@@ -221,7 +230,9 @@ fn plan<'a>(
         memory_bytes: host.memory_bytes,
         run_s: VERDICT_S_MIN,
     };
-    Ok(Steps::new(request, disks, site, record, budget, peak))
+    let mut steps = Steps::new(request, probes, site, record, budget, peak);
+    steps.widen_for_verdict();
+    Ok(steps)
 }
 
 fn write_cap(options: &Options, devices: usize) -> Result<f64, SurveyError> {
@@ -231,14 +242,14 @@ fn write_cap(options: &Options, devices: usize) -> Result<f64, SurveyError> {
 }
 
 /// The usual modes that these disks have, and those that the need names.
-fn modes(need: Option<&Need>, disks: &Disks) -> Result<Vec<DurabilityMode>, SurveyError> {
-    let is_own = need.is_none_or(|need| need.system == System::Ackmark);
+fn modes(need: Option<&Need>, machine: &dyn Machine) -> Result<Vec<DurabilityMode>, SurveyError> {
+    let is_own = need.is_none_or(|need| need.system.profile().has_own_brokers);
     let mut modes = Vec::new();
     for mode in ALL_MODES {
         let name = mode.name();
         let is_named = need.is_some_and(|need| need.is_decided_by(name));
-        match disks.no_direct.as_ref().filter(|_| mode.is_direct()) {
-            Some(why) if is_named => return Err(SurveyError::NoDirect(name.into(), why.clone())),
+        match machine.no_direct().filter(|_| mode.is_direct()) {
+            Some(why) if is_named => return Err(SurveyError::NoDirect(name.into(), why.into())),
             None if is_named || (is_own && MODES.contains(&mode)) => modes.push(mode),
             _ => {}
         }
@@ -354,20 +365,52 @@ impl Runner<'_> {
     }
 
     fn measure(&mut self, schedule: Schedule) -> Result<(), SurveyError> {
-        self.run_once(&Step::FIRST)?;
+        self.run_once(&[Step::Need])?;
+        self.try_advice()?;
+        self.run_once(&[Step::OtherModes])?;
         self.run_rounds(schedule)?;
         self.run_once(&Step::LAST)
+    }
+
+    /// Runs what a failed verdict would advise, as far as time and bytes are left, until something holds.
+    fn try_advice(&mut self) -> Result<(), SurveyError> {
+        let mut verdict = self.steps.judge();
+        for step in [Step::Fast, Step::Lowered] {
+            let (Some(so_far), record) = (&verdict, &mut self.steps.record) else { break };
+            let need = match step {
+                Step::Fast => {
+                    (so_far.asks_for_fast() && !record.is_fast()).then(|| so_far.need.clone())
+                }
+                _ => so_far.untested_need().inspect(|need| record.lowered = Some(need.clone())),
+            };
+            let Some(need) = need else { continue };
+            let extra =
+                if record.profile().has_control { KAFKA_EXTRA_TIME } else { Duration::ZERO };
+            let seconds = self.left(self.request.budget + extra).as_secs_f64();
+            let left = Cost { seconds, bytes: self.steps.bytes_left() };
+            self.steps.trial_s =
+                trial_s(&need, self.steps.record.budget_s, left, self.steps.size(step));
+            if self.steps.trial_s.is_some()
+                && !self.is_interrupted()
+                && self.steps.check(step).is_ok()
+            {
+                self.announce(step.label());
+                self.steps.repeat(step, self.interrupt, self.say)?;
+                verdict = self.steps.judge();
+            }
+        }
+        Ok(())
     }
 
     /// These runs have their own length. No deadline breaks them off, which would lose them.
     fn run_once(&mut self, steps: &[Step]) -> Result<(), SurveyError> {
         self.steps.stop_clusters();
         for step in self.planned(steps) {
-            if self.interrupt.load(Ordering::Relaxed) {
+            if self.is_interrupted() {
                 break;
             }
             let Cost { seconds, bytes } = self.steps.guess(step);
-            let left = self.request.budget.saturating_sub(self.started.elapsed());
+            let left = self.request.budget.saturating_sub(self.elapsed());
             let fits = bytes <= self.steps.bytes_left() && seconds / 2.0 <= left.as_secs_f64();
             if !fits && step != Step::Need {
                 let note = format!("--budget or --max-write left no room for {}", step.label());
@@ -416,7 +459,7 @@ impl Runner<'_> {
             {
                 self.steps.delete()?;
             }
-            let (started, written) = (Instant::now(), self.steps.written_bytes());
+            let (started, written) = (self.elapsed(), self.steps.written_bytes());
             if turn.replace((round, step)) != Some((round, step)) {
                 self.steps.stop_clusters();
                 self.announce(&format!("round {round}: {}", step.label()));
@@ -425,7 +468,9 @@ impl Runner<'_> {
             let is_first =
                 (round, step) == (1, Step::Throughput) && self.request.options.need.is_none();
             let until = if is_first { self.request.budget.mul_f64(OVERRUN_MAX) } else { end };
-            let has_measured = self.step_within(step, self.left(until))?;
+            let (machine, time) = (self.steps.machine, self.left(until));
+            let mut work = |stop: &AtomicBool| self.steps.repeat(step, stop, self.say);
+            let has_measured = machine.within(time, self.interrupt, &mut work)?;
             if step == Step::Throughput {
                 self.watch_drive()?;
             }
@@ -434,13 +479,14 @@ impl Runner<'_> {
                 Some(false) => schedule.end(step),
                 Some(true) => {
                     let bytes = self.steps.written_bytes() - written;
-                    schedule.record(step, Cost { seconds: started.elapsed().as_secs_f64(), bytes });
+                    let seconds = (self.elapsed() - started).as_secs_f64();
+                    schedule.record(step, Cost { seconds, bytes });
                 }
             }
         }
         let missed = Vec::from_iter(schedule.missed().map(Step::label)).join(", ");
         let is_plain = self.request.options.need.is_none();
-        if is_plain && !missed.is_empty() && !self.interrupt.load(Ordering::Relaxed) {
+        if is_plain && !missed.is_empty() && !self.is_interrupted() {
             self.steps.record.notes.push(format!("--budget left no room for {missed}"));
         }
         if schedule.is_short_of_bytes() {
@@ -455,40 +501,28 @@ impl Runner<'_> {
     }
 
     fn watch_drive(&mut self) -> Result<(), SurveyError> {
-        if self.interrupt.load(Ordering::Relaxed) { Ok(()) } else { self.steps.watch_drive() }
+        if self.is_interrupted() { Ok(()) } else { self.steps.watch_drive() }
     }
 
     fn is_short_of_space(&self) -> bool {
-        self.steps.disks.free_bytes() < self.steps.site.free_bytes / 2
+        self.steps.machine.free_bytes() < self.steps.site.free_bytes / 2
     }
 
     /// The time for measuring if everything is to be cleaned up by `end`.
     fn left(&self, end: Duration) -> Duration {
-        end.saturating_sub(self.started.elapsed() + self.steps.closing_time() + WIND_DOWN)
+        end.saturating_sub(self.elapsed() + self.steps.closing_time() + WIND_DOWN)
     }
 
     fn announce(&self, what: &str) {
-        let left = self.request.budget.saturating_sub(self.started.elapsed()).as_secs();
+        let left = self.request.budget.saturating_sub(self.elapsed()).as_secs();
         (self.say)(&format!("[{}:{:02} left] {what}", left / 60, left % 60));
     }
 
-    /// Whether the step had anything to measure; `None` if `time` was up or the user interrupted.
-    fn step_within(&mut self, step: Step, time: Duration) -> Result<Option<bool>, SurveyError> {
-        let interrupt = self.interrupt;
-        let stop = &AtomicBool::new(interrupt.load(Ordering::Relaxed));
-        let deadline = Instant::now() + time;
-        let has_measured = thread::scope(|scope| {
-            let (_running, ended) = mpsc::channel::<()>();
-            let watch = move || {
-                while ended.recv_timeout(WATCH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                    if interrupt.load(Ordering::Relaxed) || Instant::now() >= deadline {
-                        stop.store(true, Ordering::Relaxed);
-                    }
-                }
-            };
-            threads::start_in(scope, "budget", watch).map_err(RunError::Thread)?;
-            self.steps.repeat(step, stop, self.say)
-        })?;
-        Ok((!stop.load(Ordering::Relaxed)).then_some(has_measured))
+    fn elapsed(&self) -> Duration {
+        self.steps.machine.elapsed()
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.interrupt.load(Ordering::Relaxed)
     }
 }

@@ -1,12 +1,13 @@
 //! The plan for this machine, made and checked without writing anything. `--dry-run` prints it.
 
 use std::sync::atomic::AtomicBool;
-use std::time::Instant;
 
 use serde_json::json;
 
-use super::disks::Disks;
-use super::{Request, Runner, SurveyError, machines, plan, write_cap};
+use super::machine::Machine;
+use super::probes::Probes;
+use super::real::RealMachine;
+use super::{Request, Runner, SurveyError, plan, sizing, write_cap};
 use crate::config::units::show_size;
 use crate::environment::cpu::placement::Placement;
 use crate::environment::cpu::topology::Core;
@@ -28,8 +29,8 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     if let Some(missing) = directories.iter().find(|directory| !directory.is_dir()) {
         return Err(SurveyError::NoDirectory(missing.clone()));
     }
-    let facts = HostFacts::size();
-    let Draft { mut runner, schedule, all, host, assumption } = draft(request, &facts)?;
+    let (facts, machine) = (HostFacts::size(), RealMachine::unopened(request));
+    let Draft { mut runner, schedule, all, host, assumption } = draft(request, &machine, &facts)?;
     let steps = &runner.steps;
     let (plan, devices, topology) = (steps.record.plan, steps.record.devices, &facts.topology);
     let is_pinned = options.settings.get("pin").map_or(plan.pin, |value| value == "true");
@@ -76,7 +77,7 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
 pub(super) fn check(request: &Request) -> Result<(), SurveyError> {
     match request.options.hosts {
         Some(_) => Ok(()),
-        None => draft(request, &HostFacts::size()).map(drop),
+        None => draft(request, &RealMachine::unopened(request), &HostFacts::size()).map(drop),
     }
 }
 
@@ -89,23 +90,25 @@ struct Draft<'a> {
     assumption: String,
 }
 
-fn draft<'a>(request: &'a Request, facts: &HostFacts) -> Result<Draft<'a>, SurveyError> {
+fn draft<'a>(
+    request: &'a Request,
+    machine: &'a RealMachine,
+    facts: &HostFacts,
+) -> Result<Draft<'a>, SurveyError> {
     static NEVER: AtomicBool = AtomicBool::new(false);
     let Request { directories, options, .. } = request;
     for directory in directories {
         require_writable(directory)
             .map_err(|source| ScratchError { directory: directory.clone(), source })?;
     }
-    let mut disks = Disks::unopened(directories.clone());
-    let devices = disks.devices()?.len();
-    disks.limit_probes(write_cap(options, devices)?);
+    let devices = machine.devices()?.len();
+    let probes = Probes::new(machine, write_cap(options, devices)?);
     let (drive, assumption) = assumed_drive(request, devices);
-    let free_bytes = disks.free_bytes_without_leftovers();
-    let host = machines::describe(std::slice::from_ref(facts), free_bytes, &drive, options);
-    let steps = plan(request, disks, (&host, drive), devices, String::new())?;
+    let free_bytes = machine.free_bytes_without_leftovers();
+    let host = sizing::describe(std::slice::from_ref(facts), free_bytes, &drive, options);
+    let steps = plan(request, probes, (&host, drive), devices, String::new())?;
     steps.budget.steps.iter().try_for_each(|step| steps.parse(*step))?;
-    let mut runner =
-        Runner { request, interrupt: &NEVER, say: &|_| {}, started: Instant::now(), steps };
+    let mut runner = Runner { request, interrupt: &NEVER, say: &|_| {}, steps };
     let schedule = runner.fit_writes();
     let (first, last) = (runner.planned(&Step::FIRST), runner.planned(&Step::LAST));
     let all = [first, schedule.steps().collect(), last].concat();

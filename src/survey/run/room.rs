@@ -4,6 +4,8 @@
 //! before the probes write. The space of the other steps follows from the measured rates, so each
 //! repeat gets its room as it begins, or is left out with a note.
 
+use std::rc::Rc;
+
 use super::steps::Steps;
 use super::{DELETION_REST, SurveyError};
 use crate::config::cells::Cell;
@@ -26,6 +28,8 @@ const SLICE_FACTOR: f64 = 1.6;
 const FIXED_BYTES: u64 = 48 * MIB;
 /// The margin that `ackmark run` adds for a file system's own blocks.
 const MARGIN: f64 = 1.1;
+/// The runs of a verdict may fill this share of the free space. The value is a convention.
+const VERDICT_SPACE_SHARE: f64 = 0.8;
 /// The screen says so if the runs at full speed roll this many times as often as the user's logs.
 const SHRINKAGE_NOTED: u64 = 4;
 
@@ -60,13 +64,26 @@ impl Steps<'_> {
         check_space(needed.unwrap_or(FIXED_BYTES), self.site.free_bytes)
     }
 
+    /// Other runs keep to a third of the space, as they may start on a volume that is half full. Those of a
+    /// verdict come first, and get as much as keeps the user's segments.
+    pub(super) fn widen_for_verdict(&mut self) {
+        let free_bytes = self.site.free_bytes;
+        for sized_for in [u64::MAX, free_bytes.saturating_mul(2), free_bytes] {
+            self.verdict_free_bytes = sized_for;
+            let needed = self.needed_bytes(&self.sized(Step::Need));
+            if needed as f64 <= VERDICT_SPACE_SHARE * free_bytes as f64 {
+                break;
+            }
+        }
+    }
+
     /// Says which sizes of `all` steps were cut in a way that their figures do not show.
     pub(super) fn cuts(&self, all: &[Step]) -> Option<String> {
         let under =
             |site: &Site| Vec::from_iter(all.iter().flat_map(|step| self.workloads(*step, site)));
         let own = under(&self.site);
         let ample = under(&Site { memory_bytes: u64::MAX, ..self.site.clone() });
-        let pool = |(_, workload): &(Part, Workload)| workload.cluster.memory_bytes_max;
+        let pool = |(_, workload): &(Part, Rc<Workload>)| workload.cluster.memory_bytes_max;
         let mut scarce = Vec::new();
         if own.iter().map(pool).ne(ample.iter().map(pool)) {
             scarce.push(format!("{} MiB of memory", self.site.memory_bytes / MIB));
@@ -93,17 +110,17 @@ impl Steps<'_> {
     pub(super) fn make_room(&mut self, step: Step, trial_bytes: u64) -> Result<bool, SurveyError> {
         let workloads = self.sized(step);
         let needed = self.needed_bytes(&workloads).max(self.on_fullest_drive(trial_bytes));
-        let mut free = self.disks.free_bytes();
+        let mut free = self.machine.free_bytes();
         // The logs of standing clusters may all double their reservations at once.
         let standing = workloads.iter().filter(|(part, _)| part.method(0.0).keeps_clusters);
         let growth = standing.map(|(_, workload)| segment_of_each_log(workload)).sum::<u64>();
         let occupied = self.site.free_bytes.saturating_sub(free);
         if needed <= self.site.free_bytes && free < needed.saturating_add(growth.min(occupied)) {
             self.delete()?;
-            if step == Step::Need {
-                std::thread::sleep(DELETION_REST);
+            if matches!(step, Step::Need | Step::Fast | Step::Lowered) {
+                self.machine.sleep(DELETION_REST);
             }
-            free = self.disks.free_bytes();
+            free = self.machine.free_bytes();
         }
         let free = if needed > self.site.free_bytes { self.site.free_bytes } else { free };
         let Err(shortage) = self.check_memory(&workloads).and(check_space(needed, free)) else {
@@ -120,11 +137,11 @@ impl Steps<'_> {
         Ok(false)
     }
 
-    fn sized(&self, step: Step) -> Vec<(Part, Workload)> {
+    fn sized(&self, step: Step) -> Vec<(Part, Rc<Workload>)> {
         self.workloads(step, &self.site_of(step))
     }
 
-    fn check_memory(&self, workloads: &[(Part, Workload)]) -> Result<(), Shortage> {
+    fn check_memory(&self, workloads: &[(Part, Rc<Workload>)]) -> Result<(), Shortage> {
         let (modes, limit) = (self.site.modes.len(), self.site.memory_bytes);
         let each =
             workloads.iter().map(|(part, workload)| memory::needed_bytes(*part, modes, workload));
@@ -132,7 +149,7 @@ impl Steps<'_> {
         if needed > limit { Err(Shortage::Memory { needed, limit }) } else { Ok(()) }
     }
 
-    fn needed_bytes(&self, workloads: &[(Part, Workload)]) -> u64 {
+    fn needed_bytes(&self, workloads: &[(Part, Rc<Workload>)]) -> u64 {
         let each = workloads.iter().map(|(part, workload)| peak_bytes(*part, workload));
         self.on_fullest_drive(each.fold(0, u64::saturating_add))
     }
@@ -182,8 +199,9 @@ mod tests {
     use crate::environment::cpu::examples::server;
     use crate::environment::host_facts::HostFacts;
     use crate::survey::drive::{Drive, Sample};
-    use crate::survey::run::disks::Disks;
-    use crate::survey::run::{Options, Request, machines, plan};
+    use crate::survey::run::probes::Probes;
+    use crate::survey::run::real::RealMachine;
+    use crate::survey::run::{Options, Request, plan, sizing};
 
     const AMPLE: u64 = 1 << 40;
     /// What an empty ext4 of 2 GiB offers.
@@ -208,9 +226,10 @@ mod tests {
         let drive = Drive { probes, ..Drive::default() };
         let facts =
             HostFacts { topology: server(64), cpus: 128.0, memory_bytes, ..HostFacts::default() };
-        let host = machines::describe(&[facts], free_bytes, &drive, &request.options);
-        let disks = Disks::unopened(request.directories.clone());
-        let mut steps = plan(&request, disks, (&host, drive), 1, String::new()).unwrap();
+        let host = sizing::describe(&[facts], free_bytes, &drive, &request.options);
+        let machine = RealMachine::unopened(&request);
+        let probes = Probes::new(&machine, 0.0);
+        let mut steps = plan(&request, probes, (&host, drive), 1, String::new()).unwrap();
         let all = steps.budget.steps.clone();
         look(&mut steps, &all)
     }

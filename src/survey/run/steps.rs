@@ -1,27 +1,29 @@
 //! Measures one repeat of a step, and keeps what was measured.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::disks::{Disks, PROBE_LENGTH};
-use super::machines::AGREEMENT;
+use super::machine::Machine;
+use super::probes::{PROBE_LENGTH, Probes};
+use super::sizing::AGREEMENT;
 use super::{Request, SurveyError, cost};
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::environment::bare::writer::BareLoad;
-use crate::environment::cpu::topology::{Confinement, Topology};
-use crate::environment::{UringUnavailable, uring_available};
+use crate::results::described;
 use crate::results::measured::Measured;
-use crate::results::observed::keeps_up;
-use crate::scenario::run::RunError;
-use crate::scenario::session::{Method, Session};
-use crate::scenario::subject::{LaunchOptions, UnfitError, broker_rings};
+use crate::scenario::session::{Method, Repeats};
+use crate::scenario::subject::broker_rings;
 use crate::statistics::median::median;
 use crate::survey::budget::Budget;
 use crate::survey::drive::{self, SLOW_SAMPLES, Sample};
-use crate::survey::need::Need;
+use crate::survey::findings::Findings;
+use crate::survey::findings::verdict::{self, Verdict};
+use crate::survey::need::{Need, Outcome};
 use crate::survey::outage::Timeline;
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::{Cost, Step};
@@ -51,58 +53,77 @@ const BARE_EVERY: usize = 3;
 
 pub(super) struct Steps<'a> {
     pub(super) request: &'a Request,
-    /// Before the disks, so that the nodes end before their folders are removed.
+    pub(super) machine: &'a dyn Machine,
+    probes: Probes<'a>,
     sessions: BTreeMap<Part, Open>,
-    pub(super) disks: Disks,
+    /// Planning asks for the same few workloads hundreds of times, so they are kept by their text.
+    parsed: RefCell<BTreeMap<String, Rc<Workload>>>,
+    /// The free space that the runs of a verdict are sized for.
+    pub(super) verdict_free_bytes: u64,
+    /// The length of the runs that try a failed verdict's advice.
+    pub(super) trial_s: Option<f64>,
+    /// The modes that have failed at the needed load.
+    failed: Vec<String>,
     pub(super) site: Site,
     pub(super) record: Record,
     pub(super) budget: Budget,
     guessed_peak: f64,
-    trial_bytes: f64,
-    deleted_at: Instant,
+    /// What the search and the bare writer wrote.
+    other_bytes: f64,
+    deleted_at: Duration,
     deletion_share: f64,
 }
 
 struct Open {
-    session: Session,
-    workload: Workload,
+    session: Box<dyn Repeats>,
+    workload: Rc<Workload>,
     site: Site,
 }
 
 impl<'a> Steps<'a> {
     pub(super) fn new(
         request: &'a Request,
-        disks: Disks,
+        probes: Probes<'a>,
         site: Site,
         record: Record,
         budget: Budget,
         guessed_peak: f64,
     ) -> Steps<'a> {
-        let sessions = BTreeMap::new();
+        let machine = probes.machine;
         Steps {
             request,
-            sessions,
-            disks,
+            machine,
+            probes,
+            sessions: BTreeMap::new(),
+            parsed: RefCell::default(),
+            verdict_free_bytes: site.free_bytes,
+            trial_s: None,
+            failed: Vec::new(),
             site,
             record,
             budget,
             guessed_peak,
-            trial_bytes: 0.0,
-            deleted_at: Instant::now(),
+            other_bytes: 0.0,
+            deleted_at: machine.elapsed(),
             deletion_share: DELETION_SHARE,
         }
     }
 
     /// With guessed rates until they are measured.
-    fn workload(&self, part: Part, site: &Site) -> Result<Workload, SurveyError> {
+    fn workload(&self, part: Part, site: &Site) -> Result<Rc<Workload>, SurveyError> {
         let mut record = Record::new(String::new(), self.record.budget_s, self.record.plan);
         record.plan.calibrate(self.guessed_peak);
         (record.need, record.outage) = (self.record.need.clone(), self.record.outage);
         record.settings.clone_from(&self.record.settings);
+        record.lowered.clone_from(&self.record.lowered);
+        let text = part.toml(&record, site, 1);
+        if let Some(known) = self.parsed.borrow().get(&text) {
+            return Ok(Rc::clone(known));
+        }
         let origin = self.request.earlier.as_ref().map_or(Path::new("survey"), |(path, _)| path);
-        let mut workload = Workload::from_text(origin, &part.toml(&record, site, 1))?;
+        let mut workload = Workload::from_text(origin, &text)?;
         workload.cluster.more_data_dirs = self.request.directories[1..].to_vec();
-        Ok(workload)
+        Ok(Rc::clone(self.parsed.borrow_mut().entry(text).or_insert(Rc::new(workload))))
     }
 
     /// The parts of `step` that have a mode to measure.
@@ -111,7 +132,7 @@ impl<'a> Steps<'a> {
         step.parts().iter().copied().filter(has_mode).collect()
     }
 
-    pub(super) fn workloads(&self, step: Step, site: &Site) -> Vec<(Part, Workload)> {
+    pub(super) fn workloads(&self, step: Step, site: &Site) -> Vec<(Part, Rc<Workload>)> {
         let valid = |part| Some((part, self.workload(part, site).ok()?));
         self.parts(step, site).into_iter().filter_map(valid).collect()
     }
@@ -131,6 +152,9 @@ impl<'a> Steps<'a> {
 
     /// The length of each unbroken run of `step`; `None` if it gets none.
     pub(super) fn run_s(&self, step: Step) -> Option<f64> {
+        if matches!(step, Step::Fast | Step::Lowered) {
+            return self.trial_s;
+        }
         let (runs, bytes_per_s) = self.size(step);
         // Shorter slices would hold too few syncs for a median.
         let least_s = PRESET_SLICES as f64 * f64::from(self.record.plan.slice_ms) / 1e3;
@@ -140,7 +164,9 @@ impl<'a> Steps<'a> {
     }
 
     pub(super) fn site_of(&self, step: Step) -> Site {
-        Site { run_s: self.run_s(step).unwrap_or(self.site.run_s), ..self.site.clone() }
+        let is_of_verdict = matches!(step, Step::Need | Step::Fast | Step::Lowered);
+        let free_bytes = if is_of_verdict { self.verdict_free_bytes } else { self.site.free_bytes };
+        Site { free_bytes, run_s: self.run_s(step).unwrap_or(self.site.run_s), ..self.site.clone() }
     }
 
     /// Checks the user's settings in every workload of `step`.
@@ -149,21 +175,9 @@ impl<'a> Steps<'a> {
         parts.into_iter().try_for_each(|part| self.workload(part, &self.site).map(drop))
     }
 
-    fn launch(&self) -> LaunchOptions {
-        LaunchOptions {
-            data_dir: self.request.directories[0].clone(),
-            executable: self.request.executable.clone(),
-            floors: false,
-            metrics: None,
-            kafka: self.request.options.kafka.clone(),
-            hosts: None,
-        }
-    }
-
     pub(super) fn check(&self, step: Step) -> Result<(), SurveyError> {
-        let (launch, hosts) = (self.launch(), self.disks.hosts.as_ref());
         let site = self.site_of(step);
-        let check = |part| Ok(Session::check(&self.workload(part, &site)?, &launch, hosts)?);
+        let check = |part| self.machine.check(&*self.workload(part, &site)?);
         self.parts(step, &site).into_iter().try_for_each(check)
     }
 
@@ -179,20 +193,14 @@ impl<'a> Steps<'a> {
                 .sum();
             kept + passing.iter().map(|(_, workload)| broker_rings(workload)).max().unwrap_or(0)
         };
-        let brokers = steps.iter().map(of_step).max().filter(|_| self.disks.hosts.is_none());
+        let brokers = steps.iter().map(of_step).max().filter(|_| self.machine.hosts().is_none());
         let driver = 2 * usize::from(self.record.plan.driver_threads);
-        match uring_available(brokers.unwrap_or(0) + driver) {
-            Err(short @ UringUnavailable::LockedMemory { .. }) => {
-                Err(RunError::from(UnfitError::from(short)).into())
-            }
-            // Whether io_uring is needed at all is checked with each workload.
-            _ => Ok(()),
-        }
+        self.machine.check_rings(brokers.unwrap_or(0) + driver)
     }
 
     pub(super) fn guess(&self, step: Step) -> Cost {
         let peak = self.peak_bytes_per_s();
-        let of_part = |(part, workload): (Part, Workload)| {
+        let of_part = |(part, workload): (Part, Rc<Workload>)| {
             let bare = bare_cells(part, &workload).into_iter().step_by(BARE_EVERY);
             let own = cost::guess(&workload, part.method(f64::INFINITY), peak);
             let bare = bare.map(|cell| cost::of_cell(&workload, &cell, peak));
@@ -219,7 +227,7 @@ impl<'a> Steps<'a> {
     pub(super) fn probe_cost(&self) -> Cost {
         let seconds = PROBE_LENGTH.as_secs_f64();
         let bytes = seconds * f64::from(REPLICAS) * self.record.disk_bytes_per_s[0];
-        Cost { seconds, bytes: bytes.min(self.disks.probe_bytes_max) }
+        Cost { seconds, bytes: bytes.min(self.probes.bytes_max) }
     }
 
     /// The space that one repeat of `step` takes.
@@ -238,15 +246,15 @@ impl<'a> Steps<'a> {
     pub(super) fn watch_drive(&mut self) -> Result<(), SurveyError> {
         self.stop_clusters();
         for _ in 0..SLOW_SAMPLES {
-            if self.bytes_left() < self.disks.probe_bytes_max {
+            if self.bytes_left() < self.probes.bytes_max {
                 break;
             }
             let written_bytes = self.written_bytes();
-            self.record.drive.add_probe(written_bytes, &self.disks.probe()?);
+            self.record.drive.add_probe(written_bytes, &self.probes.unsynced(false)?);
             if !self.record.drive.is_in_doubt() {
                 break;
             }
-            std::thread::sleep(PROBE_PAUSE);
+            self.machine.sleep(PROBE_PAUSE);
         }
         Ok(())
     }
@@ -255,7 +263,7 @@ impl<'a> Steps<'a> {
     fn peaks(&self) -> impl Iterator<Item = (DurabilityMode, f64)> {
         let sessions = Step::Throughput.parts().iter().filter_map(|part| self.sessions.get(part));
         sessions.flat_map(|Open { session, workload, .. }| {
-            session.cells().filter_map(|(cell, repeats)| {
+            session.cells().into_iter().filter_map(|(cell, repeats)| {
                 let is_cached = cell.durability == DurabilityMode::PageCache;
                 let rate = |(index, repeat): (usize, &Measured)| {
                     let write_back = session.write_backs().get(index).filter(|_| is_cached);
@@ -287,8 +295,8 @@ impl<'a> Steps<'a> {
 
     fn measured(&self) -> impl Iterator<Item = (&Workload, Cell, &Measured)> {
         self.sessions.values().flat_map(|open| {
-            open.session.cells().flat_map(move |(cell, repeats)| {
-                repeats.iter().map(move |repeat| (&open.workload, cell, repeat))
+            open.session.cells().into_iter().flat_map(move |(cell, repeats)| {
+                repeats.iter().map(move |repeat| (&*open.workload, cell, repeat))
             })
         })
     }
@@ -298,15 +306,15 @@ impl<'a> Steps<'a> {
             .measured()
             .map(|(all, cell, repeat)| cost::written_bytes(all, cell.durability, repeat));
         let warm_ups = self.sessions.values().map(|open| open.session.warm_up_bytes());
-        cells.chain(warm_ups).sum::<f64>() + self.trial_bytes + self.disks.written_bytes
+        cells.chain(warm_ups).sum::<f64>() + self.other_bytes + self.probes.written_bytes
     }
 
     /// The time for deleting the data and storing the results.
     pub(super) fn closing_time(&self) -> Duration {
-        let mut deleting = self.deleted_at.elapsed().mul_f64(self.deletion_share);
+        let mut deleting = (self.machine.elapsed() - self.deleted_at).mul_f64(self.deletion_share);
         // Retention has deleted most of what an unbroken run wrote. Asking other hosts takes too long.
-        if self.disks.hosts.is_none() {
-            let occupied = self.site.free_bytes.saturating_sub(self.disks.free_bytes());
+        if self.machine.hosts().is_none() {
+            let occupied = self.site.free_bytes.saturating_sub(self.machine.free_bytes());
             deleting = deleting.min(Duration::from_secs_f64(occupied as f64 / DELETED_BYTES_PER_S));
         }
         deleting + REPEAT_STORED_IN * self.measured().count() as u32
@@ -324,10 +332,11 @@ impl<'a> Steps<'a> {
 
     pub(super) fn delete(&mut self) -> Result<(), SurveyError> {
         self.stop_clusters();
-        let (started, writing) = (Instant::now(), self.deleted_at.elapsed());
-        self.disks.delete(self.sessions.values().flat_map(|open| open.session.folders()))?;
-        self.deletion_share = started.elapsed().div_duration_f64(writing).min(1.0);
-        self.deleted_at = Instant::now();
+        let started = self.machine.elapsed();
+        self.machine
+            .delete(self.sessions.values().flat_map(|it| it.session.folders()).collect())?;
+        let writing = started - std::mem::replace(&mut self.deleted_at, self.machine.elapsed());
+        self.deletion_share = (self.deleted_at - started).div_duration_f64(writing).min(1.0);
         Ok(())
     }
 
@@ -358,7 +367,7 @@ impl<'a> Steps<'a> {
             if part == Part::Search {
                 return self.search(stop);
             }
-            let repeat = open.session.cells().next().map_or(0, |(_, done)| done.len());
+            let repeat = open.session.cells().first().map_or(0, |(_, done)| done.len());
             for _ in (0..part.slices()).take_while(|_| !stop.load(Ordering::Relaxed)) {
                 open.session.repeat(stop)?;
             }
@@ -372,21 +381,16 @@ impl<'a> Steps<'a> {
             }
             for cell in bare_cells(part, &workload) {
                 if repeat.is_multiple_of(BARE_EVERY) && !stop.load(Ordering::Relaxed) {
-                    let _confined = self.avoid_efficiency_cores()?;
-                    let slice = self.disks.write_bare(&bare_load(&workload, &cell))?;
+                    let load = bare_load(&workload, &cell);
+                    let slice = self.machine.write_bare(&load, self.record.plan.pin)?;
+                    let records =
+                        f64::from(load.records_per_s) * (load.warmup + load.duration).as_secs_f64();
+                    self.other_bytes += cost::bytes_of(records, cell.record_bytes as u32);
                     self.record.bare.entry(part.name().to_owned()).or_default().push(slice);
                 }
             }
         }
         Ok(true)
-    }
-
-    /// Gives the bare writer the kind of core that pinned brokers have.
-    fn avoid_efficiency_cores(&self) -> Result<Option<Confinement>, RunError> {
-        if !self.record.plan.pin {
-            return Ok(None);
-        }
-        Confinement::to(&Topology::capture().cpus(|core| !core.is_slow)).map_err(RunError::Thread)
     }
 
     /// Measures what the disks alone do in each mode, for one round of the throughput workloads.
@@ -398,10 +402,10 @@ impl<'a> Steps<'a> {
             disk_bytes_per_s.extend(drive.probes.last().map(|probe| probe.bytes_per_s));
         }
         for &mode in self.site.modes.iter().filter(|mode| mode.is_synced()) {
-            let mut rate = self.disks.probe_synced(mode, plan.partitions())?;
+            let mut rate = self.probes.synced(mode, plan.partitions())?;
             // One pause of the drive can take up a whole probe, which the brokers would then beat.
             if has_room && rate < drive.fastest_bytes_per_s() / AGREEMENT {
-                rate = rate.max(self.disks.probe_synced(mode, plan.partitions())?);
+                rate = rate.max(self.probes.synced(mode, plan.partitions())?);
             }
             drive.synced_bytes_per_s.entry(mode.name().to_owned()).or_default().push(rate);
         }
@@ -412,8 +416,8 @@ impl<'a> Steps<'a> {
     fn open(&mut self, step: Step, part: Part) -> Result<Option<&mut Open>, SurveyError> {
         if !self.sessions.contains_key(&part) {
             let mut site = self.site_of(step);
-            if let (Part::Rebuild, Some(need)) = (part, &self.record.need) {
-                site.modes.retain(|mode| self.was_within_limit(need, mode.name()));
+            if part == Part::Rebuild {
+                site.modes.retain(|mode| !self.failed.iter().any(|name| name == mode.name()));
             }
             if self.parts(step, &site).contains(&part) {
                 let workload = self.workload(part, &site)?;
@@ -429,8 +433,7 @@ impl<'a> Steps<'a> {
                     warm_up_bytes_max,
                     ..method
                 };
-                let (launch, hosts) = (self.launch(), self.disks.hosts.as_ref());
-                let session = Session::open(workload.clone(), launch, method, hosts)?;
+                let session = self.machine.open(Workload::clone(&workload), method)?;
                 self.sessions.insert(part, Open { session, workload, site });
             }
         }
@@ -440,17 +443,19 @@ impl<'a> Steps<'a> {
     /// The run of `mode` at the needed load.
     fn need_run(&self, need: &Need, mode: &str) -> Option<Slice> {
         let part = if need.is_decided_by(mode) { Part::Need } else { Part::OtherModes };
-        let mut cells = self.sessions.get(&part)?.session.cells();
+        let mut cells = self.sessions.get(&part)?.session.cells().into_iter();
         let (_, repeats) = cells.find(|(cell, _)| cell.durability.name() == mode)?;
         Some(Slice::of(mode, need.records_per_s(), repeats.first()?))
     }
 
-    fn was_within_limit(&self, need: &Need, mode: &str) -> bool {
-        self.need_run(need, mode).is_some_and(|run| {
-            let p99_ns = run.latency.percentiles_ns.get("p99");
-            keeps_up(run.achieved_per_s / run.rate_per_s)
-                && p99_ns.is_none_or(|ns| need.allows(*ns as f64 / 1e6))
-        })
+    /// The verdict on the runs so far, if there is a need.
+    pub(super) fn judge(&mut self) -> Option<Verdict> {
+        let need = self.record.need.clone()?;
+        let (survey, _) = self.so_far();
+        let verdict = verdict::of(&survey, &Findings::of(&survey), &need);
+        let failed = verdict.modes.iter().filter(|mode| mode.outcome == Outcome::Fails);
+        self.failed = failed.map(|mode| mode.durability.clone()).collect();
+        Some(verdict)
     }
 
     /// One trial of each mode; whether any had a rate left to try.
@@ -476,7 +481,7 @@ impl<'a> Steps<'a> {
             let Some(open) = self.sessions.get_mut(&Part::Search) else { continue };
             has_tried = true;
             if let Some(measured) = open.session.trial(mode, rate, stop)? {
-                self.trial_bytes += cost::written_bytes(&open.workload, mode, &measured);
+                self.other_bytes += cost::written_bytes(&open.workload, mode, &measured);
                 self.record.trials.push(Slice::of(mode.name(), rate, &measured));
             }
         }
@@ -485,7 +490,7 @@ impl<'a> Steps<'a> {
 
     /// The calmest outage under `acks=1` in the page cache.
     fn timeline(&self) -> Option<Timeline> {
-        let mut cells = self.sessions.get(&Part::Gate)?.session.cells();
+        let mut cells = self.sessions.get(&Part::Gate)?.session.cells().into_iter();
         let is_it =
             |cell: &Cell| cell.durability == DurabilityMode::PageCache && cell.acks == Acks::Leader;
         let (_, repeats) = cells.find(|(cell, _)| is_it(cell))?;
@@ -495,11 +500,13 @@ impl<'a> Steps<'a> {
     }
 
     /// The survey, and name and TOML of each workload that has a result.
-    pub(super) fn finish(mut self) -> (Survey, Vec<(&'static str, String)>) {
+    pub(super) fn so_far(&mut self) -> (Survey, Vec<(&'static str, String)>) {
         self.calibrate();
         self.record.timeline = self.timeline();
         self.record.written_bytes = Some(self.written_bytes() as u64);
-        let Steps { mut record, sessions, .. } = self;
+        let narrow = Site { free_bytes: self.site.free_bytes, ..self.site_of(Step::Need) };
+        let narrow = self.workloads(Step::Need, &narrow).pop();
+        let (mut record, sessions) = (self.record.clone(), &mut self.sessions);
         if let Some(cached) = sessions.get(&Part::PeakCached) {
             let times = cached.session.write_backs();
             record.write_back_s = times.iter().map(Duration::as_secs_f64).collect();
@@ -508,10 +515,13 @@ impl<'a> Steps<'a> {
             |part| Some(sessions.get(&part)?.session.write_backs().first()?.as_secs_f64());
         record.need_write_back_s = write_back_s(Part::Need).or(write_back_s(Part::OtherModes));
         record.control_write_back_s = write_back_s(Part::Control);
-        let finished = sessions.into_iter().filter_map(|(part, Open { session, site, .. })| {
-            let result = session.finish()?;
+        let finished = sessions.iter_mut().filter_map(|(part, Open { session, site, .. })| {
+            let mut result = session.result()?;
+            if let (Part::Need, Some((_, narrow))) = (part, &narrow) {
+                result.continue_series_of(&described::workload(narrow));
+            }
             let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
-            Some((result, (part.name_in(&record), part.toml(&record, &site, repeats))))
+            Some((result, (part.name_in(&record), part.toml(&record, site, repeats))))
         });
         let (results, workloads) = finished.unzip();
         (Survey { record, results }, workloads)
@@ -535,7 +545,8 @@ fn written_back_per_s(
 
 /// What the runs of `repeat` had written when one of them slowed down, if one did.
 fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
-    let runs = open.session.cells().filter_map(|(cell, done)| Some((cell, done.get(repeat)?)));
+    let runs =
+        open.session.cells().into_iter().filter_map(|(cell, done)| Some((cell, done.get(repeat)?)));
     let mut runs = Vec::from_iter(runs);
     runs.cold_sort_by_key(|(_, run)| run.measured_from_ns);
     let mut total = 0.0;

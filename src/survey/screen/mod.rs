@@ -7,6 +7,7 @@ use super::questions::{cautions, drive, isr, labelled_runs};
 use super::rolls::Rolls;
 use super::stored::Survey;
 use super::summary::{Section, Summary, Table, number};
+use super::warning::Warning;
 use crate::config::units::show_size;
 use crate::report::document::{self, Block};
 use crate::report::stalls;
@@ -33,10 +34,8 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
         |dropped| heading.clone() + &document::text(&findings(survey, summary, dropped), WIDTH);
     // One line is kept for the first caution, and one for the count of the others.
     let fits = |top: &String| top.lines().count() + cautions.len().min(2) <= LINES_MAX;
-    let top = (0..plain::OPTIONAL_LINES)
-        .map(top)
-        .find(fits)
-        .unwrap_or_else(|| top(plain::OPTIONAL_LINES));
+    let most = verdict::Rank::Essential as usize;
+    let top = (0..most).map(top).find(fits).unwrap_or_else(|| top(most));
     let with_cautions = |count: usize| {
         let mut shown = cautions[..count].to_vec();
         let more = cautions.len() - count;
@@ -44,7 +43,7 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
         top.clone() + &document::text(&[Block::Warnings(shown)], WIDTH)
     };
     let mut screens = (1..=cautions.len()).rev().map(with_cautions);
-    let least = cautions.first().is_some_and(|first| first.starts_with(cautions::ENDED_EARLY));
+    let least = cautions.first().is_some_and(|first| Warning::of(first) == Warning::EndedEarly);
     screens
         .find(|screen| screen.lines().count() <= LINES_MAX)
         .unwrap_or_else(|| with_cautions(least.into()))
@@ -94,13 +93,9 @@ fn labelled(items: Vec<(&str, Option<String>)>) -> Block {
 /// What a drive that kept its speed may still do.
 fn untested(survey: &Survey) -> Option<String> {
     let record = &survey.record;
-    let bytes = record
-        .drive
-        .probes
-        .last()
-        .filter(|_| !record.drive.is_memory && record.drive.slowdown().is_none())?
-        .written_bytes;
-    Some(format!("a write cache or burst credits beyond {} GB", drive::gigabytes(record, bytes)))
+    let written = drive::gigabytes(record, record.drive.probes.last()?.written_bytes);
+    let is_open = !record.drive.is_memory && record.drive.slowdown().is_none();
+    is_open.then(|| format!("a write cache or burst credits beyond {written} GB"))
 }
 
 /// What is known of rolls that were not measured at their true size.

@@ -2,7 +2,7 @@
 
 use super::{labelled, unmeasured_rolls, untested};
 use crate::report::document::{Block, Table};
-use crate::report::stalls::{SHARES_WIDTH, pauses_text, shares_text};
+use crate::report::stalls::{LATE_RECORDS, SHARES_WIDTH, pauses_text, shares_text};
 use crate::statistics::median::median;
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
@@ -21,7 +21,7 @@ use crate::types::Acks;
 use crate::types::DurabilityMode::{self, Fsync, PageCache};
 
 /// So many lines can give way on a full screen.
-pub(super) const OPTIONAL_LINES: usize = 5;
+const OPTIONAL_LINES: usize = 5;
 
 type Column = (&'static str, fn(&Latency) -> Option<Figure>);
 
@@ -51,7 +51,7 @@ pub(super) fn findings(survey: &Survey, findings: &Findings, dropped: usize) -> 
         preset::gain(survey, &findings.presets),
         partitions(findings),
     ];
-    optional[..dropped].fill(None);
+    optional[..dropped.min(OPTIONAL_LINES)].fill(None);
     let [next, zones, untested, fast, scale] = optional;
     vec![
         Block::group(headlines.into_iter().flatten().map(Block::Headline).collect()),
@@ -165,7 +165,9 @@ fn legend(findings: &Findings, tail_load: Load, shown: &[Figure]) -> String {
 }
 
 fn stalls(Stalls { count, seconds, shares, .. }: &Stalls) -> String {
-    let Some(shares) = shares_text(shares) else { return format!("no stall in {seconds:.0} s") };
+    let Some(shares) = shares_text(LATE_RECORDS, shares) else {
+        return format!("no stall in {seconds:.0} s");
+    };
     let both = format!("{} in {seconds:.0} s; {shares}", counted(*count as usize, "stall"));
     if both.len() <= SHARES_WIDTH { both } else { shares }
 }

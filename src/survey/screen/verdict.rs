@@ -5,122 +5,154 @@ use crate::config::units::show_size;
 use crate::report::document::{Block, Entry, Table};
 use crate::report::stalls::{pauses_text, shares_text};
 use crate::results::stalls::Cause;
-use crate::survey::bottleneck::Bottleneck;
+use crate::survey::cluster;
 use crate::survey::figure::Figure;
+use crate::survey::findings::brokers::culprit;
 use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun, Verdict};
-use crate::survey::need::Outcome;
+use crate::survey::judge::advice::Change;
+use crate::survey::judge::cause::Bottleneck;
+use crate::survey::judge::queues::Queue;
+use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::verdict::{rebuild_text, sentence};
-use crate::survey::questions::{drive, preset, system};
-use crate::survey::stored::Survey;
+use crate::survey::questions::{counted, drive, preset, reasons, system};
+use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{Summary, number};
-use crate::survey::system::System;
 use crate::survey::workloads::{Part, mode_named};
 use crate::types::cold::ColdSort;
 
-/// Leaves out the `dropped` lines that matter least, all of which the page has.
+/// The order in which lines leave a full screen. The page has them all.
+#[derive(Clone, Copy)]
+pub(super) enum Rank {
+    KafkaCommand,
+    Written,
+    FastCommand,
+    Retention,
+    Machine,
+    Context,
+    Detail,
+    Essential,
+}
+
+type Line = (Rank, &'static str, Option<String>);
+
+/// Leaves out the lines of the `dropped` lowest ranks.
 pub(super) fn findings(
     survey: &Survey,
     summary: &Summary,
     verdict: &Verdict,
     dropped: usize,
 ) -> Vec<Block> {
-    let record = &survey.record;
+    let (record, need) = (&survey.record, &verdict.need);
+    let shows = |rank: Rank| rank as usize >= dropped;
     let mut modes = Vec::from_iter(&verdict.modes);
     modes.cold_sort_by_key(|mode| {
-        (!verdict.need.is_decided_by(&mode.durability), mode.outcome != verdict.outcome)
+        (!need.is_decided_by(&mode.durability), mode.outcome != verdict.outcome)
     });
-    let deciding =
-        modes.first().copied().filter(|mode| verdict.need.is_decided_by(&mode.durability));
     let mut top = vec![Block::Headline(summary.conclusion.clone())];
-    top.extend(
-        deciding.and_then(|mode| system::against_control(verdict, mode)).map(Block::paragraph),
-    );
-    top.extend(
-        deciding
-            .map(|mode| sentence(record, Part::Need, mode))
-            .into_iter()
-            .chain(drive::slowdown(&survey.record))
-            .map(Block::Paragraph),
-    );
-    let run = deciding.and_then(|mode| mode.run.as_ref());
-    let open = run.filter(|_| verdict.outcome != Outcome::Fails);
-    let rebuild = deciding.filter(|mode| mode.during_rebuild.is_some());
-    let missed = |run: &UnbrokenRun| {
-        format!("a stall rarer than one in {:.0} s may have been missed", run.rarest_stall_s)
-    };
-    let retention = |run: &UnbrokenRun| {
-        (run.deletions_per_log.or(run.rolls_per_log)? < 1.0)
-            .then(|| "retention: the logs grew too slowly".to_owned())
-    };
-    let bottleneck = run.and_then(|run| run.bottleneck);
-    let pauses = run.and_then(|run| run.pauses);
-    let rolls = run
-        .and_then(|run| run.rolls.as_ref())
-        .filter(|rolls| open.is_some() || rolls.is_shrunken());
-    let command = preset::command(&survey.record, WIDTH).filter(|_| {
-        verdict.outcome == Outcome::Fails && bottleneck.is_none_or(Bottleneck::is_eased_by_fast)
-    });
-    let offer = "the command below tries the preset fast, with the same guarantees";
-    let (is_own, is_existing) =
-        (record.system() == System::Ackmark, record.system() == System::Existing);
-    let unseen = "the cluster's drives, segment rolls, write-back and other load";
-    let of_cluster = crate::survey::cluster::lines(survey).into_iter();
-    let mut lines = Vec::from_iter(of_cluster.map(|(label, text)| (label, Some(text))));
-    lines.extend([
-        ("Cause", run.and_then(|run| cause(run, is_existing))),
-        (
-            if is_existing { "Driver" } else { "Machine" },
-            pauses.map(|cost| pauses_text(cost, "")).filter(|_| dropped < 5),
-        ),
-        ("Try", deciding.and_then(|mode| mode.advice.clone())),
-        ("Client", system::producers(survey).filter(|_| !is_own)),
-        ("Wrote", run.map(written).filter(|_| dropped < 4)),
-        ("Rolls", rolls.and_then(unmeasured_rolls)),
-        (
-            "Rebuild",
-            rebuild.map(|mode| format!("while a replica is copied: {}", rebuild_text(mode))),
-        ),
-        (
-            "Load",
-            drive_load(survey, verdict).filter(|_| !is_existing && (dropped < 3 || open.is_none())),
-        ),
-        ("Drive", drive::speeds(&survey.record)),
-        ("Slow", drive::slow_drives(&survey.record)),
-        ("Untested", open.map(missed)),
-        ("", open.and_then(retention).filter(|_| dropped < 5)),
-        ("", open.and_then(|_| untested(survey)).filter(|_| dropped < 2)),
-        ("Not seen", run.filter(|_| is_existing).map(|_| unseen.to_owned())),
-        (
-            "Fast",
-            command
-                .as_ref()
-                .map(|_| offer.to_owned())
-                .or_else(|| preset::gain(survey, &summary.findings.presets)),
-        ),
-    ]);
-    let mut bottom = vec![labelled(lines)];
-    bottom.extend(command.map(Block::Verbatim));
-    if is_own {
-        bottom.extend(for_kafka(survey, dropped > 0));
+    let Some(&mode) = modes.first() else { return top };
+    top.extend(system::against_control(record, verdict, mode).map(Block::paragraph));
+    top.push(Block::Paragraph(sentence(record, Part::Need, mode)));
+    // Each probe of a bursting volume begins with some credit, so its counters show a deeper fall.
+    let counted = mode.run.as_ref().and_then(|run| run.drive_sustained?.bandwidth());
+    top.extend(drive::slowdown_to(record, counted.unwrap_or(f64::INFINITY)).map(Block::Paragraph));
+    if !shows(Rank::Context) {
+        modes.retain(|mode| need.is_decided_by(&mode.durability));
+    }
+
+    let mut lines = lines(survey, need, mode);
+    lines.push((Rank::Context, "Fast", preset::gain(survey, &summary.findings.presets)));
+    lines.retain(|(rank, ..)| shows(*rank));
+    let mut bottom =
+        vec![labelled(lines.into_iter().map(|(_, label, text)| (label, text)).collect())];
+    if shows(Rank::FastCommand)
+        && mode
+            .changes
+            .iter()
+            .any(|(change, effect)| *change == Change::Fast && !effect.falls_short())
+        && let Some(command) = preset::command(record, WIDTH)
+    {
+        bottom.push(Block::paragraph("The preset fast keeps the same guarantees:"));
+        bottom.push(Block::Verbatim(command));
+    }
+    if record.profile().has_own_brokers {
+        bottom.extend(for_kafka(survey, need, shows(Rank::KafkaCommand)));
     }
     vec![Block::group(top), table(survey, summary, verdict, &modes).into(), Block::group(bottom)]
 }
 
-/// Says that a verdict on ackmark's brokers is none on Kafka, and how to get that.
-fn for_kafka(survey: &Survey, is_brief: bool) -> Vec<Block> {
-    let short =
-        if survey.is_on_hosts() { "use `ackmark drive --need`" } else { "add --system kafka" };
-    match system::kafka_command(survey, WIDTH).filter(|_| !is_brief) {
-        Some(command) => vec![
-            Block::paragraph(
-                "This shows what the machine allows, on ackmark's brokers. For Apache Kafka:",
-            ),
-            Block::Verbatim(command),
-        ],
-        None => vec![Block::paragraph(format!(
-            "This shows what the machine allows. For Kafka, {short}."
-        ))],
+/// What stands below the table, for the deciding `mode`.
+fn lines(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<Line> {
+    let (record, profile, run) = (&survey.record, survey.record.profile(), mode.run.as_ref());
+    let pauses = run.and_then(|run| Some(pauses_text(run.evidence.pauses?, "")));
+    let tried = mode.changes.iter().map(|(change, effect)| {
+        format!("{}: {}", reasons::change(record, need, change), reasons::effect(*effect))
+    });
+    let advice = tried.reduce(|above, line| format!("{above}.\n{line}")).or(mode.advice.clone());
+    let ranks = [Rank::Essential; 2].into_iter().chain(std::iter::repeat(Rank::Detail));
+    let mut lines = Vec::from_iter(
+        ranks.zip(cluster::lines(survey)).map(|(rank, (label, text))| (rank, label, Some(text))),
+    );
+    lines.extend([
+        (Rank::Essential, "Cause", run.and_then(|run| cause(run, need))),
+        (Rank::Essential, "Try", advice),
+        (Rank::Machine, if profile.shows_machine { "Machine" } else { "Driver" }, pauses),
+    ]);
+    if !profile.has_own_brokers {
+        lines.push((Rank::Context, "Client", system::producers(survey)));
     }
+    let rebuild =
+        mode.during_rebuild.map(|_| format!("while a replica is copied: {}", rebuild_text(mode)));
+    lines.extend([
+        (Rank::Essential, "Consumer", run.map(end_to_end)),
+        (Rank::Essential, "Load", Some(load(record, need))),
+        (Rank::Detail, "Drive", run.and_then(sustained).or_else(|| drive::speeds(record))),
+        (Rank::Detail, "Slow", drive::slow_drives(record)),
+        (Rank::Written, "Wrote", run.map(written)),
+        (Rank::Machine, "Rebuild", rebuild),
+    ]);
+    let Some(run) = run else { return lines };
+    let is_open = mode.outcome != Outcome::Fails;
+    let rolls = run.evidence.rolls.as_ref().filter(|rolls| is_open || rolls.is_shrunken());
+    lines.push((Rank::Detail, "Rolls", rolls.and_then(unmeasured_rolls)));
+    if is_open {
+        let stalls = format!("a stall rarer than one in {:.0} s", run.rarest_stall_s);
+        let has_none = run.deletions_per_log.or(run.rolls_per_log).is_some_and(|count| count < 1.0);
+        lines.extend([
+            (Rank::Essential, "Untested", Some(stalls)),
+            (Rank::Essential, "", untested(survey)),
+            (Rank::Retention, "", has_none.then(|| "retention: the logs grew too slowly".into())),
+        ]);
+    }
+    lines.push((Rank::Essential, "Not seen", unseen(run, profile.shows_machine)));
+    lines
+}
+
+/// The queues that may have grown unnoticed.
+fn unseen(run: &UnbrokenRun, shows_machine: bool) -> Option<String> {
+    let drives = match shows_machine {
+        true => "the drive's write-back",
+        false => "the cluster's drives, segment rolls, write-back and other load",
+    };
+    let queues =
+        [(run.evidence.drive, drives), (run.evidence.consumers, "whether consumers keep up")];
+    let unseen = queues.into_iter().filter(|(queue, _)| *queue == Queue::Unseen);
+    unseen.map(|(_, words)| words.to_owned()).reduce(|first, second| first + "; " + &second)
+}
+
+/// Says that a verdict on ackmark's brokers is none on Kafka, and how to get that.
+fn for_kafka(survey: &Survey, need: &Need, has_room: bool) -> Vec<Block> {
+    if has_room && let Some(command) = system::kafka_command(survey, WIDTH) {
+        let is_direct =
+            need.durability.iter().filter_map(|name| mode_named(name)).any(|mode| mode.is_direct());
+        let lack = if is_direct { ", which has no O_DIRECT" } else { "" };
+        let lead = format!("These were ackmark's brokers. For Apache Kafka{lack}:");
+        return vec![Block::paragraph(lead), Block::Verbatim(command)];
+    }
+    let how = if survey.is_on_hosts() { "ackmark drive" } else { "--system kafka" };
+    vec![Block::paragraph(format!(
+        "These were ackmark's brokers. For Kafka: {how} {}",
+        system::kafka_modes(need)
+    ))]
 }
 
 fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVerdict]) -> Table {
@@ -128,12 +160,17 @@ fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVe
         verdict.need.p99_ms.map(|ms| format!("% over {ms} ms\n(1 allowed)")).unwrap_or_default();
     let headings = ["ran,\ns", &late, "p99,\nms", "worst,\nms", "flat out,\nMB/s"];
     // Only ackmark's brokers are also run at full speed.
-    let columns = headings.len() - usize::from(verdict.need.system != System::Ackmark);
+    let columns = headings.len() - usize::from(!survey.record.profile().has_own_brokers);
     let mut table = Table::new(&[""]).words(&[""]).numbers(&headings[..columns]);
     let mut shown = Vec::new();
-    let controls = verdict.control.iter().map(|mode| (Part::Control, mode));
-    let rows = modes.iter().map(|mode| (Part::Need, *mode)).chain(controls);
-    for (part, mode) in rows.filter(|(_, mode)| mode.run.is_some() || mode.p99_ms.is_some()) {
+    let mut rows = Vec::from_iter(modes.iter().map(|mode| (Part::Need, *mode)));
+    if survey.record.profile().has_control {
+        rows.extend(verdict.control.iter().map(|mode| (Part::Control, mode)));
+        rows.extend(verdict.fast.iter().map(|mode| (Part::Fast, mode)));
+    }
+    for (part, mode) in
+        rows.into_iter().filter(|(_, mode)| mode.run.is_some() || mode.p99_ms.is_some())
+    {
         let run = mode.run.as_ref();
         let is_brief = run.is_some() && !verdict.need.is_decided_by(&mode.durability);
         let late = run.and_then(|run| run.late_percent).map(|percent| Entry {
@@ -174,20 +211,50 @@ fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVe
     )
 }
 
-/// What the need amounts to on a drive that replicas share.
-fn drive_load(survey: &Survey, verdict: &Verdict) -> Option<String> {
-    let (copies, bytes_per_s) = (survey.record.copies(), verdict.need.bytes_per_s);
-    let (each, sum) = (number(bytes_per_s / 1e6), drive::megabytes(&survey.record, bytes_per_s));
-    (copies > 1).then(|| format!("{copies} copies of {each} MB/s are {sum} MB/s on one drive"))
+/// The partitions, and what the need amounts to on a drive that replicas share.
+fn load(record: &Record, need: &Need) -> String {
+    let (copies, partitions) =
+        (record.copies(), counted(record.partitions() as usize, "partition"));
+    let (each, sum) = (number(need.bytes_per_s / 1e6), drive::megabytes(record, need.bytes_per_s));
+    match copies > 1 && record.profile().shows_machine {
+        true => format!("{partitions}; {copies} copies of {each} MB/s are {sum} MB/s on one drive"),
+        false => format!("{partitions}; records of {}", show_size(need.record_bytes.into())),
+    }
 }
 
-/// The late records' shares if stalls are the bottleneck, and otherwise its name.
-fn cause(run: &UnbrokenRun, is_existing: bool) -> Option<String> {
-    if is_existing && run.bottleneck == Some(Bottleneck::Stalls(Cause::Unknown)) {
-        return Some("stalls, whose cause a client cannot see".to_owned());
+fn end_to_end(run: &UnbrokenRun) -> String {
+    let of =
+        if run.evidence.consumers == Queue::Level { "" } else { ", of the records that it got" };
+    match run.end_to_end_p99_ms {
+        Some(ms) => format!("end-to-end p99 {} ms{of}", number(ms)),
+        None => "got too few batches for an end-to-end p99".to_owned(),
     }
-    let is_stalls = run.shares.main_cause().map(Bottleneck::Stalls) == run.bottleneck;
-    shares_text(&run.shares).filter(|_| is_stalls).or_else(|| run.bottleneck.map(Bottleneck::words))
+}
+
+fn sustained(run: &UnbrokenRun) -> Option<String> {
+    let limit = run.drive_sustained?;
+    let [megabytes, writes] = [limit.bytes_per_s / 1e6, limit.writes_per_s].map(number);
+    Some(format!("sustained {megabytes} MB/s in {writes} requests a second, by its counters"))
+}
+
+/// The shares of the records over the limit if stalls are the bottleneck, and otherwise its name.
+fn cause(run: &UnbrokenRun, need: &Need) -> Option<String> {
+    let (cause, shares) = (run.bottleneck?, &run.evidence.shares);
+    if cause == Bottleneck::Stalls(Cause::Unknown) && !need.system.profile().shows_machine {
+        let is_named = run.client_view.as_ref().and_then(culprit).is_some();
+        Some(
+            if is_named {
+                "stalls, mostly at one broker"
+            } else {
+                "stalls, whose cause a client cannot see"
+            }
+            .to_owned(),
+        )
+    } else if shares.main_cause().map(Bottleneck::Stalls) == Some(cause) {
+        shares_text(&format!("over {} ms", need.p99_ms?), shares)
+    } else {
+        Some(reasons::cause(cause))
+    }
 }
 
 fn written(run: &UnbrokenRun) -> String {
@@ -195,12 +262,9 @@ fn written(run: &UnbrokenRun) -> String {
     let Some((segment_bytes, rolls)) = run.segment_bytes.zip(run.rolls_per_log) else {
         return format!("{gigabytes} GB over all replicas");
     };
-    let deletions =
-        run.deletions_per_log.map(|count| format!(" and {:.0} deletions", count.floor()));
-    format!(
-        "{gigabytes} GB in segments of {}; {:.0} rolls{} a log",
-        show_size(segment_bytes),
-        rolls.floor(),
-        deletions.unwrap_or_default()
-    )
+    let mut events = counted(rolls as usize, "roll");
+    events.extend(
+        run.deletions_per_log.map(|all| format!(" and {}", counted(all as usize, "deletion"))),
+    );
+    format!("{gigabytes} GB in segments of {}; {events} a log", show_size(segment_bytes))
 }

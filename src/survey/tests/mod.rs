@@ -1,6 +1,7 @@
 mod drive;
 mod releases;
 mod rolls;
+mod simulated;
 mod systems;
 mod tails;
 mod verdict;
@@ -374,6 +375,11 @@ fn screen_of(survey: &Survey) -> String {
     let screen = screen::render(survey, &questions::answer(survey));
     assert!(screen.lines().count() < 25 && screen.lines().all(|line| line.len() <= 80), "{screen}");
     screen
+}
+
+fn assert_golden(name: &str, screen: &str) {
+    let path = format!("{}/fixtures/golden/survey/{name}.txt", env!("CARGO_MANIFEST_DIR"));
+    expect_test::expect_file![path].assert_eq(screen);
 }
 
 /// On the screen or in the details below it.

@@ -66,6 +66,15 @@ fn a_released_verdict_keeps_its_outcomes_and_figures() {
     }
 }
 
+#[test]
+fn verdicts_that_were_stored_without_the_write_backs_counters_keep_their_outcomes() {
+    for (name, count) in [("verdicts", 1), ("kafka-verdicts", 1), ("cluster-verdicts", 0)] {
+        let (then, now) = summaries("e33e8d28", name);
+        assert_same_figures(&then, &now, count);
+        assert_same_outcomes(&then["verdict"], &now["verdict"]);
+    }
+}
+
 fn assert_same_outcomes(then: &Value, now: &Value) {
     for (key, value) in then["need"].as_object().unwrap() {
         assert_eq!(&now["need"][key], value, "{key}");

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::drive::probed;
-use super::screen_of;
 use super::verdict::{assert_is, blame, need, observe, verdict};
+use super::{assert_golden, screen_of};
 use crate::config::workload::{Partitioner, Workload};
 use crate::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
 use crate::results::stalls::Cause;
@@ -28,7 +28,7 @@ fn on(system: System, mode: &str, pause_ms: u64, view: ClientView) -> Survey {
     let mut survey = verdict(mode, pause_ms, 1);
     survey.record.need.as_mut().unwrap().system = system;
     let result = &mut survey.results[0];
-    system.workload_name().clone_into(&mut result.workload.name);
+    system.profile().workload_name.clone_into(&mut result.workload.name);
     result.workload.cluster.insert("segment_bytes".to_owned(), json!(1 << 30));
     let cell = &mut result.cells[0];
     (cell.factors.system, cell.factors.record_bytes, cell.storage) =
@@ -65,7 +65,7 @@ fn kafka_decides_and_the_control_says_whether_the_machine_could() {
     for (kafka_ms, control_ms, outcome, words) in [
         (0, 300, Outcome::Holds, "Kafka carries this load"),
         (300, 0, Outcome::Fails, "The machine could carry this load, but Kafka does not"),
-        (300, 300, Outcome::Fails, "Neither Kafka nor"),
+        (300, 300, Outcome::Fails, "whether the machine could is open"),
     ] {
         let mut survey = on(System::Kafka, "fsync", kafka_ms, ClientView::default());
         let mut control = verdict("fsync", control_ms, 1).results.remove(0);
@@ -83,7 +83,7 @@ fn kafkas_rolls_are_bounded_until_its_logs_have_filled_a_segment() {
             Outcome::Inconclusive,
             "; 0 rolls a log. Rolls not met; may hold writes up to 7168 ms every 315 s",
         ),
-        (1, Outcome::Holds, "1 rolls a log"),
+        (1, Outcome::Holds, "1 roll a log"),
     ] {
         let mut survey = on(System::Kafka, "page-cache", 0, ClientView::default());
         survey.results[0].cells[0].factors.partitions = partitions;
@@ -190,7 +190,10 @@ fn a_verdict_on_ackmarks_brokers_points_to_kafka_and_is_not_compared_with_it_unm
     assert_is(
         &own,
         Outcome::Holds,
-        &["what the machine allows", "ackmark survey d --need 10MB/s --system kafka"],
+        &[
+            "which has no O_DIRECT",
+            "ackmark survey d --need 10MB/s --system kafka --durability page-cache",
+        ],
     );
     let kafka = on(System::Kafka, "fsync", 300, ClientView::default());
     let text = compare(&verdict("fsync", 0, 1), &kafka, 0.05).text();
@@ -211,4 +214,34 @@ fn an_existing_cluster_does_not_fail_for_the_drivers_machine() {
         blame(&mut survey, cause);
         assert_is(&survey, outcome, &[]);
     }
+}
+
+#[test]
+fn consumers_that_fall_behind_for_good_fail_unless_our_own_cpu_held_them_back() {
+    let starved = |view| {
+        let mut survey = on(System::Existing, "page-cache", 0, view);
+        survey.results[0].cells[0].repeats[0].counts.consumed_records /= 20;
+        survey
+    };
+    let throttled = starved(ClientView { throttled_fetches: 9, ..ClientView::default() });
+    assert_is(&throttled, Outcome::Fails, &["the consumers ended 114 s behind", "a fetch quota"]);
+    assert_golden("cluster-fails", &screen_of(&throttled));
+    let mut survey = starved(ClientView::default());
+    assert_is(&survey, Outcome::Fails, &["the consumers ended"]);
+    observe(&mut survey, "driver");
+    assert_is(&survey, Outcome::Inconclusive, &["load generator itself was late"]);
+    assert_golden("cluster-inconclusive", &screen_of(&survey));
+    observe(&mut survey, "consumer");
+    survey.results[0].cells[0].observed.last_mut().unwrap().detail =
+        "TOPIC_AUTHORIZATION_FAILED".to_owned();
+    assert_is(&survey, Outcome::Holds, &["whether consumers keep up"]);
+    assert_golden("cluster-holds", &screen_of(&survey));
+}
+
+#[test]
+fn a_round_trip_beyond_the_limit_is_the_cause() {
+    let mut survey = on(System::Existing, "page-cache", 300, ClientView::default());
+    survey.record.cluster.as_mut().unwrap().round_trip_ms = Some(40.0);
+    assert_is(&survey, Outcome::Fails, &["network round trips"]);
+    assert!(!screen_of(&survey).contains("--need"));
 }

@@ -5,9 +5,10 @@ use serde_json::json;
 use super::drive::probed;
 use super::{assert_says, screen_of, survey};
 use crate::measure::histogram::LatencyHistogram;
+use crate::report::stalls::shares_text;
 use crate::results::measured::latency;
 use crate::results::schema::{Cell, Counts, Interval, Status};
-use crate::results::stalls::{Cause, Pauses, Stall};
+use crate::results::stalls::{Cause, Pauses, Shares, Stall};
 use crate::results::steady::SteadyWindow;
 use crate::survey::budget::WriteCap;
 use crate::survey::drive::Drive;
@@ -225,7 +226,7 @@ fn a_backlog_that_grows_fails_and_a_stall_at_the_end_does_not() {
     };
     assert_is(&behind(|_| 9_700), Outcome::Fails, &["acknowledged 97 %"]);
     assert_is(&behind(|_| 100), Outcome::Fails, &["--need 50/s"]);
-    assert_is(&behind(|_| 1), Outcome::Fails, &["almost nothing was acknowledged"]);
+    assert_is(&behind(|_| 1), Outcome::Fails, &["almost nothing got through"]);
     assert_is(&behind(|_| 9_900), Outcome::Inconclusive, &["1.2 s behind"]);
     assert_is(
         &behind(|at| if at < 116 { 10_000 } else { 0 }),
@@ -240,7 +241,7 @@ fn a_load_that_followers_or_write_back_do_not_keep_up_with_never_holds() {
     survey.record.need = Some(Need { acks: "1".to_owned(), ..need(30.0) });
     assert_is(&survey, Outcome::Holds, &[]);
     survey.results[0].cells[0].repeats[0].counts.consumed_records /= 2;
-    assert_is(&survey, Outcome::Inconclusive, &["not seen to keep up"]);
+    assert_is(&survey, Outcome::Fails, &["the consumers ended 60 s behind"]);
     observe(&mut survey, "followers");
     assert_is(&survey, Outcome::Fails, &["followers fell behind"]);
 
@@ -373,11 +374,38 @@ fn a_verdict_gives_the_shares_and_the_p99_without_pauses_but_counts_all_records(
         unpaused_histogram_v2_deflate_base64: rest.to_base64(),
     });
     let phrases = [
-        "late records: 75 % paused machine, 25 % slow device.",
+        "over 30 ms: 75 % paused machine, 25 % slow device.",
         "paused 4.4 % of the time; p99",
         "ms, 2.0 without pauses.",
     ];
     assert_is(&survey, Outcome::Fails, &phrases);
+    assert_says(&survey, &["bare metal: may not be enough"]);
+
+    rest.record_n_ns(40_000_000, rest.count() / 10);
+    let window = &mut survey.results[0].cells[0].steady_state.get_or_insert_default().windows[0];
+    window.pauses.get_or_insert_default().unpaused_histogram_v2_deflate_base64 = rest.to_base64();
+    assert_says(&survey, &["bare metal: not enough; the p99 stays 40 ms"]);
+}
+
+#[test]
+fn shares_add_up_however_many_causes_there_are() {
+    let causes = [Cause::Device, Cause::MachinePaused, Cause::WriteBack, Cause::CpuContention];
+    let shares = Shares(causes.into_iter().zip([0.265, 0.235, 0.07, 0.05]).collect());
+    assert_eq!(
+        shares_text("over 10 ms", &shares).unwrap(),
+        "over 10 ms: 27 % slow device, 23 % paused machine, 50 % other"
+    );
+}
+
+#[test]
+fn no_stage_of_the_judge_uses_a_later_one() {
+    let stages = ["drive_use", "queues", "wait", "evidence", "outcome", "cause", "advice"];
+    for (at, stage) in stages.iter().enumerate() {
+        let source = std::fs::read_to_string(format!("src/survey/judge/{stage}.rs")).unwrap();
+        for later in stages[at + 1..].iter().chain(&["questions", "screen"]) {
+            assert!(!source.contains(&format!("{later}::")), "{stage} uses {later}");
+        }
+    }
 }
 
 #[test]
@@ -388,7 +416,7 @@ fn a_full_drive_is_named_with_the_sum_of_its_copies() {
     let phrases = [
         "the drive's bandwidth",
         "3 copies of 10 MB/s are 31 MB/s",
-        "a drive for each broker, or --need 4.0MB/s",
+        "a drive for each broker: may not be enough. --need 4.0MB/s: may not be enough.",
     ];
     assert_is(&survey, Outcome::Fails, &phrases);
     assert!(!screen_of(&survey).contains("preset"));

@@ -13,17 +13,42 @@ const SECOND: Duration = Duration::from_secs(1);
 
 type Span = Range<MonotonicTime>;
 
+/// The last one may be shorter.
+fn seconds(span: &Span) -> Vec<Span> {
+    std::iter::successors(Some(span.start), |at| Some(at.plus(SECOND)))
+        .take_while(|at| *at < span.end)
+        .map(|at| at..at.plus(SECOND).min(span.end))
+        .collect()
+}
+
 impl Recording {
+    /// One figure of every device, for each second of `span`.
+    pub(crate) fn series(
+        &self,
+        repeat: usize,
+        span: &Span,
+        metric: &str,
+        of: fn(DeviceUse) -> f64,
+    ) -> Vec<TimeSeries> {
+        let mut all: Vec<TimeSeries> = Vec::new();
+        for (track, volume) in self.volumes() {
+            let Some(name) = &volume.probe.device else { continue };
+            let (samples, source) = (track.samples(), track.host.qualified(name));
+            let device = Device { samples: &samples, name };
+            let values = Vec::from_iter(seconds(span).iter().map(|it| device.total(it).map(of)));
+            if values.iter().all(Option::is_some) && all.iter().all(|it| it.source != source) {
+                all.push(TimeSeries { repeat, metric: metric.to_owned(), source, values });
+            }
+        }
+        all
+    }
+
     pub(crate) fn summary(
         &self,
         repeat: usize,
         measured: &Span,
     ) -> (Vec<DeviceUse>, Vec<TimeSeries>) {
-        let seconds: Vec<Span> =
-            std::iter::successors(Some(measured.start), |at| Some(at.plus(SECOND)))
-                .take_while(|at| *at < measured.end)
-                .map(|at| at..at.plus(SECOND).min(measured.end))
-                .collect();
+        let seconds = seconds(measured);
         let (mut totals, mut timeline) = (Vec::new(), Vec::new());
         let mut add = |metric: &str, source: &str, values: Vec<Option<f64>>| {
             if values.iter().any(Option::is_some) {

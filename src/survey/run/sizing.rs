@@ -1,11 +1,13 @@
 //! Sizes a survey to the machines that its brokers run on.
 
-use super::disks::{ALL_REPLICAS, Disks};
 use super::feasible::is_beyond;
+use super::machine::Machine;
+use super::probes::{ALL_REPLICAS, Probes};
 use super::{Options, SurveyError};
 use crate::config::workload::Load;
 use crate::environment::host_facts::HostFacts;
 use crate::survey::drive::{Device, Drive};
+use crate::survey::need::Need;
 use crate::survey::plan::{Host, Plan, Sizes};
 use crate::survey::settings;
 
@@ -18,15 +20,14 @@ const FIRST_PROBES_MAX: usize = 5;
 /// Probes the machine that a plan is made for.
 pub(super) fn probe(
     options: &Options,
-    disks: &mut Disks,
+    probes: &mut Probes<'_>,
     mut devices: Vec<Device>,
 ) -> Result<(Host, Drive), SurveyError> {
-    let (free_bytes, facts) = (disks.free_bytes(), disks.facts());
+    let (free_bytes, facts) = (probes.machine.free_bytes(), probes.machine.facts());
     let one_of_each = Vec::from_iter(devices.iter().map(|device| device.replicas[0]));
-    let alone = disks.probe_syncs(&one_of_each)?;
+    let alone = probes.syncs(&one_of_each)?;
     devices.iter_mut().zip(&alone).for_each(|(device, per_s)| device.sync_ms = 1e3 / per_s);
-    let together =
-        if one_of_each == ALL_REPLICAS { alone } else { disks.probe_syncs(&ALL_REPLICAS)? };
+    let together = if one_of_each == ALL_REPLICAS { alone } else { probes.syncs(&ALL_REPLICAS)? };
     let mut drive = Drive {
         environment: facts[0].environment.clone(),
         is_memory: facts
@@ -45,7 +46,11 @@ pub(super) fn probe(
         agreeing >= 2 && 2 * agreeing > drive.probes.len()
     };
     while drive.probes.len() < FIRST_PROBES_MAX && (!agree(&drive) || is_beyond(&drive)) {
-        drive.add_probe(disks.written_bytes, &disks.probe()?);
+        drive.add_probe(probes.written_bytes, &probes.unsynced(false)?);
+        let is_short = |need: &Need| need.bytes_per_s > drive.ceiling_bytes_per_s();
+        if drive.probes.len() == 2 && options.need.as_ref().is_some_and(is_short) {
+            drive.deep_bytes_per_s = probes.unsynced(true)?.into_iter().reduce(f64::min);
+        }
     }
     Ok((describe(&facts, free_bytes, &drive, options), drive))
 }
@@ -91,8 +96,8 @@ fn pooled(replicas: &[&HostFacts], of: fn(&HostFacts) -> f64) -> f64 {
 }
 
 /// `plan`, corrected for a driver that does not run on the brokers' machine.
-pub(super) fn beside_driver(mut plan: Plan, sizes: Sizes, disks: &Disks) -> Plan {
-    let Some(hosts) = &disks.hosts else { return plan };
+pub(super) fn beside_driver(mut plan: Plan, sizes: Sizes, machine: &dyn Machine) -> Plan {
+    let Some(hosts) = machine.hosts() else { return plan };
     // Each host pins its nodes without knowing of the others.
     plan.pin &= !hosts.overlap();
     if sizes.driver_threads.is_none() {

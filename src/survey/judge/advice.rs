@@ -1,0 +1,210 @@
+//! What to try next, and whether that is known to be enough.
+
+use super::LATE_SHARE_MAX;
+use super::cause::Bottleneck;
+use super::evidence::Evidence;
+use super::outcome::{Decision, Doubt, Reason};
+use super::queues::Lag;
+use super::wait::Wait;
+use crate::results::stalls::Cause;
+use crate::survey::findings::brokers::culprit;
+use crate::survey::need::{Outcome, RECORDS_PER_S_MIN};
+use crate::survey::plan::two_digits;
+use crate::survey::rolls::Rolls;
+use crate::survey::stored::Record;
+
+/// Advice on a latency leaves this factor as a margin, since queues grow long before a limit is reached.
+/// The value is a convention.
+pub(in crate::survey) const MARGIN: f64 = 2.0;
+/// The same for a rate alone. Derived: verdicts are decided from 25 % below the limit on.
+const RATE_MARGIN: f64 = 1.0 / 0.75;
+/// The highest limit that `--p99` takes.
+const LIMIT_MS_MAX: f64 = 4_000.0;
+/// The multiples of a run's length that are tried in the search for one that would decide.
+const LONGER: [f64; 7] = [1.5, 2.0, 3.0, 5.0, 10.0, 20.0, 40.0];
+
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::survey) enum Change {
+    /// Something that no flag describes.
+    Remedy(String),
+    Fast,
+    /// A lower need, in bytes per second.
+    Need(f64),
+    /// A higher limit, in ms.
+    Limit(f64),
+    /// A deciding run of so many seconds.
+    Run(f64),
+    /// Space for segments of full size.
+    Space,
+}
+
+/// Whether a change makes a failed load hold.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(in crate::survey) enum Effect {
+    /// It follows from the failed run's own figures.
+    Enough,
+    /// A run with the change had this outcome and length in seconds.
+    Tried(Outcome, f64),
+    /// This share of the records would still be over the limit.
+    Leaves(f64),
+    /// Without the machine's pauses, the p99 is still so many ms.
+    LeavesP99(f64),
+    Untested,
+}
+
+/// The runs that tried a failed verdict's advice.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::survey) struct Trials {
+    pub(in crate::survey) fast: Option<Effect>,
+    /// It begins with the need that was tried.
+    pub(in crate::survey) lowered: Option<(f64, Effect)>,
+}
+
+impl Effect {
+    pub(in crate::survey) fn falls_short(self) -> bool {
+        matches!(self, Effect::Tried(Outcome::Fails, _) | Effect::Leaves(_) | Effect::LeavesP99(_))
+    }
+
+    pub(in crate::survey) fn is_enough(self) -> bool {
+        matches!(self, Effect::Enough | Effect::Tried(Outcome::Holds, _))
+    }
+}
+
+/// What would decide a run that was inconclusive.
+pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> Option<Change> {
+    let remedy = |words: &str| Some(Change::Remedy(words.to_owned()));
+    if let Some(doubt) = decision.doubt {
+        return remedy(match doubt {
+            Doubt::Driver => evidence.system.profile().for_late_driver,
+            Doubt::DriversMachine(_) => "repeat from an idle machine with dedicated CPUs",
+            Doubt::Network => "a client closer to the brokers, or on a faster link",
+            Doubt::OtherProcesses => "stop the other processes on this machine, and repeat",
+        });
+    }
+    let rolls = evidence.rolls.as_ref();
+    let for_rolls = rolls.map_or(0.0, Rolls::sufficient_run_s) / evidence.planned_s;
+    let scale = match decision.reason {
+        Reason::KeptUp | Reason::LateShare | Reason::Flaw(_) | Reason::Lag(Lag::OutOfSync) => None?,
+        Reason::Lag(Lag::Unwritten) => return remedy("--set retention_bytes=-1"),
+        Reason::SmallSegments => return Some(Change::Space),
+        Reason::UnmetRolls if rolls.is_some_and(Rolls::is_shrunken) => return Some(Change::Space),
+        Reason::UnmetRolls => for_rolls.max(2.0),
+        Reason::Lag(Lag::Slowdown) => 3.0,
+        Reason::Lag(_) | Reason::FewBatches => 2.0,
+        Reason::FewStalls => {
+            let lateness = evidence.lateness.as_ref()?;
+            let (late, unseen) = (&lateness.late, lateness.unseen_share);
+            let decides = |scale: &f64| {
+                late.at_most(*scale) <= LATE_SHARE_MAX || late.at_least(*scale) > LATE_SHARE_MAX
+            };
+            let scale = LONGER.into_iter().find(decides).unwrap_or(f64::INFINITY);
+            let needs_rolls = late.share() + unseen > LATE_SHARE_MAX && unseen > late.share();
+            if needs_rolls { scale.max(for_rolls) } else { scale }
+        }
+    };
+    Some(Change::Run(scale * evidence.planned_s))
+}
+
+/// What may make a load hold that failed for `cause`.
+pub(in crate::survey) fn to_hold(
+    record: &Record,
+    evidence: &Evidence,
+    cause: Bottleneck,
+    trials: Trials,
+) -> Vec<(Change, Effect)> {
+    let remedy = remedy(record, evidence, cause);
+    let mut advice =
+        Vec::from_iter(remedy.map(|words| (Change::Remedy(words), without(evidence, cause))));
+    if evidence.system.profile().has_own_brokers && !record.is_fast() && cause.is_eased_by_fast() {
+        advice.push((Change::Fast, trials.fast.unwrap_or(Effect::Untested)));
+    }
+    if !cause.ignores_load() {
+        // Only a run can tell the latency of a lighter load.
+        let is_known = evidence.lateness.is_none()
+            && matches!(cause, Bottleneck::Bandwidth | Bottleneck::Backlog(_))
+            && (evidence.producers.has_grown() || evidence.sustained.is_some());
+        let (margin, effect) =
+            if is_known { (RATE_MARGIN, Effect::Enough) } else { (MARGIN, Effect::Untested) };
+        advice.push(
+            match (trials.lowered, lower_need(record, evidence.carried_bytes_per_s / margin)) {
+                (Some((tried, effect)), _) => (Change::Need(tried), effect),
+                (None, change @ Change::Need(_)) => (change, effect),
+                (None, change) => (change, Effect::Untested),
+            },
+        );
+    }
+    let queues = [evidence.producers, evidence.followers, evidence.drive, evidence.consumers];
+    if let Some(p99_ms) = evidence.lateness.as_ref().and_then(|lateness| lateness.p99_ms)
+        && MARGIN * p99_ms <= LIMIT_MS_MAX
+        && !evidence.fills_drive
+        && queues.iter().all(|queue| queue.lag().is_none())
+        && !advice.iter().any(|(_, effect)| effect.is_enough())
+    {
+        advice.push((Change::Limit(MARGIN * p99_ms), Effect::Untested));
+    }
+    advice
+}
+
+/// A need of at most `bytes_per_s`, if `--need` takes one so low.
+pub(in crate::survey) fn lower_need(record: &Record, bytes_per_s: f64) -> Change {
+    let record_bytes = f64::from(record.record_bytes());
+    if bytes_per_s < RECORDS_PER_S_MIN * record_bytes {
+        Change::Remedy("a look at the brokers' logs, since almost nothing got through".to_owned())
+    } else {
+        let unit = if bytes_per_s < 1e5 { record_bytes } else { 1e3 };
+        Change::Need(unit * f64::from(two_digits(bytes_per_s / unit)))
+    }
+}
+
+pub(in crate::survey) fn more_bandwidth(record: &Record) -> &'static str {
+    if record.copies() > 1 { "a drive for each broker" } else { "a faster drive" }
+}
+
+fn remedy(record: &Record, evidence: &Evidence, cause: Bottleneck) -> Option<String> {
+    let profile = evidence.system.profile();
+    let is_quota = matches!(cause, Bottleneck::ProduceQuota | Bottleneck::FetchQuota);
+    if !profile.shows_machine
+        && !is_quota
+        && let Some(culprit) = culprit(&evidence.view)
+    {
+        return Some(culprit.advice());
+    }
+    let words = match cause {
+        Bottleneck::Bandwidth => more_bandwidth(record),
+        Bottleneck::Requests => "more IOPS or fewer --partitions",
+        Bottleneck::ProduceQuota | Bottleneck::FetchQuota => "a higher quota for this client",
+        Bottleneck::Consumers => "more --partitions and --driver-threads",
+        Bottleneck::Failover => {
+            "read the former leader's log, and repeat once the cluster is stable"
+        }
+        Bottleneck::Backlog(wait) | Bottleneck::UsualLatency(wait) => {
+            wait.and_then(Wait::remedy)?
+        }
+        Bottleneck::Network | Bottleneck::Stalls(Cause::Unknown) => return None,
+        // The advice for these causes names settings that only ackmark's brokers have.
+        Bottleneck::Stalls(Cause::BrokerBusy | Cause::FileSystem) if !profile.has_own_brokers => {
+            return None;
+        }
+        Bottleneck::Stalls(cause) => cause.advice(),
+    };
+    Some(words.to_owned())
+}
+
+/// What removing `cause` would leave of the records over the limit.
+fn without(evidence: &Evidence, cause: Bottleneck) -> Effect {
+    let (Bottleneck::Stalls(stalls), Some(lateness)) = (cause, &evidence.lateness) else {
+        return Effect::Untested;
+    };
+    let unpaused_ms = evidence.pauses.and_then(|cost| cost.p99_ns).map(|[_, ns]| ns as f64 / 1e6);
+    let own = evidence.shares.0.iter().find(|(other, _)| *other == stalls);
+    let left = lateness.late.share() * (1.0 - own.map_or(0.0, |(_, share)| *share));
+    match unpaused_ms {
+        Some(ms) if stalls == Cause::MachinePaused && ms > lateness.limit_ms => {
+            Effect::LeavesP99(ms)
+        }
+        _ if left > LATE_SHARE_MAX => Effect::Leaves(left),
+        // The remedy for any other cause only lessens it.
+        _ if cause.ignores_load() && MARGIN * left <= LATE_SHARE_MAX => Effect::Enough,
+        _ => Effect::Untested,
+    }
+}

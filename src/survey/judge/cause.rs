@@ -1,0 +1,89 @@
+//! Why the needed load fell short, or had records over its limit.
+
+use super::evidence::Evidence;
+use super::outcome::{Decision, Doubt, Reason};
+use super::queues::Lag;
+use super::wait::Wait;
+use crate::results::stalls::Cause;
+use crate::survey::need::Outcome;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum Bottleneck {
+    /// The replicas need all that their drive writes, or more.
+    Bandwidth,
+    /// The drive completes no more requests, although they are small.
+    Requests,
+    ProduceQuota,
+    FetchQuota,
+    Consumers,
+    /// The load fell behind while its requests were mostly on their way to the brokers.
+    Network,
+    /// An existing cluster fell behind in a run in which partitions changed their leader.
+    Failover,
+    /// The cluster fell behind although the drive has bandwidth left.
+    Backlog(Option<Wait>),
+    /// Most records over the limit were in stalls of this cause.
+    Stalls(Cause),
+    /// Most of them were in no stall.
+    UsualLatency(Option<Wait>),
+}
+
+impl Bottleneck {
+    /// `None` if the run neither fell behind nor had a record over its limit.
+    pub(in crate::survey) fn of(evidence: &Evidence, decision: &Decision) -> Option<Bottleneck> {
+        let Evidence { view, wait, .. } = evidence;
+        let of_latency = |stalls: Option<Cause>| {
+            stalls.map_or(Bottleneck::UsualLatency(*wait), Bottleneck::Stalls)
+        };
+        if decision.outcome != Outcome::Fails && decision.doubt.is_none() {
+            let is_late = evidence.lateness.as_ref()?.late.share() > 0.0;
+            return is_late.then(|| of_latency(evidence.shares.main_cause()));
+        }
+        let stalls = decision.reason.stalls(evidence);
+        let is_out_of_requests = evidence.sustained.is_some_and(|limit| limit.is_of_requests())
+            && matches!(stalls, None | Some(Cause::Device | Cause::Unknown))
+            && !matches!(wait, Some(Wait::Distance | Wait::Linger));
+        // A cluster that the survey started loses a leader only to the load, which is then the cause.
+        let has_failed_over =
+            !evidence.system.profile().shows_machine && !view.leader_changes.is_empty();
+        Some(match decision.reason {
+            Reason::Lag(Lag::Consumers(_)) if view.throttled_fetches > 0 => Bottleneck::FetchQuota,
+            _ if view.throttled_responses > 0 => Bottleneck::ProduceQuota,
+            Reason::Lag(_) if has_failed_over => Bottleneck::Failover,
+            _ if decision.doubt == Some(Doubt::Network) => Bottleneck::Network,
+            _ if evidence.fills_drive => Bottleneck::Bandwidth,
+            Reason::Lag(Lag::Consumers(_)) => Bottleneck::Consumers,
+            _ if is_out_of_requests => Bottleneck::Requests,
+            _ if evidence.drive.has_grown() => Bottleneck::Bandwidth,
+            // Behind a full window every send is late, whatever holds the brokers up.
+            Reason::Lag(_) if stalls.is_none() => {
+                Bottleneck::Backlog(wait.filter(|wait| *wait != Wait::LateSends))
+            }
+            _ => of_latency(stalls),
+        })
+    }
+
+    /// Whether the preset `fast` acts on it. It saves syncs, fetch cycles, allocation and bursts
+    /// of write-back, but writes no less and cannot help a drive or machine that stops.
+    pub(in crate::survey) fn is_eased_by_fast(self) -> bool {
+        use Cause::{Discard, FileSystem, RollFlush, SegmentWait, WriteBack};
+        match self {
+            Bottleneck::Backlog(wait) | Bottleneck::UsualLatency(wait) => {
+                wait != Some(Wait::Linger)
+            }
+            Bottleneck::Stalls(RollFlush | SegmentWait | Discard | WriteBack | FileSystem) => true,
+            _ => false,
+        }
+    }
+
+    /// Whether a lighter load would meet it just the same.
+    pub(super) fn ignores_load(self) -> bool {
+        use Cause::{BrokerStopped, FileSystemFrozen, MachinePaused};
+        matches!(
+            self,
+            Bottleneck::Failover
+                | Bottleneck::UsualLatency(Some(Wait::Distance | Wait::Linger))
+                | Bottleneck::Stalls(BrokerStopped | FileSystemFrozen | MachinePaused)
+        )
+    }
+}

@@ -1,0 +1,225 @@
+//! What a run showed, as plain values. No later stage reads the stored result.
+
+use std::time::Duration;
+
+use super::drive_use::Sustained;
+use super::queues::{Lag, Queue, Run};
+use super::wait::{Wait, windows_were_full};
+use super::{BACKLOG_S_MIN, LATE_SHARE_MAX};
+use crate::results::client_view::ClientView;
+use crate::results::schema::Status;
+use crate::results::stalls::{Cause, PauseCost, Shares};
+use crate::survey::budget::VERDICT_S_MIN;
+use crate::survey::need::Need;
+use crate::survey::rolls::{Rolls, has_journal, is_zero_filled};
+use crate::survey::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES, Slice};
+use crate::survey::stored::Survey;
+use crate::survey::system::System;
+use crate::survey::tail::{Late, Tail, records_by_second};
+use crate::types::DurabilityMode::PageCache;
+
+/// A drive is full from this share of its speed on. Derived: that speed is known within 10 %.
+const FULL_SHARE: f64 = 0.9;
+/// Derived: an `acks=all` record wakes the leader twice, a follower twice and the driver once.
+const WAKE_UPS_PER_WRITE: f64 = 5.0;
+
+#[derive(Clone, Debug, Default)]
+pub(in crate::survey) struct Evidence {
+    pub(super) system: System,
+    pub(super) planned_s: f64,
+    pub(in crate::survey) flaw: Option<Flaw>,
+    pub(in crate::survey) producers: Queue,
+    pub(in crate::survey) followers: Queue,
+    pub(in crate::survey) drive: Queue,
+    pub(in crate::survey) consumers: Queue,
+    /// `None` without a limit.
+    pub(in crate::survey) lateness: Option<Lateness>,
+    /// The load that every part of the system was seen to pass on at the end of the run.
+    pub(super) carried_bytes_per_s: f64,
+    /// Set if a drive was seen at its limit.
+    pub(in crate::survey) sustained: Option<Sustained>,
+    /// Whether the replicas need all the bytes that their drive writes.
+    pub(super) fills_drive: bool,
+    /// `None` on an existing cluster, whose drives and segments are not known.
+    pub(in crate::survey) rolls: Option<Rolls>,
+    /// The causes of the records over the limit; empty if most were in no stall.
+    pub(in crate::survey) shares: Shares,
+    /// The cause of the stalls that were long enough to drop a follower.
+    pub(super) long_stalls: Option<Cause>,
+    pub(in crate::survey) pauses: Option<PauseCost>,
+    /// What the records around the p99 mostly waited for.
+    pub(in crate::survey) wait: Option<Wait>,
+    /// Empty for ackmark's brokers.
+    pub(super) view: ClientView,
+    pub(super) outside: Outside,
+}
+
+/// Why a run is not the one that was asked for.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::survey) enum Flaw {
+    EndedEarly(String),
+    /// It lasted only so many seconds.
+    Brief(f64),
+    /// The cluster refused the topic settings of this mode.
+    NotInMode(String),
+}
+
+/// The records over the limit.
+#[derive(Clone, Debug)]
+pub(in crate::survey) struct Lateness {
+    pub(in crate::survey) limit_ms: f64,
+    pub(in crate::survey) late: Late,
+    /// `None` with too few batches.
+    pub(super) p99_ms: Option<f64>,
+    /// What the rolls that the run did not meet may add to the late share.
+    pub(in crate::survey) unseen_share: f64,
+}
+
+/// What besides the cluster may have held the load up.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Outside {
+    /// Even the fastest record was late, and not for a backlog in the driver.
+    pub(super) is_always_late: bool,
+    pub(super) is_driver_the_limit: bool,
+    /// Requests spent most of their time on the way to an existing cluster.
+    pub(super) is_in_transit: bool,
+    pub(super) is_on_hosts: bool,
+    pub(super) others_used_cpu: bool,
+    pub(super) others_wrote: bool,
+    /// The wait for the disk was too long for late wake-ups to explain.
+    pub(super) is_disk_bound: bool,
+}
+
+impl Lateness {
+    fn of(need: &Need, tail: &Tail<'_>, rolls: Option<&Rolls>) -> Option<Lateness> {
+        let (limit_ms, quantile) = (need.p99_ms?, 1.0 - LATE_SHARE_MAX);
+        let records = &tail.records;
+        Some(Lateness {
+            limit_ms,
+            late: tail.late(limit_ms),
+            p99_ms: if records.supports(quantile) { records.quantile_ms(quantile) } else { None },
+            unseen_share: rolls.map_or(0.0, |rolls| rolls.unseen_late_share(limit_ms)),
+        })
+    }
+}
+
+impl Evidence {
+    pub(in crate::survey) fn of(survey: &Survey, run: Run<'_>, tail: &Tail<'_>) -> Evidence {
+        let Run { need, record, result, cell, repeat, planned_s } = run;
+        let rolls = Rolls::of(record, result, cell);
+        let wait = match cell.client_view() {
+            Some(_) => Wait::seen_by_client(record, need, cell),
+            None => Wait::of(survey, &Slice::of_repeat(cell, repeat)),
+        };
+        let producers = run.producers();
+        let sustained = run.write_back().map(|write_back| write_back.sustained);
+        let sustained = sustained.or_else(|| {
+            Sustained::under_load(cell, record.drive.sync_ms()?, producers.has_grown())
+        });
+        // Padding does not count, because it shrinks as commit groups grow.
+        let writes_per_byte = 1 + u8::from(has_journal(cell)) + u8::from(is_zero_filled(cell));
+        let counted = sustained.and_then(Sustained::bandwidth);
+        let speed = counted.or(record.lasting_disk_speed()).unwrap_or(f64::INFINITY);
+        let drive_bytes_per_s = speed / f64::from(writes_per_byte);
+        let limit = need.p99_ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+        Evidence {
+            system: need.system,
+            planned_s,
+            flaw: flaw(run),
+            producers,
+            followers: run.followers(),
+            drive: run.drive(),
+            consumers: run.consumers(),
+            lateness: Lateness::of(need, tail, rolls.as_ref()),
+            carried_bytes_per_s: delivered_bytes_per_s(run).min(drive_bytes_per_s),
+            sustained,
+            fills_drive: need.bytes_per_s >= FULL_SHARE * drive_bytes_per_s,
+            rolls,
+            shares: limit.and_then(|limit| cell.shares_of_late(limit)).unwrap_or_default(),
+            long_stalls: cell.cause_of_late(Duration::from_secs_f64(BACKLOG_S_MIN)),
+            pauses: cell.pause_cost(),
+            wait,
+            view: cell.client_view().cloned().unwrap_or_default(),
+            outside: Outside {
+                is_always_late: is_always_late(run),
+                is_driver_the_limit: cell.differs_in("driver"),
+                is_in_transit: is_mostly_in_transit(run),
+                is_on_hosts: survey.is_on_hosts(),
+                others_used_cpu: OTHER_CPU.level(&repeat.contamination) > 1.0,
+                others_wrote: OTHER_WRITES.level(&repeat.contamination) > 1.0,
+                is_disk_bound: wait == Some(Wait::Disk) && exceeds_wake_ups(run, tail),
+            },
+        }
+    }
+
+    /// `tail` has the records that were due while a replica was copied. The outage before that leaves a
+    /// backlog, so only the records that were never acknowledged show a lasting one.
+    pub(in crate::survey) fn of_rebuild(
+        run: Run<'_>,
+        tail: &Tail<'_>,
+        has_ended: bool,
+    ) -> Evidence {
+        let counts = &run.cell.counts;
+        let missing = counts.unanswered_records + counts.unsent_records;
+        let lag = Lag::Acknowledged(1.0 - missing as f64 / counts.due_records as f64);
+        Evidence {
+            producers: if missing > 0 { Queue::Grew(lag) } else { Queue::Level },
+            followers: if has_ended { Queue::Level } else { Queue::Unclear(Lag::OutOfSync) },
+            lateness: Lateness::of(run.need, tail, None),
+            ..Evidence::default()
+        }
+    }
+}
+
+fn flaw(Run { need, cell, repeat, planned_s, .. }: Run<'_>) -> Option<Flaw> {
+    let mode = &cell.factors.durability;
+    if repeat.status != Status::Complete {
+        Some(Flaw::EndedEarly(repeat.status_reason.clone().unwrap_or("no reason given".into())))
+    } else if mode != PageCache.name() && cell.differs_in("durability") {
+        Some(Flaw::NotInMode(mode.clone()))
+    } else {
+        (!need.is_decided_by(mode) || planned_s < VERDICT_S_MIN).then_some(Flaw::Brief(planned_s))
+    }
+}
+
+/// A burst flatters the mean of a run, so its end counts too.
+fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
+    let seconds = Vec::from_iter(records_by_second(run.repeat));
+    let last = &seconds[seconds.len() * 9 / 10..];
+    let mut per_s = run.repeat.achieved_per_s;
+    if run.producers().has_grown() && !last.contains(&0.0) {
+        per_s = per_s.min(last.iter().sum::<f64>() / last.len() as f64);
+    }
+    // The last period includes the drain.
+    if let (true, [.., period, _] | [period]) = (run.consumers().has_grown(), &run.cell.periods[..])
+    {
+        per_s = per_s.min(period.consumed.count as f64 / period.length_s);
+    }
+    per_s * f64::from(run.need.record_bytes)
+}
+
+fn is_always_late(Run { need, cell, repeat, .. }: Run<'_>) -> bool {
+    let from_send = cell.latency.acknowledged_service.min_ns;
+    let fastest_ns = if cell.differs_in("driver") { from_send } else { repeat.acknowledged.min_ns };
+    fastest_ns.is_some_and(|ns| !need.allows(ns as f64 / 1e6))
+}
+
+/// By Little's law, the bytes in transit over their rate are the time that a request takes to reach its
+/// broker.
+fn is_mostly_in_transit(Run { need, cell, repeat, .. }: Run<'_>) -> bool {
+    let bytes = cell.client_view().and_then(|view| view.transit_bytes);
+    let bytes_per_s = repeat.achieved_per_s * f64::from(need.record_bytes);
+    let both = bytes.zip(cell.latency.acknowledged_service.mean_ns);
+    !need.system.profile().shows_machine
+        && windows_were_full(cell)
+        && both.is_some_and(|(bytes, request_ns)| bytes / bytes_per_s >= request_ns / 1e9 / 2.0)
+}
+
+/// Two controls rule late wake-ups out: a drive whose syncs alone exceed the limit, and a timer that was
+/// never late enough.
+fn exceeds_wake_ups(Run { need, record, repeat, .. }: Run<'_>, tail: &Tail<'_>) -> bool {
+    let delay_ms = WAKE_UPS_PER_WRITE * LATE_TIMER.amount(&repeat.contamination) / 1e3;
+    // A record waits for the sync in progress, and then for its own.
+    record.drive.sync_ms().is_some_and(|ms| !need.allows(2.0 * ms))
+        || need.p99_ms.is_some_and(|ms| tail.records.share_above(ms + delay_ms) > LATE_SHARE_MAX)
+}

@@ -1,0 +1,21 @@
+//! Judges a run of the needed load, in one direction.
+//!
+//! [`evidence`] reads what the run showed, [`outcome`] decides from that, [`cause`] explains the
+//! outcome, and [`advice`] acts on the cause. Each is a pure function of those before it, and imports
+//! none that comes after it.
+
+pub(super) mod advice;
+pub(super) mod cause;
+pub(super) mod drive_use;
+pub(super) mod evidence;
+pub(super) mod outcome;
+pub(super) mod queues;
+pub(super) mod wait;
+
+/// Derived: a p99 is within its limit if at most this share of the records exceeds it.
+pub(super) const LATE_SHARE_MAX: f64 = 0.01;
+/// A smaller backlog, in seconds of load, may be a passing stall. Fitted on a virtual disk.
+pub(super) const BACKLOG_S_MIN: f64 = 0.5;
+/// With fewer device bytes per byte appended, retention deleted records before they were written.
+/// The value is a convention.
+pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;

@@ -1,0 +1,146 @@
+//! The one rule by which a load holds: no queue that can be seen grew, and the p99 is within its limit.
+
+use super::LATE_SHARE_MAX;
+use super::evidence::{Evidence, Flaw, Lateness};
+use super::queues::{Lag, Queue};
+use super::wait::Wait;
+use crate::results::stalls::Cause;
+use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
+
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::survey) struct Decision {
+    pub(in crate::survey) outcome: Outcome,
+    pub(in crate::survey) reason: Reason,
+    /// Set if the load fell short, but perhaps not by the cluster's fault.
+    pub(in crate::survey) doubt: Option<Doubt>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::survey) enum Reason {
+    KeptUp,
+    Flaw(Flaw),
+    Lag(Lag),
+    /// The share of the records over the limit decides.
+    LateShare,
+    FewBatches,
+    FewStalls,
+    UnmetRolls,
+    SmallSegments,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(in crate::survey) enum Doubt {
+    Driver,
+    DriversMachine(Cause),
+    Network,
+    OtherProcesses,
+}
+
+impl Decision {
+    pub(in crate::survey) fn of(evidence: &Evidence) -> Decision {
+        let flaw = evidence.flaw.clone().map(|flaw| (Inconclusive, Reason::Flaw(flaw)));
+        if let Some((outcome, reason @ Reason::Flaw(Flaw::EndedEarly(_)))) = flaw {
+            return Decision { outcome, reason, doubt: None };
+        }
+        // A quota allows a burst at first, so a longer run would only fall further behind.
+        let of_queue = |queue, throttled: u64| match queue {
+            Queue::Level | Queue::Unseen => None,
+            Queue::Unclear(lag) if throttled == 0 => Some((Inconclusive, Reason::Lag(lag))),
+            Queue::Unclear(lag) | Queue::Grew(lag) => Some((Fails, Reason::Lag(lag))),
+        };
+        // Among equal outcomes the last counts, since it explains those before it.
+        let checks = [
+            evidence.lateness.as_ref().map(|lateness| of_lateness(evidence, lateness)),
+            flaw,
+            of_queue(evidence.consumers, evidence.view.throttled_fetches),
+            of_queue(evidence.drive, 0),
+            of_queue(evidence.followers, 0),
+            of_queue(evidence.producers, evidence.view.throttled_responses),
+        ];
+        let worst = checks.into_iter().flatten().max_by_key(|(outcome, _)| *outcome);
+        let (outcome, reason) = worst.unwrap_or((Holds, Reason::KeptUp));
+        let doubt = if outcome == Fails { doubt(evidence, &reason) } else { None };
+        Decision { outcome: if doubt.is_some() { Inconclusive } else { outcome }, reason, doubt }
+    }
+}
+
+impl Reason {
+    /// The cause of the stalls behind it. One long pause also drops a follower, with no growing backlog.
+    pub(super) fn stalls(&self, evidence: &Evidence) -> Option<Cause> {
+        match self {
+            Reason::Lag(Lag::LeftIsr) => evidence.long_stalls,
+            Reason::Lag(_) => None,
+            _ => evidence.shares.main_cause(),
+        }
+    }
+}
+
+fn of_lateness(evidence: &Evidence, lateness: &Lateness) -> (Outcome, Reason) {
+    let late = &lateness.late;
+    if late.at_least(1.0) > LATE_SHARE_MAX {
+        let scale = evidence.rolls.as_ref().map_or(1.0, |rolls| rolls.scale);
+        let comes_with_rolls = matches!(
+            evidence.shares.main_cause(),
+            Some(Cause::RollFlush | Cause::SegmentWait | Cause::Discard)
+        );
+        match comes_with_rolls && scale * late.share() <= LATE_SHARE_MAX {
+            true => (Inconclusive, Reason::SmallSegments),
+            false => (Fails, Reason::LateShare),
+        }
+    } else if lateness.p99_ms.is_none() {
+        (Inconclusive, Reason::FewBatches)
+    } else if late.at_most(1.0) > LATE_SHARE_MAX {
+        (Inconclusive, Reason::FewStalls)
+    } else if late.at_most(1.0) + lateness.unseen_share > LATE_SHARE_MAX {
+        (Inconclusive, Reason::UnmetRolls)
+    } else {
+        (Holds, Reason::LateShare)
+    }
+}
+
+/// Why a load that fell short for `reason` may not have been the cluster's failure.
+fn doubt(evidence: &Evidence, reason: &Reason) -> Option<Doubt> {
+    let Evidence { outside, view, wait, .. } = evidence;
+    let (stalls, is_behind) = (reason.stalls(evidence), matches!(reason, Reason::Lag(_)));
+    let is_of_consumers = matches!(reason, Reason::Lag(Lag::Consumers(_)));
+    if view.throttled_responses > 0 || (is_of_consumers && view.throttled_fetches > 0) {
+        return None;
+    }
+    if is_behind && outside.is_in_transit && view.leader_changes.is_empty() {
+        return Some(Doubt::Network);
+    }
+    if outside.is_always_late {
+        return None;
+    }
+    if evidence.fills_drive {
+        return outside.others_wrote.then_some(Doubt::OtherProcesses);
+    }
+    // Behind a full window the driver is late because the brokers are.
+    let was_free = *wait != Some(Wait::Window);
+    let has_stalled = evidence.shares.main_cause() == Some(Cause::Driver);
+    if outside.is_driver_the_limit || (was_free && has_stalled) {
+        return Some(Doubt::Driver);
+    }
+    // Only the driver's machine is watched then, so a stall with a known cause began there.
+    if !evidence.system.profile().shows_machine {
+        return stalls
+            .filter(|cause| was_free && *cause != Cause::Unknown)
+            .map(Doubt::DriversMachine);
+    }
+    // Other processes excuse only the waits that they can have caused.
+    let is_excused = match stalls {
+        Some(cause @ (Cause::MachinePaused | Cause::Memory)) => {
+            return outside.is_on_hosts.then_some(Doubt::DriversMachine(cause));
+        }
+        Some(Cause::OtherWriter) => true,
+        Some(Cause::BrokerStopped | Cause::FileSystemFrozen) => false,
+        Some(Cause::CpuContention | Cause::CpuQuota | Cause::BrokerBusy) => outside.others_used_cpu,
+        None if is_behind => outside.others_used_cpu || outside.others_wrote,
+        None if matches!(wait, Some(Wait::Distance | Wait::Linger)) => false,
+        None | Some(Cause::Unknown) => {
+            outside.others_wrote || (outside.others_used_cpu && !outside.is_disk_bound)
+        }
+        Some(_) => outside.others_wrote,
+    };
+    is_excused.then_some(Doubt::OtherProcesses)
+}

@@ -1,0 +1,108 @@
+//! What the records around the p99 mostly waited for.
+
+use crate::measure::stage::Stage;
+use crate::results::schema::Cell;
+use crate::survey::need::Need;
+use crate::survey::settings;
+use crate::survey::slices::Slice;
+use crate::survey::stored::{Record, Survey};
+use crate::types::DurabilityMode;
+
+/// Derived: an `acks=all` record crosses to the leader and back, waits for the followers' fetches
+/// in flight, and is fetched and acknowledged.
+const ROUND_TRIPS_PER_WRITE: f64 = 3.0;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum Wait {
+    Disk,
+    Distance,
+    /// Transfers between hosts took longer than their round trip explains.
+    Transfer,
+    Cpu,
+    EventLoop,
+    Linger,
+    LateSends,
+    /// The producers had as many requests in flight as they may.
+    Window,
+}
+
+impl Wait {
+    /// Names the wait of the records around the p99 of `slice`.
+    pub(in crate::survey) fn of(survey: &Survey, slice: &Slice) -> Option<Wait> {
+        let name = slice.slowest_stage.as_deref()?;
+        let stage = Stage::ALL.into_iter().find(|stage| stage.name() == name)?;
+        let latency = &slice.latency;
+        let p99_ns = latency.percentiles_ns.get("p99").copied().or(latency.max_ns)?;
+        let is_distant =
+            ROUND_TRIPS_PER_WRITE * round_trip_ns(survey) as f64 >= p99_ns as f64 / 2.0;
+        let is_synced = slice.durability != DurabilityMode::PageCache.name();
+        Some(match stage {
+            Stage::LeaderSync | Stage::FollowerSync => Wait::Disk,
+            Stage::Linger => Wait::Linger,
+            Stage::EventLoopStall => Wait::EventLoop,
+            Stage::Validate | Stage::Append | Stage::FollowerAppend => Wait::Cpu,
+            _ if is_distant => Wait::Distance,
+            Stage::ScheduleLag => Wait::LateSends,
+            // These wait for an earlier sync, or for that of another replica or partition.
+            Stage::FetchWait | Stage::HighWatermarkWait | Stage::Response if is_synced => {
+                Wait::Disk
+            }
+            _ if survey.is_on_hosts() => Wait::Transfer,
+            _ => Wait::Cpu,
+        })
+    }
+
+    /// What a client alone can tell of the waits in `cell`.
+    pub(super) fn seen_by_client(record: &Record, need: &Need, cell: &Cell) -> Option<Wait> {
+        let sent_ns = cell.latency.acknowledged_service.percentiles_ns.get("p99");
+        let round_trip_ms = record.cluster.as_ref().and_then(|cluster| cluster.round_trip_ms);
+        if round_trip_ms.is_some_and(|ms| !need.allows(ms)) {
+            return Some(Wait::Distance);
+        }
+        if windows_were_full(cell) {
+            return Some(Wait::Window);
+        }
+        // From their send on the records were within the limit, so the time before it made them late.
+        (need.allows(*sent_ns? as f64 / 1e6)
+            && !need.allows(*sent_ns? as f64 / 1e6 + 1e3 * need.linger().as_secs_f64()))
+        .then_some(Wait::Linger)
+    }
+
+    pub(in crate::survey) fn words(self) -> &'static str {
+        match self {
+            Wait::Disk => "disk latency",
+            Wait::Distance => "network round trips",
+            Wait::Transfer => "the network, or waits for a CPU",
+            Wait::Cpu => "waits for a CPU",
+            Wait::EventLoop => "a busy or blocked broker",
+            Wait::Linger => "linger",
+            Wait::LateSends => "late sends",
+            Wait::Window => "full producer windows (slow responses)",
+        }
+    }
+
+    pub(super) fn remedy(self) -> Option<&'static str> {
+        match self {
+            Wait::Disk => Some("a drive with faster syncs"),
+            Wait::Distance => Some("less distance between the nodes"),
+            Wait::Transfer => Some("a faster network"),
+            Wait::Cpu => Some("more CPUs"),
+            Wait::Linger => Some("a shorter linger"),
+            Wait::Window => Some("a larger --batch-size"),
+            Wait::EventLoop | Wait::LateSends => None,
+        }
+    }
+}
+
+/// The longest round trip that was emulated, or measured between hosts.
+fn round_trip_ns(survey: &Survey) -> u64 {
+    let emulated = settings::duration(&survey.record.settings, "zone_rtt").unwrap_or_default();
+    let cells = survey.results.iter().flat_map(|result| &result.cells);
+    let links = crate::results::clocks::merged(cells.flat_map(|cell| &cell.links));
+    links.iter().map(|link| link.round_trip_ns).fold(emulated.as_nanos() as u64, u64::max)
+}
+
+/// Whether responses paced the sends of a load that had a schedule.
+pub(super) fn windows_were_full(cell: &Cell) -> bool {
+    cell.differs_in("mode")
+}

@@ -1,0 +1,252 @@
+//! This machine, or the hosts that it reaches over ssh.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::machine::{Machine, Result, Work};
+use super::probes::ALL_REPLICAS;
+use super::{Request, SurveyError};
+use crate::config::workload::Workload;
+use crate::environment::bare::writer::BareLoad;
+use crate::environment::cpu::topology::{Confinement, Topology};
+use crate::environment::host_facts::{HostFacts, Space, kernel_id};
+use crate::environment::owned_folder::Leftover;
+use crate::environment::probes::sequential::{Sequential, Written};
+use crate::environment::samplers::monitor::Directory;
+use crate::environment::scratch::Scratch;
+use crate::environment::{UringUnavailable, uring_available};
+use crate::environment::{direct_io, drop_cached, owned_folder, write_back};
+use crate::measure::threads;
+use crate::results::measured::latency;
+use crate::scenario::interference::Interference;
+use crate::scenario::remote::SharedHosts;
+use crate::scenario::run::RunError;
+use crate::scenario::session::{Method, Repeats, Session};
+use crate::scenario::subject::{LaunchOptions, UnfitError};
+use crate::survey::drive::Device;
+use crate::survey::plan::REPLICAS;
+use crate::survey::slices::Slice;
+use crate::types::DurabilityMode;
+
+const WATCH_INTERVAL: Duration = Duration::from_millis(20);
+
+pub(super) struct RealMachine {
+    /// The folders on this machine, which are not measured if there are hosts.
+    paths: Vec<PathBuf>,
+    /// Removes the paths when it is dropped.
+    scratch: Vec<Scratch>,
+    hosts: Option<SharedHosts>,
+    no_direct: Option<String>,
+    launch: LaunchOptions,
+    started: Instant,
+}
+
+impl RealMachine {
+    pub(super) fn prepare(request: &Request) -> Result<RealMachine> {
+        let Request { directories, executable, options, .. } = request;
+        let unopened = RealMachine::unopened(request);
+        let scratch = directories.iter().map(|path| Ok(Scratch::create(path)?));
+        let scratch: Vec<Scratch> = scratch.collect::<Result<_>>()?;
+        let hosts = options.hosts.as_ref();
+        let hosts =
+            hosts.map(|file| SharedHosts::open(file, executable, REPLICAS as usize)).transpose()?;
+        let no_direct = match &hosts {
+            Some(hosts) => hosts.no_direct()?,
+            None => directories.iter().find_map(|path| Some(direct_io(path).err()?.to_string())),
+        };
+        let paths = scratch.iter().map(|scratch| scratch.path().to_owned()).collect();
+        Ok(RealMachine { paths, scratch, hosts, no_direct, ..unopened })
+    }
+
+    /// Tells the devices and the free space of the directories without creating anything there.
+    pub(super) fn unopened(request: &Request) -> RealMachine {
+        let launch = LaunchOptions {
+            data_dir: request.directories[0].clone(),
+            executable: request.executable.clone(),
+            floors: false,
+            metrics: None,
+            kafka: request.options.kafka.clone(),
+            hosts: None,
+        };
+        let (paths, started) = (request.directories.clone(), Instant::now());
+        RealMachine { paths, scratch: Vec::new(), hosts: None, no_direct: None, launch, started }
+    }
+
+    /// Brokers take the directories in turn.
+    fn of_replicas(&self) -> impl Iterator<Item = &Path> {
+        self.paths.iter().map(PathBuf::as_path).cycle().take(REPLICAS as usize)
+    }
+
+    /// What [`Machine::free_bytes`] is on this machine once the files of killed runs are removed.
+    pub(super) fn free_bytes_without_leftovers(&self) -> u64 {
+        let of_directory = |path: &Path| {
+            let left: u64 = Leftover::all_in(path).iter().map(Leftover::bytes).sum();
+            Some(Space::of(path)?.free_bytes.saturating_add(left))
+        };
+        self.of_replicas().filter_map(of_directory).min().unwrap_or(u64::MAX)
+    }
+
+    /// Frees the memory that writing in `mode` took.
+    fn drop_cached(&self, mode: DurabilityMode) -> Result<()> {
+        match &self.hosts {
+            _ if mode.is_direct() => Ok(()),
+            Some(hosts) => Ok(hosts.drop_cached()?),
+            None => self.of_replicas().try_for_each(drop_cached).map_err(SurveyError::Probe),
+        }
+    }
+
+    fn folders(&self, replicas: &[usize]) -> Vec<PathBuf> {
+        replicas.iter().map(|replica| self.paths[replica % self.paths.len()].clone()).collect()
+    }
+
+    fn write_back(&self) -> Result<()> {
+        match &self.hosts {
+            Some(hosts) => Ok(hosts.write_back()?),
+            None => self
+                .scratch
+                .iter()
+                .try_for_each(|scratch| write_back(scratch.path()))
+                .map_err(SurveyError::Probe),
+        }
+    }
+}
+
+impl Machine for RealMachine {
+    fn elapsed(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    fn sleep(&self, time: Duration) {
+        thread::sleep(time);
+    }
+
+    fn within(&self, time: Duration, interrupt: &AtomicBool, work: Work) -> Result<Option<bool>> {
+        let stop = &AtomicBool::new(interrupt.load(Ordering::Relaxed));
+        let deadline = Instant::now() + time;
+        let has_measured = thread::scope(|scope| {
+            let (_running, ended) = mpsc::channel::<()>();
+            let watch = move || {
+                while ended.recv_timeout(WATCH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    if interrupt.load(Ordering::Relaxed) || Instant::now() >= deadline {
+                        stop.store(true, Ordering::Relaxed);
+                    }
+                }
+            };
+            threads::start_in(scope, "budget", watch).map_err(RunError::Thread)?;
+            work(stop)
+        })?;
+        Ok((!stop.load(Ordering::Relaxed)).then_some(has_measured))
+    }
+
+    fn hosts(&self) -> Option<&SharedHosts> {
+        self.hosts.as_ref()
+    }
+
+    fn facts(&self) -> Vec<HostFacts> {
+        match &self.hosts {
+            Some(hosts) => hosts.facts().into_iter().cloned().collect(),
+            None => self.of_replicas().map(HostFacts::capture).collect(),
+        }
+    }
+
+    fn devices(&self) -> Result<Vec<Device>> {
+        let all: Vec<(&str, Directory)> = match &self.hosts {
+            Some(hosts) => hosts.directories()?,
+            None => self.of_replicas().map(|path| (kernel_id(), Directory::locate(path))).collect(),
+        };
+        let mut devices: Vec<Device> = Vec::new();
+        for (replica, (kernel, directory)) in all.iter().enumerate() {
+            let overlaps =
+                |other: &usize| all[*other].0 == *kernel && all[*other].1.overlaps(directory);
+            match devices.iter_mut().find(|device| device.replicas.iter().any(overlaps)) {
+                Some(device) => device.replicas.push(replica),
+                None => devices.push(Device {
+                    name: directory.device.clone(),
+                    replicas: vec![replica],
+                    ..Device::default()
+                }),
+            }
+        }
+        Ok(devices)
+    }
+
+    fn free_bytes(&self) -> u64 {
+        let least = match &self.hosts {
+            Some(hosts) => hosts.free_bytes(),
+            None => self.of_replicas().filter_map(|path| Some(Space::of(path)?.free_bytes)).min(),
+        };
+        least.unwrap_or(u64::MAX)
+    }
+
+    fn no_direct(&self) -> Option<&str> {
+        self.no_direct.as_deref()
+    }
+
+    fn probe(&self, probe: Sequential, replicas: &[usize]) -> Result<Vec<Written>> {
+        self.write_back()?;
+        let written = match &self.hosts {
+            Some(hosts) => hosts.sequential(probe, replicas)?,
+            None => probe.run(&self.folders(replicas)).map_err(SurveyError::Probe)?,
+        };
+        self.drop_cached(probe.mode)?;
+        Ok(written)
+    }
+
+    fn write_bare(&self, load: &BareLoad, is_pinned: bool) -> Result<Slice> {
+        let cpus = is_pinned.then(|| Topology::capture().cpus(|core| !core.is_slow));
+        let _confined =
+            cpus.map(|cpus| Confinement::to(&cpus)).transpose().map_err(RunError::Thread)?;
+        let directories = Vec::from_iter(self.of_replicas());
+        let hosts = self.hosts.as_ref();
+        let interference =
+            Interference::start(&directories, hosts.map(|shared| &shared.hosts), true, false)
+                .map_err(SurveyError::Probe)?;
+        let writes = match hosts {
+            Some(hosts) => hosts.bare(*load)?,
+            None => load.run(&self.folders(&ALL_REPLICAS)).map_err(SurveyError::Probe)?,
+        };
+        let contamination = interference.finish();
+        self.write_back()?;
+        self.drop_cached(load.mode)?;
+        let histogram = load.latency(&writes);
+        Ok(Slice {
+            durability: load.mode.name().to_owned(),
+            rate_per_s: load.records_per_s.into(),
+            achieved_per_s: histogram.count() as f64 / load.duration.as_secs_f64(),
+            missing_records: 0,
+            latency: latency(&histogram),
+            slowest_stage: None,
+            contamination,
+        })
+    }
+
+    fn delete(&self, folders: Vec<PathBuf>) -> Result<()> {
+        let own = self.scratch.iter().map(|scratch| scratch.path().to_owned());
+        for folder in folders.into_iter().chain(own) {
+            owned_folder::clear(&folder).map_err(|error| SurveyError::Delete(folder, error))?;
+        }
+        self.hosts.as_ref().map_or(Ok(()), SharedHosts::delete)?;
+        self.write_back()
+    }
+
+    fn check_rings(&self, rings: usize) -> Result<()> {
+        match uring_available(rings) {
+            Err(short @ UringUnavailable::LockedMemory { .. }) => {
+                Err(RunError::from(UnfitError::from(short)).into())
+            }
+            // Whether io_uring is needed at all is checked with each workload.
+            _ => Ok(()),
+        }
+    }
+
+    fn check(&self, workload: &Workload) -> Result<()> {
+        Ok(Session::check(workload, &self.launch, self.hosts())?)
+    }
+
+    fn open(&self, workload: Workload, method: Method) -> Result<Box<dyn Repeats>> {
+        Ok(Box::new(Session::open(workload, self.launch.clone(), method, self.hosts())?))
+    }
+}

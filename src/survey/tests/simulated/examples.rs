@@ -1,0 +1,169 @@
+//! Particular machines, and the screens that they get.
+
+use std::time::Duration;
+
+use super::model::World;
+use super::{Answer, Case};
+use crate::survey::need::Need;
+use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
+use crate::survey::run::machine::Machine;
+use crate::survey::system::System::{self, Ackmark, Kafka};
+use crate::survey::tests::{assert_golden, verdict};
+use crate::survey::workloads::Part;
+
+fn case(world: World, system: System, mode: &str, megabytes: f64, p99_ms: Option<f64>) -> Case {
+    let (bytes_per_s, durability) = (1e6 * megabytes, vec![mode.to_owned()]);
+    Case::new(world, Some(Need { bytes_per_s, p99_ms, durability, system, ..verdict::need(0.0) }))
+}
+
+fn expect(case: &Case, outcome: Outcome, words: &str) -> Answer {
+    let answer = case.run().unwrap();
+    assert!(answer.mode.outcome == outcome && answer.screen.contains(words), "{}", answer.screen);
+    answer
+}
+
+#[test]
+fn a_page_cache_load_is_judged_by_what_its_volume_sustains_after_a_burst() {
+    let world = World { burst_bytes: 1e9, ..World::default() };
+    for (megabytes, outcome) in [(33.0, Holds), (41.0, Inconclusive), (50.0, Fails)] {
+        let case =
+            case(world, Ackmark, "page-cache", megabytes, None).with("--set segment_bytes=1GiB");
+        let words = if outcome == Holds { "" } else { "sustained 125 MB/s" };
+        assert_golden(
+            &format!("ackmark-{}", outcome.name()),
+            &expect(&case, outcome, words).screen,
+        );
+    }
+}
+
+#[test]
+fn a_busy_drive_is_at_its_limit_only_if_the_load_falls_behind() {
+    let world = World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() };
+    let answer = expect(&case(world, Ackmark, "fsync", 260.0, Some(5.0)), Fails, "disk latency");
+    assert_eq!(answer.mode.run.unwrap().drive_sustained, None);
+    expect(&case(world, Ackmark, "fsync", 400.0, Some(5.0)), Fails, "sustained 1000 MB/s");
+}
+
+#[test]
+fn a_drive_that_needs_a_deep_queue_gets_its_run() {
+    let world = World { request_bytes_per_s: 2e6, ..World::default() };
+    expect(&case(world, Ackmark, "page-cache", 20.0, None), Holds, "");
+    assert!(expect(&case(world, Ackmark, "page-cache", 200.0, None), Fails, "").mode.run.is_none());
+}
+
+#[test]
+fn a_cap_on_requests_is_named_beside_the_partitions_that_a_large_host_implies() {
+    let on = |cpus| {
+        let world = World { writes_per_s: 1_000.0, cpus, memory_bytes: 256e9, ..World::default() };
+        case(world, Ackmark, "fsync", 5.0, Some(120.0))
+    };
+    expect(&on(2.0), Holds, "3 partitions");
+    let answer = expect(&on(64.0), Fails, "42 partitions");
+    assert!(answer.screen.contains("(IOPS)") && answer.mode.sufficient_advice.is_none());
+    assert_golden("ackmark-iops", &answer.screen);
+}
+
+#[test]
+fn slow_consumers_and_followers_fail_a_load_that_producers_do_not_feel() {
+    let world = World { consumer_bytes_per_s: 8e6, ..World::default() };
+    expect(&case(world, Ackmark, "fsync", 10.0, Some(100.0)), Fails, "the consumers ended");
+    let mut case = case(
+        World { follower_bytes_per_s: 8e6, ..World::default() },
+        Ackmark,
+        "fsync",
+        10.0,
+        Some(100.0),
+    );
+    case.need.as_mut().unwrap().acks = "1".to_owned();
+    expect(&case, Fails, "the followers fell behind");
+}
+
+#[test]
+fn the_machine_is_blamed_only_if_fast_fails_too() {
+    let world = World { bytes_per_s: 500e6, roll_hold: 1.0, cpus: 4.0, ..World::default() };
+    let rolling =
+        case(world, Kafka, "page-cache", 50.0, Some(20.0)).with("--set segment_bytes=256MiB");
+    let answer = expect(&rolling, Fails, "The machine could carry this load");
+    assert_golden("kafka-fails", &answer.screen);
+    let capped =
+        expect(&rolling.with("--max-write 6GB --set segment_bytes=16MiB"), Fails, "is open");
+    assert!(capped.survey.result(Part::Fast).is_none());
+    expect(&case(World::default(), Kafka, "fsync", 60.0, None), Fails, "Neither Kafka nor");
+    let own = expect(&case(world, Ackmark, "page-cache", 50.0, Some(20.0)), Fails, "fast: enough");
+    assert_eq!(own.mode.run.unwrap().measured_s, 120.0);
+    assert_golden("ackmark-rolls", &own.screen);
+    for (mode, outcome) in [("fsync", Holds), ("page-cache", Inconclusive)] {
+        let answer = expect(&case(world, Kafka, mode, 25.0, Some(20.0)), outcome, "");
+        assert_golden(&format!("kafka-{}", outcome.name()), &answer.screen);
+    }
+}
+
+#[test]
+fn segments_shrink_only_if_the_run_would_not_fit_and_that_starts_no_new_series() {
+    let result = |free_bytes, flags| {
+        let world = World { bytes_per_s: 500e6, free_bytes, ..World::default() };
+        let answer = case(world, Kafka, "page-cache", 50.0, None).with(flags).run().unwrap();
+        answer.survey.result(Part::Need).unwrap().clone()
+    };
+    let [wide, small] = [80e9, 20e9].map(|free_bytes| result(free_bytes, "--budget 3m"));
+    assert_eq!(wide.workload.cluster["segment_bytes"], 1 << 30);
+    assert!(small.workload.cluster["segment_bytes"].as_u64().unwrap() < 1 << 30);
+    // This is what release e33e8d28 chose there.
+    assert_eq!(wide.series_setting("segment_bytes").unwrap(), 256 << 20);
+    assert_eq!(result(80e9, "--set segment_bytes=512MiB").series_setting("segment_bytes"), None);
+}
+
+#[test]
+fn a_plain_survey_keeps_its_budget_on_an_nvme_server_and_on_a_slow_volume() {
+    let server = World {
+        bytes_per_s: 7e9,
+        sync_s: 30e-6,
+        copies: 1.0,
+        cpus: 64.0,
+        memory_bytes: 512e9,
+        free_bytes: 3.8e12,
+        ..World::default()
+    };
+    for (name, world) in
+        [("server", server), ("volume", World { sync_s: 5e-3, ..World::default() })]
+    {
+        let answer = Case::new(world, None).run().unwrap();
+        assert!(
+            answer.machine.elapsed() < Duration::from_secs(198),
+            "{:?}",
+            answer.machine.elapsed()
+        );
+        assert_golden(&format!("plain-{name}"), &answer.screen);
+    }
+}
+
+#[test]
+fn a_small_cap_on_writes_shortens_the_unbroken_runs() {
+    let case = Case::new(World::default(), None).with("--budget 100s");
+    let [full, capped] = [case.clone(), case.with("--max-write 3GB")].map(|case| {
+        case.run().unwrap().survey.cells(Part::HalfTails).first().map(|it| it.repeats[0].measured_s)
+    });
+    assert!(capped < full, "{capped:?} {full:?}");
+}
+
+/// One of the real verdicts that the calibration's part `margins` stored.
+#[derive(serde::Deserialize)]
+struct RealVerdict {
+    world: World,
+    need: Need,
+    flags: String,
+    outcome: Outcome,
+}
+
+#[test]
+fn the_model_predicts_real_verdicts_near_the_limit() {
+    let stored = std::fs::read("fixtures/calibration/margins.json").unwrap();
+    let all: Vec<RealVerdict> = serde_json::from_slice(&stored).unwrap();
+    let outcomes = Vec::from_iter(all.into_iter().map(|real| {
+        let case = Case::new(real.world, Some(real.need)).with(&real.flags);
+        (real.outcome, case.run().unwrap().mode.outcome)
+    }));
+    let agreeing = outcomes.iter().filter(|(real, predicted)| real == predicted).count();
+    eprintln!("the model predicts {agreeing} of {} real outcomes", outcomes.len());
+    assert!(outcomes.len() == 12 && agreeing >= 10, "{outcomes:?}");
+}

@@ -1,0 +1,393 @@
+//! Puts the model behind the survey's runner. Faults are not modelled, so their workloads run without them.
+
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::LazyLock;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde_json::json;
+
+use super::model::{Cluster, DriveState, Load, Piece, World};
+use super::observers::Trace;
+use crate::config::cells::Cell;
+use crate::config::workload::{Arrival, Pacing, Preset, Workload};
+use crate::environment::bare::writer::BareLoad;
+use crate::environment::cpu::examples::graviton;
+use crate::environment::cpu::topology::Topology;
+use crate::environment::host_facts::HostFacts;
+use crate::environment::probes::sequential::{Sequential, Written};
+use crate::measure::histogram::LatencyHistogram;
+use crate::results::measured::{self, Measured};
+use crate::results::method::{STANDING_TOPIC, UNBROKEN_RUN};
+use crate::results::schema::{self, RunResult, Status};
+use crate::results::{described, folder};
+use crate::scenario::remote::SharedHosts;
+use crate::scenario::run::RunError;
+use crate::scenario::session::{Method, Repeats};
+use crate::survey::drive::Device;
+use crate::survey::run::machine::{Machine, Result, Work};
+use crate::survey::slices::Slice;
+use crate::types::{Acks, DurabilityMode, SystemKind};
+
+/// As the driver's: it abandons a load so far behind, and waits so long for the last responses.
+const BACKLOG_S_MAX: f64 = 8.0;
+const DRAIN_S: f64 = 5.0;
+const KAFKA_WARM_UP_S: f64 = 90.0;
+
+#[derive(Clone)]
+pub(super) struct Simulated {
+    world: World,
+    pub(super) state: Rc<RefCell<State>>,
+}
+
+pub(super) struct State {
+    pub(super) drive: DriveState,
+    began_s: f64,
+    occupied_bytes: f64,
+    random: ChaCha8Rng,
+    /// What the deciding run and its write-back met.
+    pub(super) has_met_pause: bool,
+    pub(super) has_spent_credit: bool,
+}
+
+struct Session {
+    machine: Simulated,
+    workload: Workload,
+    method: Method,
+    cells: Vec<(Cell, Vec<Measured>, schema::Cell)>,
+    write_backs: Vec<Duration>,
+}
+
+impl Simulated {
+    pub(super) fn new(world: World, seed: u64) -> Simulated {
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let began_s = random.random_range(0.0..1e3);
+        let drive =
+            DriveState { now_s: began_s, credit_bytes: world.burst_bytes, written_bytes: 0.0 };
+        let state = State {
+            drive,
+            began_s,
+            occupied_bytes: 0.0,
+            random,
+            has_met_pause: false,
+            has_spent_credit: false,
+        };
+        Simulated { world, state: Rc::new(RefCell::new(state)) }
+    }
+
+    fn occupy(&self, bytes: f64) {
+        let mut state = self.state.borrow_mut();
+        state.occupied_bytes += bytes;
+        assert!(state.occupied_bytes <= self.world.free_bytes, "the disk is full");
+    }
+}
+
+impl Machine for Simulated {
+    fn elapsed(&self) -> Duration {
+        let state = self.state.borrow();
+        Duration::from_secs_f64(state.drive.now_s - state.began_s)
+    }
+
+    fn sleep(&self, time: Duration) {
+        self.state.borrow_mut().drive.spend(&self.world, time.as_secs_f64(), 0.0);
+    }
+
+    fn within(&self, time: Duration, interrupt: &AtomicBool, work: Work) -> Result<Option<bool>> {
+        let deadline = self.elapsed() + time;
+        let has_measured = work(interrupt)?;
+        Ok((self.elapsed() < deadline).then_some(has_measured))
+    }
+
+    fn hosts(&self) -> Option<&SharedHosts> {
+        None
+    }
+
+    fn facts(&self) -> Vec<HostFacts> {
+        static LARGEST: LazyLock<Topology> = LazyLock::new(|| graviton(128));
+        let (World { cpus, memory_bytes, free_bytes, .. }, mut topology) =
+            (self.world, LARGEST.clone());
+        topology.cores.truncate(cpus as usize);
+        let environment = json!({
+            "cpu": {"allowed_count": cpus as u32},
+            "device": {"name": "sim0", "model": "simulated"},
+            "filesystem": {"kind": "xfs", "total_bytes": free_bytes as u64},
+        });
+        vec![HostFacts {
+            topology,
+            cpus,
+            memory_bytes: memory_bytes as u64,
+            environment,
+            ..HostFacts::default()
+        }]
+    }
+
+    fn devices(&self) -> Result<Vec<Device>> {
+        let each = [0, 1, 2].chunks(self.world.copies as usize);
+        Ok(each.map(|replicas| Device { replicas: replicas.into(), ..Device::default() }).collect())
+    }
+
+    fn no_direct(&self) -> Option<&str> {
+        None
+    }
+
+    fn free_bytes(&self) -> u64 {
+        (self.world.free_bytes - self.state.borrow().occupied_bytes) as u64
+    }
+
+    fn probe(&self, probe: Sequential, replicas: &[usize]) -> Result<Vec<Written>> {
+        let (world, State { drive, random, .. }) = (&self.world, &mut *self.state.borrow_mut());
+        let (sharing, length_s) =
+            (world.copies.min(replicas.len() as f64), probe.length.as_secs_f64());
+        let (depth, request_bytes) =
+            (sharing * probe.writers_per_replica as f64, probe.write_bytes as f64);
+        let mut most =
+            world.by_requests(depth, request_bytes).min(world.burst_factor * world.bytes_per_s);
+        if probe.mode.is_synced() {
+            most = most
+                .min(depth * request_bytes / world.sync_s.max(2.0 * depth / world.writes_per_s));
+        }
+        let in_time = (most * length_s).min(drive.credit_bytes + world.bytes_per_s * length_s);
+        let bytes = in_time.min(sharing * probe.bytes_max as f64).max(depth * request_bytes);
+        let mut took_s = (bytes / most).max((bytes - drive.credit_bytes) / world.bytes_per_s);
+        took_s *= random.random_range(1.0..1.1);
+        took_s += match world.pause_at(drive.now_s) {
+            (true, left_s) => left_s,
+            (false, left_s) if left_s < took_s => world.pause_s,
+            _ => 0.0,
+        };
+        drive.spend(world, took_s, bytes);
+        Ok(vec![
+            Written { bytes_per_s: bytes / sharing / took_s, bytes: (bytes / sharing) as u64 };
+            replicas.len()
+        ])
+    }
+
+    fn write_bare(&self, load: &BareLoad, _: bool) -> Result<Slice> {
+        let (seconds, rate_per_s) =
+            ((load.warmup + load.duration).as_secs_f64(), f64::from(load.records_per_s));
+        let bytes = self.world.copies * seconds * rate_per_s * load.record_bytes as f64;
+        self.state.borrow_mut().drive.spend(&self.world, seconds, bytes);
+        let mut histogram = LatencyHistogram::new();
+        let write_s = if load.mode.is_synced() { self.world.sync_s } else { 1e-5 };
+        histogram.record_n_ns((1e9 * write_s) as u64, (seconds * rate_per_s) as u64);
+        Ok(Slice {
+            durability: load.mode.name().to_owned(),
+            rate_per_s,
+            achieved_per_s: rate_per_s,
+            missing_records: 0,
+            latency: measured::latency(&histogram),
+            slowest_stage: None,
+            contamination: json!({}),
+        })
+    }
+
+    fn delete(&self, _: Vec<PathBuf>) -> Result<()> {
+        let bytes = std::mem::take(&mut self.state.borrow_mut().occupied_bytes);
+        self.sleep(Duration::from_secs_f64(0.05 + bytes / 50e9));
+        Ok(())
+    }
+
+    fn check_rings(&self, _: usize) -> Result<()> {
+        Ok(())
+    }
+
+    fn check(&self, _: &Workload) -> Result<()> {
+        Ok(())
+    }
+
+    fn open(&self, workload: Workload, method: Method) -> Result<Box<dyn Repeats>> {
+        let cells = workload.cells().into_iter().map(|planned| {
+            let mut cell = measured::cell(&workload, &planned, &[], None);
+            (cell.status, cell.status_reason) = (Status::Complete, None);
+            cell.set_method(if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC });
+            (planned, Vec::new(), cell)
+        });
+        let (machine, cells) = (self.clone(), cells.collect());
+        Ok(Box::new(Session { machine, workload, method, cells, write_backs: Vec::new() }))
+    }
+}
+
+/// Advances by `seconds`, or until `is_done`.
+fn pieces(
+    cluster: &mut Cluster<'_>,
+    seconds: f64,
+    is_done: fn(&mut Cluster<'_>) -> bool,
+) -> Vec<Piece> {
+    let (end_s, mut pieces) = (cluster.at.time + seconds, Vec::new());
+    while cluster.at.time < end_s - 1e-8 && !is_done(cluster) {
+        pieces.push(cluster.advance(end_s - cluster.at.time));
+    }
+    pieces
+}
+
+impl Session {
+    fn load(&self, cell: &Cell) -> Load {
+        let (world, workload) = (&self.machine.world, &self.workload);
+        let mut load = Load {
+            bytes_per_s: cell
+                .pacing
+                .rate_per_s()
+                .map_or(1e11, |rate| rate as f64 * cell.record_bytes as f64),
+            is_synced: cell.durability != DurabilityMode::PageCache,
+            waits_for_all: cell.acks == Acks::All,
+            is_fast: workload.cluster.presets() == [Preset::Fast] || self.method.writes_back,
+            is_kafka: cell.system == SystemKind::Kafka,
+            partitions: cell.partitions.into(),
+            segment_bytes: workload.cluster.segment_bytes as f64,
+            linger_s: workload.load.linger.as_secs_f64(),
+        };
+        if cell.pacing.rate_per_s().is_none() {
+            // A load without a schedule sends what the cluster takes.
+            let drive = DriveState { now_s: 0.0, ..self.machine.state.borrow().drive };
+            let first = Cluster::new(world, load, drive, 1.0).advance(1e-3).to;
+            load.bytes_per_s *= first.acknowledged / first.time;
+            load.linger_s = load.partitions * workload.load.batch_bytes as f64 / load.bytes_per_s;
+        }
+        load
+    }
+
+    fn run(&mut self, cell: &Cell) -> Trace {
+        let (load, timing) = (self.load(cell), &self.workload.load);
+        let world =
+            &World { round_trip_s: cell.cluster.zone_rtt.as_secs_f64(), ..self.machine.world };
+        let start_s = if self.method.keeps_clusters { 0.05 } else { 0.3 + 20.0 * world.sync_s };
+        self.machine.sleep(Duration::from_secs_f64(if load.is_kafka {
+            KAFKA_WARM_UP_S
+        } else {
+            start_s
+        }));
+        let (warmup_s, records_per_s) =
+            (timing.warmup.as_secs_f64(), load.bytes_per_s / cell.record_bytes as f64);
+        let (mut load_s, mut backlog_s_max) =
+            (warmup_s + timing.duration.as_secs_f64(), f64::INFINITY);
+        if let Some(cutoff) = self.method.cutoff {
+            backlog_s_max = BACKLOG_S_MAX.max(timing.duration.as_secs_f64() / 20.0);
+            load_s = load_s.min(cutoff.records_max / records_per_s).max(warmup_s + 0.05);
+        }
+        let mut state = self.machine.state.borrow_mut();
+        let mut cluster = Cluster::new(world, load, state.drive, load_s);
+        pieces(&mut cluster, warmup_s, |_| false);
+        let (mut seconds, mut measured_s) = (Vec::new(), ((load_s - warmup_s) * 1e6).round() / 1e6);
+        while (seconds.len() as f64) < measured_s {
+            let mut second =
+                pieces(&mut cluster, (measured_s - seconds.len() as f64).min(1.0), |_| false);
+            let noise = state.random.random_range(0.95..1.05);
+            second.iter_mut().for_each(|piece| piece.usual_s *= noise);
+            seconds.push(second);
+            if cluster.at.time - cluster.at.acknowledged > backlog_s_max {
+                (measured_s, cluster.load_s) =
+                    (measured_s.min(seconds.len() as f64), cluster.at.time);
+            }
+        }
+        let has_met_pause = seconds.iter().flatten().any(|piece| piece.is_paused);
+        if cell.pacing.rate_per_s().is_some() {
+            seconds.push(pieces(&mut cluster, DRAIN_S, |it| it.at.consumed > it.load_s - 1e-6));
+        }
+        cluster.load_s = cluster.at.acknowledged;
+        let mut write_back = Vec::new();
+        while cluster.flush() {
+            write_back.push(pieces(&mut cluster, 1.0, |it| !it.flush()));
+        }
+        if self.method.keeps_partial {
+            state.has_met_pause = has_met_pause;
+            state.has_spent_credit =
+                seconds.iter().chain(&write_back).flatten().any(|piece| piece.is_out_of_credit);
+        }
+        state.drive = cluster.drive;
+        drop(state);
+
+        let retention =
+            self.workload.cluster.retention_bytes.map_or(f64::INFINITY, |bytes| bytes as f64);
+        let retained = load.partitions * (retention + 2.0 * load.segment_bytes);
+        self.machine.occupy(world.copies * retained.min(cluster.load_s * load.bytes_per_s));
+        let is_timed = self.method.cutoff.is_some() && !load.is_synced;
+        let after_s = (cluster.at.time - warmup_s - measured_s).max(0.0);
+        self.write_backs.extend(is_timed.then(|| Duration::from_secs_f64(after_s)));
+        let batches_per_s = records_per_s.min(load.partitions / load.linger_s);
+        Trace {
+            records_per_s,
+            batches_per_s,
+            warmup_s,
+            measured_s,
+            seconds,
+            write_back: is_timed.then_some(write_back),
+        }
+    }
+}
+
+impl Repeats for Session {
+    fn repeat(&mut self, _: &AtomicBool) -> std::result::Result<(), RunError> {
+        for index in 0..self.cells.len() {
+            let planned = self.cells[index].0;
+            let trace = self.run(&planned);
+            let (_, repeats, cell) = &mut self.cells[index];
+            let measured = trace.measured(repeats.len(), planned.record_bytes as u64);
+            trace.add_to(
+                cell,
+                &measured,
+                self.machine.world.copies as usize,
+                planned.system == SystemKind::Kafka,
+            );
+            repeats.push(measured);
+        }
+        Ok(())
+    }
+
+    fn trial(
+        &mut self,
+        mode: DurabilityMode,
+        rate_per_s: u64,
+        _: &AtomicBool,
+    ) -> std::result::Result<Option<Measured>, RunError> {
+        let planned = self.cells.iter().map(|it| it.0).find(|cell| cell.durability == mode);
+        let pacing = Pacing::Open { rate_per_s, arrival: Arrival::Uniform };
+        Ok(planned
+            .map(|cell| self.run(&Cell { pacing, ..cell }).measured(0, cell.record_bytes as u64)))
+    }
+
+    fn stop_clusters(&mut self) {}
+
+    fn death(&self) -> Option<&str> {
+        None
+    }
+
+    fn cells(&self) -> Vec<(Cell, &[Measured])> {
+        self.cells.iter().map(|(planned, repeats, _)| (*planned, &repeats[..])).collect()
+    }
+
+    fn write_backs(&self) -> &[Duration] {
+        &self.write_backs
+    }
+
+    fn warm_up_bytes(&self) -> f64 {
+        0.0
+    }
+
+    fn folders(&self) -> Vec<PathBuf> {
+        Vec::new()
+    }
+
+    fn result(&mut self) -> Option<RunResult> {
+        static BLANK: LazyLock<RunResult> = LazyLock::new(|| {
+            let stored = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+            RunResult {
+                cells: Vec::new(),
+                floors: Vec::new(),
+                warnings: Vec::new(),
+                environment: json!({}),
+                ..stored
+            }
+        });
+        self.cells[0].1.first()?;
+        Some(RunResult {
+            environment: self.machine.facts().remove(0).environment,
+            workload: described::workload(&self.workload),
+            cells: self.cells.iter().map(|(.., cell)| cell.clone()).collect(),
+            ..BLANK.clone()
+        })
+    }
+}

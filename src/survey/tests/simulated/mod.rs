@@ -1,0 +1,132 @@
+//! Whole surveys on simulated machines: the shipped planner, runner, judge and screen, against a model
+//! that knows the truth.
+
+mod examples;
+mod machine;
+mod model;
+mod observers;
+mod worlds;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use self::machine::Simulated;
+use self::model::World;
+use crate::survey::findings::verdict::ModeVerdict;
+use crate::survey::need::Need;
+use crate::survey::run::{Options, Request, SurveyError, run_on};
+use crate::survey::schedule::Step;
+use crate::survey::stored::Survey;
+use crate::survey::system::System;
+use crate::survey::{questions, screen};
+
+/// A machine, and what its user types.
+#[derive(Clone, Debug)]
+struct Case {
+    seed: u64,
+    world: World,
+    need: Option<Need>,
+    budget: Duration,
+    max_write: Option<u64>,
+    settings: BTreeMap<String, String>,
+    /// Whether the steps that follow a verdict run too.
+    is_whole: bool,
+}
+
+struct Answer {
+    machine: Simulated,
+    survey: Survey,
+    screen: String,
+    /// The deciding one.
+    mode: ModeVerdict,
+}
+
+impl Case {
+    fn new(world: World, need: Option<Need>) -> Case {
+        let distance =
+            (world.round_trip_s > 0.0).then(|| format!("{:.0}us", 1e6 * world.round_trip_s));
+        let settings = BTreeMap::from_iter(distance.map(|time| ("zone_rtt".to_owned(), time)));
+        Case {
+            seed: 0,
+            world,
+            need,
+            budget: super::BUDGET,
+            max_write: None,
+            settings,
+            is_whole: true,
+        }
+    }
+
+    /// The same after the user has added `flags`, as a screen words them.
+    fn with(&self, flags: &str) -> Case {
+        let mut case = self.clone();
+        for pair in Vec::from_iter(flags.split(' ')).chunks(2) {
+            let amount = |unit| Some(pair[1].strip_suffix(unit)?.parse::<f64>().unwrap());
+            match (pair[0], pair[1].split_once('='), &mut case.need) {
+                ("--set", Some((key, value)), _) => {
+                    drop(case.settings.insert(key.into(), value.into()))
+                }
+                ("--budget", ..) => {
+                    case.budget = crate::config::units::duration_from_str(pair[1]).unwrap()
+                }
+                ("--max-write", ..) => case.max_write = Some((1e9 * amount("GB").unwrap()) as u64),
+                ("--need", _, Some(need)) => {
+                    need.bytes_per_s = amount("MB/s")
+                        .map_or_else(|| 1024.0 * amount("/s").unwrap(), |rate| 1e6 * rate);
+                }
+                _ => panic!("cannot follow {flags}"),
+            }
+        }
+        case
+    }
+
+    /// Runs the survey, and checks what every one must keep to.
+    fn run(&self) -> Result<Answer, SurveyError> {
+        let system = self.need.as_ref().map(|need| need.system);
+        let request = Request {
+            directories: vec!["simulated".into()],
+            budget: self.budget,
+            steps: match system {
+                None => Step::within(self.budget),
+                Some(System::Ackmark) if self.is_whole => Step::OF_NEED.into(),
+                Some(System::Ackmark) => Step::FIRST.into(),
+                Some(_) => vec![Step::Need],
+            },
+            earlier: None,
+            executable: "ackmark".into(),
+            options: Options {
+                need: self.need.clone(),
+                write_bytes_max: self.max_write,
+                settings: self.settings.clone(),
+                ..Options::default()
+            },
+        };
+        let machine = Simulated::new(self.world, self.seed);
+        let outcome = run_on(&machine, &request, &AtomicBool::new(false), &|_| {})?;
+        assert!(outcome.error.is_none(), "{:?}", outcome.error);
+        let mut survey = outcome.survey;
+        survey.record.kafka_version = (system == Some(System::Kafka)).then(|| "4.4.0".to_owned());
+        if let Some(need) = &self.need {
+            let limit = need.p99_ms.map(|ms| format!(" --p99 {ms}ms")).unwrap_or_default();
+            let (megabytes, mode) = (need.bytes_per_s / 1e6, &need.durability[0]);
+            let command = format!(
+                "ackmark survey /data --need {megabytes:.0}MB/s{limit} --durability {mode}"
+            );
+            survey.set_command(command.split(' ').map(str::to_owned));
+        }
+        let summary = questions::answer(&survey);
+        let screen = screen::render(&survey, &summary);
+        assert!(
+            screen.lines().count() < 25 && screen.lines().all(|line| line.len() <= 80),
+            "{screen}"
+        );
+        let cap = self.max_write.map_or(250e9 * 3.0 / self.world.copies, |bytes| bytes as f64);
+        let written = machine.state.borrow().drive.written_bytes;
+        assert!(written <= cap, "wrote {written:.0} of {cap} bytes\n{screen}");
+        let mode = summary.verdict.and_then(|verdict| {
+            verdict.modes.into_iter().find(|mode| verdict.need.is_decided_by(&mode.durability))
+        });
+        Ok(Answer { machine, survey, screen, mode: mode.unwrap_or_default() })
+    }
+}

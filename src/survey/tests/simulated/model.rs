@@ -1,0 +1,339 @@
+//! A fluid queueing model of three brokers on their drives. It imports nothing from the survey.
+//!
+//! Positions count seconds of load, so a record's wait is the time less its position. All rates are
+//! constant from one event to the next.
+
+use serde::Deserialize;
+
+pub(super) const UNLIMITED: f64 = 1e15;
+/// Multiples of the usual latency, each with its share of the records.
+pub(super) const SPREAD: [(f64, f64); 9] = [
+    (0.6, 0.2),
+    (0.9, 0.35),
+    (1.2, 0.3),
+    (1.5, 0.11),
+    (1.7, 0.025),
+    (1.9, 0.008),
+    (2.1, 0.004),
+    (2.5, 0.002),
+    (3.5, 0.001),
+];
+const BLOCK_BYTES: f64 = 4096.0;
+const REQUEST_BYTES_MAX: f64 = 262_144.0;
+const GROUP_BYTES: f64 = 1_048_576.0;
+const WRITE_BACK_DEPTH: f64 = 128.0;
+const DIRTY_EXPIRY_S: f64 = 30.0;
+const OVERDUE_SEGMENTS: f64 = 4.0;
+const FRAMING: f64 = 1.01;
+const EPSILON: f64 = 1e-7;
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct World {
+    pub(super) bytes_per_s: f64,
+    /// An idle drive saves up so many bytes, which it writes at a multiple of its speed.
+    pub(super) burst_bytes: f64,
+    pub(super) burst_factor: f64,
+    pub(super) writes_per_s: f64,
+    /// The speed of one request by itself.
+    pub(super) request_bytes_per_s: f64,
+    pub(super) sync_s: f64,
+    /// The drive stands still at the end of every period.
+    pub(super) pause_s: f64,
+    pub(super) period_s: f64,
+    /// The replicas on each drive: 3 or 1.
+    pub(super) copies: f64,
+    /// The share of a roll's flush for which the file system holds appends.
+    pub(super) roll_hold: f64,
+    pub(super) cpus: f64,
+    pub(super) memory_bytes: f64,
+    pub(super) free_bytes: f64,
+    pub(super) round_trip_s: f64,
+    pub(super) follower_bytes_per_s: f64,
+    pub(super) consumer_bytes_per_s: f64,
+}
+
+impl Default for World {
+    fn default() -> World {
+        World {
+            bytes_per_s: 125e6,
+            burst_bytes: 0.0,
+            burst_factor: 10.0,
+            writes_per_s: UNLIMITED,
+            request_bytes_per_s: UNLIMITED,
+            sync_s: 1e-3,
+            pause_s: 0.0,
+            period_s: UNLIMITED,
+            copies: 3.0,
+            roll_hold: 0.0,
+            cpus: 2.0,
+            memory_bytes: 24e9,
+            free_bytes: 500e9,
+            round_trip_s: 0.0,
+            follower_bytes_per_s: UNLIMITED,
+            consumer_bytes_per_s: UNLIMITED,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Load {
+    pub(super) bytes_per_s: f64,
+    pub(super) is_synced: bool,
+    pub(super) waits_for_all: bool,
+    pub(super) is_fast: bool,
+    pub(super) is_kafka: bool,
+    pub(super) partitions: f64,
+    pub(super) segment_bytes: f64,
+    pub(super) linger_s: f64,
+}
+
+/// What outlasts a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct DriveState {
+    pub(super) now_s: f64,
+    pub(super) credit_bytes: f64,
+    /// It counts all drives.
+    pub(super) written_bytes: f64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Positions {
+    pub(super) time: f64,
+    pub(super) acknowledged: f64,
+    pub(super) replicated: f64,
+    pub(super) consumed: f64,
+}
+
+/// What happened between two events.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Piece {
+    pub(super) from: Positions,
+    pub(super) to: Positions,
+    /// The latency of a record that meets no backlog, and the part of it that is the drive's.
+    pub(super) usual_s: f64,
+    pub(super) commit_s: f64,
+    /// These four are one drive's counters.
+    pub(super) bytes: f64,
+    pub(super) writes: f64,
+    pub(super) busy_s: f64,
+    pub(super) queued_s: f64,
+    pub(super) is_paused: bool,
+    pub(super) is_out_of_credit: bool,
+    pub(super) has_rolled: bool,
+}
+
+pub(super) struct Cluster<'a> {
+    world: &'a World,
+    load: Load,
+    pub(super) drive: DriveState,
+    pub(super) at: Positions,
+    /// When the producers stop.
+    pub(super) load_s: f64,
+    /// These are in seconds of load too: what is only in memory, what waits for the drive, what it must
+    /// write before appends go on, and what the active segments hold.
+    dirty: f64,
+    flushing: f64,
+    holding: f64,
+    filled: f64,
+    flushed_at: f64,
+}
+
+impl World {
+    /// The most that a drive writes with so many requests in flight, beside its limit on bytes.
+    pub(super) fn by_requests(&self, depth: f64, request_bytes: f64) -> f64 {
+        (depth * self.request_bytes_per_s)
+            .min(self.writes_per_s * request_bytes.min(REQUEST_BYTES_MAX))
+    }
+
+    /// Whether the drive stands still at `now_s`, and how long that stays so.
+    pub(super) fn pause_at(&self, now_s: f64) -> (bool, f64) {
+        let left_s = self.period_s - (now_s + EPSILON) % self.period_s;
+        if left_s <= self.pause_s { (true, left_s) } else { (false, left_s - self.pause_s) }
+    }
+
+    /// Runs `load` from an empty credit until it is steady, and says whether every queue stays bounded
+    /// with at most 1 % of the records over `limit_s`.
+    pub(super) fn carries(&self, load: Load, limit_s: Option<f64>) -> bool {
+        let mut cluster = Cluster::new(self, load, DriveState::default(), UNLIMITED);
+        let cycle_s = if load.is_synced { 1.0 } else { cluster.roll_period_s() };
+        let quarter_s = cycle_s * (240.0 / cycle_s).ceil();
+        let (mut least_backlogs, mut late_s) = ([UNLIMITED; 4], 0.0);
+        for (quarter, least) in least_backlogs.iter_mut().enumerate() {
+            let end_s = (quarter as f64 + 1.5) * quarter_s;
+            while cluster.at.time < end_s - EPSILON {
+                let piece = cluster.advance((end_s - cluster.at.time).min(5.0));
+                *least = least.min(piece.to.time - piece.to.consumed + cluster.flushing);
+                if quarter > 0
+                    && let Some(limit_s) = limit_s
+                {
+                    late_s += piece.late_s(limit_s);
+                }
+            }
+        }
+        least_backlogs[3] < least_backlogs[1] + 0.004 * quarter_s
+            && late_s <= 0.01 * 3.0 * quarter_s
+    }
+}
+
+impl DriveState {
+    /// Lets `seconds` pass, in which each drive writes `bytes`.
+    pub(super) fn spend(&mut self, world: &World, seconds: f64, bytes: f64) {
+        self.now_s += seconds;
+        self.written_bytes += bytes * 3.0 / world.copies;
+        let credit = self.credit_bytes + world.bytes_per_s * seconds - bytes;
+        self.credit_bytes = credit.clamp(0.0, world.burst_bytes);
+    }
+}
+
+impl Piece {
+    /// The waits behind a backlog of its first and its last record.
+    pub(super) fn waits_s(&self) -> [f64; 2] {
+        [self.from, self.to].map(|at| (at.time - at.acknowledged).max(0.0))
+    }
+
+    fn late_s(&self, limit_s: f64) -> f64 {
+        let [first, last] = self.waits_s();
+        let late = SPREAD.iter().map(|(factor, share)| {
+            let excess_s = first.max(last) + factor * self.usual_s - limit_s;
+            share * (excess_s / (first - last).abs().max(1e-12)).clamp(0.0, 1.0)
+        });
+        late.sum::<f64>() * (self.to.acknowledged - self.from.acknowledged)
+    }
+}
+
+impl<'a> Cluster<'a> {
+    pub(super) fn new(world: &'a World, load: Load, drive: DriveState, load_s: f64) -> Self {
+        let at = Positions::default();
+        Cluster {
+            world,
+            load,
+            drive,
+            at,
+            load_s,
+            dirty: 0.0,
+            flushing: 0.0,
+            holding: 0.0,
+            filled: 0.0,
+            flushed_at: 0.0,
+        }
+    }
+
+    fn roll_period_s(&self) -> f64 {
+        self.load.partitions * self.load.segment_bytes / (FRAMING * self.load.bytes_per_s)
+    }
+
+    /// Starts writing all dirty pages, and returns whether any are not on disk yet.
+    pub(super) fn flush(&mut self) -> bool {
+        self.flushing += std::mem::take(&mut self.dirty);
+        self.flushed_at = self.at.time;
+        self.flushing > EPSILON
+    }
+
+    /// Goes on to the next event, but for at most `most_s`.
+    pub(super) fn advance(&mut self, most_s: f64) -> Piece {
+        let (world, load, from) = (self.world, self.load, self.at);
+        let (logs, demand) =
+            (load.partitions * world.copies, FRAMING * load.bytes_per_s * world.copies);
+        let (is_paused, unchanged_s) = world.pause_at(self.drive.now_s);
+        let has_credit = self.drive.credit_bytes > 1.0;
+        let depth = if load.is_synced { logs } else { WRITE_BACK_DEPTH };
+        let allowed = world.bytes_per_s * if has_credit { world.burst_factor } else { 1.0 };
+        let speed = allowed.min(world.by_requests(depth, GROUP_BYTES));
+
+        // What each stage can pass on, as a multiple of the load.
+        let by_drive = if is_paused { 0.0 } else { speed / demand };
+        let by_cpus = world.cpus * if load.is_kafka { 40e6 } else { 80e6 } / load.bytes_per_s;
+        let cycle_bytes = load.partitions * GROUP_BYTES * if load.is_fast { 16.0 } else { 1.0 };
+        let cycle_s = world.round_trip_s + if load.is_synced { world.sync_s } else { 0.0 };
+        let by_followers = world.follower_bytes_per_s.min(cycle_bytes / cycle_s) / load.bytes_per_s;
+        let cache = (0.2 * world.memory_bytes / (3.0 * load.bytes_per_s))
+            .min(OVERDUE_SEGMENTS * self.roll_period_s());
+        let by_storage = match self.holding > EPSILON {
+            true => 0.0,
+            false if load.is_synced || self.flushing >= cache => by_drive,
+            false => UNLIMITED,
+        };
+        let by_leaders =
+            by_storage.min(by_cpus).min(if load.waits_for_all { by_followers } else { UNLIMITED });
+
+        let is_offered = from.time < self.load_s - EPSILON;
+        let mut step_s = most_s.min(unchanged_s).min(if is_offered {
+            self.load_s - from.time
+        } else {
+            UNLIMITED
+        });
+        let mut serve = |backlog: f64, inflow: f64, capacity: f64| {
+            if backlog > EPSILON && capacity > inflow {
+                step_s = step_s.min(backlog / (capacity - inflow));
+            }
+            if backlog > EPSILON { capacity } else { capacity.min(inflow) }
+        };
+        let appended =
+            serve(from.time.min(self.load_s) - from.acknowledged, is_offered.into(), by_leaders);
+        let replicated = serve(from.acknowledged - from.replicated, appended, by_followers);
+        let consumed = serve(
+            from.replicated - from.consumed,
+            replicated,
+            world.consumer_bytes_per_s / load.bytes_per_s,
+        );
+        let streamed = if load.is_synced || load.is_fast { appended } else { 0.0 };
+        let written = serve(self.flushing, streamed, by_drive);
+        serve(self.holding, 0.0, written);
+        serve(self.roll_period_s() - self.filled, 0.0, appended);
+
+        // Commit groups grow until their padding and their requests fit the drive.
+        let requests = if load.is_fast { 1.0 } else { 2.0 };
+        let spare = 1.0 - (demand / speed).min(0.98);
+        let group_s = ((world.sync_s + logs * BLOCK_BYTES / speed) / spare)
+            .max(requests * logs / world.writes_per_s);
+        let (commit_s, commits) = match load.is_synced && appended > 0.0 {
+            true => (group_s, (logs / group_s.max(load.linger_s)).min(demand / 1024.0)),
+            false => (0.0, 0.0),
+        };
+        let bytes_per_s = (written * demand + commits * BLOCK_BYTES).min(speed);
+        if has_credit {
+            serve(self.drive.credit_bytes, world.bytes_per_s, bytes_per_s);
+        }
+
+        let step_s = step_s.max(1e-9);
+        self.at = Positions {
+            time: from.time + step_s,
+            acknowledged: from.acknowledged + appended * step_s,
+            replicated: from.replicated + replicated * step_s,
+            consumed: from.consumed + consumed * step_s,
+        };
+        self.drive.spend(world, step_s, bytes_per_s * step_s);
+        self.dirty += (appended - streamed) * step_s;
+        self.flushing += (streamed - written) * step_s;
+        self.holding = (self.holding - written * step_s).max(0.0);
+        self.filled += appended * step_s;
+        let has_rolled = self.filled >= self.roll_period_s() - EPSILON;
+        if has_rolled {
+            (self.filled, self.holding) = (0.0, world.roll_hold * self.dirty);
+        }
+        if has_rolled
+            || self.dirty > cache / 2.0
+            || self.at.time - self.flushed_at >= DIRTY_EXPIRY_S
+        {
+            self.flush();
+        }
+
+        let waits = if load.waits_for_all && !load.is_fast { 2.0 } else { 1.3 };
+        let cpu_s = 1e-4 / (1.0 - (1.0 / by_cpus).min(0.99));
+        let busy = if commits > 0.0 { 1.0 } else { bytes_per_s / speed };
+        Piece {
+            from,
+            to: self.at,
+            usual_s: load.linger_s / 2.0 + cpu_s + waits * (commit_s + world.round_trip_s),
+            commit_s: waits * commit_s,
+            bytes: bytes_per_s * step_s,
+            writes: (requests * commits).max(bytes_per_s / REQUEST_BYTES_MAX) * step_s,
+            busy_s: busy * step_s,
+            queued_s: step_s * if load.is_synced { commits * commit_s } else { busy * depth },
+            is_paused,
+            is_out_of_credit: !has_credit,
+            has_rolled,
+        }
+    }
+}

@@ -1,0 +1,318 @@
+//! Reports a modelled run as the driver, the brokers and the kernel's counters would.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde_json::json;
+
+use super::model::{Piece, SPREAD};
+use crate::measure::histogram::LatencyHistogram;
+use crate::measure::stage::{Stage, StageHistograms};
+use crate::results::client_view::ClientView;
+use crate::results::devices::{self, DeviceUse, TimeSeries};
+use crate::results::measured::{Measured, latency};
+use crate::results::periods::{Period, PeriodLatency};
+use crate::results::schema::{Cell, Counts, Interval, Latency, Repeat, StageBand, Status};
+use crate::results::stalls::{Cause, Stall};
+use crate::results::steady::{SteadyState, SteadyWindow};
+use crate::results::storage::{Storage, StorageMark};
+
+/// A record that waits longer behind a backlog is in a stall.
+const STALL_S: f64 = 0.01;
+
+/// One run. Every piece lies within one second of its part.
+pub(super) struct Trace {
+    pub(super) records_per_s: f64,
+    pub(super) batches_per_s: f64,
+    pub(super) warmup_s: f64,
+    pub(super) measured_s: f64,
+    /// The measured part, and then the drain.
+    pub(super) seconds: Vec<Vec<Piece>>,
+    pub(super) write_back: Option<Vec<Vec<Piece>>>,
+}
+
+/// Latencies in ns with their counts of records, ascending.
+struct Samples(Vec<(u64, u64)>);
+
+impl Samples {
+    fn count(&self) -> u64 {
+        self.0.iter().map(|(_, records)| records).sum()
+    }
+
+    fn at(&self, quantile: f64) -> Option<u64> {
+        let mut left = quantile * self.count() as f64;
+        let (ns, _) = self.0.iter().find(|(_, records)| {
+            left -= *records as f64;
+            left <= 0.0
+        })?;
+        Some(*ns)
+    }
+
+    fn percentiles(&self) -> BTreeMap<String, u64> {
+        let named = [("p50", 0.5), ("p99", 0.99)].into_iter();
+        named.filter_map(|(name, quantile)| Some((name.to_owned(), self.at(quantile)?))).collect()
+    }
+}
+
+type Endpoint = fn(&super::model::Positions) -> f64;
+const ACKNOWLEDGED: Endpoint = |at| at.acknowledged;
+const COMMITTED: Endpoint = |at| at.replicated;
+const CONSUMED: Endpoint = |at| at.consumed;
+
+fn nanoseconds(seconds: f64) -> u64 {
+    (seconds * 1e9) as u64
+}
+
+fn sum(pieces: &[Piece], of: impl Fn(&Piece) -> f64) -> f64 {
+    pieces.iter().map(of).sum()
+}
+
+impl Trace {
+    fn loaded(&self) -> &[Vec<Piece>] {
+        &self.seconds[..self.measured_s.ceil() as usize]
+    }
+
+    fn samples(&self, seconds: &[Vec<Piece>], endpoint: Endpoint) -> Samples {
+        let (mut samples, mut owed) = (Vec::new(), 0.5);
+        for piece in seconds.iter().flatten() {
+            let [first, last] = [piece.from, piece.to].map(|at| at.time - endpoint(&at));
+            let parts = ((first - last).abs() / (first.min(last) + piece.usual_s) * 4.0)
+                .clamp(1.0, 12.0)
+                .floor();
+            let records =
+                (endpoint(&piece.to) - endpoint(&piece.from)) * self.records_per_s / parts;
+            for part in 0..parts as u32 {
+                let wait_s = first + (last - first) * (f64::from(part) + 0.5) / parts;
+                for (factor, share) in SPREAD {
+                    owed += share * records;
+                    if owed >= 1.0 {
+                        samples.push((nanoseconds(wait_s + factor * piece.usual_s), owed as u64));
+                        owed = owed.fract();
+                    }
+                }
+            }
+        }
+        samples.sort_unstable();
+        Samples(samples)
+    }
+
+    pub(super) fn measured(&self, repeat: usize, record_bytes: u64) -> Measured {
+        static EMPTY: LazyLock<StageHistograms> = LazyLock::new(|| {
+            let mut stages = StageHistograms::new();
+            stages.pack();
+            stages
+        });
+        let empty = || EMPTY.sum.clone();
+        let end = self.seconds.iter().flatten().next_back().unwrap().to;
+        let due_records = (self.measured_s * self.records_per_s) as u64;
+        let [acknowledged_records, consumed_records] = [end.acknowledged, end.consumed].map(|at| {
+            let missing_s = self.warmup_s + self.measured_s - at - 1e-5;
+            due_records.saturating_sub((missing_s * self.records_per_s) as u64)
+        });
+        let batches =
+            (acknowledged_records as f64 / self.records_per_s * self.batches_per_s) as u64;
+        let mut acknowledged = LatencyHistogram::new();
+        acknowledged.record_event_ns(self.samples(&self.seconds, ACKNOWLEDGED).0.into_iter());
+        acknowledged.pack();
+        let intervals =
+            Vec::from_iter((0..).zip(self.seconds.chunks(1)).map(|(second, pieces)| {
+                let samples = self.samples(pieces, ACKNOWLEDGED);
+                let [p50_ns, p99_ns, max_ns] =
+                    [0.5, 0.99, 1.0].map(|quantile| samples.at(quantile));
+                Interval { second, records: samples.count(), p50_ns, p99_ns, max_ns }
+            }));
+        let in_time: u64 = intervals[..self.loaded().len()].iter().map(|it| it.records).sum();
+        Measured {
+            repeat,
+            cut_short: None,
+            measured_from_ns: Some(0),
+            measured_s: self.measured_s,
+            achieved_per_s: in_time as f64 / self.measured_s,
+            counts: Counts {
+                due_records,
+                sent_records: acknowledged_records,
+                sent_batches: batches,
+                sent_batch_bytes: acknowledged_records * (record_bytes + 10),
+                acknowledged_records,
+                acknowledged_value_bytes: acknowledged_records * record_bytes,
+                unsent_records: due_records - acknowledged_records,
+                consumed_records,
+                ..Counts::default()
+            },
+            errors: BTreeMap::new(),
+            acknowledged: acknowledged.with_event_count(batches),
+            committed: empty(),
+            is_commit_a_consumers: false,
+            consumed: empty(),
+            acknowledged_service: empty(),
+            schedule_lag: empty(),
+            failed: empty(),
+            stages: EMPTY.clone(),
+            ended_ns: None,
+            spans: Default::default(),
+            isr_events: Vec::new(),
+            intervals,
+            events: Vec::new(),
+            failovers: Vec::new(),
+            check: None,
+            group: None,
+            traffic: Vec::new(),
+            links: Vec::new(),
+            nodes: Vec::new(),
+            device: json!("unknown"),
+            power_loss_doubt: None,
+            contamination: json!({}),
+        }
+    }
+
+    /// Adds `measured` to `cell` as a repeat. The cell's own figures become those of this run.
+    pub(super) fn add_to(
+        &self,
+        cell: &mut Cell,
+        measured: &Measured,
+        copies: usize,
+        is_kafka: bool,
+    ) {
+        let [committed, consumed] = [COMMITTED, CONSUMED].map(|endpoint| {
+            let samples = self.samples(&self.seconds, endpoint);
+            Latency {
+                min_ns: samples.at(0.0),
+                percentiles_ns: samples.percentiles(),
+                ..cell.latency.failed.clone()
+            }
+        });
+        cell.latency.acknowledged = latency(&measured.acknowledged);
+        cell.counts = measured.counts;
+        cell.repeats.push(Repeat {
+            repeat: measured.repeat,
+            status: Status::Complete,
+            status_reason: None,
+            measured_from_ns: None,
+            measured_s: self.measured_s,
+            achieved_per_s: measured.achieved_per_s,
+            counts: measured.counts,
+            errors: BTreeMap::new(),
+            acknowledged: cell.latency.acknowledged.clone(),
+            committed,
+            consumed,
+            intervals: measured.intervals.clone(),
+            events: Vec::new(),
+            failovers: Vec::new(),
+            check: None,
+            group: None,
+            nodes: Vec::new(),
+            device: json!("unknown"),
+            contamination: json!({}),
+        });
+        cell.periods = self.periods();
+        (cell.devices, cell.timeline) = self.counters(copies);
+        let window = SteadyWindow {
+            warmup_s: self.warmup_s,
+            client_view: is_kafka.then(ClientView::default),
+            stall_threshold_ns: Some(nanoseconds(STALL_S + 4.0 * self.last().usual_s)),
+            stalls: self.stalls(),
+            ..SteadyWindow::default()
+        };
+        cell.steady_state = Some(SteadyState::new(window, &[], Vec::new()));
+        if !is_kafka {
+            cell.storage = Some(self.storage(3 * u64::from(cell.factors.partitions)));
+            let is_disk = 2.0 * self.last().commit_s > self.last().usual_s;
+            let stage = if is_disk { Stage::FollowerSync } else { Stage::FetchWait };
+            let (percentile, mean_ns) = ("p99".to_owned(), [(stage.name().to_owned(), 1)].into());
+            cell.stage_bands =
+                vec![StageBand { percentile, from_ns: 0, to_ns: 0, count: 1, mean_ns }];
+        }
+    }
+
+    fn last(&self) -> &Piece {
+        self.loaded()
+            .iter()
+            .flatten()
+            .rfind(|piece| !piece.is_paused)
+            .unwrap_or(&self.seconds[0][0])
+    }
+
+    fn periods(&self) -> Vec<Period> {
+        let period = |first: usize| {
+            let left_s = self.measured_s - first as f64;
+            let seconds =
+                &self.seconds[first..if left_s > 10.0 { first + 10 } else { self.seconds.len() }];
+            let [acknowledged, consumed] = [ACKNOWLEDGED, CONSUMED].map(|endpoint| {
+                let samples = self.samples(seconds, endpoint);
+                PeriodLatency {
+                    count: samples.count(),
+                    ns: samples.percentiles(),
+                    histogram_v2_deflate_base64: None,
+                }
+            });
+            let schedule_lag = PeriodLatency { ns: BTreeMap::new(), ..acknowledged.clone() };
+            Period {
+                repeat: 0,
+                length_s: left_s.min(10.0),
+                failed_records: 0,
+                consumed_records: consumed.count,
+                acknowledged,
+                schedule_lag,
+                consumed,
+            }
+        };
+        (0..self.loaded().len()).step_by(10).map(period).collect()
+    }
+
+    fn counters(&self, copies: usize) -> (Vec<DeviceUse>, Vec<TimeSeries>) {
+        let series = |metric: &str, seconds: &[Vec<Piece>], of: fn(&Piece) -> f64| TimeSeries {
+            repeat: 0,
+            metric: metric.to_owned(),
+            source: "sim0".to_owned(),
+            values: seconds.iter().map(|pieces| Some(sum(pieces, of))).collect(),
+        };
+        let mut timeline = vec![
+            series(devices::WRITTEN, self.loaded(), |piece| piece.bytes),
+            series(devices::WRITES, self.loaded(), |piece| piece.writes),
+            series(devices::UTILISATION, self.loaded(), |piece| piece.busy_s),
+        ];
+        if let Some(seconds) = &self.write_back {
+            timeline.push(series(devices::WRITE_BACK_WRITTEN, seconds, |piece| piece.bytes));
+            timeline.push(series(devices::WRITE_BACK_WRITES, seconds, |piece| piece.writes));
+        }
+        let all = self.loaded().concat();
+        let device = DeviceUse {
+            name: "sim0".to_owned(),
+            nodes: (1..=copies).map(|id| format!("broker-{id}")).collect(),
+            measured_s: self.measured_s,
+            written_bytes: sum(&all, |piece| piece.bytes) as u64,
+            writes: sum(&all, |piece| piece.writes) as u64,
+            queue_depth: Some(sum(&all, |piece| piece.queued_s) / self.measured_s),
+            ..DeviceUse::default()
+        };
+        (vec![device], timeline)
+    }
+
+    fn stalls(&self) -> Vec<Stall> {
+        let all = self.seconds.concat();
+        let backlogs = all.chunk_by(|_, next| next.waits_s()[0] > 1e-5);
+        let stall = |pieces: &[Piece]| {
+            let worst_s = pieces.iter().map(|piece| piece.waits_s()[1]).fold(0.0, f64::max);
+            let load_s = sum(pieces, |piece| piece.to.acknowledged - piece.from.acknowledged);
+            let is_drives = pieces.iter().any(|piece| piece.is_paused || piece.commit_s > 0.0);
+            (worst_s > STALL_S && load_s > 0.0).then(|| Stall {
+                worst_ns: nanoseconds(worst_s),
+                records: (load_s * self.records_per_s) as u64,
+                cause: if is_drives { Cause::Device } else { Cause::RollFlush }.name().to_owned(),
+                ..Stall::default()
+            })
+        };
+        backlogs.filter_map(stall).collect()
+    }
+
+    fn storage(&self, logs: u64) -> Storage {
+        let marks = Vec::from_iter((0..).zip(self.loaded()).filter_map(|(second, pieces)| {
+            let count = logs * pieces.iter().filter(|piece| piece.has_rolled).count() as u64;
+            (count > 0).then(|| StorageMark { repeat: 0, second, kind: "rolls".to_owned(), count })
+        }));
+        let rolls: u64 = marks.iter().map(|mark| mark.count).sum();
+        let counts =
+            [("rolls".to_owned(), rolls), ("deletions".to_owned(), rolls.saturating_sub(logs))];
+        Storage { marks, counts: counts.into(), ..Storage::default() }
+    }
+}

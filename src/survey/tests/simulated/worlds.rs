@@ -1,0 +1,222 @@
+//! Draws machines and loads by a seed, and counts how often their verdicts are right.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::model::{Load, UNLIMITED, World};
+use super::{Answer, Case};
+use crate::survey::need::{Need, Outcome};
+use crate::survey::run::SurveyError;
+use crate::survey::system::System;
+use crate::survey::tests::{BUDGET, host, plan, verdict};
+
+struct Dice(ChaCha8Rng);
+
+impl Dice {
+    /// Every order of magnitude is equally likely.
+    fn between(&mut self, least: f64, most: f64) -> f64 {
+        self.0.random_range(least.ln()..most.ln()).exp()
+    }
+
+    fn perhaps(&mut self, chance: f64, least: f64, most: f64) -> Option<f64> {
+        self.0.random_bool(chance).then(|| self.between(least, most))
+    }
+
+    fn world(&mut self) -> World {
+        let (bytes_per_s, cpus) = (self.between(20e6, 14e9), self.between(2.0, 129.0).floor());
+        let pause_s = self.perhaps(0.25, 0.02, 2.0);
+        World {
+            bytes_per_s,
+            burst_bytes: bytes_per_s * self.perhaps(0.3, 0.3, 300.0).unwrap_or(0.0),
+            burst_factor: self.between(1.5, 10.0),
+            writes_per_s: self.perhaps(0.3, 500.0, 100e3).unwrap_or(UNLIMITED),
+            request_bytes_per_s: self
+                .perhaps(0.3, 2.0, 64.0)
+                .map_or(UNLIMITED, |depth| bytes_per_s / depth),
+            sync_s: self.between(20e-6, 20e-3),
+            pause_s: pause_s.unwrap_or(0.0),
+            period_s: pause_s
+                .map_or(UNLIMITED, |pause_s| self.between((5.0 * pause_s).max(1.0), 240.0)),
+            copies: if self.0.random_bool(0.7) { 3.0 } else { 1.0 },
+            roll_hold: self.perhaps(0.5, 0.02, 1.0).unwrap_or(0.0),
+            cpus,
+            memory_bytes: cpus * self.between(2e9, 8e9),
+            free_bytes: self.between(20e9, 8e12),
+            round_trip_s: self.perhaps(0.25, 2e-4, 30e-3).unwrap_or(0.0),
+            follower_bytes_per_s: self
+                .perhaps(0.15, bytes_per_s / 20.0, bytes_per_s / 2.0)
+                .unwrap_or(UNLIMITED),
+            consumer_bytes_per_s: self
+                .perhaps(0.15, bytes_per_s / 20.0, bytes_per_s / 2.0)
+                .unwrap_or(UNLIMITED),
+        }
+    }
+
+    fn need(&mut self, world: &World) -> Need {
+        let usual = plan(&host(world.cpus as u32, world.bytes_per_s), BUDGET).partitions();
+        Need {
+            p99_ms: self.perhaps(0.75, 2.0, 2_000.0).map(f64::round),
+            partitions: Some(self.perhaps(0.3, 1.0, 100.0).map_or(usual, |count| count as u32)),
+            acks: if self.0.random_bool(0.75) { "all" } else { "1" }.to_owned(),
+            durability: vec![
+                if self.0.random_bool(0.5) { "fsync" } else { "page-cache" }.to_owned(),
+            ],
+            system: if self.0.random_bool(0.8) { System::Ackmark } else { System::Kafka },
+            ..verdict::need(0.0)
+        }
+    }
+}
+
+/// Whether `world` carries `bytes_per_s` of what `need` describes, for good.
+pub(super) fn carries(world: &World, need: &Need, bytes_per_s: f64) -> bool {
+    let load = Load {
+        bytes_per_s,
+        is_synced: need.durability != ["page-cache"],
+        waits_for_all: need.acks == "all",
+        is_fast: false,
+        is_kafka: need.system == System::Kafka,
+        partitions: need.partitions.unwrap().into(),
+        segment_bytes: need.system.profile().segment_bytes as f64,
+        linger_s: Need { bytes_per_s, ..need.clone() }.linger().as_secs_f64(),
+    };
+    world.carries(load, need.p99_ms.map(|ms| ms / 1e3))
+}
+
+/// A case, and its load as a multiple of the true limit. Worlds that carry next to nothing are drawn again.
+fn draw(seed: u64) -> (Case, f64) {
+    let mut dice = Dice(ChaCha8Rng::seed_from_u64(seed));
+    loop {
+        let world = dice.world();
+        let need = dice.need(&world);
+        let halves = (1..8)
+            .map(|halvings| 1.2 * world.bytes_per_s / world.copies / f64::from(1 << halvings));
+        let mut candidates = halves.take_while(|rate| *rate > 1e6);
+        let Some(mut limit) = candidates.find(|rate| carries(&world, &need, *rate)) else {
+            continue;
+        };
+        for step in 1..=7 {
+            let higher = limit * 0.5_f64.powi(step).exp2();
+            limit = if carries(&world, &need, higher) { higher } else { limit };
+        }
+        let factor = dice.between(0.5, 2.0);
+        let need = Need { bytes_per_s: factor * limit, ..need };
+        return (Case { seed, ..Case::new(world, Some(need)) }, factor);
+    }
+}
+
+/// Whether the model places the trouble after the run, and the screen lists its kind as untested.
+fn is_beyond_the_run(world: &World, need: &Need, answer: &Answer) -> bool {
+    let (state, mut as_met) = (answer.machine.state.borrow(), *world);
+    if !state.has_spent_credit && answer.screen.contains("burst credits beyond") {
+        as_met.bytes_per_s *= world.burst_factor;
+    }
+    if !state.has_met_pause && answer.screen.contains("a stall rarer than") {
+        as_met.pause_s = 0.0;
+    }
+    carries(&as_met, need, need.bytes_per_s)
+}
+
+/// The names of the counts that one world adds to.
+fn score(seed: u64, is_whole: bool) -> Vec<&'static str> {
+    let (case, factor) = draw(seed);
+    let (case, distance) = (Case { is_whole, ..case }, (factor - 1.0).abs());
+    let need = case.need.as_ref().unwrap();
+    let holds = carries(&case.world, need, need.bytes_per_s);
+    let run = |case: &Case| match case.run() {
+        Err(SurveyError::Room(_)) => None,
+        answer => Some(answer.unwrap()),
+    };
+    let follow = |flags: &str| run(&Case { is_whole: false, ..case.with(flags) });
+    let mut counts = Vec::from_iter((distance > 0.25).then_some("over 25 % from the limit"));
+    let Some(mut answer) = run(&case) else {
+        return [counts, vec!["refused for space or memory"]].concat();
+    };
+    if answer.mode.outcome == Outcome::Fails {
+        counts.push("fails");
+        if let Some(flags) = &answer.mode.sufficient_advice {
+            counts.push("fails, with advice called enough");
+            let has_held = follow(flags).is_some_and(|after| after.mode.outcome == Outcome::Holds);
+            counts.push(if has_held {
+                "holds after that advice"
+            } else {
+                "MISS: advice was not enough"
+            });
+        }
+    }
+    let is_budget =
+        |advice: &&str| advice.starts_with("--budget") || advice.starts_with("--max-write");
+    if distance > 0.25 {
+        counts.extend((answer.mode.outcome != Outcome::Inconclusive).then_some("decided at once"));
+        answer = answer.mode.advice.as_deref().filter(is_budget).and_then(follow).unwrap_or(answer);
+        counts.push(if answer.mode.outcome == Outcome::Inconclusive {
+            "MISS: undecided"
+        } else {
+            "decided"
+        });
+    }
+    if distance > 0.1 {
+        counts.push(if holds { "truly holds, by over 10 %" } else { "truly fails, by over 10 %" });
+        counts.extend(match (holds, answer.mode.outcome) {
+            (true, Outcome::Fails) => Some("MISS: wrong FAILS"),
+            (false, Outcome::Holds) if is_beyond_the_run(&case.world, need, &answer) => {
+                Some("HOLDS, with the trouble listed as untested")
+            }
+            (false, Outcome::Holds) => Some("MISS: wrong HOLDS"),
+            _ => None,
+        });
+    }
+    for miss in counts.iter().filter(|name| name.starts_with("MISS")) {
+        eprintln!("{miss}, seed {seed}, at {factor:.2} of the limit\n{case:?}\n{}", answer.screen);
+    }
+    counts
+}
+
+/// The steps after the verdict run in one world of every `whole_every`.
+fn check(seeds: std::ops::Range<u64>, whole_every: u64) {
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let of_seed = |seed: u64| {
+        let scored =
+            catch_unwind(AssertUnwindSafe(|| score(seed, seed.is_multiple_of(whole_every))));
+        scored.unwrap_or_else(|_| {
+            eprintln!("MISS: broken, seed {seed}\n{:?}", draw(seed));
+            vec!["MISS: broken"]
+        })
+    };
+    let mut counts = BTreeMap::<&str, f64>::new();
+    std::thread::scope(|scope| {
+        let shares = (0..threads).map(|first| seeds.clone().skip(first).step_by(threads));
+        let workers = Vec::from_iter(
+            shares.map(|own| scope.spawn(move || Vec::from_iter(own.flat_map(of_seed)))),
+        );
+        for name in workers.into_iter().flat_map(|worker| worker.join().unwrap()) {
+            *counts.entry(name).or_default() += 1.0;
+        }
+    });
+    eprintln!("simulated worlds {seeds:?}: {counts:#?}");
+    let count = |name| counts.get(name).copied().unwrap_or(0.0);
+    let [holding, failing] = ["truly holds, by over 10 %", "truly fails, by over 10 %"].map(count);
+    assert_eq!(count("MISS: broken"), 0.0);
+    assert!(count("MISS: wrong FAILS") <= 0.01 * holding);
+    assert!(count("MISS: wrong HOLDS") <= 0.01 * failing);
+    assert!(count("HOLDS, with the trouble listed as untested") <= 0.1 * (holding + failing));
+    assert!(count("decided") >= 0.9 * count("over 25 % from the limit"));
+    let advised = count("fails, with advice called enough");
+    assert!(advised >= 0.5 * count("fails"));
+    assert!(count("holds after that advice") >= 0.9 * advised);
+}
+
+#[test]
+fn verdicts_on_drawn_worlds_are_right_and_decided_and_their_advice_is_enough() {
+    check(0..300, 15);
+}
+
+#[test]
+#[ignore = "takes minutes: make sim-verdicts"]
+fn many_worlds() {
+    let number = |name| std::env::var(name).unwrap().parse::<u64>().unwrap();
+    let first = 1_000_000 * number("SEED");
+    check(first..first + number("WORLDS"), 1);
+}
