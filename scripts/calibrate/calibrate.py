@@ -15,10 +15,12 @@ from pathlib import Path
 from random import Random
 
 import answers
+import culprits
 import drives
 import gate
 import kafka
 import limits
+import margins
 import stalls
 import verdicts
 from harness import Harness
@@ -27,11 +29,13 @@ PARTS = {
     "drives": drives.check,
     "limits": limits.check,
     "verdicts": verdicts.check,
+    "margins": margins.check,
     "cgroups": limits.check_groups,
     "stalls": stalls.check,
     "answers": answers.check,
     "kafka": kafka.check_survey,
     "cluster": kafka.check_drive,
+    "culprits": culprits.check,
     "gate": gate.check,
 }
 
@@ -58,8 +62,9 @@ def main() -> int:
         parts
     ) and not shutil.which("fio"):
         parser.error("the reference measurements need fio: apt-get install fio")
-    if {"kafka", "cluster"}.intersection(parts) and not Path(kafka.JARS).is_dir():
-        parser.error("the parts kafka and cluster need Apache Kafka: make kafka")
+    on_kafka = sorted({"kafka", "cluster", "culprits"}.intersection(parts))
+    if on_kafka and not Path(kafka.JARS).is_dir():
+        parser.error(f"the part {on_kafka[0]} needs Apache Kafka: make kafka")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     missed = 0
     for part in parts:

@@ -112,7 +112,7 @@ def check_drive(harness: Harness) -> Iterator[Row]:
             paused = drive(f"--need {RATE}/s --p99 100ms --acks 1", PAUSED_S + 7)
             java_ms = java_p99_ms(harness, kafka)
         condition = f"broker {broker} pauses 300 ms of 3 s, `acks=1`"
-        yield judged(condition, paused, "fails", f"led by broker {broker}")
+        yield judged(condition, paused, "fails", f"broker {broker} paused")
         own_ms = paused.deciding_mode()["p99_ms"]["median"]
         yield Row(
             "the same, against `ProducerPerformance`",

@@ -1,9 +1,11 @@
 """A file in memory, served over FUSE, whose writes and flushes take the time that they are told to."""
 
 import errno
+import heapq
 import math
 import multiprocessing
 import os
+import select
 import struct
 import time
 from dataclasses import dataclass
@@ -16,7 +18,11 @@ REQUEST = struct.Struct("=IIQ24x")
 RESPONSE = struct.Struct("=IiQ")
 TRANSFER = struct.Struct("=8xQI20x")
 BIG_WRITES, MAX_PAGES, OPEN_DIRECT_IO = 1 << 5, 1 << 22, 1
+ASYNC_DIRECT_IO, OPEN_PARALLEL_WRITES = 1 << 15, 1 << 6
 WRITE_BYTES_MAX = 1 << 20
+IN_FLIGHT_MAX = 512
+# As on cloud volumes, a larger write counts as several requests.
+REQUEST_BYTES_MAX = 256 << 10
 # A write may make up for so much lost time, so that late wake-ups do not lower the bandwidth.
 CATCH_UP_S = 0.005
 
@@ -39,7 +45,7 @@ UNANSWERED = (Operation.FORGET, Operation.INTERRUPT, Operation.BATCH_FORGET)
 
 @dataclass(frozen=True)
 class Behaviour:
-    """A drive that serves one request at a time."""
+    """A drive that serves one request at a time, unless it `is_parallel`."""
 
     bytes_per_s: float = math.inf
     flush_s: float = 0.0
@@ -49,6 +55,14 @@ class Behaviour:
     # Once it has written `cliff_bytes`, it loses this share of its bandwidth.
     cliff_bytes: float = math.inf
     cliff_loss: float = 0.0
+    # While it is idle, it saves up its bandwidth for at most so long.
+    burst_s: float = 0.0
+    writes_per_s: float = math.inf
+    # A single write is no faster than this.
+    request_bytes_per_s: float = math.inf
+    is_parallel: bool = False
+    # The kernel then sends it no flushes.
+    is_write_through: bool = False
 
 
 class Gates:
@@ -72,12 +86,17 @@ class Medium:
         self.contents = os.memfd_create("medium")
         os.ftruncate(self.contents, size_bytes)
         self.written_bytes, self.busy_until = 0, 0.0
+        self.requests_until = 0.0
+        # When the request in hand ends, and the responses that wait for their time.
+        self.ends_at = 0.0
+        self.pending: list[tuple[float, bytes]] = []
 
     def serve(self, channel: int) -> None:
         """Responds to the kernel until the file is unmounted."""
         buffer = memoryview(bytearray(2 * WRITE_BYTES_MAX))
         while True:
             try:
+                self.complete(channel)
                 os.readv(channel, [buffer])
             except OSError as error:
                 if error.errno in (errno.ENODEV, errno.ECONNABORTED):
@@ -85,12 +104,20 @@ class Medium:
                 raise
             length, operation, identifier = REQUEST.unpack_from(buffer)
             if operation not in UNANSWERED:
+                self.ends_at = 0.0
                 body = self.respond(operation, buffer[REQUEST.size : length])
                 status, body = (-errno.ENOSYS, b"") if body is None else (0, body)
-                os.write(
-                    channel,
-                    RESPONSE.pack(RESPONSE.size + len(body), status, identifier) + body,
-                )
+                header = RESPONSE.pack(RESPONSE.size + len(body), status, identifier)
+                heapq.heappush(self.pending, (self.ends_at, header + body))
+
+    def complete(self, channel: int) -> None:
+        """Sends each response at its time, until the drive can take another request."""
+        accepted = [channel] if self.behaviour.is_parallel else []
+        while self.pending:
+            wait_s = self.pending[0][0] - time.monotonic()
+            if wait_s > 0 and select.select(accepted, [], [], wait_s)[0]:
+                return
+            os.write(channel, heapq.heappop(self.pending)[1])
 
     def respond(self, operation: int, arguments: memoryview) -> bytes | None:
         match operation:
@@ -100,7 +127,7 @@ class Medium:
                     began = time.monotonic()
                 count = os.pwrite(self.contents, arguments[TRANSFER.size :], position)
                 if self.formatted.is_set():
-                    self.occupy(began - CATCH_UP_S, self.transfer_s(count))
+                    self.schedule_write(began, count)
                 return struct.pack("=I4x", count)
             case Operation.FSYNC:
                 with self.gates.flushes:
@@ -112,17 +139,16 @@ class Medium:
                 return os.pread(self.contents, count, position)
             case Operation.INIT:
                 pages = WRITE_BYTES_MAX // os.sysconf("SC_PAGE_SIZE")
-                flags = BIG_WRITES | MAX_PAGES
-                return struct.pack(
-                    "=II4xI4xI4xH34x", *VERSION, flags, WRITE_BYTES_MAX, pages
-                )
+                flags = BIG_WRITES | MAX_PAGES | ASYNC_DIRECT_IO
+                limits = (IN_FLIGHT_MAX, IN_FLIGHT_MAX, WRITE_BYTES_MAX, pages)
+                return struct.pack("=II4xIHHI4xH34x", *VERSION, flags, *limits)
             case Operation.GETATTR:
                 valid_s, inode, mode, links = 86_400, 1, 0o100600, 1
                 return struct.pack(
                     "=Q8xQQ44xII20x", valid_s, inode, self.size_bytes, mode, links
                 )
             case Operation.OPEN:
-                return struct.pack("=8xI4x", OPEN_DIRECT_IO)
+                return struct.pack("=8xI4x", OPEN_DIRECT_IO | OPEN_PARALLEL_WRITES)
             case Operation.RELEASE:
                 return b""
         return None
@@ -135,10 +161,18 @@ class Medium:
         )
         return count / (behaviour.bytes_per_s * (1 - loss))
 
+    def schedule_write(self, began: float, count: int) -> None:
+        behaviour, earliest = self.behaviour, began - CATCH_UP_S
+        self.occupy(earliest - behaviour.burst_s, self.transfer_s(count))
+        requests_s = math.ceil(count / REQUEST_BYTES_MAX) / behaviour.writes_per_s
+        self.requests_until = max(self.requests_until, earliest) + requests_s
+        alone = began + count / behaviour.request_bytes_per_s
+        self.ends_at = max(self.ends_at, self.requests_until, alone)
+
     def occupy(self, earliest: float, seconds: float) -> None:
-        """Waits until a request that takes `seconds` has ended."""
-        now = time.monotonic()
-        pause_ends = now - now % self.behaviour.period_s + self.behaviour.pause_s
-        self.busy_until = max(self.busy_until, earliest, pause_ends) + seconds
-        if self.busy_until > now:
-            time.sleep(self.busy_until - now)
+        """Gives the request in hand `seconds` of the drive's time."""
+        if self.behaviour.pause_s > 0:
+            now = time.monotonic()
+            pause_ends = now - now % self.behaviour.period_s + self.behaviour.pause_s
+            earliest = max(earliest, pause_ends)
+        self.ends_at = self.busy_until = max(self.busy_until, earliest) + seconds

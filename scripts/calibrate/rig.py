@@ -45,6 +45,22 @@ def memory_drive() -> Iterator[Path]:
 
 
 @contextmanager
+def loop_set(mount: Path, behaviour: Behaviour) -> Iterator[None]:
+    """Sets the loop device under `mount`. Its cache mode outlives it, and so is restored."""
+    node = Path("/sys/dev/block", whole_device(mount)).resolve()
+    if behaviour.is_parallel:
+        call("losetup", "--direct-io=on", f"/dev/{node.name}")
+    cache = node / "queue/write_cache"
+    before = cache.read_text()
+    try:
+        if behaviour.is_write_through:
+            cache.write_text("write through")
+        yield
+    finally:
+        cache.write_text(before)
+
+
+@contextmanager
 def drive(behaviour: Behaviour, gates: Gates | None = None) -> Iterator[Path]:
     """A loop device over a file that behaves as told."""
     processes = multiprocessing.get_context("fork")
@@ -69,7 +85,7 @@ def drive(behaviour: Behaviour, gates: Gates | None = None) -> Iterator[Path]:
         # Requests then fail instead of waiting for ever, should the server end.
         fuse.close()
         try:
-            with file_system(image, "nodiscard") as mount:
+            with file_system(image, "nodiscard") as mount, loop_set(mount, behaviour):
                 formatted.set()
                 yield mount
         finally:

@@ -15,7 +15,6 @@ MARGIN = 2
 UNDECIDED_MAX = 2
 # Advice has helped a load that still fails if its p99 fell to this share.
 HELPED_SHARE = 0.9
-FAST = "--set preset=fast"
 
 Drives = list[Behaviour]
 
@@ -109,7 +108,8 @@ def trials(harness: Harness) -> Iterator[Trial]:
 def pieces_of_advice(survey: Survey) -> list[str]:
     advice = survey.deciding_mode()["advice"]
     pieces = re.split(", or (?=--)", advice) if advice else []
-    return [*pieces, FAST] if FAST in survey.screen else pieces
+    # A looser limit changes the question, and proves nothing about the answer.
+    return [piece for piece in pieces if not piece.startswith("--p99")]
 
 
 def follow(harness: Harness, trial: Trial, survey: Survey, advice: str) -> Row:
@@ -127,6 +127,8 @@ def follow(harness: Harness, trial: Trial, survey: Survey, advice: str) -> Row:
     )
     if before["outcome"] == "inconclusive":
         has_helped = after["outcome"] == trial.truth
+    elif advice == before["sufficient_advice"]:
+        has_helped = after["outcome"] == "holds"
     else:
         has_helped = after["outcome"] == "holds" or now <= HELPED_SHARE * then
     return Row(
