@@ -80,6 +80,12 @@ impl Proxy {
         loop {
             let frame = receive(&mut client)?;
             let (head, request) = wire::parse_request(Listener::Broker, frame.clone()).unwrap();
+            // Followers reach their leader through its proxy too, and are not the guest under test.
+            if matches!(&request, Request::Fetch(fetch) if fetch.replica.is_some()) {
+                send(&mut broker, &frame)?;
+                send(&mut client, &receive(&mut broker)?)?;
+                continue;
+            }
             let is_allowed = match head.api {
                 ApiKey::SaslHandshake => {
                     self.renewals.fetch_add(std::mem::take(&mut is_logged_in).into(), Relaxed);
