@@ -165,7 +165,12 @@ fn a_limit_below_any_round_trip_fails() {
         "{output:?}"
     );
     let screen = String::from_utf8_lossy(&output.stdout);
-    assert!(screen.contains("FAILS") && screen.contains(" --set preset=fast\n"), "{output:?}");
+    assert!(screen.contains("FAILS") && screen.contains(" --set preset=fast: "), "{output:?}");
+    // A full screen names only the flag, and leaves the whole command to the page.
+    let page = fs::read_to_string(format!("{survey}/survey.html")).unwrap();
+    let (_, below) = page.split_once("The preset fast keeps the same guarantees:").unwrap();
+    let (command, _) = below.split_once("These were ackmark").unwrap();
+    assert!(command.contains("200/s") && command.contains(" --set preset=fast"), "{command}");
 }
 
 #[test]
