@@ -30,7 +30,7 @@ pub(super) struct Drive {
     pub(super) is_memory: bool,
     /// Sequential writes with one flush at the end, in the order of time.
     pub(super) probes: Vec<Sample>,
-    /// The same with a deep queue, if the need is beyond those probes.
+    /// The same with a deep queue, if the need may be beyond those probes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) deep_bytes_per_s: Option<f64>,
     /// Sequential writes with each mode's syncs, in each round of the throughput workloads.

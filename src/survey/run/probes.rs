@@ -41,6 +41,10 @@ impl<'a> Probes<'a> {
         Probes { machine, written_bytes: 0.0, bytes_max, room_bytes: machine.free_bytes() }
     }
 
+    pub(super) fn affords_deep(&self) -> bool {
+        self.bytes_max >= (u64::from(REPLICAS) * DEEP_WRITERS_PER_REPLICA * DEEP_WRITE_BYTES) as f64
+    }
+
     /// The bytes per second of each replica, with as few syncs as reach the device.
     pub(super) fn unsynced(&mut self, is_deep: bool) -> Result<Vec<f64>> {
         let is_direct = self.machine.no_direct().is_none();

@@ -10,6 +10,7 @@ use crate::survey::drive::{Device, Drive};
 use crate::survey::need::Need;
 use crate::survey::plan::{Host, Plan, Sizes};
 use crate::survey::settings;
+use crate::survey::workloads::BLOCK_BYTES;
 
 /// The speed is probed until most probes are within this factor of the fastest. Fitted on a virtual
 /// disk.
@@ -47,8 +48,13 @@ pub(super) fn probe(
     };
     while drive.probes.len() < FIRST_PROBES_MAX && (!agree(&drive) || is_beyond(&drive)) {
         drive.add_probe(probes.written_bytes, &probes.unsynced(false)?);
-        let is_short = |need: &Need| need.bytes_per_s > drive.ceiling_bytes_per_s();
-        if drive.probes.len() == 2 && options.need.as_ref().is_some_and(is_short) {
+        // Each batch may be padded to a block, as far as the drive has speed to spare.
+        let is_short = |need: &Need| {
+            need.bytes_per_s + need.records_per_s() as f64 * BLOCK_BYTES
+                > drive.ceiling_bytes_per_s()
+        };
+        let is_useful = probes.affords_deep() && options.need.as_ref().is_some_and(is_short);
+        if drive.probes.len() == 2 && (is_useful || is_beyond(&drive)) {
             drive.deep_bytes_per_s = probes.unsynced(true)?.into_iter().reduce(f64::min);
         }
     }
@@ -73,7 +79,7 @@ pub(super) fn describe(
         cpus: pooled(&replicas, |host| host.cpus),
         memory_bytes: pooled(&replicas, |host| host.memory_bytes as f64) as u64,
         free_bytes,
-        disk_bytes_per_s: drive.fastest_bytes_per_s(),
+        disk_bytes_per_s: drive.ceiling_bytes_per_s(),
         syncs_per_s: drive.syncs_per_s.unwrap_or(f64::INFINITY),
         round_trip: settings::duration(&options.settings, "zone_rtt").unwrap_or_default(),
     }

@@ -287,8 +287,9 @@ impl<'a> Cluster<'a> {
         let spare = 1.0 - (demand / speed).min(0.98);
         let group_s = ((world.sync_s + logs * BLOCK_BYTES / speed) / spare)
             .max(requests * logs / world.writes_per_s);
+        let batches = appended * (logs / load.linger_s).min(demand / 1024.0);
         let (commit_s, commits) = match load.is_synced && appended > 0.0 {
-            true => (group_s, (logs / group_s.max(load.linger_s)).min(demand / 1024.0)),
+            true => (group_s, (logs / group_s).min(batches)),
             false => (0.0, 0.0),
         };
         let bytes_per_s = (written * demand + commits * BLOCK_BYTES).min(speed);

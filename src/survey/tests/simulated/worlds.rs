@@ -214,6 +214,17 @@ fn verdicts_on_drawn_worlds_are_right_and_decided_and_their_advice_is_enough() {
 }
 
 #[test]
+fn the_padding_of_many_partitions_stays_within_the_cap_on_writes() {
+    for (seed, flags) in [(7_002_447, "--budget 3m"), (7_004_051, "--budget 30m --max-write 495GB")]
+    {
+        let (case, _) = draw(seed);
+        let answer = case.with(flags).run().unwrap();
+        let cap = answer.survey.record.write_cap.unwrap().bytes;
+        assert!((cap / 2.0..cap).contains(&answer.machine.state.borrow().drive.written_bytes));
+    }
+}
+
+#[test]
 #[ignore = "takes minutes: make sim-verdicts"]
 fn many_worlds() {
     let number = |name| std::env::var(name).unwrap().parse::<u64>().unwrap();
