@@ -21,6 +21,8 @@ impl RunResult {
             (self.status, self.status_reason) = (earlier.status, earlier.status_reason);
         }
         for mut cell in earlier.cells {
+            // The index names a cell's files and its place on a page.
+            cell.index = self.cells.len();
             cell.name.extend(cell.factors.rate_per_s.map(|rate| format!(" {rate}/s")));
             cell.observed.extend(own.iter().map(|(key, value)| Observation {
                 factor: key.clone(),

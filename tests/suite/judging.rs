@@ -377,6 +377,10 @@ fn ci_replication_is_judged_against_each_release_at_that_release_s_rate() {
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
     };
     let new = run("ci-replication", "new");
+    for (index, cell) in ["acks=1 page-cache", "acks=1 page-cache 2000/s"].iter().enumerate() {
+        let text = fs::read_to_string(format!("{new}/cell-{index:03}-acknowledged.hgrm")).unwrap();
+        assert!(text.starts_with(&format!("# {cell} acknowledged")), "{text}");
+    }
     for (release, cell) in
         [("5c88aec4", "acks=1 page-cache 2000/s"), ("e33e8d28", "acks=1 page-cache")]
     {
