@@ -10,7 +10,7 @@ use crate::types::cold::ColdSort;
 /// by the factor of two at which verdicts are calibrated.
 pub(crate) const GAP: f64 = 4.0;
 /// Derived: a p99 allows this share of late records.
-pub(crate) const LATE_SHARE_ALLOWED: f64 = 0.01;
+pub(crate) const LATE_SHARE_MAX: f64 = 0.01;
 /// Derived: a longer silence exceeds every limit that `--p99` takes.
 const LONG_SILENCE_MS: f64 = 4_000.0;
 /// A stall of the whole cluster delays only the partition that a sticky producer was filling, so a
@@ -129,7 +129,7 @@ fn pausing(view: &ClientView) -> Option<Culprit> {
     let is_used = worst.led_partitions > 0
         || view.brokers.iter().any(|leader| leader.awaited_followers.contains(&worst.broker));
     let late = late_share(&view.leaders);
-    let explains = is_used && late > LATE_SHARE_ALLOWED && GAP * worst.silent_share >= late;
+    let explains = is_used && late > LATE_SHARE_MAX && GAP * worst.silent_share >= late;
     let fault = Fault::Paused { longest_ms: worst.longest_silence_ms };
     (explains && others.all(|other| GAP * other.silent_share < worst.silent_share))
         .then(|| Culprit { brokers: vec![worst.broker], fault })
@@ -187,11 +187,11 @@ fn fit(view: &ClientView, suspect: i32, role: Role) -> Option<(f64, Culprit)> {
         + DISTANCE_SHARE * view.late_limit_ms;
     let is_distance =
         role != Role::Leader && affected.iter().all(|leader| round_trip_ms(leader) > Some(near_ms));
-    if least <= LATE_SHARE_ALLOWED.max(GAP * most) || !is_lasting || is_distance {
+    if least <= LATE_SHARE_MAX.max(GAP * most) || !is_lasting || is_distance {
         return None;
     }
     let fault = Fault::Slow { role, late: late_share(&affected), others_late: late_share(&others) };
-    Some((least / most.max(LATE_SHARE_ALLOWED), Culprit { brokers: vec![suspect], fault }))
+    Some((least / most.max(LATE_SHARE_MAX), Culprit { brokers: vec![suspect], fault }))
 }
 
 pub(crate) fn late_share(leaders: &[LeaderRecords]) -> f64 {

@@ -89,7 +89,7 @@ pub(crate) struct Record {
     /// The verdict, if it was known without running the load.
     #[serde(default)]
     pub(super) foregone: Option<Finding>,
-    /// The lighter load that was tried after the need had failed.
+    /// The lighter load that was chosen for a trial after the need had failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lowered: Option<Need>,
     /// Set in a survey with a need.

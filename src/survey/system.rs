@@ -13,7 +13,7 @@ pub(super) const JAVA_LINGER: Duration = Duration::from_millis(5);
 pub(super) const JAVA_BATCH_BYTES: u64 = 16 << 10;
 pub(super) const JAVA_IN_FLIGHT: u8 = 5;
 /// The default of `log.segment.bytes`.
-const KAFKA_SEGMENT_BYTES: u64 = 1 << 30;
+pub(crate) const KAFKA_SEGMENT_BYTES: u64 = 1 << 30;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]

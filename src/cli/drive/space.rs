@@ -7,13 +7,12 @@ use crate::client::inspection::{Defaults, LiveBroker};
 use crate::config::workload::Workload;
 use crate::report::numbers::{megabytes, significant};
 use crate::results::culprit::broker_names;
+use crate::survey::system::KAFKA_SEGMENT_BYTES;
 use crate::types::BrokerId;
 
 /// The least that a record takes in its batch beside its value.
 const FRAMING_BYTES: f64 = 7.0;
-/// Kafka's defaults of `log.segment.bytes`, `log.retention.check.interval.ms` and
-/// `log.segment.delete.delay.ms`.
-const KAFKA_SEGMENT_BYTES: u64 = 1 << 30;
+/// Kafka's defaults of `log.retention.check.interval.ms` and `log.segment.delete.delay.ms`.
 const KAFKA_RETENTION_CHECK_MS: u64 = 300_000;
 const KAFKA_DELETE_DELAY_MS: u64 = 60_000;
 /// Readings of one volume on one host may differ by one part in so many. The value is a convention.

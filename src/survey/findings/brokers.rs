@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::results::client_view::LeaderRecords;
 pub(in crate::survey) use crate::results::culprit::{Culprit, culprit};
-use crate::results::culprit::{GAP, LATE_SHARE_ALLOWED, late_share};
+use crate::results::culprit::{GAP, LATE_SHARE_MAX, late_share};
 
 /// The leaders that stand out. A slow follower may be at fault: see [`culprit`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ impl LateBrokers {
             Vec::from_iter(leaders.iter().copied().filter(|leader| leader.records > 0));
         leaders.sort_by(|a, b| late_share(&[*b]).total_cmp(&late_share(&[*a])));
         let stands_out = |pair: &[LeaderRecords]| {
-            late_share(&pair[..1]) > LATE_SHARE_ALLOWED.max(GAP * late_share(&pair[1..]))
+            late_share(&pair[..1]) > LATE_SHARE_MAX.max(GAP * late_share(&pair[1..]))
         };
         let (late, others) = leaders.split_at(leaders.windows(2).position(stands_out)? + 1);
         Some(LateBrokers {

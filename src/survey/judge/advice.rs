@@ -84,7 +84,9 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
     let rolls = evidence.rolls.as_ref();
     let for_rolls = rolls.map_or(0.0, Rolls::sufficient_run_s) / evidence.planned_s;
     let scale = match decision.reason {
-        Reason::KeptUp | Reason::LateShare | Reason::Flaw(_) | Reason::Lag(Lag::OutOfSync) => None?,
+        Reason::KeptUp | Reason::LateShare | Reason::Flaw(_) | Reason::Lag(Lag::OutOfSync) => {
+            return None;
+        }
         Reason::Lag(Lag::Unwritten) => return remedy("--set retention_bytes=-1"),
         Reason::SmallSegments => return Some(Change::Space),
         Reason::UnmetRolls if rolls.is_some_and(Rolls::is_shrunken) => return Some(Change::Space),

@@ -14,7 +14,7 @@ use crate::results::schema::Cell;
 /// is left out for them. The value is a convention.
 const LAST_BYTES_SHARE: f64 = 0.02;
 /// A drive is at a limit if it is busy for this share of the time, at a rate whose mean deviation is
-/// within the second share. Both are conventions, which the part `margins` of `make calibrate` checks.
+/// within the second share. Both are conventions.
 const BUSY_SHARE: f64 = 0.9;
 const FLAT_DEVIATION: f64 = 0.06;
 /// Cited: cloud volumes count up to 256 KiB as one request. With a quarter of that or less, the number

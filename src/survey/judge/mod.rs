@@ -12,8 +12,8 @@ pub(super) mod outcome;
 pub(super) mod queues;
 pub(super) mod wait;
 
-/// Derived: a p99 is within its limit if at most this share of the records exceeds it.
-pub(super) const LATE_SHARE_MAX: f64 = 0.01;
+pub(super) use crate::results::culprit::LATE_SHARE_MAX;
+
 /// A smaller backlog, in seconds of load, may be a passing stall. Fitted on a virtual disk.
 pub(super) const BACKLOG_S_MIN: f64 = 0.5;
 /// With fewer device bytes per byte appended, retention deleted records before they were written.
