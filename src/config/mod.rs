@@ -8,6 +8,7 @@ pub mod cells;
 pub mod defaults;
 mod election;
 pub(crate) mod files;
+pub(crate) mod host_limits;
 pub mod hosts;
 pub mod member_file;
 pub mod node;

@@ -6,10 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::cpu::topology::Topology;
-use super::limits::Limit;
-use super::{
-    CpuFacts, Environment, KernelFacts, LimitFacts, Warning, filesystem, system_calls, text,
-};
+use super::{CpuFacts, Environment, LimitFacts, Warning, filesystem, system_calls, text};
+use crate::config::host_limits;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HostFacts {
@@ -42,15 +40,11 @@ impl HostFacts {
     /// Leaves out the environment and its warnings, which take a trial write.
     pub(crate) fn size() -> HostFacts {
         let limits = LimitFacts::capture();
-        let limit = match limits.cgroup_memory {
-            Some(Limit::At(bytes)) => bytes,
-            _ => u64::MAX,
-        };
         HostFacts {
             kernel: kernel_id().to_owned(),
             topology: Topology::capture(),
             cpus: super::effective_cpus(&CpuFacts::capture(), &limits).unwrap_or(1.0),
-            memory_bytes: KernelFacts::capture().memory_bytes.unwrap_or(u64::MAX).min(limit),
+            memory_bytes: host_limits::memory_bytes().unwrap_or(u64::MAX),
             ..HostFacts::default()
         }
     }

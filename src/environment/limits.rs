@@ -1,10 +1,10 @@
 //! What this process may use: locked memory, files, control group memory and CPU.
 
-use std::path::{Path, PathBuf};
-
 use serde_json::{Value, json};
 
 use super::text::{self, field};
+pub(super) use crate::config::host_limits::cgroup_directories;
+use crate::config::host_limits::memory_limit;
 
 /// Limits of this process; `None` means unlimited where the field says so, else unknown.
 #[derive(Clone, Debug, PartialEq)]
@@ -15,7 +15,7 @@ pub struct LimitFacts {
     pub cap_ipc_lock: Option<bool>,
     /// Open files, soft limit.
     pub open_files: Option<Limit>,
-    /// Lowest memory limit of this process's control group and its ancestors.
+    /// Lowest memory limit of this process's control group and its ancestors, `memory.high` included.
     pub cgroup_memory: Option<Limit>,
     /// Lowest CPU quota of this process's control group and its ancestors, in CPUs.
     pub cgroup_cpus: Option<CpuQuota>,
@@ -49,7 +49,8 @@ impl LimitFacts {
             locked_memory: soft_limit(&limits, "Max locked memory"),
             cap_ipc_lock: cap_ipc_lock(&status),
             open_files: soft_limit(&limits, "Max open files"),
-            cgroup_memory: cgroup_memory(&groups),
+            cgroup_memory: memory_limit(&groups)
+                .map(|bytes| if bytes == u64::MAX { Limit::Unlimited } else { Limit::At(bytes) }),
             cgroup_cpus: cgroup_cpus(&groups),
         }
     }
@@ -107,23 +108,6 @@ pub(super) fn cap_ipc_lock(status: &str) -> Option<bool> {
     Some(effective & (1 << CAP_IPC_LOCK) != 0)
 }
 
-fn cgroup_memory(groups: &str) -> Option<Limit> {
-    let (v1, v2) = (cgroup_directories(groups, "memory"), cgroup_directories(groups, ""));
-    let of = |directories: &[PathBuf], file: &str| {
-        let limits = directories.iter().filter_map(|directory| text::read(directory.join(file)));
-        limits.filter_map(|word| Limit::parse(&word)).map(without_v1_sentinel).min()
-    };
-    of(&v2, "memory.max").into_iter().chain(of(&v1, "memory.limit_in_bytes")).min()
-}
-
-/// Version 1 writes "no limit" as the largest page-aligned i64.
-fn without_v1_sentinel(limit: Limit) -> Limit {
-    match limit {
-        Limit::At(bytes) if bytes >= 1 << 62 => Limit::Unlimited,
-        other => other,
-    }
-}
-
 fn cgroup_cpus(groups: &str) -> Option<CpuQuota> {
     let v2 = cgroup_directories(groups, "")
         .into_iter()
@@ -145,23 +129,4 @@ pub(super) fn parse_cpu_max(text: &str) -> Option<CpuQuota> {
             (period_us > 0.0).then(|| CpuQuota::Cpus(quota_us as f64 / period_us))
         }
     }
-}
-
-/// The directories of the process's group and of its ancestors, for a version 1 controller, or for
-/// version 2 if `controller` is empty.
-pub(super) fn cgroup_directories(groups: &str, controller: &str) -> Vec<PathBuf> {
-    let path = groups.lines().find_map(|line| {
-        let mut parts = line.splitn(3, ':');
-        let (_, controllers, path) = (parts.next()?, parts.next()?, parts.next()?);
-        controllers.split(',').any(|name| name == controller).then_some(path)
-    });
-    let Some(path) = path else { return Vec::new() };
-    let relative = Path::new(path.trim_start_matches('/'));
-    let roots: &[&str] = if controller.is_empty() { &["", "unified"] } else { &[controller] };
-    let under = |root: &&str| Path::new("/sys/fs/cgroup").join(root);
-    roots
-        .iter()
-        .map(under)
-        .flat_map(|root| relative.ancestors().map(move |group| root.join(group)))
-        .collect()
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::config::host_limits::memory_bytes;
 use crate::config::units::{show_duration, show_size};
 use crate::experiment::factor::{Factor, Level};
 use crate::experiment::replication::factors::Factors;
@@ -56,17 +57,6 @@ fn note(key: &str) -> String {
 fn heap_bytes(memory_bytes: u64, brokers: usize) -> u64 {
     let share = (memory_bytes / 2 / brokers as u64).max(Cluster::kafka_heap_bytes().default);
     HEAP_BYTES_MAX.min(1 << share.ilog2())
-}
-
-/// The host's memory, or the container's limit if that is lower.
-fn memory_bytes() -> Option<u64> {
-    let first_number = |file| {
-        let text = std::fs::read_to_string(file).ok()?;
-        text.split_whitespace().find_map(|word| word.parse::<u64>().ok())
-    };
-    let limits = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    let total = first_number("/proc/meminfo")? << 10;
-    Some(limits.into_iter().filter_map(first_number).fold(total, u64::min))
 }
 
 impl Workload {
