@@ -10,6 +10,7 @@
 
 pub mod around;
 pub(crate) mod atomic_file;
+pub(crate) mod authorship;
 pub(crate) mod catch_up;
 pub(crate) mod chunked;
 pub mod clock;

@@ -17,7 +17,7 @@ use crate::measure::histogram::LatencyHistogram;
 use crate::measure::isr::IsrEventKind;
 use crate::measure::stalls::attribution::Attribution;
 pub(crate) use crate::measure::stalls::cause::Cause;
-use crate::measure::stalls::finder::Episode;
+use crate::measure::stalls::finder::{Episode, SAMPLED_MIN_NS};
 use crate::types::cold::ColdSort;
 use crate::types::{Acks, LogLayout, MonotonicTime};
 
@@ -271,7 +271,11 @@ fn shares_over(
     let in_stalls =
         by_cause.iter().map(|(_, records)| records).sum::<f64>().max(over(threshold_ns));
     let whole = (in_stalls / over(limit_ns)).min(1.0);
-    (whole >= 0.5).then(|| Shares::new(by_cause, whole))
+    let shares = Shares::new(by_cause, whole);
+    // Of short delays without a known cause, the stages say more.
+    let is_jitter =
+        shares.main_cause() == Some(Cause::Unknown) && over(SAMPLED_MIN_NS) < over(limit_ns) / 2.0;
+    (whole >= 0.5 && !is_jitter).then_some(shares)
 }
 
 #[cfg(test)]
@@ -320,5 +324,18 @@ mod tests {
         };
         let cases = [(995, 1_020), (1_030, 1_100), (995, 2_000), (100, 1_100)];
         assert_eq!(cases.map(explains), [true, true, false, false]);
+    }
+
+    #[test]
+    fn short_stalls_explain_a_tight_limit_only_if_their_cause_is_known() {
+        let named = |cause| {
+            let windows = [SteadyWindow {
+                stalls: vec![stall(cause, 4, 2); 100],
+                stall_threshold_ns: Some(MS),
+                ..Default::default()
+            }];
+            shares_over(&windows, &[(MS / 10, 5_000), (3 * MS, 200)], MS)?.main_cause()
+        };
+        assert_eq!([Cause::Device, Cause::Unknown].map(named), [Some(Cause::Device), None]);
     }
 }

@@ -2,9 +2,12 @@
 //!
 //! Late records come in stalls, so the stalls are the independent events.
 
+use std::time::Duration;
+
 use super::estimate::Estimate;
 use super::pool::Pool;
 use super::slices::Slice;
+use super::stored::Record;
 use crate::results::schema::{Cell, Interval, Repeat};
 use crate::statistics::poisson_sum;
 
@@ -135,6 +138,10 @@ impl<'a> Tail<'a> {
         }
         Some(Estimate { value, range: Some((low, high)), rounds: self.seconds.len() })
     }
+}
+
+pub(super) fn p99_limit(record: &Record) -> Option<Duration> {
+    Duration::try_from_secs_f64(record.need.as_ref()?.p99_ms? / 1e3).ok()
 }
 
 /// The records that were acknowledged in each whole second of a run.

@@ -63,10 +63,55 @@ impl Sysfs<'_> {
         Some(drives)
     }
 
+    pub(super) fn all_drives(self) -> Vec<PathBuf> {
+        let names = entries(&self.0.join("block"));
+        let drives = names.iter().filter_map(|name| self.drives(&self.by_name(name)?));
+        Vec::from_iter(BTreeSet::from_iter(drives.flatten()))
+    }
+
+    /// `whole` and every device below it.
+    pub(super) fn layers(self, whole: &Path) -> Vec<PathBuf> {
+        let below = self.below(whole).into_iter().flat_map(|member| self.layers(&member));
+        below.chain([whole.to_owned()]).collect()
+    }
+
+    /// Descends from `whole` to the drives, or to a layer that may multiply what it is sent.
+    pub(super) fn lowest_volumes(self, whole: &Path) -> Vec<PathBuf> {
+        if !passes_writes_on(whole) {
+            return self.paths(whole);
+        }
+        self.below(whole).iter().flat_map(|member| self.lowest_volumes(member)).collect()
+    }
+
+    fn below(self, whole: &Path) -> Vec<PathBuf> {
+        members(whole)
+            .iter()
+            .filter_map(|name| Some(whole_device(&self.by_name(name)?).0))
+            .collect()
+    }
+
     fn named(self, is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
         let names = entries(&self.0.join("class/block"));
         names.iter().filter(|name| is_wanted(name)).filter_map(|name| self.by_name(name)).collect()
     }
+}
+
+/// Whether each byte that `whole` is sent reaches exactly one member. Only root can read a mapped
+/// device's table, but LVM builds its mirrors, pools and caches of several mapped devices.
+fn passes_writes_on(whole: &Path) -> bool {
+    if let Some(level) = text::read(whole.join("md/level")) {
+        return level == "raid0" || level == "linear";
+    }
+    let Some(uuid) = text::read(whole.join("dm/uuid")) else { return false };
+    let members = members(whole);
+    if members.len() == 1 {
+        // These two are dm-integrity, which has a journal.
+        return !uuid.starts_with("CRYPT-INTEGRITY") && !uuid.starts_with("CRYPT-SUBDEV");
+    }
+    let [chunk, stripe] = ["queue/minimum_io_size", "queue/optimal_io_size"]
+        .map(|file| text::read_number(whole.join(file)).unwrap_or(0));
+    let is_striped = stripe > 0 && stripe == chunk * members.len() as u64;
+    is_striped || uuid.starts_with("LVM-") && !members.iter().any(|name| name.starts_with("dm-"))
 }
 
 /// The device that contains `node`, and the partition's name if `node` is one.

@@ -47,6 +47,11 @@ pub(crate) struct Health {
     pub(crate) throttling: Option<u64>,
 }
 
+/// The directories of this machine's drives.
+pub(crate) fn all_drives() -> Vec<PathBuf> {
+    Sysfs::mounted().all_drives()
+}
+
 impl Sensors {
     /// `None` if `directory` has no block device of its own.
     pub(crate) fn below(directory: &Path) -> Option<Sensors> {
@@ -63,14 +68,18 @@ impl Sensors {
         file_name(&self.whole)
     }
 
-    /// The directories of the whole device and of its drives.
-    pub(crate) fn nodes(&self) -> (&PathBuf, &[PathBuf]) {
-        (&self.whole, &self.drives)
+    pub(crate) fn drives(&self) -> &[PathBuf] {
+        &self.drives
     }
 
-    /// The directories whose statistics add up to what the whole device was sent.
-    pub(crate) fn paths(&self) -> &[PathBuf] {
-        &self.paths
+    /// The directories of the whole device and of all below it.
+    pub(crate) fn layers(&self) -> Vec<PathBuf> {
+        Sysfs::mounted().layers(&self.whole)
+    }
+
+    /// The lowest devices that count each of its bytes once. They count its neighbours' too.
+    pub(crate) fn lowest_volumes(&self) -> Vec<PathBuf> {
+        Sysfs::mounted().lowest_volumes(&self.whole)
     }
 
     pub(crate) fn drive_names(&self) -> Vec<String> {

@@ -91,3 +91,30 @@ fn a_scsi_disk_is_virtual_by_its_adapter_or_its_model() {
         assert_eq!(facts.is_virtual_in(sysfs), expected, "{adapter}");
     }
 }
+
+#[test]
+fn writes_are_counted_below_the_neighbours_volumes_but_above_a_mirror() {
+    let second = "dm-0/slaves/nvme8n1 = member";
+    let stripes = ["dm-0/queue/minimum_io_size = 4096", "dm-0/queue/optimal_io_size = 8192"];
+    for (uuid, level, more, expected) in [
+        ("LVM-a", "raid0", &[][..], "nvme2n1 nvme3n1"),
+        ("CRYPT-LUKS2-a", "raid1", &[], "md0"),
+        ("CRYPT-INTEGRITY-a", "raid0", &[], "dm-0"),
+        ("LVM-a", "raid5", &[second], "md0 nvme8n1"),
+        ("LVM-a", "raid0", &["dm-0/slaves/dm-1 = member"], "dm-0"),
+        ("other", "raid1", &[second], "dm-0"),
+        ("other", "raid1", &[second, stripes[0], stripes[1]], "md0 nvme8n1"),
+    ] {
+        let own = [format!("dm-0/dm/uuid = {uuid}"), format!("md0/md/level = {level}")];
+        let mut listing = LINUX_6_1.to_owned();
+        for line in own.iter().map(String::as_str).chain(more.iter().copied()) {
+            listing += &format!("devices/virtual/block/{line}\n");
+        }
+        let tree = sysfs_tree(&listing);
+        let sysfs = Sysfs(tree.path());
+        let top = sysfs.by_name("dm-0").unwrap();
+        let names = Vec::from_iter(sysfs.lowest_volumes(&top).iter().map(|node| file_name(node)));
+        assert_eq!(names.join(" "), expected, "{uuid} {level} {more:?}");
+        assert!(sysfs.layers(&top).contains(&sysfs.by_name("md0").unwrap()));
+    }
+}

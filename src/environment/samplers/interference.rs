@@ -2,7 +2,7 @@
 //! which nothing ran. Complements [`super::contamination`], which has the kernel's own totals.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -11,10 +11,12 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::environment::{DeviceCounters, DeviceFacts, HostSample, text};
-use crate::measure::stalls::attribution::ledger::COMMIT_BYTES;
+use super::drives::{DriveSet, charged_bytes, dirty_bytes};
+use super::files::{Files, value};
+use crate::environment::{HostSample, text};
+use crate::measure::authorship::Written;
+use crate::measure::stalls::sample::Drives;
 use crate::measure::threads;
-use crate::types::cold::ColdCollect;
 
 /// Long enough not to keep a CPU out of its idle states.
 const TIMER_PERIOD: Duration = Duration::from_millis(10);
@@ -23,8 +25,6 @@ const FLAT_OUT_TIMER_PERIOD: Duration = Duration::from_millis(200);
 /// `USER_HZ` on every architecture that has io_uring, except Alpha.
 const TICKS_PER_S: f64 = 100.0;
 const PF_KTHREAD: u64 = 0x0020_0000;
-/// What a file system may write for our own data: a share of it, and a journal commit per flush.
-const METADATA_SHARE: f64 = 0.25;
 
 /// The processes of a run on several hosts, which are not children of the one that watches.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,8 +45,8 @@ pub(crate) struct Observation {
 
 #[derive(Debug)]
 struct Watch {
-    /// One on each device.
-    directories: Vec<PathBuf>,
+    /// Ours, and the machine's others.
+    drives: [DriveSet; 2],
     run: Option<RunProcesses>,
     started: Instant,
     before: Snapshot,
@@ -61,8 +61,10 @@ struct Snapshot {
     /// User time of the whole host. It includes processes that are hidden from this one.
     user_ticks: u64,
     cpus: usize,
-    device_bytes: u64,
-    flushes: u64,
+    drives: Option<Drives>,
+    /// What the machine's other drives have written, and what no drive has yet.
+    elsewhere_bytes: u64,
+    dirty_bytes: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -124,12 +126,11 @@ impl Watch {
         run: Option<RunProcesses>,
         period: Duration,
     ) -> io::Result<Watch> {
-        let device = |it: &&Path| Some((DeviceFacts::capture(it)?.name, it.to_path_buf()));
-        let devices: BTreeMap<String, PathBuf> =
-            directories.iter().filter_map(device).cold_collect();
-        let directories = Vec::from_iter(devices.into_values());
+        let own = DriveSet::below(directories);
+        let rest = own.rest();
+        let drives = [own, rest];
         let (running, ended) = mpsc::channel::<()>();
-        let before = Snapshot::take(&directories, run.as_ref());
+        let before = Snapshot::take(&drives, run.as_ref());
         let timer = threads::start("host timer", move || {
             let (mut latest, mut from) = (Duration::ZERO, Instant::now());
             while ended.recv_timeout(period) == Err(RecvTimeoutError::Timeout) {
@@ -138,7 +139,7 @@ impl Watch {
             }
             latest.max(from.elapsed().saturating_sub(period))
         })?;
-        Ok(Watch { directories, run, started: Instant::now(), before, running, timer })
+        Ok(Watch { drives, run, started: Instant::now(), before, running, timer })
     }
 
     /// Adds what it saw to `contamination`, a JSON object.
@@ -146,7 +147,7 @@ impl Watch {
         drop(self.running);
         let late = self.timer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         let seconds = self.started.elapsed().as_secs_f64();
-        let after = Snapshot::take(&self.directories, self.run.as_ref());
+        let after = Snapshot::take(&self.drives, self.run.as_ref());
         let cpus = after.other_ticks(&self.before) as f64 / TICKS_PER_S / seconds;
         let written = after.other_bytes(&self.before) as f64 / seconds;
         contamination["timer_late_us"] = json!(late.as_micros() as u64);
@@ -159,28 +160,31 @@ impl Watch {
 }
 
 impl Snapshot {
-    fn take(directories: &[PathBuf], run: Option<&RunProcesses>) -> Snapshot {
+    fn take([own, rest]: &[DriveSet; 2], run: Option<&RunProcesses>) -> Snapshot {
         let read = |entry: fs::DirEntry| {
             let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
             let stat = fs::read(entry.path().join("stat")).ok()?;
             let mut process = Process::parse(&String::from_utf8_lossy(&stat), std::process::id())?;
             process.is_own |= run.is_some_and(|run| run.include(pid, &process.name));
             let io = text::read(entry.path().join("io")).unwrap_or_default();
-            process.written_bytes =
-                text::field(&io, "write_bytes").and_then(|it| it.parse().ok()).unwrap_or(0);
+            // Our deletions may cancel what was dirtied before the watch began.
+            let bytes =
+                if process.is_own { value(&io, "write_bytes:") } else { charged_bytes(&io) };
+            process.written_bytes = bytes.unwrap_or(0);
             Some((pid, process))
         };
         let stat = text::read("/proc/stat").unwrap_or_default();
         let user = stat.split_whitespace().skip(1).take(2).filter_map(|it| it.parse::<u64>().ok());
-        let devices =
-            Vec::from_iter(directories.iter().filter_map(|it| DeviceCounters::sample(it)));
+        let mut files = Files::new();
+        let [drives, elsewhere] = [own, rest].map(|set| set.read(&mut files));
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         Snapshot {
             processes: entries.filter_map(read).collect(),
             user_ticks: user.sum(),
             cpus: stat.lines().skip(1).filter(|line| line.starts_with("cpu")).count().max(1),
-            device_bytes: devices.iter().map(|it| it.written_bytes).sum(),
-            flushes: devices.iter().filter_map(|it| it.flushes).sum(),
+            drives,
+            elsewhere_bytes: elsewhere.map_or(0, |drives| drives.written_bytes),
+            dirty_bytes: files.read(Path::new("/proc/meminfo")).and_then(dirty_bytes).unwrap_or(0),
         }
     }
 
@@ -198,14 +202,17 @@ impl Snapshot {
         visible.max(self.user_ticks.saturating_sub(earlier.user_ticks + own))
     }
 
-    /// Likewise. A visible process counts only as far as our devices received more than our data.
+    /// The writes of visible processes went to our drives as far as they went nowhere else.
     fn other_bytes(&self, earlier: &Snapshot) -> u64 {
         let [own, visible] =
             [true, false].map(|it| self.increase(earlier, it, |it| it.written_bytes));
-        let excess = self.device_bytes.saturating_sub(earlier.device_bytes + own);
-        let commits = COMMIT_BYTES * self.flushes.saturating_sub(earlier.flushes);
-        let metadata = (METADATA_SHARE * own as f64) as u64 + commits;
-        visible.min(excess).max(excess.saturating_sub(metadata))
+        let elsewhere = self.elsewhere_bytes.saturating_sub(earlier.elsewhere_bytes)
+            + self.dirty_bytes.saturating_sub(earlier.dirty_bytes);
+        let witnessed = visible.saturating_sub(elsewhere);
+        earlier
+            .drives
+            .zip(self.drives)
+            .map_or(0, |(then, now)| Written::between(&then, &now, own, witnessed).others)
     }
 
     /// The name of the other process that used most, if any used some.
@@ -245,7 +252,9 @@ mod tests {
             (pid, Process { name: name.to_owned(), is_own, ticks, written_bytes: written << 20 })
         };
         let processes = processes.iter().map(process).collect();
-        Snapshot { processes, user_ticks, cpus: 2, device_bytes: megabytes << 20, flushes: 0 }
+        let drives =
+            Drives { volume_bytes: megabytes << 20, writes: 4 * megabytes, ..Drives::default() };
+        Snapshot { processes, user_ticks, cpus: 2, drives: Some(drives), ..Snapshot::default() }
     }
 
     #[test]
@@ -275,7 +284,20 @@ mod tests {
         assert_eq!((reaped.other_ticks(&before), reaped.other_bytes(&before) >> 20), (7, 10));
         assert_eq!(reaped.largest(&before, |it| it.ticks), Some("make"));
         let hidden = snapshot(&[(1, "ackmark", 40, 100), (2, "make", 95, 0)], 80, 200);
-        assert_eq!((hidden.other_ticks(&before), hidden.other_bytes(&before) >> 20), (50, 75));
+        assert_eq!((hidden.other_ticks(&before), hidden.other_bytes(&before) >> 20), (50, 62));
         assert_eq!(hidden.largest(&before, |it| it.written_bytes), None);
+    }
+
+    #[test]
+    fn the_journal_of_our_syncs_is_ours_without_flushes_and_beside_a_writer_elsewhere() {
+        let before = snapshot(&[], 0, 0);
+        for (backup, elsewhere, dirty, others) in [(0, 0, 0, 0), (80, 50, 30, 0), (80, 20, 0, 60)] {
+            // Each sync of one page takes two more writes, of five pages together.
+            let mut after =
+                snapshot(&[(1, "ackmark", 0, 100), (2, "backup", 0, backup)], 0, 600 + others);
+            after.drives.as_mut().unwrap().writes = 3 * 25_600;
+            (after.elsewhere_bytes, after.dirty_bytes) = (elsewhere << 20, dirty << 20);
+            assert_eq!(after.other_bytes(&before), others << 20);
+        }
     }
 }

@@ -2,6 +2,8 @@
 
 pub mod contamination;
 pub(crate) mod demand;
+mod drives;
+mod files;
 pub(crate) mod interference;
 pub(crate) mod monitor;
 pub mod oom;

@@ -1,8 +1,11 @@
 //! The causes of a stall, with their names and what to try against each.
+//!
+//! The table is in order of precedence: a cause stands above those whose signs it also produces. A
+//! disk limit fills the memory with dirty pages, and a neighbour makes the drive look slow.
 
 macro_rules! causes {
     ($($variant:ident = $name:literal, $label:literal, $advice:literal;)*) => {
-        /// Why records were late. With equal evidence for two causes, the earlier one is named.
+        /// Why records were late. Of two causes that explain a wait, the lesser is named.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub(crate) enum Cause {
             $($variant,)*
@@ -44,11 +47,11 @@ causes! {
     DiskLimit = "disk_limit", "disk limit", "raise or remove the cgroup's I/O limit";
     Memory = "memory", "lack of memory", "raise the cgroup's memory limit, or add memory";
     MachinePaused = "machine_paused", "paused machine", "use dedicated CPUs or bare metal";
-    OtherWriter = "other_writer", "other writer", "stop it, or give the brokers their own drive";
     Discard = "discard", "deletion (discard)", "mount without discard, and run fstrim when idle";
+    OtherWriter = "other_writer", "other writer", "stop it, or give the brokers their own drive";
     SegmentWait = "segment_wait", "wait for a segment", "lower the rate, or use a faster drive";
-    RollFlush = "roll_flush", "segment roll", "lower segment_bytes";
     Checkpoint = "checkpoint", "journal checkpoint", "put journal_directory on another drive";
+    RollFlush = "roll_flush", "segment roll", "lower segment_bytes";
     WriteBack = "write_back", "write-back", "lower vm.dirty_background_bytes";
     Device = "device", "slow device", "check the volume's limits, or use a faster drive";
     FileSystem = "file_system", "file system", "try another file system or segment_preparation";
@@ -59,4 +62,12 @@ causes! {
     IsrChange = "isr_change", "ISR change", "find out why a replica fell behind";
     Failover = "failover", "leader failover", "lower session_timeout";
     Unknown = "unknown", "unknown", "see in which stage the records waited";
+}
+
+impl Cause {
+    /// The first in the table of those that are shown.
+    pub(super) fn first(shown: &[(Cause, bool)]) -> Cause {
+        let causes = shown.iter().filter(|(_, is_shown)| *is_shown).map(|(cause, _)| *cause);
+        causes.min().unwrap_or(Cause::Unknown)
+    }
 }

@@ -1,8 +1,8 @@
 //! Groups late batches into stalls, and tells the sampler when one is under way.
 //!
-//! A batch is late if it exceeds the median by 10 ms and by twice the median. That median is of the
-//! time from the actual send, so a backlog in the driver does not raise it. Late batches whose
-//! waits overlap are one stall.
+//! A batch is late if it exceeds a [threshold](threshold_ns) that follows the median. That median is
+//! of the time from the actual send, so a backlog in the driver does not raise it. Late batches
+//! whose waits overlap are one stall.
 //!
 //! Hot path: a counter and a comparison per batch, with no lock or allocation.
 
@@ -10,19 +10,32 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use super::thinning::Thinning;
 use super::unpaused::RecordSample;
 use crate::measure::dues::Dues;
 use crate::measure::stage::{Gaps, Stage};
 use crate::types::{BrokerId, MonotonicTime};
 
-/// The worst stalls of a repeat, whose causes are sought.
+/// The worst stalls of a repeat, whose causes are sought. Of the rest, at most as many are a sample.
 const KEPT: usize = 2_000;
 /// Shorter delays end before they can be sampled.
-const EXCESS_MIN_NS: u64 = 10_000_000;
+pub(crate) const SAMPLED_MIN_NS: u64 = 10_000_000;
+/// Without a limit, a batch is late from this delay or this multiple of the median on. Both are
+/// conventions.
+const NOTABLE_DELAY_NS: u64 = 1_000_000;
+const NOTABLE_MEDIANS: u64 = 10;
+/// Derived: a batch may wait for the sync before its own, so twice the median is still usual.
+const MEDIANS_MIN: u64 = 3;
 /// Batches between two updates of the median, once there are that many.
 const MEDIAN_EVERY: u64 = 256;
 const BUCKETS_PER_OCTAVE: usize = 8;
+
+fn threshold_ns(median_ns: u64, limit_ns: Option<u64>) -> u64 {
+    let notable_ns = (median_ns + NOTABLE_DELAY_NS).min(median_ns.saturating_mul(NOTABLE_MEDIANS));
+    limit_ns.unwrap_or(notable_ns).min(median_ns + SAMPLED_MIN_NS).max(MEDIANS_MIN * median_ns)
+}
 
 /// One or more late batches whose waits overlap.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +45,8 @@ pub(crate) struct Episode {
     pub(crate) worst_ns: Range<u64>,
     pub(crate) records: u64,
     pub(crate) hold: Hold,
+    /// The longest time that the driver took to send one of its batches, or to read a response.
+    pub(crate) driver_ns: u64,
 }
 
 /// The longest time that a batch spent in one stage after it was sent.
@@ -63,6 +78,7 @@ impl Episode {
         self.span_ns.start = self.span_ns.start.min(other.span_ns.start);
         self.span_ns.end = self.span_ns.end.max(other.span_ns.end);
         self.records += other.records;
+        self.driver_ns = self.driver_ns.max(other.driver_ns);
         if other.hold.weight() > self.hold.weight() {
             self.hold = other.hold;
         }
@@ -78,7 +94,10 @@ pub(crate) struct Episodes {
     /// The worst ones, in order of time.
     pub(crate) kept: Vec<Episode>,
     pub(crate) dropped: u64,
-    pub(crate) dropped_records: u64,
+    dropped_records: u64,
+    /// An even sample of the dropped ones. In the end each has the records that it stands for.
+    pub(crate) lesser: Vec<Episode>,
+    thinning: Thinning,
     pub(crate) median_ns: u64,
     pub(crate) threshold_ns: u64,
     /// A sample of all records, late or not, from each finished thread.
@@ -94,11 +113,24 @@ impl Episodes {
         self.kept.push(episode);
     }
 
+    /// Shares `records` among the sample, in proportion to its own.
+    fn weigh_lesser(&mut self, mut records: u64) {
+        let mut sampled: u64 = self.lesser.iter().map(|episode| episode.records).sum();
+        for episode in &mut self.lesser {
+            let share =
+                u128::from(records) * u128::from(episode.records) / u128::from(sampled.max(1));
+            sampled -= std::mem::replace(&mut episode.records, share as u64);
+            records -= episode.records;
+        }
+    }
+
     fn keep_worst(&mut self) {
         self.dropped += self.kept.len().saturating_sub(KEPT) as u64;
         self.kept.sort_unstable_by_key(|episode| Reverse(episode.latency_ns()));
-        self.dropped_records += self.kept.iter().skip(KEPT).map(|rest| rest.records).sum::<u64>();
-        self.kept.truncate(KEPT);
+        for rest in self.kept.drain(KEPT.min(self.kept.len())..) {
+            self.dropped_records += rest.records;
+            self.thinning.offer(rest, &mut self.lesser, KEPT);
+        }
         sort_by_end(&mut self.kept);
     }
 }
@@ -122,9 +154,15 @@ pub(crate) struct Finders {
     /// Each with the id of its thread.
     signals: Mutex<Vec<(Option<u32>, Arc<Signal>)>>,
     finished: Mutex<Vec<Episodes>>,
+    limit_ns: Option<u64>,
 }
 
 impl Finders {
+    /// `limit` is the longest wait that the user accepts.
+    pub(crate) fn new(limit: Option<Duration>) -> Finders {
+        Finders { limit_ns: limit.map(|limit| limit.as_nanos() as u64), ..Finders::default() }
+    }
+
     /// A finder for the calling thread.
     pub(crate) fn register(self: &Arc<Self>) -> Finder {
         let finder = Finder { all: Arc::clone(self), ..Finder::default() };
@@ -150,18 +188,22 @@ impl Finders {
 
     /// The stalls of all finished threads. One that several of them saw counts once.
     pub(crate) fn take(&self) -> Episodes {
-        let (mut all, mut episodes) = (Episodes::default(), Vec::new());
+        let (mut all, mut episodes, mut lesser) = (Episodes::default(), Vec::new(), Vec::new());
         for thread in lock(&self.finished).drain(..) {
             all.dropped = all.dropped.max(thread.dropped);
             all.threshold_ns = all.threshold_ns.max(thread.threshold_ns);
             all.dropped_records += thread.dropped_records;
             all.median_ns = all.median_ns.max(thread.median_ns);
             all.records.extend(thread.records);
+            lesser.extend(thread.lesser);
             episodes.extend(thread.kept);
         }
         sort_by_end(&mut episodes);
         episodes.into_iter().for_each(|episode| all.add(episode));
+        let earlier_records = all.dropped_records;
         all.keep_worst();
+        all.weigh_lesser(all.dropped_records - earlier_records);
+        all.lesser.extend(lesser);
         all
     }
 }
@@ -186,12 +228,17 @@ pub(crate) struct Finder {
 
 impl Default for Finder {
     fn default() -> Finder {
-        let kept = Vec::with_capacity(2 * KEPT);
+        let [kept, lesser] = [2 * KEPT, KEPT].map(Vec::with_capacity);
         Finder {
             leader: None,
             service_times: vec![0; u64::BITS as usize * BUCKETS_PER_OCTAVE],
             batches: 0,
-            episodes: Episodes { kept, threshold_ns: EXCESS_MIN_NS, ..Episodes::default() },
+            episodes: Episodes {
+                kept,
+                lesser,
+                threshold_ns: SAMPLED_MIN_NS,
+                ..Episodes::default()
+            },
             records: RecordSample::default(),
             signal: Arc::default(),
             all: Arc::default(),
@@ -200,10 +247,15 @@ impl Default for Finder {
 }
 
 impl Finder {
-    /// Tells the sampler when the oldest request in flight was sent. It is overdue before it is
-    /// late, so that short stalls are sampled too.
+    /// The shortest wait for which the sampler is called.
+    fn sampled_ns(&self) -> u64 {
+        threshold_ns(self.episodes.median_ns, Some(u64::MAX))
+    }
+
+    /// Tells the sampler when the oldest request in flight was sent. It is overdue early, so that
+    /// a sample can fall within its wait.
     pub(crate) fn awaits(&self, oldest: Option<MonotonicTime>) {
-        let overdue_ns = oldest.map_or(0, |sent| sent.0 + self.episodes.threshold_ns / 3 * 2);
+        let overdue_ns = oldest.map_or(0, |sent| sent.0 + self.sampled_ns() / 3 * 2);
         self.signal.overdue_ns.store(overdue_ns, Ordering::Relaxed);
     }
 
@@ -224,7 +276,7 @@ impl Finder {
             let bucket = median.unwrap_or(0) as u64;
             let median_ns = (STEPS + bucket % STEPS) << (bucket / STEPS);
             self.episodes.median_ns = median_ns;
-            self.episodes.threshold_ns = median_ns + EXCESS_MIN_NS.max(2 * median_ns);
+            self.episodes.threshold_ns = threshold_ns(median_ns, self.all.limit_ns);
         }
     }
 
@@ -258,19 +310,27 @@ impl Finder {
         if self.episodes.kept.len() == 2 * KEPT {
             self.episodes.keep_worst();
         }
-        self.episodes.add(Episode { worst_ns: span_ns.clone(), span_ns, records, hold });
-        self.signal.had_late_batch.store(true, Ordering::Relaxed);
+        let return_ns = gaps.and_then(|gaps| gaps.path().last()).map_or(0, |(_, ns)| *ns);
+        let driver_ns = return_ns.max(request.start.0.saturating_sub(ready.0));
+        let episode = Episode { worst_ns: span_ns.clone(), span_ns, records, hold, driver_ns };
+        if episode.latency_ns() > self.sampled_ns() {
+            self.signal.had_late_batch.store(true, Ordering::Relaxed);
+        }
+        self.episodes.add(episode);
     }
 
     /// Forgets the stalls so far, and keeps the median.
     pub(crate) fn restart(&mut self) {
         self.episodes.kept.clear();
+        self.episodes.lesser.clear();
+        self.episodes.thinning = Thinning::default();
         (self.episodes.dropped, self.episodes.dropped_records) = (0, 0);
         self.records.clear();
     }
 
     pub(crate) fn finish(mut self) {
         self.awaits(None);
+        self.episodes.weigh_lesser(self.episodes.dropped_records);
         self.episodes.records.push(self.records);
         lock(&self.all.finished).push(self.episodes);
     }
@@ -308,7 +368,7 @@ mod tests {
     #[test]
     fn overlapping_waits_are_one_stall_across_threads() {
         let all = Arc::default();
-        finder(&all, 1, &[(0, 10), (100, 150), (130, 151), (149, 152), (300, 320)]).finish();
+        finder(&all, 1, &[(0, 2), (100, 150), (130, 151), (150, 152), (300, 320)]).finish();
         finder(&all, 1, &[(90, 145)]).finish();
         assert_eq!(found(&all), [[90, 151, 55, 6], [300, 320, 20, 2]]);
     }
@@ -330,7 +390,8 @@ mod tests {
             finder.ended(&Dues::together(at(from), 2), None, at(from)..at(until), None);
         }
         finder.finish();
-        let Episodes { kept, dropped, dropped_records, .. } = all.take();
+        let Episodes { kept, dropped, lesser, .. } = all.take();
+        let dropped_records: u64 = lesser.iter().map(|episode| episode.records).sum();
         assert_eq!((kept.len(), dropped, dropped_records), (2_000, 4_000, 8_000));
         assert_eq!(kept.iter().map(Episode::latency_ns).min(), Some(5_001 * MS));
     }
@@ -344,5 +405,30 @@ mod tests {
         assert_eq!([105, 109].map(|ms| all.poll(at(ms))), [false, true]);
         finder.finish();
         assert!(!all.poll(at(200)));
+    }
+
+    #[test]
+    fn the_threshold_follows_the_median_and_the_limit() {
+        for (median_us, limit_us, expected_us) in [
+            (60, None, 600),
+            (200, None, 1_200),
+            (900, None, 2_700),
+            (60, Some(250), 250),
+            (900, Some(400), 2_700),
+            (900, Some(5_000), 5_000),
+            (900, Some(50_000), 10_900),
+            (20_000, Some(50_000), 60_000),
+        ] {
+            let found_ns = threshold_ns(median_us * 1_000, limit_us.map(|us| us * 1_000));
+            assert_eq!(found_ns / 1_000, expected_us, "{median_us} {limit_us:?}");
+        }
+    }
+
+    #[test]
+    fn a_short_stall_is_found_without_calling_the_sampler() {
+        let all = Arc::new(Finders::new(Some(Duration::from_millis(5))));
+        finder(&all, 1, &[(0, 4), (100, 109)]).finish();
+        assert!(!all.poll(at(110)));
+        assert_eq!(found(&all), [[100, 109, 9, 2]]);
     }
 }

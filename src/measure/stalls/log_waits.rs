@@ -15,21 +15,14 @@ use crate::types::{Acks, BrokerId};
 /// Each broker's waits, on the driver's clock.
 pub(crate) type LogWaits = BTreeMap<BrokerId, Vec<LogWait>>;
 
-/// The cause and broker to name instead of `sampled`, if that broker's waits cover half of the
-/// slowest record's. A sampled cause that explains the waits themselves is kept.
+/// The cause and the broker, if that broker's waits cover half of the slowest record's.
 pub(crate) fn explain(
     episode: &Episode,
     acks: Acks,
-    sampled: Cause,
+
     waits: &LogWaits,
 ) -> Option<(Cause, BrokerId)> {
     use Cause::*;
-    if matches!(
-        sampled,
-        BrokerStopped | FileSystemFrozen | CpuQuota | DiskLimit | Discard | OtherWriter
-    ) {
-        return None;
-    }
     let is_on_path = |id: BrokerId| acks == Acks::All || episode.hold.leader == Some(id);
     let candidates = waits.iter().filter(|(id, _)| is_on_path(**id)).flat_map(|(id, own)| {
         [(Awaited::Segment, SegmentWait), (Awaited::Journal, Checkpoint)]
@@ -57,7 +50,7 @@ mod tests {
 
     fn episode() -> Episode {
         let hold = Hold { stage: None, length_ns: 100, leader: Some(LEADER) };
-        Episode { span_ns: 100..220, worst_ns: 100..200, records: 1, hold }
+        Episode { span_ns: 100..220, worst_ns: 100..200, records: 1, hold, driver_ns: 0 }
     }
 
     fn waits(broker: BrokerId, awaited: Awaited, spans: &[(u64, u64)]) -> LogWaits {
@@ -75,23 +68,17 @@ mod tests {
             (&[(90, 300)], false),
         ] {
             let waits = waits(FOLLOWER, Awaited::Segment, spans);
-            let found = explain(&episode(), Acks::All, Cause::BrokerBusy, &waits);
+            let found = explain(&episode(), Acks::All, &waits);
             assert_eq!(found, is_named.then_some((Cause::SegmentWait, FOLLOWER)), "{spans:?}");
         }
     }
 
     #[test]
-    fn a_wait_is_named_only_on_the_record_s_path_and_without_a_deeper_cause() {
-        let found = |broker, sampled| {
-            explain(
-                &episode(),
-                Acks::Leader,
-                sampled,
-                &waits(broker, Awaited::Journal, &[(90, 195)]),
-            )
+    fn a_wait_is_named_only_on_the_record_s_path() {
+        let found = |broker| {
+            explain(&episode(), Acks::Leader, &waits(broker, Awaited::Journal, &[(90, 195)]))
         };
-        assert_eq!(found(LEADER, Cause::Unknown), Some((Cause::Checkpoint, LEADER)));
-        assert_eq!(found(FOLLOWER, Cause::Unknown), None);
-        assert_eq!(found(LEADER, Cause::FileSystemFrozen), None);
+        assert_eq!(found(LEADER), Some((Cause::Checkpoint, LEADER)));
+        assert_eq!(found(FOLLOWER), None);
     }
 }

@@ -11,4 +11,5 @@ pub(crate) mod finder;
 pub(crate) mod log_waits;
 pub(crate) mod sample;
 pub(crate) mod spans;
+pub(crate) mod thinning;
 pub(crate) mod unpaused;

@@ -70,12 +70,14 @@ pub(crate) struct Drives {
     pub(crate) read_bytes: u64,
     pub(crate) writes: u64,
     pub(crate) written_bytes: u64,
+    /// The sum of the times of all writes.
+    pub(crate) write_ns: u64,
     pub(crate) discarded_bytes: u64,
     pub(crate) discard_ns: u64,
     pub(crate) flush_ns: u64,
     /// The time with a request in flight, as a mean over the drives.
     pub(crate) busy_ns: u64,
-    /// The bytes written to the volumes, before a mirror or parity multiplies them.
+    /// The bytes written to all their volumes, before a mirror or parity multiplies them.
     pub(crate) volume_bytes: u64,
     /// What all brokers on these drives have dirtied or written directly. It is unknown once one
     /// of them has ended.

@@ -16,7 +16,7 @@ use crate::types::{LogLayout, MonotonicTime, Preparation};
 const MARKS_MAX: usize = 1 << 14;
 /// The same for reads after stalls.
 const STALLED_READS_MAX: usize = 1 << 16;
-/// Derived: a shorter background job does not explain half of the shortest stall.
+/// Derived: even a drive of 13 GB/s takes this long to flush a segment of 64 MiB.
 const FLUSH_MIN_NS: u64 = 5_000_000;
 
 macro_rules! counters {

@@ -21,6 +21,7 @@ use crate::driver::{self, Phase};
 use crate::engine::allowed_cpus;
 use crate::environment::samplers::stall_sampler::{Effort, LocalBroker, StallSampler};
 use crate::measure::evidence::LoadEvidence;
+use crate::measure::stalls::finder::Finders;
 use crate::scenario::deploy::deployment::Deployment;
 use crate::scenario::inject::{self, LoadOutcome};
 use crate::scenario::observe::stalls::ObservedStalls;
@@ -83,7 +84,10 @@ impl BlockRun<'_, '_> {
         group: Option<Group>,
     ) -> Result<LoadOutcome, RunError> {
         let load = &self.run.settings.workload.load;
-        let tap = Arc::new(Tap::new(load.backlog_bytes > 0));
+        let mut tap = Tap::new(load.backlog_bytes > 0);
+        let wait_limit = self.method().p99_limit.map(|limit| limit.saturating_sub(load.linger));
+        tap.stalls = Arc::new(Finders::new(wait_limit));
+        let tap = Arc::new(tap);
         let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
         let effort = match spec.load {
             LoadMode::OpenLoop { .. } | LoadMode::ClosedLoop { .. } => Effort::PACED,

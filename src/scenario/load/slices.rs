@@ -56,6 +56,8 @@ pub(crate) struct Method {
     /// The latency from which a record counts against its leader. If it is set, the cluster is also
     /// watched from the client's side.
     pub(crate) late_limit: Option<Duration>,
+    /// The user's limit, to which the threshold of stalls is scaled.
+    pub(crate) p99_limit: Option<Duration>,
     /// The most that all replicas may write while Kafka is warmed up.
     pub(crate) warm_up_bytes_max: Option<f64>,
 }

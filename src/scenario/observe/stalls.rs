@@ -23,7 +23,7 @@ pub(crate) struct ObservedStalls {
 impl ObservedStalls {
     pub(super) fn add_to(self, window: &mut SteadyWindow, measured: Range<MonotonicTime>) {
         let ObservedStalls { acks, episodes, evidence } = self;
-        let rules = Rules::new(&evidence, acks, episodes.median_ns);
+        let rules = Rules::new(&evidence, acks, &episodes);
         let stall =
             |episode| Stall::new(window.repeat, measured.start, episode, rules.attribute(episode));
         let mut stalls = Vec::from_iter(episodes.kept.iter().map(stall));
@@ -44,7 +44,9 @@ impl ObservedStalls {
         stalls.cold_sort_by_key(|stall| Reverse(stall.worst_ns));
         let rest = stalls.drain(LISTED.min(stalls.len())..);
         let rest = rest.map(|stall| (stall.cause(), stall.records));
-        for (cause, records) in rest.chain([(Cause::Unknown, episodes.dropped_records)]) {
+        let lesser =
+            episodes.lesser.iter().map(|episode| (rules.attribute(episode).cause, episode.records));
+        for (cause, records) in rest.chain(lesser) {
             if records > 0 {
                 *window.unlisted_late_records.entry(cause.name().to_owned()).or_default() +=
                     records;
@@ -81,5 +83,25 @@ mod tests {
         let unlisted = ["machine_paused", "unknown"].map(|name| window.unlisted_late_records[name]);
         assert_eq!(unlisted, [20, 180]);
         assert_eq!(window.pauses.map(|pauses| pauses.paused_ns), Some(at(245).0));
+    }
+
+    #[test]
+    fn a_long_run_of_short_stalls_keeps_the_shares_of_their_causes() {
+        let finders = Arc::<Finders>::default();
+        let mut finder = finders.register();
+        let wait = |index: u64| index * 50_000_000..index * 50_000_001 + 20_000_000;
+        for wait in (0..30_000).map(wait) {
+            let [from, until] = [wait.start, wait.end].map(MonotonicTime);
+            finder.ended(&Dues::together(from, 1), None, from..until, None);
+        }
+        finder.finish();
+        let evidence =
+            Evidence { pauses: Some((0..20_000).map(wait).collect()), ..Evidence::default() };
+        let mut window = SteadyWindow::default();
+        ObservedStalls { acks: Acks::All, episodes: finders.take(), evidence }
+            .add_to(&mut window, MonotonicTime::ZERO..MonotonicTime(wait(30_000).end));
+        let unlisted = window.unlisted_late_records;
+        assert_eq!(unlisted.values().sum::<u64>(), 29_700);
+        assert!(unlisted["machine_paused"].abs_diff(20_000) < 100, "{unlisted:?}");
     }
 }

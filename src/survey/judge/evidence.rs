@@ -146,7 +146,11 @@ impl Evidence {
                 is_in_transit: is_mostly_in_transit(run),
                 is_on_hosts: survey.is_on_hosts(),
                 others_used_cpu: OTHER_CPU.level(&repeat.contamination) > 1.0,
-                others_wrote: OTHER_WRITES.level(&repeat.contamination) > 1.0,
+                // Less does not occupy a fast drive for long enough to move a p99.
+                others_wrote: OTHER_WRITES.amount(&repeat.contamination)
+                    > OTHER_WRITES
+                        .limit
+                        .max(LATE_SHARE_MAX * record.lasting_disk_speed().unwrap_or(0.0)),
                 is_disk_bound: wait == Some(Wait::Disk) && exceeds_wake_ups(run, tail),
             },
         }

@@ -67,6 +67,7 @@ impl PlannedVerdict {
     pub(crate) fn load(&self) -> Option<(Workload, Method)> {
         let method = Method {
             late_limit: Part::Need.late_limit(&self.record),
+            p99_limit: crate::survey::tail::p99_limit(&self.record),
             ..Part::Need.method(f64::INFINITY)
         };
         self.record.foregone.is_none().then(|| (self.workload.clone(), method))

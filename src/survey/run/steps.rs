@@ -430,6 +430,7 @@ impl<'a> Steps<'a> {
                 let warm_up_bytes_max = Some(WARM_UP_BYTES_SHARE * self.budget.total.bytes);
                 let method = Method {
                     late_limit: part.late_limit(&self.record),
+                    p99_limit: crate::survey::tail::p99_limit(&self.record),
                     warm_up_bytes_max,
                     ..method
                 };

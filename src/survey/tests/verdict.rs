@@ -360,6 +360,18 @@ fn other_processes_excuse_only_the_waits_that_they_can_cause() {
 }
 
 #[test]
+fn a_trickle_of_other_writes_does_not_excuse_a_fast_drive() {
+    for (speed, outcome) in [(500.0, Outcome::Inconclusive), (5_000.0, Outcome::Fails)] {
+        let mut survey = verdict("fsync", 59, 1);
+        blame(&mut survey, Cause::Device);
+        survey.record.drive = probed(&[speed, speed]);
+        survey.results[0].cells[0].repeats[0].contamination =
+            json!({"other_write_bytes_per_s": 2e7});
+        assert_is(&survey, outcome, &[Cause::Device.label()]);
+    }
+}
+
+#[test]
 fn a_verdict_gives_the_shares_and_the_p99_without_pauses_but_counts_all_records() {
     let mut survey = verdict("fsync", 59, 1);
     blame(&mut survey, Cause::MachinePaused);

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::files::{Files, value};
 use crate::environment::limits::cgroup_directories;
 use crate::environment::samplers::contamination::parse_throttled;
+use crate::environment::samplers::files::{Files, value};
 
 #[derive(Default)]
 pub(super) struct Groups {
@@ -19,21 +19,27 @@ pub(super) struct Groups {
 
 impl Groups {
     pub(super) fn new(membership: &str) -> Groups {
+        let groups = Groups::among(&|controller| cgroup_directories(membership, controller));
+        Groups { membership: membership.to_owned(), ..groups }
+    }
+
+    /// `directories` lists a controller's groups, from the process's own upwards.
+    fn among(directories: &dyn Fn(&str) -> Vec<PathBuf>) -> Groups {
         let existing = |files: &[(&str, &str)]| {
             let paths = files.iter().flat_map(|&(controller, name)| {
-                let groups = cgroup_directories(membership, controller).into_iter();
-                groups.map(move |group| group.join(name))
+                directories(controller).into_iter().map(move |group| group.join(name))
             });
             Vec::from_iter(paths.filter(|path| path.exists()))
         };
         let quotas = existing(&[("", "cpu.max"), ("cpu", "cpu.cfs_quota_us")]);
         Groups {
-            membership: membership.to_owned(),
+            membership: String::new(),
             cpu_stats: quotas.iter().map(|quota| quota.with_file_name("cpu.stat")).collect(),
             byte_limits: existing(&[("", "io.max"), ("blkio", "blkio.throttle.write_bps_device")]),
             request_limits: existing(&[("blkio", "blkio.throttle.write_iops_device")]),
             memory_events: existing(&[
-                ("", "memory.events"),
+                // An ancestor's `memory.events` also counts the limits of all its other children.
+                ("", "memory.events.local"),
                 ("memory", "memory.failcnt"),
                 ("memory", "memory.memsw.failcnt"),
             ]),
@@ -78,7 +84,7 @@ fn write_limit(rules: &str, devices: &[String]) -> Option<u64> {
     own.flat_map(|(_, limits)| limits.split(' ')).filter_map(bytes_per_s).min()
 }
 
-/// Reads `memory.events`, or a `failcnt` of version 1.
+/// Reads `memory.events.local`, or a `failcnt` of version 1.
 fn limit_hits(events: &str) -> Option<u64> {
     events.parse().ok().or_else(|| Some(value(events, "high ")? + value(events, "max ")?))
 }
@@ -103,5 +109,19 @@ mod tests {
     #[test]
     fn both_versions_count_how_often_memory_reached_a_limit() {
         assert_eq!(["7", "low 1\nhigh 20\nmax 300\noom 4"].map(limit_hits), [Some(7), Some(320)]);
+    }
+
+    #[test]
+    fn a_parents_memory_limit_counts_and_a_siblings_does_not() {
+        let slice = tempfile::tempdir().unwrap();
+        let own = slice.path().join("own");
+        std::fs::create_dir(&own).unwrap();
+        for (file, hits) in
+            [("own/memory.events.local", 1), ("memory.events.local", 20), ("memory.events", 321)]
+        {
+            std::fs::write(slice.path().join(file), format!("high 0\nmax {hits}")).unwrap();
+        }
+        let groups = Groups::among(&|_| vec![own.clone(), slice.path().to_owned()]);
+        assert_eq!(groups.memory_limit_hits(&mut Files::new()), 21);
     }
 }

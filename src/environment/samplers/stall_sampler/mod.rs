@@ -3,7 +3,6 @@
 //! Between stalls the thread only polls the finders' signals and takes an occasional baseline. It
 //! reads nothing but /proc and /sys, needs no privilege, and works while the brokers cannot.
 
-mod files;
 mod groups;
 mod pauses;
 mod target;
@@ -16,13 +15,15 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use self::files::{Files, value};
 use self::pauses::PauseWatch;
 use self::target::Target;
 use super::contamination::parse_cpu_line;
+use super::drives::dirty_bytes;
+use super::files::{Files, value};
 use crate::measure::stalls::attribution::Evidence;
 use crate::measure::stalls::finder::Finders;
 use crate::measure::stalls::sample::Sample;
+use crate::measure::stalls::thinning::Thinning;
 use crate::measure::{clock, threads};
 use crate::types::{BrokerId, MonotonicTime};
 
@@ -50,7 +51,7 @@ pub(crate) struct Effort {
 }
 
 impl Effort {
-    /// Derived: it sees half of the shortest stall.
+    /// Derived: it sees half of the shortest stall that is sampled.
     pub(crate) const PACED: Effort = Effort {
         sleep: Duration::from_millis(4),
         poll: Duration::from_millis(5),
@@ -109,8 +110,11 @@ impl StallSampler {
     /// The evidence still lacks what the brokers report.
     pub(crate) fn finish(self) -> Evidence {
         drop(self.running);
+        let (pauses, crowded) =
+            self.pauses.finish().map(|[pauses, crowded]| (pauses, crowded)).unzip();
         Evidence {
-            pauses: self.pauses.finish(),
+            pauses,
+            crowded: crowded.unwrap_or_default(),
             samples: self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
             drive_sharers: self.drive_sharers,
             misses_short_pauses: self.effort.sleep > Effort::PACED.sleep,
@@ -148,7 +152,10 @@ impl Sampler {
                 (sampled, busy) = (now, cost);
             } else if now.since(sampled) >= baseline_every {
                 let (sample, cost) = self.take(late, true);
-                (baseline, sampled, busy) = (Some(sample), now, cost);
+                if let Some(earlier) = baseline.replace(sample) {
+                    kept.push_baseline(earlier);
+                }
+                (sampled, busy) = (now, cost);
             }
             let stalled = now.since(stalled_since.unwrap_or(now));
             gap = (stalled / 4).max(self.budget.wait(now)).clamp(poll, gap_max);
@@ -156,7 +163,10 @@ impl Sampler {
             due = now.plus(busy + gap);
         }
         let (last, _) = self.take(clock::now().since(due), false);
-        [first].into_iter().chain(kept.stalls.into_iter().flatten()).chain([last]).collect()
+        let mut all = kept.baselines;
+        all.extend(kept.stalls.into_iter().flatten().chain(baseline).chain([first, last]));
+        all.sort_unstable_by_key(|sample| sample.at_ns);
+        all
     }
 
     /// A sample, and the CPU time that it took.
@@ -173,15 +183,14 @@ impl Sampler {
         let processes = targets.iter_mut().map(process).collect();
         let cpus = files.read(Path::new("/proc/stat")).and_then(parse_cpu_line);
         let memory = files.read(Path::new("/proc/meminfo")).unwrap_or_default();
-        let kibibytes = |first, second| value(memory, first).zip(value(memory, second));
+        let kibibytes = value(memory, "MemAvailable:").zip(value(memory, "MemTotal:"));
         let sample = Sample {
             at_ns: now.0,
             late_ns: late.as_nanos() as u64,
             is_baseline,
             stolen_ns: cpus.map(|(_, stolen)| stolen * TICK_NS),
-            dirty_bytes: kibibytes("Dirty:", "Writeback:")
-                .map(|(dirty, sent)| (dirty + sent) << 10),
-            is_memory_low: kibibytes("MemAvailable:", "MemTotal:")
+            dirty_bytes: dirty_bytes(memory),
+            is_memory_low: kibibytes
                 .is_some_and(|(available, total)| available < total / LOW_MEMORY_PARTS),
             processes,
         };
@@ -219,9 +228,17 @@ impl Budget {
 struct Kept {
     stalls: Vec<Vec<Sample>>,
     size: usize,
+    /// An even sample of the other baselines, for the stalls that end before they are sampled.
+    baselines: Vec<Sample>,
+    thinning: Thinning,
 }
 
 impl Kept {
+    fn push_baseline(&mut self, sample: Sample) {
+        let most = THREAD_SAMPLES_MAX / 4 / size(std::slice::from_ref(&sample)).max(1);
+        self.thinning.offer(sample, &mut self.baselines, most);
+    }
+
     fn push(&mut self, sample: Sample) {
         let mut current = self.stalls.pop().unwrap_or_default();
         if self.size >= THREAD_SAMPLES_MAX {

@@ -11,8 +11,8 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use super::files::numbers;
 use crate::engine::affinity;
+use crate::environment::samplers::files::numbers;
 use crate::measure::stalls::spans::Spans;
 use crate::measure::{clock, threads};
 
@@ -26,7 +26,7 @@ const LATE_MIN_NS: u64 = 1_000_000;
 /// Dropping it ends the threads.
 pub(super) struct PauseWatch {
     running: Arc<()>,
-    sleepers: Vec<JoinHandle<Option<Spans>>>,
+    sleepers: Vec<JoinHandle<Option<[Spans; 2]>>>,
     watches_every_cpu: bool,
 }
 
@@ -46,8 +46,9 @@ impl PauseWatch {
         Ok(PauseWatch { running, sleepers, watches_every_cpu })
     }
 
-    /// `None` if the kernel does not count waits for a CPU, or refuses to pin a thread.
-    pub(super) fn finish(self) -> Option<Spans> {
+    /// The pauses, and the sleepers' waits for a CPU. `None` if the kernel does not count those, or
+    /// refuses to pin a thread.
+    pub(super) fn finish(self) -> Option<[Spans; 2]> {
         drop(self.running);
         self.sleepers.iter().for_each(|sleeper| sleeper.thread().unpark());
         let each = self
@@ -55,15 +56,15 @@ impl PauseWatch {
             .into_iter()
             .map(|sleeper| sleeper.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         each.collect::<Option<Vec<_>>>()?.into_iter().reduce(|all, one| {
-            match self.watches_every_cpu {
-                true => all.iter().chain(one.iter()).collect(),
-                false => all.intersection(&one),
-            }
+            [0, 1].map(|kind| match self.watches_every_cpu {
+                true => all[kind].iter().chain(one[kind].iter()).collect(),
+                false => all[kind].intersection(&one[kind]),
+            })
         })
     }
 }
 
-fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<Spans> {
+fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<[Spans; 2]> {
     affinity::confine_to(&[cpu]).ok()?;
     clock::use_finest_timers().ok()?;
     let schedstat = File::open("/proc/thread-self/schedstat").ok()?;
@@ -73,16 +74,19 @@ fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<Spans> {
         let [_, queued_ns, turns] = numbers(str::from_utf8(&bytes[..length]).ok()?);
         (turns > 0).then_some([queued_ns, turns])
     };
-    let (mut pauses, mut before) = (Vec::new(), counters()?);
+    let (mut pauses, mut crowded, mut before) = (Vec::new(), Vec::new(), counters()?);
     while running.strong_count() > 0 {
         let from_ns = clock::now().0;
         thread::park_timeout(period);
         let (slept_ns, after) = (from_ns..clock::now().0, counters()?);
         let [queued_ns, turns] = [0, 1].map(|field| after[field].saturating_sub(before[field]));
+        if queued_ns >= LATE_MIN_NS {
+            crowded.push(slept_ns.end.saturating_sub(queued_ns)..slept_ns.end);
+        }
         pauses.extend(pause(slept_ns, period.as_nanos() as u64, queued_ns, turns));
         before = after;
     }
-    Some(Spans::from_iter(pauses))
+    Some([pauses, crowded].map(Spans::from_iter))
 }
 
 /// The pause within one sleep. A thread that took several `turns` on its CPU was stopped, throttled

@@ -7,15 +7,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::LocalBroker;
-use super::files::{Files, numbers, value};
 use super::groups::Groups;
-use crate::environment::device::telemetry::Sensors;
+use crate::environment::samplers::drives::{DriveSet, charged_bytes};
+use crate::environment::samplers::files::{Files, numbers};
 use crate::environment::text;
 use crate::measure::stalls::finder::Finders;
 use crate::measure::stalls::sample::{Drives, Process, Role, State, Thread, WriteLimit};
 use crate::types::{BrokerId, MonotonicTime};
 
-const SECTOR_BYTES: u64 = 512;
 /// A process can be moved to other control groups at any time.
 const GROUPS_EVERY: Duration = Duration::from_millis(100);
 
@@ -28,11 +27,7 @@ pub(super) struct Target {
     tasks: HashMap<u32, Option<Task>>,
     /// The link count of its `task` directory, which follows the number of threads.
     task_links: Option<u64>,
-    /// The directories in /sys of the drives, and of the devices that its file systems write to.
-    drives: Vec<PathBuf>,
-    volumes: Vec<PathBuf>,
-    /// `MAJOR:MINOR` of its volumes and drives.
-    device_numbers: Vec<String>,
+    drives: DriveSet,
     /// The brokers that write to its drives, itself included, with their `io` files.
     sharers: Vec<(BrokerId, PathBuf)>,
     groups: Groups,
@@ -50,9 +45,7 @@ impl Target {
     pub(super) fn all(brokers: &[LocalBroker]) -> Vec<Target> {
         let mut all = Vec::from_iter(brokers.iter().map(Target::of_broker));
         for index in 0..all.len() {
-            let shares = |other: &&Target| {
-                other.drives.iter().any(|drive| all[index].drives.contains(drive))
-            };
+            let shares = |other: &&Target| other.drives.overlaps(&all[index].drives);
             let sharer = |other: &Target| Some((other.broker?, other.directory.join("io")));
             all[index].sharers = all.iter().filter(shares).filter_map(sharer).collect();
         }
@@ -62,21 +55,8 @@ impl Target {
 
     fn of_broker(broker: &LocalBroker) -> Target {
         let directory = format!("/proc/{}", broker.pid).into();
-        let mut target = Target { broker: Some(broker.id), directory, ..Target::default() };
-        for sensors in broker.directories.iter().filter_map(|directory| Sensors::below(directory)) {
-            let (whole, drives) = sensors.nodes();
-            let nodes = drives.iter().chain([whole]);
-            target.device_numbers.extend(nodes.filter_map(|node| text::read(node.join("dev"))));
-            let counts =
-                |drive: &&PathBuf| text::read_flag(drive.join("queue/iostats")) != Some(false);
-            target.drives.extend(drives.iter().filter(counts).cloned());
-            target.volumes.extend_from_slice(sensors.paths());
-        }
-        for nodes in [&mut target.drives, &mut target.volumes] {
-            nodes.sort_unstable();
-            nodes.dedup();
-        }
-        target
+        let drives = DriveSet::below(&broker.directories);
+        Target { broker: Some(broker.id), directory, drives, ..Target::default() }
     }
 
     pub(super) fn sharers(&self) -> Vec<BrokerId> {
@@ -145,31 +125,14 @@ impl Target {
     }
 
     fn write_limit(&self, files: &mut Files) -> Option<WriteLimit> {
-        let bytes_per_s = self.groups.write_limit(&self.device_numbers, files)?;
-        let writes = |drive: &PathBuf| Some(numbers::<2>(files.read(&drive.join("inflight"))?)[1]);
-        let writes_in_flight = self.drives.iter().map(writes).sum::<Option<u64>>()?;
-        Some(WriteLimit { bytes_per_s, writes_in_flight })
+        let bytes_per_s = self.groups.write_limit(&self.drives.numbers, files)?;
+        Some(WriteLimit { bytes_per_s, writes_in_flight: self.drives.writes_in_flight(files)? })
     }
 
     fn drives(&self, files: &mut Files) -> Option<Drives> {
-        let mut total = |nodes: &[PathBuf]| {
-            let mut sum = None;
-            for node in nodes {
-                add_stat(sum.get_or_insert_default(), files.read(&node.join("stat"))?);
-            }
-            sum
-        };
-        let (drives, volumes) = (total(&self.drives)?, total(&self.volumes)?);
-        let charged = |(_, path): &(BrokerId, PathBuf)| {
-            let io = files.read(path)?;
-            Some(value(io, "write_bytes:")?.saturating_sub(value(io, "cancelled_write_bytes:")?))
-        };
-        Some(Drives {
-            busy_ns: drives.busy_ns / self.drives.len() as u64,
-            volume_bytes: volumes.written_bytes,
-            charged_bytes: self.sharers.iter().map(charged).sum(),
-            ..drives
-        })
+        let drives = self.drives.read(files)?;
+        let charged = self.sharers.iter().map(|(_, path)| charged_bytes(files.read(path)?));
+        Some(Drives { charged_bytes: charged.sum(), ..drives })
     }
 }
 
@@ -203,39 +166,4 @@ fn role(thread_name: &str) -> Option<Role> {
     }
     let loops = ["shard ", "data-plane-kafk", "ReplicaFetcher"];
     loops.iter().any(|name| thread_name.starts_with(name)).then_some(Role::EventLoop)
-}
-
-/// The fields are those of the kernel's `block/stat.rst`.
-fn add_stat(sum: &mut Drives, stat: &str) {
-    let fields: [u64; 17] = numbers(stat);
-    sum.reads += fields[0];
-    sum.read_bytes += fields[2] * SECTOR_BYTES;
-    sum.writes += fields[4];
-    sum.written_bytes += fields[6] * SECTOR_BYTES;
-    sum.in_flight += fields[8];
-    sum.discarded_bytes += fields[13] * SECTOR_BYTES;
-    for (ns, field) in [(&mut sum.busy_ns, 9), (&mut sum.discard_ns, 14), (&mut sum.flush_ns, 16)] {
-        *ns = ns.wrapping_add(fields[field].wrapping_mul(1_000_000));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn drives_add_up_also_without_discard_and_flush_fields() {
-        let mut sum = Drives::default();
-        add_stat(&mut sum, "0 0 0 0 0 0 2 0 3 0 0 0 0 4 5 0 6");
-        add_stat(&mut sum, "0 0 0 0 0 0 2 0 1 0 0");
-        let expected = Drives {
-            in_flight: 4,
-            written_bytes: 2048,
-            discarded_bytes: 2048,
-            discard_ns: 5_000_000,
-            flush_ns: 6_000_000,
-            ..Drives::default()
-        };
-        assert_eq!(sum, expected);
-    }
 }

@@ -9,13 +9,13 @@ use crate::measure::stalls::sample::{Drives, Process};
 use crate::measure::stalls::spans::Spans;
 
 /// Fitted: smaller discards that take long have waited for a slow drive themselves.
-const DISCARD_BYTES_MIN: u64 = 32 << 20;
-/// Derived: a drive of 800 MB/s writes this much during the shortest stall.
+pub(super) const DISCARD_BYTES_MIN: u64 = 32 << 20;
+/// Derived: a drive of 800 MB/s writes this much during the shortest stall that is sampled.
 const BURST_BYTES_MIN: u64 = 8 << 20;
 /// Fitted: a drive works hard from this share of its best speed on.
 const WORKING_SHARE: f64 = 1.0 / 3.0;
 /// Fitted: less is no work for any drive, and may be the file system's own.
-const WORK_BYTES_MIN: u64 = 1 << 20;
+pub(super) const WORK_BYTES_MIN: u64 = 1 << 20;
 const WORK_REQUESTS_MIN: u64 = 32;
 /// Fitted: requests of this mean size take their time for their bytes.
 const LARGE_REQUEST_BYTES: u64 = 64 << 10;
@@ -23,26 +23,31 @@ const LARGE_REQUEST_BYTES: u64 = 64 << 10;
 const REQUESTS_TO_JUDGE: u64 = 4;
 /// Fitted: the few samples of a shorter wait may all meet a request by chance. The drive is then
 /// slow only if it completed next to nothing.
-const WELL_SAMPLED_NS: u64 = 50_000_000;
+pub(super) const WELL_SAMPLED_NS: u64 = 50_000_000;
 /// Fitted: a limit is reached from this share of it on.
-const LIMIT_SHARE: f64 = 0.8;
+pub(super) const LIMIT_SHARE: f64 = 0.8;
 /// Fitted: a drive that needs so long for nothing but commits does not carry the load.
 const OVERLOAD_NS: u64 = 500_000_000;
 
+/// Derived: a mirror or RAID 6 writes a byte up to so many times.
+const COPIES_MAX: u64 = 3;
+
 /// What the drives completed between two samples.
-struct Work {
+pub(super) struct Work {
     time_ns: u64,
     bytes: u64,
     requests: u64,
-    read_bytes: u64,
-    own_bytes: u64,
-    other_bytes: u64,
+    pub(super) read_bytes: u64,
+    pub(super) own_bytes: u64,
+    pub(super) other_bytes: u64,
+    /// What no volume accounts for, such as a neighbour's writes beside a mirror, or its resync.
+    pub(super) stray_bytes: u64,
     /// What the brokers handed to the kernel meanwhile.
     charged_bytes: u64,
 }
 
 impl Work {
-    fn per_ns(&self, amount: u64) -> f64 {
+    pub(super) fn per_ns(&self, amount: u64) -> f64 {
         amount as f64 / self.time_ns.max(1) as f64
     }
 }
@@ -94,7 +99,7 @@ impl Suspect<'_> {
         })
     }
 
-    fn work(&self, from: usize, to: usize) -> Option<Work> {
+    pub(super) fn work(&self, from: usize, to: usize) -> Option<Work> {
         let (all, written) = (self.window.all, &self.rules.ledgers[self.index].written);
         let [then, now] = [from, to].map(|at| all[at].processes[self.index].drives);
         let (then, now) = then.zip(now)?;
@@ -106,6 +111,8 @@ impl Suspect<'_> {
             read_bytes: since(|drives| drives.read_bytes),
             own_bytes: written[to].own - written[from].own,
             other_bytes: written[to].others - written[from].others,
+            stray_bytes: since(|drives| drives.written_bytes)
+                .saturating_sub(COPIES_MAX * since(|drives| drives.volume_bytes)),
             charged_bytes: since(|drives| drives.charged_bytes.unwrap_or(0)),
         })
     }
@@ -139,28 +146,40 @@ impl Suspect<'_> {
 
     /// Names whoever gave the drives two thirds of `work`. A bare majority would not do, because
     /// some file systems write the brokers' bytes twice.
-    fn owner(&self, work: &Work) -> Cause {
-        let all = work.own_bytes + work.other_bytes + work.read_bytes;
+    pub(super) fn owner(&self, work: &Work) -> Cause {
+        let all = work.own_bytes + work.other_bytes + work.read_bytes + work.stray_bytes;
         let prevails = |bytes: u64, least: u64| bytes >= least && 3 * bytes >= 2 * all;
-        if prevails(work.other_bytes, WORK_BYTES_MIN) {
-            Cause::OtherWriter
-        } else if !prevails(work.own_bytes, WORK_BYTES_MIN / 2) {
-            Cause::Unknown
-        } else if self.own_flush_began().is_some() {
-            Cause::RollFlush
-        } else if self.rules.evidence.is_unsynced && self.has_just_reclaimed() {
-            Cause::Memory
-        } else if work.own_bytes >= 2 * work.charged_bytes + BURST_BYTES_MIN {
-            Cause::WriteBack
-        } else if self.is_syncing && self.window.length_ns >= OVERLOAD_NS {
-            Cause::Device
-        } else {
-            Cause::Unknown
-        }
+        let is_own = prevails(work.own_bytes, WORK_BYTES_MIN / 2);
+        let is_flush = self.own_flush_began().is_some();
+        let is_unasked = is_own && !is_flush && self.rules.evidence.is_unsynced;
+        Cause::first(&[
+            (Cause::Memory, is_unasked && self.has_just_reclaimed()),
+            (Cause::OtherWriter, prevails(work.other_bytes, WORK_BYTES_MIN)),
+            (Cause::RollFlush, is_own && is_flush),
+            (
+                Cause::WriteBack,
+                is_own && work.own_bytes >= 2 * work.charged_bytes + BURST_BYTES_MIN,
+            ),
+            (Cause::Device, is_own && self.is_syncing && self.window.length_ns >= OVERLOAD_NS),
+        ])
+    }
+
+    /// Whether nothing else held the drives up, and they had time to spare from the wait on.
+    pub(super) fn drives_keep_up(&self) -> bool {
+        let all = self.window.all;
+        let busy = |index: usize| {
+            Some((all.get(index)?.at_ns, all[index].processes[self.index].drives?.busy_ns))
+        };
+        let both = busy(self.window.last_before(self.window.wait.start)).zip(busy(all.len() - 1));
+        let is_saturated = both.is_some_and(|(then, now)| {
+            now.1.saturating_sub(then.1) as f64 >= LIMIT_SHARE * (now.0 - then.0) as f64
+        });
+        !is_saturated
+            && !matches!(self.drives(), Some(Cause::OtherWriter | Cause::Discard | Cause::Device))
     }
 
     /// When the brokers on these drives began to flush segments, if they did for most of the wait.
-    fn own_flush_began(&self) -> Option<u64> {
+    pub(super) fn own_flush_began(&self) -> Option<u64> {
         let (wait, evidence) = (&self.window.wait, self.rules.evidence);
         let sharing = evidence.drive_sharers.get(self.index)?.iter();
         let each = sharing.filter_map(|broker| evidence.flushes.get(broker));

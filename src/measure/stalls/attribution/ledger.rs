@@ -1,28 +1,15 @@
 //! Whose bytes a broker's drives wrote, and how much the drives have shown that they can do.
-//!
-//! The kernel charges a process when it dirties a page, which may be long before the drive writes
-//! it. The brokers therefore have a credit of unwritten bytes. Only what the drives write beyond
-//! that credit, and beyond the file system's own records, is another process's.
 
+use crate::measure::authorship::Written;
 use crate::measure::stalls::sample::{Drives, Sample};
 
-/// Fitted to ext4 and XFS: the most that a file system writes to commit one append.
-pub(crate) const COMMIT_BYTES: u64 = 48 << 10;
-const PAGE_BYTES: u64 = 4 << 10;
 /// Derived: a drive's speed is taken over this much busy time, in which one of 40 MB/s completes
 /// several of the largest requests.
 const SPEED_OVER_NS: u64 = 250_000_000;
 
-/// The bytes written up to a sample.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Written {
-    pub(super) own: u64,
-    pub(super) others: u64,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// One for each sample. Bytes of unknown origin count for neither side.
+    /// The totals up to each sample.
     pub(super) written: Vec<Written>,
     /// The highest rates of the cell, per nanosecond of busy time.
     pub(super) bytes_per_ns: f64,
@@ -38,11 +25,9 @@ impl Ledger {
             if let Some((now, charged)) = drives.and_then(|now| Some((now, now.charged_bytes?))) {
                 let (then, charged_then) = last.unwrap_or((now, 0));
                 credit = (credit + charged).saturating_sub(charged_then);
-                let bytes = now.volume_bytes.saturating_sub(then.volume_bytes);
-                let own = bytes.min(credit);
-                let commits = (own / PAGE_BYTES).min(now.writes.saturating_sub(then.writes));
+                let Written { own, others } = Written::between(&then, &now, credit, 0);
                 total.own += own;
-                total.others += (bytes - own).saturating_sub(commits * COMMIT_BYTES);
+                total.others += others;
                 credit -= own;
                 // A large folio is charged whole although only a part of it may be written.
                 if now.in_flight == 0 || last.is_none() {

@@ -5,19 +5,24 @@
 //! are the counters of its [`drives`] or CPUs asked why. A pause of the machine and a lack of memory
 //! hold the sampler up too, so each has a control that needs no sample from within the wait.
 //!
+//! A [`short`] stall ends before it is sampled, and is judged by its stages. The rules only say
+//! which causes are shown; the table of [`Cause`] decides between them.
+//!
 //! `make stall-check` compares the rules and their fitted thresholds with known causes.
 
 mod drives;
-pub(crate) mod ledger;
+mod ledger;
+mod short;
 mod window;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use self::ledger::Ledger;
+use self::short::Pattern;
 use self::window::Window;
 use super::cause::Cause;
-use super::finder::Episode;
+use super::finder::{Episode, Episodes, SAMPLED_MIN_NS};
 use super::log_waits::{self, LogWaits};
 use super::sample::{Process, Role, Sample, State, Thread};
 use super::spans::Spans;
@@ -54,6 +59,8 @@ pub(crate) struct Evidence {
     pub(crate) drive_sharers: Vec<Vec<BrokerId>>,
     /// `None` if they could not be watched.
     pub(crate) pauses: Option<Spans>,
+    /// When a thread that only sleeps waited for a CPU.
+    pub(crate) crowded: Spans,
     /// Whether only long pauses were watched for, to spare a cluster at full speed.
     pub(crate) misses_short_pauses: bool,
     /// Whether the brokers are known to acknowledge from the page cache.
@@ -79,13 +86,15 @@ pub(crate) struct Rules<'a> {
     median_ns: u64,
     /// One for each sampled process.
     ledgers: Vec<Ledger>,
+    pattern: Pattern,
 }
 
 impl<'a> Rules<'a> {
-    pub(crate) fn new(evidence: &'a Evidence, acks: Acks, median_ns: u64) -> Rules<'a> {
+    pub(crate) fn new(evidence: &'a Evidence, acks: Acks, episodes: &Episodes) -> Rules<'a> {
         let processes = evidence.samples.first().map_or(0, |sample| sample.processes.len());
         let ledgers = (0..processes).map(|index| Ledger::new(&evidence.samples, index)).collect();
-        Rules { evidence, acks, median_ns, ledgers }
+        let pattern = Pattern::new(episodes, evidence);
+        Rules { evidence, acks, median_ns: episodes.median_ns, ledgers, pattern }
     }
 
     pub(crate) fn attribute(&self, episode: &Episode) -> Attribution {
@@ -94,28 +103,32 @@ impl<'a> Rules<'a> {
         let paused_ns = pauses.as_ref().map_or(0, |pauses| pauses.covered_ns(&episode.worst_ns));
         let window = Window::new(episode.worst_ns.clone(), samples, paused_ns);
         let suspects = self.suspects(episode, &window);
-        let sampled = sampled(episode, &window, &suspects);
-        let instead =
-            |cause, broker| Attribution { cause, broker, stage: sampled.stage, kernel_wait: None };
+        let is_sampled = window.length_ns >= SAMPLED_MIN_NS;
+        let seen = if is_sampled { &suspects[..] } else { &[] };
+        let sampled = sampled(episode, &window, seen);
         let delay_ns = window.length_ns.saturating_sub(self.median_ns).max(window.length_ns / 2);
-        if matches!(sampled.cause, BrokerStopped | FileSystemFrozen | CpuQuota | Memory) {
-            sampled
-        } else if sampled.cause != DiskLimit && suspects.iter().any(Suspect::is_under_pressure) {
-            Attribution { cause: Memory, ..sampled }
-        } else if paused_ns >= delay_ns / 2
-            || sampled.cause == CpuStolen && paused_ns >= delay_ns / 4
-        {
-            instead(MachinePaused, None)
-        } else if let Some((cause, broker)) =
-            log_waits::explain(episode, self.acks, sampled.cause, log_waits)
-        {
-            let waiting = suspects.iter().find(|suspect| suspect.broker == Some(broker));
-            let deeper = waiting
-                .and_then(Suspect::drives)
-                .filter(|cause| matches!(cause, DiskLimit | OtherWriter | Discard));
-            instead(deeper.unwrap_or(cause), Some(broker))
-        } else {
-            sampled
+
+        let mut shown = Vec::new();
+        if seen.iter().any(Suspect::is_under_pressure) {
+            shown.push((Memory, sampled.broker));
+        }
+        if paused_ns >= delay_ns / 2 || sampled.cause == CpuStolen && paused_ns >= delay_ns / 4 {
+            shown.push((MachinePaused, None));
+        }
+        if let Some((cause, broker)) = log_waits::explain(episode, self.acks, log_waits) {
+            let waiting = seen.iter().find(|suspect| suspect.broker == Some(broker));
+            let of_drives = waiting.and_then(Suspect::drives).unwrap_or(Unknown);
+            shown.push((cause.min(of_drives), Some(broker)));
+        }
+        if short::is_short(episode, sampled.cause) && !self.evidence.misses_short_pauses {
+            shown.extend(suspects.iter().map(|suspect| suspect.short(episode, delay_ns)));
+        }
+        match shown.into_iter().min().filter(|(cause, _)| *cause < sampled.cause) {
+            Some((Memory, _)) => Attribution { cause: Memory, ..sampled },
+            Some((cause, broker)) => {
+                Attribution { cause, broker, stage: sampled.stage, kernel_wait: None }
+            }
+            None => sampled,
         }
     }
 
@@ -168,6 +181,7 @@ fn sampled(episode: &Episode, window: &Window<'_>, suspects: &[Suspect<'_>]) -> 
     let (cause, broker, kernel_wait) = match findings.max_by_key(rank) {
         Some(best) => (best.cause, best.broker.or(leader), best.kernel_wait),
         None if may_be_driver
+            && !suspects.is_empty()
             && window.is_most(window.late_ns.saturating_sub(window.paused_ns)) =>
         {
             (Cause::Driver, None, None)
@@ -275,22 +289,22 @@ impl Suspect<'_> {
         let wait = waits.into_iter().max_by_key(time_in)?;
         let is_io =
             [FILE_SYSTEM_WAITS, PAGE_WAITS, OTHER_IO_WAITS].iter().any(|kind| is(wait, kind));
-        let cause = if self.waits_for_memory(wait) {
-            Cause::Memory
-        } else if self.broker.is_none() {
-            Cause::Driver
-        } else if is(wait, FREEZE_WAITS) {
-            Cause::FileSystemFrozen
-        } else if is(wait, DIRTY_PAGE_WAITS) {
-            let is_deeper = |cause: &Cause| matches!(cause, Cause::DiskLimit | Cause::OtherWriter);
-            self.drives().filter(is_deeper).unwrap_or(Cause::WriteBack)
-        } else if let Some(cause) = self.drives().filter(|_| is_io || self.is_syncing) {
-            cause
-        } else if is(wait, FILE_SYSTEM_WAITS) {
-            Cause::FileSystem
-        } else {
-            Cause::Unknown
+        let (is_broker, is_throttled) = (self.broker.is_some(), is(wait, DIRTY_PAGE_WAITS));
+        let awaits_drives =
+            is_broker && (is_io || is_throttled || self.is_syncing) && !is(wait, MEMORY_WAITS);
+        let of_drives = match self.drives() {
+            // A flush lowers the number of dirty pages.
+            Some(Cause::RollFlush) if is_throttled => None,
+            cause => cause,
         };
+        let cause = Cause::first(&[
+            (Cause::FileSystemFrozen, is_broker && is(wait, FREEZE_WAITS)),
+            (Cause::Memory, self.waits_for_memory(wait)),
+            (of_drives.unwrap_or(Cause::Unknown), awaits_drives),
+            (Cause::WriteBack, is_broker && is_throttled),
+            (Cause::FileSystem, is_broker && of_drives.is_none() && is(wait, FILE_SYSTEM_WAITS)),
+            (Cause::Driver, !is_broker),
+        ]);
         let kernel_wait = (!wait.is_empty()).then(|| wait.to_owned());
         Some(Finding { kernel_wait, ..self.finding(cause, seen_ns) })
     }
@@ -331,12 +345,14 @@ impl Suspect<'_> {
         })
     }
 
-    /// A group's allowance of dirty pages is a share of its limit. Where pressure is not counted, a
-    /// thread that waits for a page's write-back without syncing is taken to reclaim it.
+    /// Where pressure is not counted, a thread that waits for a page's write-back without syncing is
+    /// taken to reclaim it. A group's allowance of dirty pages is a share of its limit, but a larger
+    /// one helps only if the drives keep up.
     fn waits_for_memory(&self, wait: &str) -> bool {
         let is_uncounted = self.mostly(&|process| process.memory_wait_ns.is_none());
         let reclaims = is_uncounted && self.rules.evidence.is_unsynced && is(wait, PAGE_WAITS);
-        is(wait, MEMORY_WAITS) || self.is_memory_full() && (reclaims || is(wait, DIRTY_PAGE_WAITS))
+        let lacks_allowance = is(wait, DIRTY_PAGE_WAITS) && self.drives_keep_up();
+        is(wait, MEMORY_WAITS) || self.is_memory_full() && (reclaims || lacks_allowance)
     }
 
     /// Nothing usual is deducted, because all throttling comes in stalls.
@@ -372,19 +388,16 @@ impl Suspect<'_> {
             >= (window.length_ns - window.paused_ns) / 2;
         let ignored_ns =
             STEAL_ROUNDING_NS + if is_accounted_for { usual_ns.max(window.paused_ns) } else { 0 };
-        let cause = if was_held && window.is_most(self.throttled_ns().unwrap_or(0)) {
-            Cause::CpuQuota
-        } else if was_held && window.is_most(stolen_ns.saturating_sub(ignored_ns)) {
-            Cause::CpuStolen
-        } else if !is_accounted_for {
+        let cause = Cause::first(&[
+            (Cause::CpuQuota, was_held && window.is_most(self.throttled_ns().unwrap_or(0))),
+            (Cause::CpuStolen, was_held && window.is_most(stolen_ns.saturating_sub(ignored_ns))),
+            (Cause::CpuContention, is_accounted_for && queued_ns > ran_ns),
+            (Cause::BrokerBusy, is_accounted_for && self.broker.is_some()),
+            (Cause::Driver, is_accounted_for),
+        ]);
+        if cause == Cause::Unknown {
             return None;
-        } else if queued_ns > ran_ns {
-            Cause::CpuContention
-        } else if self.broker.is_some() {
-            Cause::BrokerBusy
-        } else {
-            Cause::Driver
-        };
+        }
         let broker = self.broker.filter(|_| window.is_most(seen_ns.max(ran_ns + queued_ns)));
         Some(Finding { broker, ..self.finding(cause, seen_ns) })
     }

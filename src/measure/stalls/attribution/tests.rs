@@ -130,7 +130,13 @@ fn sample(at_ms: u64, facts: &[Fact]) -> Option<Sample> {
 
 fn episode(stage: Option<Stage>, hold_ms: u64) -> Episode {
     let hold = Hold { stage, length_ns: hold_ms * MS, leader: Some(BrokerId(1)) };
-    Episode { span_ns: 1000 * MS..1120 * MS, worst_ns: 1000 * MS..1100 * MS, records: 1, hold }
+    Episode {
+        span_ns: 1000 * MS..1120 * MS,
+        worst_ns: 1000 * MS..1100 * MS,
+        records: 1,
+        hold,
+        driver_ns: 0,
+    }
 }
 
 fn evidence(facts: &[Fact]) -> Evidence {
@@ -152,7 +158,13 @@ fn evidence(facts: &[Fact]) -> Evidence {
 }
 
 fn attribute(episode: &Episode, acks: Acks, evidence: &Evidence) -> Attribution {
-    Rules::new(evidence, acks, MS).attribute(episode)
+    Rules::new(evidence, acks, &episodes(vec![episode.clone()])).attribute(episode)
+}
+
+fn episodes(kept: Vec<Episode>) -> Episodes {
+    let mut episodes = Episodes::default();
+    (episodes.kept, episodes.median_ns) = (kept, MS);
+    episodes
 }
 
 fn check(table: &[(Stage, &[Fact], Cause, Option<i32>)]) {
@@ -316,4 +328,113 @@ fn without_samples_only_the_stage_and_the_leader_are_known() {
     let (stage, broker) = (Some(Stage::LeaderSync), Some(BrokerId(1)));
     let expected = Attribution { cause: Cause::Unknown, broker, stage, kernel_wait: None };
     assert_eq!(attribute(&episode(stage, 98), Acks::All, &Evidence::default()), expected);
+}
+
+#[test]
+fn a_page_cache_that_fills_its_limit_does_not_hide_why_writers_are_throttled() {
+    use Fact::*;
+    for (more, has_idle_drive, cause) in [
+        (&[Limit][..], true, Cause::DiskLimit),
+        (&[Limit, Pressure(50)], true, Cause::DiskLimit),
+        (&[DriveBusy, Neighbour], true, Cause::OtherWriter),
+        (&[DriveBusy, Writes], false, Cause::WriteBack),
+        (&[DriveBusy, Writes], true, Cause::Memory),
+    ] {
+        let mut evidence =
+            evidence(&[&[leader_in("balance_dirty_pages"), MemoryFull], more].concat());
+        if has_idle_drive {
+            evidence.samples.last_mut().unwrap().at_ns *= 2;
+        }
+        let found = attribute(&episode(Some(Stage::Send), 98), Acks::All, &evidence);
+        assert_eq!(found.cause, cause, "{more:?}");
+    }
+}
+
+/// A second with a stall of 4 ms in every 50, and no sample but at its ends.
+struct ShortStalls {
+    stalls: Vec<Episode>,
+    evidence: Evidence,
+    /// The counters of every process at the end.
+    process: Process,
+    drives: Drives,
+}
+
+impl ShortStalls {
+    fn of_a_pausing_drive() -> ShortStalls {
+        let stall = |index: u64| {
+            let worst_ns = (50 * index + 1) * MS..(50 * index + 5) * MS;
+            Episode { span_ns: worst_ns.clone(), worst_ns, ..episode(Some(Stage::FollowerSync), 3) }
+        };
+        let drives = Drives {
+            writes: 100,
+            write_ns: 70 * MS,
+            volume_bytes: 2 << 20,
+            charged_bytes: Some(1 << 20),
+            ..Drives::default()
+        };
+        ShortStalls {
+            stalls: (0..20).map(stall).collect(),
+            evidence: evidence(&[]),
+            process: Process::default(),
+            drives,
+        }
+    }
+
+    fn all_along() -> Spans {
+        Spans::from_iter(Some(0..1000 * MS))
+    }
+
+    fn cause(self) -> Cause {
+        let ShortStalls { stalls, mut evidence, process, drives } = self;
+        evidence.samples = [0, 1000].map(|ms| sample(ms, &[Fact::Throttled]).unwrap()).into();
+        for last in &mut evidence.samples[1].processes {
+            *last = Process { broker: last.broker, drives: Some(drives), ..process.clone() };
+        }
+        let episodes = episodes(stalls);
+        Rules::new(&evidence, Acks::All, &episodes).attribute(&episodes.kept[0]).cause
+    }
+}
+
+#[test]
+fn short_stalls_are_the_drives_only_if_every_control_agrees() {
+    type Change = fn(&mut ShortStalls);
+    const LIMIT: Option<WriteLimit> =
+        Some(WriteLimit { bytes_per_s: u64::MAX, writes_in_flight: 0 });
+    let table: &[(Change, Cause)] = &[
+        (|_| {}, Cause::Device),
+        (|run| run.process.write_limit = LIMIT, Cause::Device),
+        (|run| run.process.throttled_ns = Some(5 * MS), Cause::Device),
+        (|run| run.stalls.truncate(3), Cause::Unknown),
+        (
+            |run| {
+                run.stalls[10..]
+                    .fill(Episode { worst_ns: 0..4 * MS, ..episode(Some(Stage::Send), 3) })
+            },
+            Cause::Unknown,
+        ),
+        (|run| run.stalls[0].driver_ns = 3 * MS, Cause::Unknown),
+        (|run| run.drives.write_ns = 5 * MS, Cause::Unknown),
+        (|run| run.drives.read_bytes = 1 << 30, Cause::Unknown),
+        (|run| run.drives.written_bytes = 1 << 30, Cause::Unknown),
+        (|run| run.drives.charged_bytes = None, Cause::Unknown),
+        (|run| run.evidence.misses_short_pauses = true, Cause::Unknown),
+        (|run| run.drives.volume_bytes = 1 << 30, Cause::OtherWriter),
+        (
+            |run| (run.drives.discarded_bytes, run.drives.discard_ns) = (1 << 30, 70 * MS),
+            Cause::Discard,
+        ),
+        (|run| (run.process.write_limit, run.drives.write_ns) = (LIMIT, MS), Cause::DiskLimit),
+        (|run| run.process.throttled_ns = Some(70 * MS), Cause::CpuQuota),
+        (|run| run.evidence.pauses = Some(ShortStalls::all_along()), Cause::MachinePaused),
+        (|run| run.evidence.crowded = ShortStalls::all_along(), Cause::CpuContention),
+        (
+            |run| run.evidence.flushes = [(BrokerId(2), ShortStalls::all_along())].into(),
+            Cause::RollFlush,
+        ),
+    ];
+    for (row, (change, cause)) in table.iter().enumerate() {
+        let mut run = ShortStalls::of_a_pausing_drive();
+        change(&mut run);
+        assert_eq!(run.cause(), *cause, "row {row}");
+    }
 }
