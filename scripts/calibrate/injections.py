@@ -121,6 +121,18 @@ def limit_memory(rig: Rig) -> Iterator[None]:
 
 
 @contextmanager
+def limit_dirty_pages(rig: Rig) -> Iterator[None]:
+    """Does to the rig's drive alone what a low `vm.dirty_bytes` would. Needs Linux 6.2."""
+    device = Path("/sys/class/bdi", whole_device(rig.mount))
+    with (
+        setting(device / "strict_limit", "1", "0"),
+        setting(device / "max_ratio", "100", "100"),
+    ):
+        (device / "max_bytes").write_text(str(rig.random.randint(4, 6) << 20))
+        yield
+
+
+@contextmanager
 def ballast(rig: Rig) -> Iterator[None]:
     for number in range(6):
         write_file(rig.mount / f"ballast-{number}", 256)

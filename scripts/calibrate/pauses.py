@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 SLEEP_MS = 1
-PAUSE_MS_MIN = 3
+PAUSE_MS_MIN = 1
 
 
 def now_ms() -> int:
@@ -17,12 +17,12 @@ def now_ms() -> int:
 
 def sleep_on(cpu: int, output: int) -> None:
     os.sched_setaffinity(0, [cpu])
-    before = now_ms()
+    before = 1e3 * time.monotonic()
     while True:
         time.sleep(SLEEP_MS / 1e3)
-        due, before = before + SLEEP_MS, now_ms()
+        due, before = before + SLEEP_MS, 1e3 * time.monotonic()
         if before - due >= PAUSE_MS_MIN:
-            os.write(output, f"{due} {before}\n".encode())
+            os.write(output, f"{int(due)} {int(before) + 1}\n".encode())
 
 
 @contextmanager

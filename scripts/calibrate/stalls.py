@@ -1,6 +1,7 @@
 """Give runs known causes of stalls, and count the late records by the cause that was named.
 
-Stalls that fall into real pauses of the host count only in the row of pauses.
+All late records of a run count, also those between the injections. Only the stalls that fall into
+real pauses of the host are left to the row of pauses.
 """
 
 import json
@@ -18,7 +19,8 @@ from dataclasses import dataclass
 from itertools import cycle, islice
 from pathlib import Path
 from random import Random
-from typing import Literal, NamedTuple
+from statistics import mean
+from typing import Any, Literal, NamedTuple
 
 import injections as inject
 from harness import Harness, Row
@@ -30,7 +32,8 @@ from rig import IS_V2, drive, in_group, memory_drive, new_group
 Injection = Callable[[Rig], AbstractContextManager[object]]
 
 RIGHT_MIN, WRONG_MAX = 0.8, 0.1
-PULSES = 6
+# The length of a trial's pulses together.
+INJECTED_S = 1.5
 # A host that pauses less often cannot show whether its pauses are named.
 PAUSED_STALLS_MIN = 20
 NOBODY = 65534
@@ -51,7 +54,11 @@ class Trial:
     causes: dict[str, Injection]
     lasts_s: float = 0
     beside: Injection = nullcontext
-    drive: Literal["memory", "slow", "real"] = "memory"
+    drive: Literal["memory", "slow", "fast", "real"] = "memory"
+    # The bandwidth of the slow drive, and the range of the fast one's periodic pause.
+    bytes_per_s: float = 50e6
+    pause_ms: tuple[float, float] = (0, 0)
+    pulse_s: tuple[float, float] = (0.15, 0.35)
     durability: str = "fsync"
     records_per_s: int = 500
     cluster: str = ""
@@ -72,6 +79,34 @@ class Trial:
 TRIALS = {
     "none": Trial(
         "no injection, on DATA", {}, lasts_s=12, drive="real", records_per_s=2000
+    ),
+    "healthy": Trial("a healthy drive", {}, lasts_s=8, drive="fast", records_per_s=200),
+    **{
+        f"pauses-{most}ms": Trial(
+            f"pauses of {least} to {most} ms",
+            {"device": nullcontext},
+            lasts_s=6,
+            drive="fast",
+            pause_ms=(least, most),
+            records_per_s=200,
+        )
+        for least, most in [(3, 5), (5, 10)]
+    },
+    "pulses": Trial(
+        "pauses of 20 to 50 ms",
+        {"device": inject.pause_drive},
+        drive="fast",
+        pulse_s=(0.02, 0.05),
+        records_per_s=200,
+    ),
+    "dirty": Trial(
+        "dirty pages outrun the drive",
+        {"write_back": inject.limit_dirty_pages},
+        lasts_s=4,
+        drive="slow",
+        bytes_per_s=5e6,
+        durability="page-cache",
+        records_per_s=2000,
     ),
     "writer": Trial(
         "a steady writer", {"other_writer": inject.write}, lasts_s=4, drive="slow"
@@ -135,7 +170,7 @@ class Stall(NamedTuple):
     cause: str
 
     def share_in(self, milliseconds: set[int]) -> float:
-        return len(milliseconds.intersection(self.span_ms)) / len(self.span_ms)
+        return len(milliseconds.intersection(self.span_ms)) / max(1, len(self.span_ms))
 
 
 def new_rig(stack: ExitStack, trial: Trial, data: Path, random: Random) -> Rig:
@@ -145,7 +180,16 @@ def new_rig(stack: ExitStack, trial: Trial, data: Path, random: Random) -> Rig:
         # What others have left in the page cache would be a neighbour's writes.
         os.sync()
     elif trial.drive == "slow":
-        mount = stack.enter_context(drive(Behaviour(random.uniform(45e6, 55e6)), gates))
+        behaviour = Behaviour(random.uniform(0.9, 1.1) * trial.bytes_per_s)
+        mount = stack.enter_context(drive(behaviour, gates))
+    elif trial.drive == "fast":
+        behaviour = Behaviour(
+            pause_s=random.uniform(*trial.pause_ms) / 1e3,
+            period_s=random.uniform(0.04, 0.06),
+            is_parallel=True,
+            is_write_through=True,
+        )
+        mount = stack.enter_context(drive(behaviour, gates))
     else:
         mount = stack.enter_context(memory_drive())
     groups = {"cpu": stack.enter_context(new_group("cpu"))}
@@ -156,25 +200,24 @@ def new_rig(stack: ExitStack, trial: Trial, data: Path, random: Random) -> Rig:
     return Rig(mount, groups, gates, random)
 
 
-def disturb(trial: Trial, rig: Rig) -> dict[str, set[int]]:
-    """Returns the milliseconds in which each cause was present."""
-    present: dict[str, set[int]] = {cause: set() for cause in trial.causes}
+def disturb(trial: Trial, rig: Rig) -> list[tuple[int, str]]:
+    """Returns the millisecond at which each injection began, with its cause."""
+    began = []
     if not trial.causes:
         time.sleep(trial.lasts_s)
-    for cause, injection in islice(
-        cycle(trial.causes.items()), 1 if trial.lasts_s else PULSES
-    ):
-        began_ms = now_ms()
+    pulses = 1 if trial.lasts_s else round(INJECTED_S / mean(trial.pulse_s))
+    for cause, injection in islice(cycle(trial.causes.items()), pulses):
+        began.append((now_ms(), cause))
         with injection(rig):
-            time.sleep(trial.lasts_s or rig.random.uniform(0.15, 0.35))
-        present[cause].update(range(began_ms, now_ms()))
-        time.sleep(0.3)
-    return present
+            time.sleep(trial.lasts_s or rig.random.uniform(*trial.pulse_s))
+        time.sleep(1.2 * mean(trial.pulse_s))
+    return began
 
 
 def measure(
     harness: Harness, trial: Trial, rig: Rig
-) -> tuple[list[Stall], dict[str, set[int]]]:
+) -> tuple[Any, list[tuple[int, str]]]:
+    """Returns the cell of the result, and the injections."""
     with tempfile.TemporaryDirectory(dir="/dev/shm") as name:
         folder, log = Path(name), Path(name, "log")
         (folder / "stalls.toml").write_text(trial.workload())
@@ -204,7 +247,7 @@ def measure(
                         sys.exit(f"the run ended before its load:\n{log.read_text()}")
                     time.sleep(0.1)
                 time.sleep(1)
-                present = disturb(trial, rig)
+                began = disturb(trial, rig)
             finally:
                 run.send_signal(signal.SIGINT)
                 run.wait()
@@ -213,12 +256,23 @@ def measure(
         cell = json.loads(next(folder.glob("out/**/result.json")).read_text())["cells"][
             0
         ]
-    stalls = []
-    for stall in cell["steady_state"]["windows"][0].get("stalls", []):
+    return cell, began
+
+
+def stalls_of(cell: Any) -> list[Stall]:
+    """Those that are not listed have no time, so ackmark's word on their pauses has to be taken."""
+    window = cell["steady_state"]["windows"][0]
+    unlisted = window.get("unlisted_late_records", {}).items()
+    stalls = [
+        Stall(range(0), records, cause)
+        for cause, records in unlisted
+        if cause != "machine_paused"
+    ]
+    for stall in window.get("stalls", []):
         from_ns = cell["repeats"][0]["measured_from_ns"] + stall["at_us"] * 1000
-        span_ms = range(from_ns // 10**6, (from_ns + stall["duration_ns"]) // 10**6)
+        span_ms = range(from_ns // 10**6, (from_ns + stall["duration_ns"]) // 10**6 + 1)
         stalls.append(Stall(span_ms, stall["records"], stall["cause"]))
-    return stalls, present
+    return stalls
 
 
 def shares(stalls: list[Stall]) -> tuple[dict[str, float], str]:
@@ -236,30 +290,40 @@ def shares(stalls: list[Stall]) -> tuple[dict[str, float], str]:
     )
 
 
-def row(condition: str, truth: str, stalls: list[Stall]) -> Row:
+def row(condition: str, truths: list[str], stalls: list[Stall]) -> Row:
     named, words = shares(stalls)
-    wrong = sum(
-        share for cause, share in named.items() if cause not in (truth, "unknown")
-    )
+    right = sum(named.get(truth, 0) for truth in truths)
+    wrong = 1 - right - named.get("unknown", 0)
     return Row(
-        condition, truth, words, named.get(truth, 0) >= RIGHT_MIN and wrong <= WRONG_MAX
+        condition, " or ".join(truths), words, right >= RIGHT_MIN and wrong <= WRONG_MAX
     )
 
 
 def judge(
-    trial: Trial, stalls: list[Stall], present: dict[str, set[int]], paused: set[int]
+    trial: Trial, cell: Any, began: list[tuple[int, str]], paused: set[int]
 ) -> Iterator[Row]:
+    def latest_cause(stall: Stall) -> str:
+        middle_ms = stall.span_ms.start + len(stall.span_ms) // 2
+        return max((one for one in began if one[0] <= middle_ms), default=began[0])[1]
+
+    stalls = stalls_of(cell)
     unpaused = [stall for stall in stalls if stall.share_in(paused) < 1 / 3]
-    for truth, milliseconds in present.items():
-        caused = [stall for stall in unpaused if stall.share_in(milliseconds) >= 1 / 2]
-        yield row(trial.condition, truth, caused)
-    if not present:
+    for truth in trial.causes:
+        caused = [stall for stall in unpaused if latest_cause(stall) == truth]
+        yield row(trial.condition, [truth], caused)
+    if not began and trial.drive != "real":
+        named, words = shares(unpaused)
+        is_met = (
+            ONLY_IF_INJECTED.isdisjoint(named) and named.get("device", 0) <= WRONG_MAX
+        )
+        yield Row(trial.condition, "no slow device, neighbour or limit", words, is_met)
+    elif not began:
         named, words = shares(stalls)
         is_met = ONLY_IF_INJECTED.isdisjoint(named)
         yield Row(trial.condition, "no neighbour, limit or freeze", words, is_met)
         caused = [stall for stall in stalls if stall.share_in(paused) >= 1 / 2]
         if len(caused) >= PAUSED_STALLS_MIN:
-            yield row("the host's own pauses", "machine_paused", caused)
+            yield row("the host's own pauses", ["machine_paused"], caused)
         else:
             print(
                 f"machine_paused is untested: only {len(caused)} stalls",
@@ -275,5 +339,5 @@ def check(harness: Harness) -> Iterator[Row]:
             # A trial draws the same values whether it runs alone or not.
             rig = new_rig(stack, trial, harness.data, Random(f"{name} {seed}"))
             with trial.beside(rig), paused_milliseconds() as paused:
-                stalls, present = measure(harness, trial, rig)
-        yield from judge(trial, stalls, present, paused)
+                cell, began = measure(harness, trial, rig)
+        yield from judge(trial, cell, began, paused)
