@@ -21,6 +21,7 @@ import gate
 import kafka
 import limits
 import margins
+import producers
 import stalls
 import verdicts
 from harness import Harness
@@ -36,6 +37,8 @@ PARTS = {
     "kafka": kafka.check_survey,
     "cluster": kafka.check_drive,
     "culprits": culprits.check,
+    "producers": producers.check,
+    "crowds": producers.check_crowds,
     "gate": gate.check,
 }
 
@@ -62,7 +65,9 @@ def main() -> int:
         parts
     ) and not shutil.which("fio"):
         parser.error("the reference measurements need fio: apt-get install fio")
-    on_kafka = sorted({"kafka", "cluster", "culprits"}.intersection(parts))
+    on_kafka = sorted(
+        {"kafka", "cluster", "culprits", "producers", "crowds"}.intersection(parts)
+    )
     if on_kafka and not Path(kafka.JARS).is_dir():
         parser.error(f"the part {on_kafka[0]} needs Apache Kafka: make kafka")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))

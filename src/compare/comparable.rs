@@ -213,6 +213,7 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
         .filter(|(table, key, _)| *table != "load" || !LOAD_FREE.contains(key))
         // Deprecated copies of factors: cells are matched by the factors themselves.
         .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
+        .filter(|(_, key, _)| result.series_setting(key) != Some(&Value::Null))
         .map(|(table, key, value)| {
             (format!("{table}.{key}"), shown(result.series_setting(key).unwrap_or(value)))
         })

@@ -16,10 +16,17 @@ pub(crate) fn of(cell: &Cell) -> Option<String> {
     if batches_as_kafka(cell) {
         method = format!("{method}, {BROKER_LINGER}");
     }
-    if let Some(measured_by) = cell.method() {
+    if let Some(measured_by) = measured_by(cell) {
         method = format!("{method}, {measured_by}");
     }
     (method != original(&cell.name)).then_some(method)
+}
+
+/// How a survey measured `cell`, and with how many independent producers.
+fn measured_by(cell: &Cell) -> Option<String> {
+    let producers =
+        cell.observation("producers").map(|it| format!(", independent producers: {}", it.asked));
+    Some(format!("{}{}", cell.method()?, producers.unwrap_or_default()))
 }
 
 /// Only cells that depend on `linger_scope` record it. Releases without it lingered per partition.
@@ -61,7 +68,7 @@ pub(crate) fn changes(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
         let batching = |cell: &Cell| {
             let linger =
                 if batches_as_kafka(cell) { BROKER_LINGER } else { "linger per partition" };
-            cell.method()
+            measured_by(cell)
                 .map_or(linger.to_owned(), |measured_by| format!("{linger}, {measured_by}"))
         };
         let known = method(base, twin).zip(method(new, cell));

@@ -14,6 +14,7 @@ pub mod member_file;
 pub mod node;
 pub mod node_file;
 mod read;
+pub(crate) mod setup;
 mod space;
 pub mod storage;
 mod typed;

@@ -12,16 +12,15 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 
-use crate::driver::batcher::Batcher;
 use crate::driver::consumer;
 use crate::driver::error::DriverError;
 use crate::driver::fetched::Fetched;
 use crate::driver::fetcher::Fetchers;
+use crate::driver::fleet::Fleet;
 use crate::driver::load::LoadMode;
 use crate::driver::merge::{self, Part};
 use crate::driver::metadata::{MetadataClient, View};
-use crate::driver::payload::Payload;
-use crate::driver::producer::{Producers, Round};
+use crate::driver::producer::{Encoders, Round};
 use crate::driver::progress::{Phase, Progress};
 use crate::driver::recorder::{CellFacts, Recorder};
 use crate::driver::role::Role;
@@ -70,12 +69,12 @@ pub(super) struct CellRun<'a> {
     poll_at: Option<MonotonicTime>,
     tick_at: MonotonicTime,
     metadata: Option<MetadataClient>,
-    producers: Producers,
+    producers: Fleet,
     fetchers: Option<Fetchers>,
     trackers: Trackers,
     fetched: Fetched,
     recorder: Recorder,
-    batcher: Option<Batcher>,
+    encoders: Option<Encoders>,
     times: Option<Times>,
     unready: Option<View>,
     /// Why the latest connection failed during set-up.
@@ -127,12 +126,12 @@ impl<'a> CellRun<'a> {
             poll_at: None,
             tick_at: MonotonicTime::ZERO,
             metadata: None,
-            producers: Producers::new(spec, role),
+            producers: Fleet::new(spec, role),
             fetchers: role.consumes.then(|| Fetchers::new(&spec.topic, spec.request_timeout)),
             trackers: Trackers::new(role, spec.partitions),
             fetched: Fetched::new(spec, &role.shared.topic),
             recorder,
-            batcher: None,
+            encoders: None,
             times: None,
             unready: None,
             connect_error: None,
@@ -189,11 +188,12 @@ impl<'a> CellRun<'a> {
         if let Some(leaders) = self.recorder.leaders(PartitionId(0)) {
             leaders.learned(view.leaders.first().copied().flatten(), now);
         }
+        let whole = self.role.shared.recipe.is_some().then(|| view.clone());
         self.role.restrict(&mut view);
-        self.producers.apply(io, &view);
         if let Some(fetchers) = &mut self.fetchers {
             fetchers.apply(io, &view);
         }
+        self.producers.apply(io, whole.unwrap_or(view));
         if self.phase == Phase::Describing {
             self.phase = Phase::Connecting;
         }
@@ -287,10 +287,10 @@ impl<'a> CellRun<'a> {
         if self.producers.is_at_write_limit() {
             return self.finish(now, true);
         }
-        if let Some(batcher) = &mut self.batcher {
+        if let Some(encoders) = &mut self.encoders {
             let recorder = &mut self.recorder;
             let mut round = Round { io, recorder, trackers: &mut self.trackers };
-            self.producers.pump(&mut round, batcher);
+            self.producers.pump(&mut round, encoders, now);
         }
         if let Some(fetchers) = &mut self.fetchers {
             self.trackers.catch_up();
@@ -302,9 +302,12 @@ impl<'a> CellRun<'a> {
             phase => phase,
         };
         if self.phase == Phase::Draining {
-            self.poll_at = (!self.role.produces).then(|| now.plus(POLL));
-            let is_drained =
-                self.producers.is_done(now) && self.trackers.are_drained(self.spec.acks);
+            self.poll_at = self.trackers.depends_on_others().then(|| now.plus(POLL));
+            let is_sent = self.producers.is_done(now);
+            if is_sent {
+                self.trackers.close();
+            }
+            let is_drained = is_sent && self.trackers.are_drained(self.spec.acks);
             if is_drained || now >= times.drain_until {
                 self.finish(now, false);
             }
@@ -385,11 +388,12 @@ impl<'a> CellRun<'a> {
                 (false, false) => MetadataClient::describe_topic,
             };
             let client = connect(io, self.bootstrap, self.spec).with_brokers(&shared.other_brokers);
+            let client = client.with_producers(self.role.producers().len());
             self.metadata = Some(client.with_assignment(&shared.assignment));
         }
         if self.phase == Phase::Connecting {
             shared.has_topic.store(true, Ordering::Release);
-            self.producers.reopen(io, now);
+            self.producers.connect(io, now);
             if let Some(fetchers) = &mut self.fetchers {
                 fetchers.reopen(io, now);
             }
@@ -455,8 +459,7 @@ impl<'a> CellRun<'a> {
     fn begin(&mut self, at: MonotonicTime) {
         let Times { measured_from, load_until, .. } =
             *self.times.insert(Times::new(at, self.spec.warmup, self.spec));
-        let payload = Payload::new(self.spec.seed, self.spec.record_bytes, self.spec.compressible);
-        self.batcher = Some(Batcher::new(payload, self.spec.batch_bytes, at));
+        self.encoders = Some(Encoders::new(self.spec, self.role, at));
         self.producers.begin(at);
         self.recorder.begin(measured_from);
         self.fetched.begin(measured_from..load_until);
@@ -521,10 +524,16 @@ impl App for CellRun<'_> {
     fn deadline(&self) -> Option<MonotonicTime> {
         let metadata = self.metadata.as_ref().and_then(MetadataClient::deadline);
         let Some(times) = self.times else {
-            return [self.setup_until, self.poll_at, Some(self.tick_at), metadata]
-                .into_iter()
-                .flatten()
-                .min();
+            return [
+                self.setup_until,
+                self.poll_at,
+                self.producers.join_at(),
+                Some(self.tick_at),
+                metadata,
+            ]
+            .into_iter()
+            .flatten()
+            .min();
         };
         let phase_end = match self.phase {
             Phase::WarmUp => times.measured_from,

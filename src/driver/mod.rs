@@ -8,8 +8,10 @@
 //! consumer group.
 //!
 //! `partitioner` assigns records to partitions and `role` partitions to `threads`; `merge` and
-//! `timeline` combine what these measure.
+//! `timeline` combine what these measure. Under `load.producers`, a thread runs a `fleet` of
+//! producers, and each fills its batches in an `accumulator` instead of following `load`.
 
+mod accumulator;
 mod address;
 mod batcher;
 mod cell;
@@ -17,6 +19,7 @@ mod consumer;
 pub mod error;
 mod fetched;
 mod fetcher;
+mod fleet;
 pub mod group;
 pub mod inspect;
 mod leaders;

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::client::write_limit::WriteLimit;
-use crate::config::workload::{ConsumerThread, LingerScope, Load, Partitioner};
+use crate::config::workload::{ConsumerThread, LaterLoad, LingerScope, Load, Partitioner};
 use crate::driver::load::LoadMode;
 use crate::driver::spec::CellSpec;
 use crate::driver::standing_topic::StandingTopic;
@@ -24,6 +24,7 @@ pub(crate) struct Options {
     pub(crate) pin: bool,
     /// How many brokers take turns at leading the partitions; at least 1.
     pub(crate) brokers: usize,
+    pub(crate) later: LaterLoad,
     pub(crate) partitioner: Partitioner,
     pub(crate) linger_scope: LingerScope,
     /// Tried in turn if the bootstrap broker cannot be reached.
@@ -50,6 +51,7 @@ impl Default for Options {
             separate_consumers: false,
             pin: false,
             brokers: 1,
+            later: LaterLoad::plain(),
             partitioner: Partitioner::RoundRobin,
             linger_scope: LingerScope::Broker,
             other_brokers: Vec::new(),
@@ -76,6 +78,7 @@ impl Options {
             },
             pin,
             brokers: 1,
+            later: LaterLoad::plain(),
             partitioner: load.partitioner,
             linger_scope: load.linger_scope,
             other_brokers: Vec::new(),
@@ -89,8 +92,21 @@ impl Options {
         }
     }
 
-    /// Producer threads that have work: each needs a partition, and in a closed loop a request.
+    /// The number of independent producers. A load without a schedule, such as Kafka's warm-up, has none.
+    pub(super) fn producers(&self, spec: &CellSpec) -> usize {
+        if matches!(spec.load, LoadMode::OpenLoop { .. }) {
+            self.later.producers as usize
+        } else {
+            0
+        }
+    }
+
+    /// Producer threads that have work: each needs an independent producer, or else a partition and in a
+    /// closed loop a request.
     pub(super) fn producer_threads(&self, spec: &CellSpec) -> usize {
+        if let producers @ 1.. = self.producers(spec) {
+            return self.threads.min(producers);
+        }
         let threads = self.threads.min(spec.partitions as usize);
         match spec.load {
             LoadMode::ClosedLoop { in_flight } => threads.min(in_flight),

@@ -18,13 +18,13 @@ use crate::driver::spec::CellSpec;
 use crate::record;
 
 /// The key length, as in the OpenMessaging Benchmark.
-const KEY_BYTES: usize = 10;
+pub(super) const KEY_BYTES: usize = 10;
 const KEY_ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 /// The minimum length of a cycle of random choices.
 const RANDOM_CYCLE_MIN: usize = 1 << 16;
 
-type Key = [u8; KEY_BYTES];
+pub(super) type Key = [u8; KEY_BYTES];
 
 /// One partition's part of the cycle; never empty.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ impl Partitioning {
         // The low stream numbers are used for the partitions' arrival times.
         random.set_stream(u64::MAX);
         let keyed = |_| {
-            let key: Key = std::array::from_fn(|_| KEY_ALPHABET[random.random_range(0..64_usize)]);
+            let key = random_key(&mut random);
             (partition_of(&key, spec.partitions), Some(key))
         };
         let (mut cycle, run, key_bytes): (Vec<(u32, Option<Key>)>, _, _) = match options.partitioner
@@ -147,6 +147,10 @@ fn sticky_records(spec: &CellSpec, scope: LingerScope) -> u64 {
         }
         records += 1;
     }
+}
+
+pub(super) fn random_key(random: &mut ChaCha8Rng) -> Key {
+    std::array::from_fn(|_| KEY_ALPHABET[random.random_range(0..64_usize)])
 }
 
 /// Where Kafka's producer sends a record with this key.

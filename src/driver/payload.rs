@@ -91,18 +91,25 @@ impl Payload {
     /// Writes record `sequence` into `value`, which is [`Payload::value_bytes`] long.
     pub fn write(&self, sequence: u64, intended: MonotonicTime, value: &mut [u8]) {
         assert_eq!(value.len(), self.value_bytes, "the value's length is the cell's");
-        value[0..8].copy_from_slice(&sequence.to_le_bytes());
-        value[8..16].copy_from_slice(&self.seed.to_le_bytes());
-        value[16..24].copy_from_slice(&intended.0.to_le_bytes());
-        value[24..28].copy_from_slice(&(self.value_bytes as u32).to_le_bytes());
-        let checksum = crc::crc32c(&value[0..28]);
-        value[28..32].copy_from_slice(&checksum.to_le_bytes());
+        self.write_header(sequence, intended, value);
         for (index, block) in
             value[HEADER_BYTES..self.random_end].chunks_mut(BLOCK_BYTES).enumerate()
         {
             self.fill(sequence, index, block);
         }
         value[self.random_end..].fill(0);
+    }
+
+    /// Overwrites the first [`HEADER_BYTES`] of `value`, which may have any length from there on.
+    #[inline]
+    pub(super) fn write_header(&self, sequence: u64, intended: MonotonicTime, value: &mut [u8]) {
+        let length = value.len() as u32;
+        value[0..8].copy_from_slice(&sequence.to_le_bytes());
+        value[8..16].copy_from_slice(&self.seed.to_le_bytes());
+        value[16..24].copy_from_slice(&intended.0.to_le_bytes());
+        value[24..28].copy_from_slice(&length.to_le_bytes());
+        let checksum = crc::crc32c(&value[0..28]);
+        value[28..32].copy_from_slice(&checksum.to_le_bytes());
     }
 
     /// Checks every byte of a value read back.

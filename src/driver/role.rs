@@ -6,6 +6,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::client::write_limit::WriteLimit;
+use crate::driver::CLIENT_ID;
+use crate::driver::accumulator::Recipe;
 use crate::driver::metadata::View;
 use crate::driver::options::Options;
 use crate::driver::partitioner::Partitioning;
@@ -20,10 +22,15 @@ use crate::types::{BrokerId, MonotonicTime};
 /// all threads learn the start time.
 const BEGIN_PAUSE: Duration = Duration::from_millis(5);
 
-/// What the threads of a cell share. The hot path writes only to the write limit, once a request.
+/// What the threads of a cell share. The hot path writes to it once a batch at most.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) partitioning: Partitioning,
+    /// Set if the producers are independent.
+    pub(super) recipe: Option<Arc<Recipe>>,
+    pub(super) client_id: String,
+    /// One for the consumer of each rank; empty if each thread reads just what it wrote.
+    pub(super) handovers: Vec<Handover>,
     pub(super) other_brokers: Vec<SocketAddr>,
     pub(super) assignment: Vec<Vec<BrokerId>>,
     /// The first thread has created the topic, and it is ready.
@@ -54,7 +61,8 @@ impl Shared {
     }
 }
 
-/// A thread serves an equal part of each broker's partitions.
+/// A thread serves an equal part of each broker's partitions. Independent producers write to all
+/// partitions, so their threads divide the producers instead.
 #[derive(Clone, Debug)]
 pub(super) struct Role {
     pub(super) rank: usize,
@@ -62,8 +70,7 @@ pub(super) struct Role {
     brokers: usize,
     pub(super) produces: bool,
     pub(super) consumes: bool,
-    /// Set if producer and consumer of these partitions are different threads.
-    pub(super) handover: Option<Arc<Handover>>,
+
     pub(super) shared: Arc<Shared>,
 }
 
@@ -72,7 +79,14 @@ impl Role {
     pub(super) fn all(spec: &CellSpec, options: &Options) -> Vec<Role> {
         let ranks = options.producer_threads(spec);
         let is_split = spec.consume && options.separate_consumers;
+        let recipe = Recipe::new(spec, options).map(Arc::new);
+        let writers = if recipe.is_some() { ranks } else { 1 };
+        let readers = if is_split || (spec.consume && writers > 1) { ranks } else { 0 };
+        let client_id = &options.later.client_id;
         let shared = Arc::new(Shared {
+            recipe,
+            client_id: if client_id.is_empty() { CLIENT_ID } else { client_id }.to_owned(),
+            handovers: (0..readers).map(|_| Handover::new(writers)).collect(),
             partitioning: Partitioning::new(spec, options),
             other_brokers: options.other_brokers.clone(),
             assignment: options.assignment.clone(),
@@ -92,7 +106,6 @@ impl Role {
             brokers: options.brokers,
             produces: true,
             consumes: spec.consume && !is_split,
-            handover: is_split.then(Arc::default),
             shared: Arc::clone(&shared),
         };
         let mut roles: Vec<Role> = (0..ranks).map(producer).collect();
@@ -109,7 +122,20 @@ impl Role {
     }
 
     pub(super) fn owns(&self, partition: usize) -> bool {
-        thread_of(partition, self.ranks, self.brokers) == self.rank
+        self.rank_of(partition) == self.rank
+    }
+
+    pub(super) fn rank_of(&self, partition: usize) -> usize {
+        thread_of(partition, self.ranks, self.brokers)
+    }
+
+    /// The numbers of this thread's producers within the cell.
+    pub(super) fn producers(&self) -> impl ExactSizeIterator<Item = usize> {
+        let count = match &self.shared.recipe {
+            Some(recipe) if self.produces => recipe.producers,
+            _ => self.ranks,
+        };
+        (self.rank..count).step_by(self.ranks)
     }
 
     /// This thread's part of `total`; the parts of all ranks add up to it.

@@ -94,7 +94,7 @@ pub struct SpecError {
 
 /// Bytes of a record besides its value and the varint lengths: attributes, timestamp delta (always
 /// 0), key length (below 64), header count.
-const RECORD_FIXED_BYTES: usize = 4;
+pub(super) const RECORD_FIXED_BYTES: usize = 4;
 /// Largest encoded offset delta: enough for 2^27 records, more than the largest batch holds.
 const OFFSET_DELTA_BYTES_MAX: usize = 4;
 /// Largest batch size accepted: 1 GiB keeps record counts and sizes within the format's 32 bits.

@@ -212,10 +212,15 @@ impl Subscriber<'_> {
         };
         let latency = &mut self.received.latency;
         if let Ok(records) = record::records(batch) {
-            let dues = records.filter_map(|record| Some((due(record.ok()?.value?)?, 1)));
+            // Of the user's sample records, only the first of a batch has a header.
+            let mut latest = None;
+            let dues = records.filter_map(|record| {
+                latest = due(record.ok()?.value?).or(latest);
+                Some((latest?, 1))
+            });
             latency.record_batch(dues, at);
         } else if let Ok(Some(first)) = record::first_value(batch) {
-            // The broker compressed the batch: its first record stands for all.
+            // The batch is compressed: its first record stands for all.
             let records = u64::from(header.record_count.unsigned_abs());
             latency.record_batch(due(&first).map(|due| (due, records)).into_iter(), at);
         }

@@ -75,7 +75,9 @@ impl Tracker {
         if self.sent.len() == SENT_MAX {
             self.sent.pop_front();
         }
-        self.sent.push_back(Sent { first_sequence, dues, at });
+        // The announcements of several threads may overtake each other.
+        let later = self.sent.iter().rev().take_while(|sent| sent.first_sequence > first_sequence);
+        self.sent.insert(self.sent.len() - later.count(), Sent { first_sequence, dues, at });
     }
 
     /// Records below `end` are acknowledged: the consumer must get them.
@@ -162,7 +164,7 @@ impl Tracker {
     }
 
     /// Removes the matching entry. Retries arrive out of order, so earlier entries stay. The queue
-    /// is sorted, because first attempts are sent in sequence order.
+    /// is sorted by sequence.
     fn take_sent(&mut self, first_sequence: u64) -> Option<Sent> {
         let index =
             self.sent.binary_search_by_key(&first_sequence, |sent| sent.first_sequence).ok()?;

@@ -1,10 +1,9 @@
-//! Tells the consumer's [`Tracker`]s what the producer did, on the same thread or across two.
+//! Tells the consumer's [`Tracker`]s what the producer did, on the same thread or on others.
 //!
 //! A batch is announced before it is sent, and the consumer applies announcements before it reads a
 //! response. It therefore knows every batch that it receives, without any wake-up.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crossbeam::queue::SegQueue;
 
@@ -20,18 +19,25 @@ pub(super) enum Produced {
     Acknowledged { end: Offset },
 }
 
-/// A queue from a producer thread to its consumer thread.
-#[derive(Debug, Default)]
+/// A queue from producer threads to one consumer thread.
+#[derive(Debug)]
 pub(super) struct Handover {
     queue: SegQueue<(usize, Produced)>,
-    is_closed: AtomicBool,
+    /// The threads that may still announce something.
+    writers: AtomicUsize,
+}
+
+impl Handover {
+    pub(super) fn new(writers: usize) -> Handover {
+        Handover { queue: SegQueue::new(), writers: AtomicUsize::new(writers) }
+    }
 }
 
 pub(super) struct Trackers {
     /// One tracker per partition; empty if this thread does not consume.
     pub(super) local: Vec<Tracker>,
-    outbox: Option<Arc<Handover>>,
-    inbox: Option<Arc<Handover>>,
+    role: Role,
+    is_closed: bool,
 }
 
 impl Trackers {
@@ -44,15 +50,29 @@ impl Trackers {
         };
         Trackers {
             local: (0..tracked as usize).map(tracker).collect(),
-            outbox: role.handover.clone().filter(|_| role.produces),
-            inbox: role.handover.clone().filter(|_| role.consumes),
+            role: role.clone(),
+            is_closed: !role.produces,
         }
     }
 
     pub(super) fn announce(&mut self, partition: usize, produced: Produced) {
-        if let Some(outbox) = &self.outbox {
-            outbox.queue.push((partition, produced));
-        } else if let Some(tracker) = self.local.get_mut(partition) {
+        match &self.role.shared.handovers[..] {
+            [] => self.apply(partition, produced),
+            handovers => handovers[self.role.rank_of(partition)].queue.push((partition, produced)),
+        }
+    }
+
+    fn inbox(&self) -> Option<&Handover> {
+        if self.role.consumes { self.role.shared.handovers.get(self.role.rank) } else { None }
+    }
+
+    /// Whether this thread's consumer reads what another thread writes.
+    pub(super) fn depends_on_others(&self) -> bool {
+        self.inbox().is_some()
+    }
+
+    fn apply(&mut self, partition: usize, produced: Produced) {
+        if let Some(tracker) = self.local.get_mut(partition) {
             match produced {
                 Produced::Sent { first_sequence, dues, at } => {
                     tracker.sent(first_sequence, dues, at)
@@ -64,25 +84,32 @@ impl Trackers {
 
     /// Applies the producer thread's announcements.
     pub(super) fn catch_up(&mut self) {
-        while let Some((partition, produced)) = self.inbox.as_ref().and_then(|it| it.queue.pop()) {
-            self.announce(partition, produced);
+        while let Some((partition, produced)) = self.inbox().and_then(|it| it.queue.pop()) {
+            self.apply(partition, produced);
         }
     }
 
     /// Nothing more will be announced.
-    pub(super) fn close(&self) {
-        if let Some(outbox) = &self.outbox {
-            outbox.is_closed.store(true, Ordering::Release);
+    pub(super) fn close(&mut self) {
+        if std::mem::replace(&mut self.is_closed, true) {
+            return;
+        }
+        let shared = &self.role.shared;
+        for (rank, handover) in shared.handovers.iter().enumerate() {
+            if shared.recipe.is_some() || rank == self.role.rank {
+                handover.writers.fetch_sub(1, Ordering::Release);
+            }
         }
     }
 
     /// Whether the consumer has received every batch that it must wait for.
     pub(super) fn are_drained(&self, acks: Acks) -> bool {
-        let is_over = |it: &Handover| it.is_closed.load(Ordering::Acquire) && it.queue.is_empty();
+        let is_over =
+            |it: &Handover| it.writers.load(Ordering::Acquire) == 0 && it.queue.is_empty();
         let is_consumed = |tracker: &Tracker| match acks {
             Acks::None => tracker.has_all_sent(),
             Acks::Leader | Acks::All => tracker.has_all_acknowledged(),
         };
-        self.inbox.as_deref().is_none_or(is_over) && self.local.iter().all(is_consumed)
+        self.inbox().is_none_or(is_over) && self.local.iter().all(is_consumed)
     }
 }

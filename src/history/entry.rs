@@ -179,7 +179,7 @@ fn settings(result: &RunResult, cell: &Cell) -> String {
     let mut settings = comparable::settings(result);
     settings.extend(cell.own_load());
     let mut factors = serde_json::to_value(comparable::identity(cell)).unwrap_or(Value::Null);
-    let omitted = added_settings::at_default(&result.workload, &cell.factors);
+    let omitted = added_settings::at_default(&result.series_workload(), &cell.factors);
     settings.retain(|key, _| !omitted.contains(key));
     if let Value::Object(factors) = &mut factors {
         factors.retain(|key, _| !omitted.contains(&format!("factors.{key}")));
@@ -220,6 +220,34 @@ mod tests {
     use super::*;
     use crate::results::folder;
     use crate::results::method::UNBROKEN_RUN;
+
+    #[test]
+    fn the_producers_and_replication_that_a_verdict_chose_continue_the_series_of_a_release() {
+        let path =
+            "fixtures/releases/e33e8d28/cluster-verdicts/survey-cluster/2026-12-30T10-27-02Z";
+        let earlier = folder::load(path.as_ref()).unwrap();
+        let first = |result: &RunResult| Entry::new(result, "").unwrap().cells.remove(0);
+        let (mut many, mut replicated) = (earlier.clone(), earlier.clone());
+        many.workload.load.extend(["producers", "threads"].map(|key| (key.to_owned(), 6.into())));
+        let mut observation = many.cells[0].observation("threads").unwrap().clone();
+        "producers".clone_into(&mut observation.factor);
+        many.cells[0].observed.push(observation);
+        replicated.workload.cluster.extend(
+            ["brokers", "replication_factor", "min_isr"].map(|key| (key.to_owned(), 4.into())),
+        );
+        assert!(
+            [&many, &replicated].iter().all(|it| first(it).settings != first(&earlier).settings)
+        );
+
+        many.continue_series_of_threads(1);
+        replicated.continue_cluster_series_of(&earlier.workload);
+        for later in [&many, &replicated] {
+            assert_eq!(first(&earlier).settings, first(later).settings);
+            assert_ne!(first(&earlier).method, first(later).method);
+            assert_eq!(comparable::obstacles(&earlier, later), comparable::obstacles(later, later));
+            assert_eq!(method::changes(&earlier, later).len(), 1);
+        }
+    }
 
     #[test]
     fn larger_logs_that_a_survey_chose_continue_the_series_as_a_change_of_method() {

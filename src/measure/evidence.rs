@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use crate::types::BrokerId;
 
@@ -22,24 +23,7 @@ impl LoadEvidence {
         self.waits.given_up.extend(waits.given_up);
         self.waits.refused.extend(waits.refused);
 
-        let own = &mut self.producer;
-        own.sockets += producer.sockets;
-        own.used_per_leader.extend(producer.used_per_leader);
-        own.requests += producer.requests;
-        own.window_full += producer.window_full;
-        own.disconnects += producer.disconnects;
-        own.lacks_write_permission |= producer.lacks_write_permission;
-        own.in_flight_batches_max += producer.in_flight_batches_max;
-        own.throttle.merge(producer.throttle);
-        for (leader, counts) in producer.by_leader {
-            let sum = own.by_leader.entry(leader).or_default();
-            sum.records += counts.records;
-            sum.late_records += counts.late_records;
-            sum.late_seconds = sum.late_seconds.max(counts.late_seconds);
-        }
-        for (code, (batches, message)) in producer.refusals {
-            own.refusals.entry(code).or_insert((0, message)).0 += batches;
-        }
+        self.producer.merge(producer);
 
         let own = &mut self.consumer;
         own.committed_per_s =
@@ -87,7 +71,7 @@ pub(crate) struct ThreadEvidence {
 pub(crate) struct ProducerEvidence {
     /// Sockets that were established; a reconnection counts once.
     pub(crate) sockets: usize,
-    /// For each thread and each broker that it sent a request, the connections that carried one.
+    /// For each producer and each broker that it sent a request, the connections that carried one.
     pub(crate) used_per_leader: Vec<usize>,
     pub(crate) requests: u64,
     /// Requests after which an in-flight limit or a full socket held the next one back.
@@ -104,6 +88,38 @@ pub(crate) struct ProducerEvidence {
     pub(crate) by_leader: BTreeMap<BrokerId, LateCounts>,
     /// For each error code, the batches that were refused with it and the first message.
     pub(crate) refusals: BTreeMap<i16, (u64, Option<String>)>,
+    /// The shortest time from a send to its acknowledgement, warm-up and drain included.
+    pub(crate) fastest_response: Option<Duration>,
+}
+
+impl ProducerEvidence {
+    pub(crate) fn note_response(&mut self, took: Duration) {
+        self.fastest_response = Some(self.fastest_response.map_or(took, |known| known.min(took)));
+    }
+
+    /// Adds what another producer saw.
+    pub(crate) fn merge(&mut self, other: ProducerEvidence) {
+        self.sockets += other.sockets;
+        self.used_per_leader.extend(other.used_per_leader);
+        self.requests += other.requests;
+        self.window_full += other.window_full;
+        self.disconnects += other.disconnects;
+        self.lacks_write_permission |= other.lacks_write_permission;
+        self.in_flight_batches_max += other.in_flight_batches_max;
+        self.throttle.merge(other.throttle);
+        for (leader, counts) in other.by_leader {
+            let sum = self.by_leader.entry(leader).or_default();
+            sum.records += counts.records;
+            sum.late_records += counts.late_records;
+            sum.late_seconds = sum.late_seconds.max(counts.late_seconds);
+        }
+        for (code, (batches, message)) in other.refusals {
+            self.refusals.entry(code).or_insert((0, message)).0 += batches;
+        }
+        if let Some(took) = other.fastest_response {
+            self.note_response(took);
+        }
+    }
 }
 
 /// The records that a leader acknowledged, and those of them that exceeded the limit.

@@ -12,7 +12,7 @@ const PLAIN_BYTES_MAX: usize = 65 << 20;
 /// The longest encoding of a record's length; every record is longer.
 const LENGTH_BYTES_MAX: usize = 5;
 /// The stream format of snappy-java: this magic, two version numbers, length-prefixed blocks.
-const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
+pub(super) const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = 16;
 
 /// The value of the first record; `None` for a tombstone or an empty batch. Allocates only for a

@@ -11,6 +11,7 @@ mod batch;
 mod batches;
 mod builder;
 mod compressed;
+mod compressor;
 mod error;
 mod producers;
 mod records;
@@ -25,6 +26,7 @@ pub use batch::{
 pub use batches::{Batches, batches};
 pub use builder::BatchBuilder;
 pub(crate) use compressed::first_value;
+pub(crate) use compressor::Compressor;
 pub use error::BatchError;
 pub use producers::Producers;
 pub use records::{Header, Headers, Record, Records, records, validate_records};

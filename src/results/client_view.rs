@@ -30,6 +30,8 @@ pub(crate) struct ClientView {
     pub(crate) brokers: Vec<BrokerView>,
     /// The errors in produce responses, other than those that point to another leader.
     pub(crate) refusals: Vec<Refusal>,
+    /// The shortest time that a produce request took. It includes the first, which waited behind no other.
+    pub(crate) fastest_response_ms: Option<f64>,
 }
 
 /// One broker's part in the topic, and how it responded to probes. Only the brokers of an existing

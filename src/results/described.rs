@@ -42,6 +42,7 @@ pub fn workload(workload: &Workload) -> schema::Workload {
         offsets_topic: group.map(|_| cluster.offsets_topic.described()).unwrap_or_default(),
         group_event: events.iter().map(|one| object(group_event(one))).collect(),
     };
+    described.load.extend(workload.later_load().described());
     add_presets(workload, &mut described);
     migration::add_deprecated_fields(&mut described);
     described

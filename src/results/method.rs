@@ -17,6 +17,8 @@ pub(crate) const SHRUNKEN_RUN: &str = "unbroken run";
 /// As [`UNBROKEN_RUN`], with larger logs than a third of the free space allows. Release e33e8d28 kept a
 /// verdict to that third.
 const WIDENED_RUN: &str = "unbroken run with larger logs";
+/// As [`UNBROKEN_RUN`], under a cluster's higher defaults, which release e33e8d28 did not follow.
+const REPLICATED_RUN: &str = "unbroken run with the cluster's default replication";
 
 /// The key of `environment` for the settings by which a result is matched with others, where it ran with
 /// different ones.
@@ -24,23 +26,65 @@ const SERIES_SETTINGS: &str = "series_settings";
 /// The keys of `[cluster]` that a survey fits to the free space.
 const LOG_SIZES: [&str; 3] = ["segment_bytes", "retention_bytes", "message_bytes_max"];
 
+/// The keys that a verdict takes from a cluster's defaults.
+const REPLICATION: [&str; 3] = ["brokers", "replication_factor", "min_isr"];
+/// The keys that it fits to the cap on writes.
+const LENGTHS: [&str; 3] = ["duration", "warmup", "retention_bytes"];
+
 impl RunResult {
     /// Keeps this result in the series of `narrow`, which differs from its workload only in sizes that the
     /// survey chose. Any such difference is a change of method.
     pub(crate) fn continue_series_of(&mut self, narrow: &Workload) {
-        let mut sizes = narrow.cluster.clone();
-        sizes.retain(|key, size| {
-            LOG_SIZES.contains(&key.as_str()) && self.workload.cluster.get(key) != Some(size)
-        });
-        if !sizes.is_empty() {
-            self.environment[SERIES_SETTINGS] = Value::from_iter(sizes);
+        if self.match_by(narrow, &LOG_SIZES) {
             self.cells.iter_mut().for_each(|cell| cell.set_method(WIDENED_RUN));
         }
     }
 
-    /// The value by which `key` of `[cluster]` is matched, if that is not the one that it ran with.
+    /// The same for a verdict on an existing cluster, and the workload that `usual` replication gives.
+    pub(crate) fn continue_cluster_series_of(&mut self, usual: &Workload) {
+        self.match_by(usual, &LENGTHS);
+        if self.match_by(usual, &REPLICATION) {
+            self.cells.iter_mut().for_each(|cell| cell.set_method(REPLICATED_RUN));
+        }
+    }
+
+    /// Keeps a result with independent producers in the series of so many `threads` without them. Its
+    /// observation of `producers` marks the change of method.
+    pub(crate) fn continue_series_of_threads(&mut self, threads: u32) {
+        self.environment[SERIES_SETTINGS]["producers"] = Value::Null;
+        self.environment[SERIES_SETTINGS]["threads"] = threads.into();
+    }
+
+    /// Has this result matched by the values that `other` has for `keys`. Returns whether any differs.
+    fn match_by(&mut self, other: &Workload, keys: &[&str]) -> bool {
+        let mut differs = false;
+        for &key in keys {
+            let [own, other] =
+                [&self.workload, other].map(|it| it.cluster.get(key).or(it.load.get(key)));
+            if let Some(value) = other
+                && own != other
+            {
+                self.environment[SERIES_SETTINGS][key] = value.clone();
+                differs = true;
+            }
+        }
+        differs
+    }
+
+    /// The value by which `key` is matched, if that is not the one that it ran with. Null leaves it out.
     pub(crate) fn series_setting(&self, key: &str) -> Option<&Value> {
         self.environment.get(SERIES_SETTINGS)?.get(key)
+    }
+
+    /// The workload with the values by which it is matched.
+    pub(crate) fn series_workload(&self) -> Workload {
+        let mut workload = self.workload.clone();
+        for (key, value) in workload.cluster.iter_mut().chain(&mut workload.load) {
+            if let Some(matched) = self.series_setting(key) {
+                value.clone_from(matched);
+            }
+        }
+        workload
     }
 
     /// Whether the driver's machine denied io_uring.
@@ -56,7 +100,7 @@ impl Cell {
     }
 
     pub(crate) fn is_unbroken_run(&self) -> bool {
-        matches!(self.method(), Some(UNBROKEN_RUN | SHRUNKEN_RUN | WIDENED_RUN))
+        matches!(self.method(), Some(UNBROKEN_RUN | SHRUNKEN_RUN | WIDENED_RUN | REPLICATED_RUN))
     }
 
     pub(crate) fn set_method(&mut self, method: &str) {

@@ -26,6 +26,7 @@ pub(crate) mod outage;
 pub(crate) mod page;
 pub(crate) mod plan;
 mod pool;
+mod producers;
 pub(crate) mod questions;
 mod results;
 mod rolls;

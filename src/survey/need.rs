@@ -5,8 +5,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::budget::VERDICT_S_MIN;
-use super::system::{JAVA_LINGER, System};
-use super::workloads::LINGER;
+use super::system::System;
+use super::workloads::{BATCH_BYTES, LINGER};
+use crate::config::setup::Setup;
+use crate::config::setup::producers::{
+    BATCH_HEADER_BYTES, FRAMING_BYTES, JAVA_BATCH_BYTES, JAVA_LINGER,
+};
 
 /// The lowest rate that `--need` takes. Below it, a slice has too few records for a percentile.
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
@@ -17,7 +21,7 @@ const UNBATCHED_PER_S_MAX: u64 = 2_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Need {
-    /// It counts the value of each record once.
+    /// It counts the value of each record once, before compression.
     pub(crate) bytes_per_s: f64,
     pub(crate) p99_ms: Option<f64>,
     pub(crate) partitions: Option<u32>,
@@ -30,6 +34,8 @@ pub(crate) struct Need {
     pub(crate) durability: Vec<String>,
     #[serde(default)]
     pub(crate) system: System,
+    #[serde(default)]
+    pub(crate) setup: Setup,
 }
 
 /// Outcomes are ordered from best to worst.
@@ -98,13 +104,30 @@ impl Need {
         self.p99_ms.is_none_or(|limit| p99_ms <= limit)
     }
 
+    /// The load in full, uncompressed batches.
+    pub(super) fn batches_per_s(&self) -> f64 {
+        let default =
+            if self.system.profile().has_own_brokers { BATCH_BYTES } else { JAVA_BATCH_BYTES };
+        let room = self.setup.producers.batch_bytes.unwrap_or(default) as f64 - BATCH_HEADER_BYTES;
+        self.records_per_s() as f64
+            / (room / (f64::from(self.record_bytes) + FRAMING_BYTES)).floor().max(1.0)
+    }
+
     /// The shortest run that can decide, if the load is sent in the fewest batches.
     pub(super) fn run_s_min(&self) -> f64 {
-        let batch_s = 1.0 / self.records_per_s() as f64 + self.linger().as_secs_f64();
+        let linger_s =
+            self.linger().as_secs_f64() / f64::from(self.setup.producers.count.unwrap_or(1));
+        let batch_s =
+            (1.0 / self.records_per_s() as f64 + linger_s).min(1.0 / self.batches_per_s());
         self.p99_ms.map_or(0.0, |_| 1.05 * BATCHES_MIN * batch_s).max(VERDICT_S_MIN).ceil()
     }
 
     pub(super) fn is_decided_by(&self, mode: &str) -> bool {
-        self.durability.iter().any(|name| name == mode)
+        self.durability.iter().any(|name| name == asked_mode(mode))
     }
+}
+
+/// The mode of the need that a cell in `mode` stands for. A control may flush its page cache as Kafka does.
+pub(super) fn asked_mode(mode: &str) -> &str {
+    mode.trim_end_matches("-flush")
 }

@@ -151,7 +151,10 @@ pub(super) fn stored_record_bytes(cell: &Cell) -> f64 {
         repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64
     });
     // Behind a journal, segments are written late and their counters lag.
-    counted().or(sent).unwrap_or(0.0).max(cell.factors.record_bytes as f64)
+    counted()
+        .or(sent)
+        .unwrap_or(0.0)
+        .max(cell.factors.record_bytes as f64 / cell.compression_ratio())
 }
 
 /// The most that one log sends to the drive at once for a roll.

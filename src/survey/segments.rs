@@ -5,6 +5,8 @@
 
 use super::settings;
 use super::stored::Record;
+use super::system::System;
+use crate::config::setup::brokers::{PROPERTIES_KEY, SEGMENT_PROPERTY, property};
 use crate::results::schema::RunResult;
 
 pub(super) const MIB: u64 = 1 << 20;
@@ -26,7 +28,14 @@ pub(super) fn wanted_bytes(record: &Record) -> u64 {
 
 /// The segment size that `result` was measured with.
 pub(super) fn bytes_of(result: &RunResult) -> Option<u64> {
-    result.workload.cluster.get("segment_bytes")?.as_u64()
+    let cluster = &result.workload.cluster;
+    if result.workload.name == System::Kafka.profile().workload_name
+        && let Some(bytes) =
+            cluster.get(PROPERTIES_KEY).and_then(|list| property(list.as_str()?, SEGMENT_PROPERTY))
+    {
+        return bytes.parse().ok();
+    }
+    cluster.get("segment_bytes")?.as_u64()
 }
 
 /// The free space in which so many `logs` keep the user's segment size.

@@ -8,7 +8,11 @@ use crate::config::units::{self, Scalar, duration_from_str};
 use crate::experiment::tables;
 
 /// The keys that a survey's sizes or sentences depend on, or that have no effect in it.
-const RESERVED: [&str; 15] = [
+const RESERVED: [&str; 19] = [
+    "producers",
+    "compression",
+    "payload_file",
+    "client_id",
     "brokers",
     "replication_factor",
     "min_isr",
@@ -57,8 +61,10 @@ pub(crate) fn size(settings: &BTreeMap<String, String>, key: &str) -> Option<u64
 pub(crate) fn key(typed: &str) -> Result<&'static str, String> {
     let is_it = |(table, key): &(&str, &str)| typed == *key || typed == format!("{table}.{key}");
     settable().find(is_it).map(|(_, key)| key).ok_or_else(|| match typed.rsplit('.').next() {
-        Some("system") => "use --system".to_owned(),
-        Some("shards") => "use --shards".to_owned(),
+        Some(
+            key
+            @ ("system" | "shards" | "producers" | "compression" | "payload_file" | "client_id"),
+        ) => format!("use --{}", key.replace('_', "-")),
         Some("threads") => "use --driver-threads".to_owned(),
         _ => format!(
             "the key must be one of {}",

@@ -1,17 +1,10 @@
-//! The brokers that a verdict is about, and the producers that load them.
-
-use std::time::Duration;
+//! The brokers that a verdict is about.
 
 use serde::{Deserialize, Serialize};
 
 use super::plan::DEFAULT_SEGMENT_MIB;
 use super::segments::MIB;
 
-/// The defaults of `linger.ms`, `batch.size` and `max.in.flight.requests.per.connection` in the Java
-/// producer of Kafka 4.
-pub(super) const JAVA_LINGER: Duration = Duration::from_millis(5);
-pub(super) const JAVA_BATCH_BYTES: u64 = 16 << 10;
-pub(super) const JAVA_IN_FLIGHT: u8 = 5;
 /// The default of `log.segment.bytes`.
 pub(crate) const KAFKA_SEGMENT_BYTES: u64 = 1 << 30;
 

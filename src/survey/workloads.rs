@@ -9,10 +9,13 @@ use super::memory::{Clusters, result_bytes};
 use super::need::Need;
 use super::outage::{LEAD_MS, Outage};
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
+use super::producers;
 use super::segments::{self, LogSizes, MIB, SPACE_DIVISOR};
 use super::settings::is_of_load;
 use super::stored::Record;
-use super::system::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT, System};
+use super::system::System;
+use crate::config::setup::brokers::{Flushing, fit_control};
+use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT};
 use crate::config::units::{self, Scalar};
 use crate::config::workload::Cluster;
 use crate::scenario::session::{Cutoff, Method};
@@ -37,6 +40,8 @@ pub(super) const MANY_PARTITIONS: u32 = 300;
 pub(super) const ZONE_RTT_MS: u8 = 1;
 /// Above light load. Without it, requests of one record would use up the CPUs.
 pub(super) const LINGER: Duration = Duration::from_millis(1);
+/// The batch size of a paced load on ackmark's brokers.
+pub(super) const BATCH_BYTES: u64 = 512 << 10;
 /// The slices of each preset. The first half of them only fills the logs.
 pub(super) const PRESET_SLICES: usize = 20;
 
@@ -175,6 +180,10 @@ impl Part {
             Part::PeakCached => *mode == PageCache,
             Part::PeakSynced => *mode != PageCache,
             Part::Preset => *mode == Fsync,
+            // The check after a fault needs one writer for each partition.
+            Part::Rebuild if need.is_some_and(|need| need.setup.producers.are_independent()) => {
+                false
+            }
             Part::Need | Part::Fast | Part::Lowered | Part::Rebuild => decides(mode),
             Part::Control => {
                 decides(mode) && need.is_some_and(|need| need.system.profile().has_control)
@@ -230,8 +239,8 @@ impl Part {
                     site,
                     if self == Part::OtherModes { modes.len() } else { need.runs() },
                 );
-                if !record.profile().has_own_brokers {
-                    file.java_producers(need);
+                if let (Part::Control | Part::Fast, Some(flushing)) = (self, need.setup.flushing) {
+                    file.flushes(flushing);
                 }
                 match (self, need.system) {
                     (Part::Fast, _) => file.fix("preset", "fast"),
@@ -244,7 +253,16 @@ impl Part {
         }
         file.fit_memory(self, record, site);
         let File {
-            mut keys, fixed, matrix, faults, partitions, threads, warmup_ms, duration, ..
+            mut keys,
+            fixed,
+            matrix,
+            faults,
+            partitions,
+            producers,
+            threads,
+            warmup_ms,
+            duration,
+            ..
         } = file;
         keys.extend(record.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
         // A load without a schedule has no arrivals, and a key of the matrix has no single value.
@@ -253,6 +271,9 @@ impl Part {
             !(matrix.contains(&format!("\n{key} =")) || is_unpaced && *key == "arrival")
         });
         keys.extend(fixed);
+        if record.profile().has_control {
+            fit_control(&mut keys, record.record_bytes());
+        }
         let [mut cluster, mut load] = [String::new(), String::new()];
         for (key, value) in keys {
             let table = if is_of_load(key) { &mut load } else { &mut cluster };
@@ -265,7 +286,7 @@ impl Part {
              duration = \"{duration}\"\n{load}\n\
              [matrix]\npartitions = {partitions:?}\nrecord_bytes = [{}]\n{matrix}{faults}",
             self.name_in(record),
-            u32::from(threads).min(partitions[0]),
+            u32::from(threads).min(producers.unwrap_or(partitions[0])),
             record.record_bytes(),
         )
     }
@@ -281,6 +302,7 @@ struct File<'a> {
     matrix: String,
     faults: String,
     partitions: Vec<u32>,
+    producers: Option<u32>,
     threads: u8,
     warmup_ms: u16,
     duration: String,
@@ -411,7 +433,7 @@ impl<'a> File<'a> {
     fn paced(&mut self, modes: &[DurabilityMode], rate: u64, acks: &str, linger: Duration) {
         // Several clusters stand at once, and each touches its memory as it starts.
         self.set("memory_bytes_max", "64MiB");
-        self.set("batch_bytes", "512KiB");
+        self.set("batch_bytes", units::show_size(BATCH_BYTES));
         self.set("linger", format!("{}us", linger.as_micros()));
         self.measures(modes);
         self.matrix += &format!("rate = [{rate}]\nacks = {acks}\n");
@@ -503,6 +525,17 @@ impl<'a> File<'a> {
 
     fn need(&mut self, record: &Record, need: &Need, modes: &[DurabilityMode]) {
         self.paced(modes, need.records_per_s(), &format!("{:?}", need.acks), need.linger());
+        self.producers = producers::count(record, need);
+        self.keys.extend(self.producers.map(|count| ("producers", count.to_string())));
+        if !record.profile().has_own_brokers {
+            self.java_producers(need);
+        } else if self.producers.is_some() {
+            // Java's buffer would hold too few of these large batches to fill a window.
+            self.set("buffer_bytes", "1GiB");
+        }
+        for (key, value) in need.setup.producers.keys() {
+            self.set(key, value);
+        }
         let slice_ms = (record.budget_s * 1e3 / 180.0).clamp(500.0, 10_000.0) as u16;
         // Until the first responses arrive, less is acknowledged than is sent.
         let warmup_ms = need.p99_ms.map_or(0, |ms| ms as u16).clamp(slice_ms / 5, slice_ms);
@@ -517,6 +550,11 @@ impl<'a> File<'a> {
         self.set("retry", "until-acknowledged");
         self.set("idempotent", need.acks == "all");
         self.set("pin", false);
+    }
+
+    /// Has the page cache flushed as Kafka's properties do.
+    fn flushes(&mut self, flushing: Flushing) {
+        self.matrix = self.matrix.replace(PageCache.name(), "page-cache-flush") + &flushing.toml();
     }
 
     fn existing_cluster(&mut self, record: &Record) {

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::config::defaults::CONTROLLER_NODE_ID;
+use crate::config::setup::brokers::SHARED;
 use crate::config::workload::Cluster as Settings;
 use crate::types::BrokerId;
 
@@ -32,7 +33,8 @@ const NODE_OPTIONS: [&str; 5] = [
     "-Djava.awt.headless=true",
 ];
 /// For a tool that is over in two seconds.
-const TOOL_OPTIONS: [&str; 3] = ["-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+pub(crate) const TOOL_OPTIONS: [&str; 3] =
+    ["-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 /// A Java process that was stopped by SIGTERM in an orderly way ends so.
 const STOPPED_STATUS: i32 = 128 + libc::SIGTERM;
 /// Settings of topics that every Kafka has.
@@ -95,7 +97,7 @@ impl Jars {
         &self.version
     }
 
-    fn class_path(&self) -> PathBuf {
+    pub(crate) fn class_path(&self) -> PathBuf {
         self.folder.join("*")
     }
 }
@@ -189,7 +191,11 @@ impl Nodes<'_> {
     ) -> Result<PathBuf, ClusterError> {
         let data_dir = self.data_dir(name);
         let node = [("node.id", id.to_string()), ("log.dirs", data_dir.display().to_string())];
-        let shared = self.shared();
+        let mut shared = self.shared();
+        // Kafka takes values for these that the workload's own keys do not.
+        shared.retain(|(key, _)| {
+            !(SHARED.iter().any(|it| it.0 == *key) && own.iter().any(|it| it.0 == *key))
+        });
         let lines = own.iter().chain(&node).chain(&shared);
         let text: String = lines.clone().map(|(key, value)| format!("{key}={value}\n")).collect();
         let file = self.folder.join(format!("{name}.properties"));

@@ -12,11 +12,13 @@ mod tls;
 #[cfg(test)]
 mod tests;
 
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use clap::Args;
 
 use self::properties::Properties;
+pub(super) use self::properties::{Setting, read_properties, unused};
 use self::sasl::SaslArguments;
 use self::tls::TlsArguments;
 use crate::client::access::Access;
@@ -52,6 +54,15 @@ impl AccessArguments {
     /// # Errors
     /// The setting that is missing or unusable.
     pub fn resolve(&self) -> Result<(String, Access), String> {
+        self.resolve_taking(&[], &mut BTreeMap::new())
+    }
+
+    /// As [`AccessArguments::resolve`], and moves the file's settings of `keys` to `taken`.
+    pub(super) fn resolve_taking(
+        &self,
+        keys: &[&str],
+        taken: &mut BTreeMap<String, Setting>,
+    ) -> Result<(String, Access), String> {
         let file = self.command_config.as_deref().map(Properties::read).transpose()?;
         let mut file = file.unwrap_or_default();
         let listed = file.take("bootstrap.servers").map(|setting| setting.value);
@@ -60,19 +71,10 @@ impl AccessArguments {
         let (uses_tls, uses_sasl) = protocol.transpose()?.unwrap_or_default();
         let tls = self.tls.resolve(&mut file, uses_tls)?;
         let login = self.sasl.resolve(&mut file, uses_sasl, tls.as_ref())?;
+        taken.extend(keys.iter().filter_map(|&key| Some((key.to_owned(), file.take(key)?))));
         file.unused().iter().for_each(|note| super::say(note));
         Ok((servers, Access { tls, login }))
     }
-}
-
-/// The keys and values of a Java properties file, which `flag` named.
-pub(super) fn read_properties(flag: &str, file: &Path) -> Result<Vec<(String, String)>, String> {
-    let name = file.display().to_string();
-    let text = properties::text_of(file).map_err(|error| format!("{flag} {name}: {error}"))?;
-    Ok(properties::entries(&name, &text)?
-        .into_iter()
-        .map(|(key, setting)| (key, setting.value))
-        .collect())
 }
 
 /// Drops spaces, empty entries and listener names such as `SSL://`.

@@ -15,10 +15,10 @@ pub(super) const JAAS: &str = "sasl.jaas.config ";
 
 /// One value. Not `Debug`: it may be a password.
 #[derive(Clone)]
-pub(super) struct Setting {
+pub(in crate::cli) struct Setting {
     /// File, line and key, for messages.
-    pub(super) origin: String,
-    pub(super) value: String,
+    pub(in crate::cli) origin: String,
+    pub(in crate::cli) value: String,
 }
 
 impl Setting {
@@ -51,7 +51,7 @@ impl Properties {
         Properties::parse(&file.display().to_string(), &text)
     }
 
-    /// Placeholders in connection settings are resolved.
+    /// Placeholders are resolved. Outside the connection settings, one that cannot be stays as it is.
     pub(super) fn parse(file: &str, text: &str) -> Result<Properties, String> {
         let entries = entries(file, text)?.into_iter();
         let settings = entries.map(|(key, setting)| (key.to_ascii_lowercase(), setting)).collect();
@@ -60,6 +60,8 @@ impl Properties {
         for (key, Setting { origin, value }) in &mut properties.settings {
             if CONNECTION_KEYS.iter().any(|prefix| key.starts_with(prefix)) {
                 *value = providers.resolve(value).map_err(|error| format!("{origin}: {error}"))?;
+            } else if let Ok(resolved) = providers.resolve(value) {
+                *value = resolved;
             }
         }
         Ok(properties)
@@ -110,15 +112,41 @@ impl Properties {
 
     /// A note that names the keys that were not taken.
     pub(super) fn unused(&self) -> Option<String> {
-        // A stray line of a multi-line secret parses as a key, and must not be printed.
-        let is_key = |key: &str| key.contains('.') || ["acks", "retries"].contains(&key);
-        let keys =
-            self.settings.keys().map(|key| if is_key(key) { key.as_str() } else { "(other)" });
-        let mut keys: Vec<&str> = keys.collect();
-        keys.sort_unstable();
-        keys.dedup();
-        (!keys.is_empty()).then(|| format!("{}: not used: {}", self.file, keys.join(", ")))
+        unused(&self.file, self.settings.keys())
     }
+}
+
+/// The settings of the file that `flag` named, by their keys as written. A placeholder that cannot be
+/// resolved stays as it is.
+pub(in crate::cli) fn read_properties(
+    flag: &str,
+    file: &Path,
+) -> Result<BTreeMap<String, Setting>, String> {
+    let name = file.display().to_string();
+    let text = text_of(file).map_err(|error| format!("{flag} {name}: {error}"))?;
+    let mut settings = BTreeMap::from_iter(entries(&name, &text)?);
+    let lowered = settings.iter().map(|(key, setting)| (key.to_ascii_lowercase(), setting.clone()));
+    let providers = Providers::take(&mut Properties { file: name, settings: lowered.collect() });
+    for Setting { value, .. } in settings.values_mut() {
+        if let Ok(resolved) = providers.resolve(value) {
+            *value = resolved;
+        }
+    }
+    Ok(settings)
+}
+
+/// A note that names the `keys` of `file` that have no effect.
+pub(in crate::cli) fn unused<'a>(
+    file: &str,
+    keys: impl Iterator<Item = &'a String>,
+) -> Option<String> {
+    // A stray line of a multi-line secret parses as a key, and must not be printed.
+    let is_key = |key: &str| key.contains('.') || ["acks", "listeners", "retries"].contains(&key);
+    let mut keys =
+        Vec::from_iter(keys.map(|key| if is_key(key) { key.as_str() } else { "(other)" }));
+    keys.sort_unstable();
+    keys.dedup();
+    (!keys.is_empty()).then(|| format!("{file}: not used: {}", keys.join(", ")))
 }
 
 pub(super) fn text_of(file: &Path) -> std::io::Result<String> {

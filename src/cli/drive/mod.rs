@@ -36,6 +36,8 @@ use super::access::AccessArguments;
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
 use super::survey::flags::{self, NeedFlags};
+use super::survey::producer_file;
+use super::survey::producers::Inherited;
 use super::workloads::Overrides;
 use super::{signals, survey};
 
@@ -53,7 +55,7 @@ const PREFIX_LENGTH_MAX: usize = 150;
 pub struct DriveArguments {
     /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
     #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
-    #[arg(conflicts_with_all = ["NeedFlags", "TopicFlags", "budget", "max_write", "driver_threads"])]
+    #[arg(conflicts_with_all = ["NeedFlags", "ProducerFlags", "TopicFlags", "budget", "max_write", "driver_threads"])]
     workload: Option<PathBuf>,
     #[command(flatten)]
     overrides: Overrides,
@@ -83,7 +85,7 @@ pub struct DriveArguments {
     /// The most that all replicas together may write [default: 250GB]
     #[arg(long, value_name = "SIZE", value_parser = flags::size)]
     max_write: Option<u64>,
-    /// Producers, each with its own thread and connections [default: by the cores]
+    /// Threads that the producers share; without --producers, each is one producer [default: by the cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
 }
@@ -133,12 +135,16 @@ impl Driver<'_> {
     fn judge(&self) -> Result<Exit, Failure> {
         let DriveArguments { out, budget, access, topic, dry_run, .. } = self.arguments;
         topic.check().map_err(Failure::unusable)?;
-        let options = self.verdict_options()?;
+        let mut inherited =
+            Inherited { threads: self.arguments.driver_threads, ..Inherited::default() };
+        let (servers, access) = access
+            .resolve_taking(&producer_file::keys(), &mut inherited.properties)
+            .map_err(Failure::unusable)?;
+        let options = self.verdict_options(inherited)?;
         let need = options
             .need
             .as_ref()
             .ok_or_else(|| Failure::unusable("name a WORKLOAD, or --need".to_owned()))?;
-        let (servers, access) = access.resolve().map_err(Failure::unusable)?;
         check_resolvable(&servers)?;
         self.prepare_out(stored::NAME)?;
         let target = self.read(servers, access)?;
@@ -167,7 +173,7 @@ impl Driver<'_> {
     }
 
     /// The brokers are not the run's, so only the producers can be set.
-    fn verdict_options(&self) -> Result<Options, Failure> {
+    fn verdict_options(&self, inherited: Inherited) -> Result<Options, Failure> {
         let DriveArguments { overrides, need, max_write, driver_threads, .. } = self.arguments;
         let setting = |text: String| match flags::setting(&text) {
             Ok(pair)
@@ -184,7 +190,7 @@ impl Driver<'_> {
         Ok(Options {
             write_bytes_max: *max_write,
             sizes: Sizes { shards: None, driver_threads: *driver_threads },
-            ..need.options(System::Existing, settings)?
+            ..need.options(System::Existing, settings, inherited)?
         })
     }
 

@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 
 use crate::client::endpoint::LogDir;
 use crate::client::inspection::{Defaults, LiveBroker};
+use crate::config::setup::producers::FRAMING_BYTES;
 use crate::config::workload::Workload;
 use crate::report::numbers::{megabytes, significant};
 use crate::results::culprit::broker_names;
 use crate::survey::system::KAFKA_SEGMENT_BYTES;
 use crate::types::BrokerId;
 
-/// The least that a record takes in its batch beside its value.
-const FRAMING_BYTES: f64 = 7.0;
 /// Kafka's defaults of `log.retention.check.interval.ms` and `log.segment.delete.delay.ms`.
 const KAFKA_RETENTION_CHECK_MS: u64 = 300_000;
 const KAFKA_DELETE_DELAY_MS: u64 = 60_000;

@@ -8,7 +8,7 @@ use crate::cli::exit::Failure;
 use crate::cli::{run, survey};
 use crate::client::access::Access;
 use crate::client::blocking::ClientError;
-use crate::client::inspection::Inspection;
+use crate::client::inspection::{Defaults, Inspection};
 use crate::client::run_topics::RunTopics;
 use crate::config::workload::Workload;
 use crate::results::culprit::broker_names;
@@ -75,15 +75,21 @@ impl Target {
         budget: Duration,
     ) -> Result<(PlannedVerdict, Option<Plan>), Failure> {
         let Inspection { brokers, fenced, unreachable, defaults, .. } = &self.found;
-        let (replicas, min_isr) =
-            flags.choose((brokers.len() + fenced.len() + unreachable.len()) as u32, defaults);
-        let cluster = Cluster {
-            replication_factor: Some(replicas),
-            min_isr: Some(min_isr),
-            ..self.cluster.clone()
+        let listed = (brokers.len() + fenced.len() + unreachable.len()) as u32;
+        let plan = |need: &Need, (replicas, min_isr)| {
+            let cluster = Cluster {
+                replication_factor: Some(replicas),
+                min_isr: Some(min_isr),
+                ..self.cluster.clone()
+            };
+            PlannedVerdict::new(cluster, need, options, budget).map_err(survey::failure)
         };
-        let mut verdict =
-            PlannedVerdict::new(cluster, need, options, budget).map_err(survey::failure)?;
+        let (replicas, min_isr) = flags.choose(listed, defaults);
+        let mut verdict = plan(need, (replicas, min_isr))?;
+        // Neither the cluster's defaults nor the room that more producers take start a new series.
+        let mut lone = need.clone();
+        lone.setup.producers.count = Some(1);
+        verdict.continue_series_of(plan(&lone, flags.choose(listed, &Defaults::default()))?);
         if let Some((outcome, reason, advice)) = obstacle(&self.cluster, replicas, min_isr) {
             verdict.decide(outcome, reason, advice);
         }
@@ -123,6 +129,15 @@ impl Target {
              reads it back once. {kept}. Ctrl-C ends it early.",
             size(f64::from(replicas) * written),
         )];
+        if need.setup.producers.compresses() {
+            announcement
+                .push("These sizes are before compression, which brokers may undo.".to_owned());
+        }
+        announcement.extend(
+            verdict
+                .describe_producers()
+                .map(|words| format!("Client: {words}; acks={}.", need.acks)),
+        );
         if defaults.replication_factor.is_none() {
             announcement.push(format!(
                 "The cluster does not show its defaults. The topic gets --replication-factor \

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
+use super::producers::{Described, Inherited, ProducerFlags};
 use crate::cli::exit::Failure;
 use crate::cli::say;
 use crate::config::units::{self, Scalar, duration_from_str};
@@ -23,6 +24,7 @@ const AWAY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Verdict on one load")]
+#[group(args = ["need", "p99", "durability", "partitions", "record_bytes"])]
 pub(in crate::cli) struct NeedFlags {
     /// Spend the budget on this load, such as 50MB/s, 400Mbit/s or 20k/s (records), and say whether
     /// --durability carries it. Exit status 1 if it fails, 5 if that is inconclusive
@@ -46,16 +48,8 @@ pub(in crate::cli) struct NeedFlags {
     #[arg(long, visible_alias = "record-size", value_name = "SIZE", default_value = "1KiB")]
     #[arg(value_parser = record_bytes, requires = "need")]
     record_bytes: u32,
-    /// What producers wait for: 1 or all
-    #[arg(long, default_value = "all", value_parser = acks, requires = "need")]
-    #[arg(allow_negative_numbers = true)]
-    acks: String,
-    /// The producers' batch.size [default for Kafka: 16KiB]
-    #[arg(long, visible_alias = "batch-bytes", value_name = "SIZE", value_parser = batch_bytes, requires = "need")]
-    batch_size: Option<u64>,
-    /// The producers' linger.ms, such as 10ms [default for Kafka: 5ms]
-    #[arg(long, value_name = "TIME", value_parser = duration_from_str, requires = "need")]
-    linger: Option<Duration>,
+    #[command(flatten)]
+    producers: ProducerFlags,
 }
 
 #[derive(Debug, Args)]
@@ -95,13 +89,11 @@ impl NeedFlags {
         &self,
         system: System,
         mut settings: BTreeMap<String, String>,
+        inherited: Inherited,
     ) -> Result<Options, Failure> {
-        settings.extend(
-            self.batch_size.map(|bytes| ("batch_bytes".to_owned(), units::show_size(bytes))),
-        );
-        settings.extend(self.linger.map(|time| ("linger".to_owned(), units::show_duration(time))));
-        let linger_us = settings::duration(&settings, "linger").map(|time| time.as_micros() as u64);
-        let need = self.need(system)?.map(|need| Need { linger_us, ..need });
+        let producers =
+            self.producers.describe(&mut settings, inherited).map_err(Failure::unusable)?;
+        let need = self.need(system, producers)?;
         let question = self.question().inspect(|question| say(question));
         Ok(Options { need, settings, question, ..Options::default() })
     }
@@ -135,8 +127,16 @@ impl NeedFlags {
         Err(Failure::unusable(format!("--durability {}: must be {allowed}", modes.join(","))))
     }
 
-    fn need(&self, system: System) -> Result<Option<Need>, Failure> {
-        let record_bytes = f64::from(self.record_bytes);
+    /// Whether the user chose the modes.
+    pub(super) fn has_durability(&self) -> bool {
+        !self.durability.is_empty()
+    }
+
+    fn need(&self, system: System, producers: Described) -> Result<Option<Need>, Failure> {
+        let Described { acks, linger, setup } = producers;
+        let samples = setup.producers.samples.as_ref();
+        let record_bytes =
+            samples.map_or(self.record_bytes.into(), |samples| samples.mean_bytes() as f64);
         let bytes_per_s = match self.need {
             None => return Ok(None),
             Some(Rate::Bytes(bytes)) => bytes as f64,
@@ -157,28 +157,27 @@ impl NeedFlags {
             bytes_per_s,
             p99_ms: self.p99.map(|limit| limit.as_micros() as f64 / 1e3),
             partitions: self.partitions,
-            record_bytes: self.record_bytes,
-            acks: self.acks.clone(),
+            record_bytes: record_bytes as u32,
+            acks: acks.to_owned(),
             durability: self.modes(system)?,
-            linger_us: None,
+            linger_us: linger.map(|time| time.as_micros() as u64),
             system,
+            setup,
         }))
     }
 }
 
 impl TuningFlags {
     pub(super) fn options(&self, need: &NeedFlags, system: System) -> Result<Options, Failure> {
+        let threads = if system == System::Ackmark { None } else { self.driver_threads };
+        let inherited = Inherited { threads, ..Inherited::default() };
         Ok(Options {
             sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads },
             write_bytes_max: self.max_write,
             outage: self.outage.unwrap_or_default(),
-            ..need.options(system, self.set.iter().cloned().collect())?
+            ..need.options(system, self.set.iter().cloned().collect(), inherited)?
         })
     }
-}
-
-fn batch_bytes(text: &str) -> Result<u64, String> {
-    units::size_in(128..=1 << 20)(&scalar(&text.to_ascii_lowercase()))
 }
 
 fn scalar(text: &str) -> Scalar {
@@ -246,11 +245,6 @@ fn p99(text: &str) -> Result<Duration, String> {
 
 fn record_bytes(text: &str) -> Result<u32, String> {
     units::size_in(32..=512 << 10)(&scalar(&text.to_ascii_lowercase())).map(|bytes| bytes as u32)
-}
-
-fn acks(text: &str) -> Result<String, String> {
-    let choice = units::choice(&[("1", "1"), ("all", "all"), ("-1", "all")])(&scalar(text));
-    choice.map(str::to_owned)
 }
 
 fn outage(text: &str) -> Result<Duration, String> {

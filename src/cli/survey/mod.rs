@@ -1,7 +1,11 @@
 //! `ackmark survey`: what this machine does, on one screen and one page.
 
+mod broker_file;
+mod broker_keys;
 pub(super) mod flags;
 mod kafka;
+pub(super) mod producer_file;
+pub(super) mod producers;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -145,7 +149,7 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     steps.retain(|step| !has_distance || *step != Step::Distance);
     steps.retain(|step| !options.settings.contains_key("preset") || *step != Step::Preset);
     let mut options = Options { hosts, ..options };
-    arguments.kafka.apply(&mut options)?;
+    arguments.kafka.apply(&mut options, need.has_durability())?;
     Ok(Request {
         directories: match options.hosts {
             Some(_) => vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)],

@@ -14,6 +14,7 @@ mod limits;
 mod omb;
 pub(crate) mod overrides;
 mod presets;
+pub(crate) mod producers;
 mod raw;
 mod schema;
 pub(crate) mod shipped;
@@ -26,11 +27,13 @@ pub use crate::experiment::rebalance::group::{
 };
 pub(crate) use crate::experiment::rebalance::upgrade::Offers;
 pub use crate::experiment::replication::cluster::{Cluster, CommitRouteChoice};
+pub(crate) use crate::experiment::replication::later_load::{Codec, LaterLoad, PRODUCERS_MAX};
 pub use crate::experiment::replication::load::{
     Arrival, ConsumerThread, LingerScope, Load, Mode, Pacing, Partitioner, Retry,
 };
 pub use crate::experiment::replication::matrix::Matrix;
 pub(crate) use crate::experiment::replication::preset::{PRESET, Preset};
+pub(crate) use crate::experiment::replication::samples::Samples;
 pub(crate) use crate::experiment::replication::zones::{Site, Zones};
 pub use fault::{Fault, FaultKind};
 pub use group::GroupExperiment;

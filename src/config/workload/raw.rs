@@ -23,7 +23,9 @@ use crate::types::{Acks, DurabilityMode, Engine, FetchPipeline, Replication, Unc
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
 use super::kafka;
-use super::{Cluster, CommitRouteChoice, Load, Matrix, Mode, PRESET, Pacing, Retry, Workload};
+use super::{
+    Cluster, CommitRouteChoice, LaterLoad, Load, Matrix, Mode, PRESET, Pacing, Retry, Workload,
+};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -34,7 +36,7 @@ struct RawWorkload {
     #[serde(default)]
     election: Raw<ElectionConfig>,
     #[serde(default)]
-    load: Raw<Load>,
+    load: Raw<LoadTable>,
     #[serde(default)]
     matrix: RawLists<Varying>,
     #[serde(default)]
@@ -54,6 +56,15 @@ struct ClusterTable;
 impl Known for ClusterTable {
     fn keys() -> Vec<String> {
         Cluster::KEYS.iter().chain(LaterSettings::KEYS).map(|&key| key.to_owned()).collect()
+    }
+}
+
+/// The keys of `[load]`.
+struct LoadTable;
+
+impl Known for LoadTable {
+    fn keys() -> Vec<String> {
+        Load::KEYS.iter().chain(LaterLoad::KEYS).map(|&key| key.to_owned()).collect()
     }
 }
 
@@ -135,7 +146,12 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         Reader { source: &source, prefix: "cluster.", raw: &raw.cluster.within::<Cluster>("") };
     super::distance::check_timeouts(&reader, &workload)?;
     workload.notes.extend(workload.group.as_ref().and_then(GroupExperiment::initial_delay_note));
-    super::backlog::check(&Reader { source: &source, prefix: "load.", raw: &raw.load }, &workload)?;
+    let (load, later_load) = (&raw.load.within(""), &raw.load.within(""));
+    super::backlog::check(&Reader { source: &source, prefix: "load.", raw: load }, &workload)?;
+    super::producers::add(
+        &Reader { source: &source, prefix: "load.", raw: later_load },
+        &mut workload,
+    )?;
     Ok(workload)
 }
 
@@ -303,7 +319,7 @@ fn load(
     workload: &RawWorkload,
     cluster: &Cluster,
 ) -> Result<Load, ConfigError> {
-    let raw = &workload.load;
+    let raw = &workload.load.within::<Load>("");
     let has_faults = !workload.fault.is_empty();
     let reader = Reader { source, prefix: "load.", raw };
     let mut load = Load::read(&reader)?;
@@ -360,7 +376,10 @@ fn matrix(
     let reader = MatrixReader {
         source,
         lists: &raw.matrix.within::<Matrix>(""),
-        elsewhere: (cluster_reader, Reader { source, prefix: "load.", raw: &raw.load }),
+        elsewhere: (
+            cluster_reader,
+            Reader { source, prefix: "load.", raw: &raw.load.within::<Load>("") },
+        ),
     };
     // Engines are read apart, since two of one kind would count as a value listed twice.
     let engines = reader.several("engine", &key(Engine::Uring, choice(&Engine::ALL)))?;

@@ -249,7 +249,7 @@ impl Member {
                 brokers,
                 tls: view.tls.clone(),
                 not_ready: Vec::new(),
-                producer_id: None,
+                producer_ids: Vec::new(),
                 versions: view.versions,
             };
             self.fetchers.apply(turn.io, &own);

@@ -2,7 +2,7 @@
 //! a leader has moved.
 //!
 //! States: `Versions` → `Create` → (`Identify`, for an idempotent producer) → `Describe` →
-//! `Settled` → `Describe` (on [`MetadataClient::refresh`]) → … . At most one request is in flight.
+//! `Settled` → `Describe` (on [`MetadataClient::refresh`]) → … . Only `Identify` pipelines requests.
 //! A lost connection moves to the next known broker. NOT_CONTROLLER leads from `Create` through
 //! `FindController` back to `Versions`, on a connection to the controller.
 
@@ -91,6 +91,8 @@ struct Topic {
 #[derive(Clone, Copy, Debug)]
 struct PendingRequest {
     correlation_id: i32,
+    /// The number of equal requests behind it.
+    following: usize,
     at: MonotonicTime,
 }
 
@@ -109,7 +111,8 @@ pub struct MetadataClient {
     create_attempts: u32,
     has_topic: bool,
     is_idempotent: bool,
-    producer_id: Option<ProducerId>,
+    producers: usize,
+    producer_ids: Vec<ProducerId>,
     request_timeout: Duration,
     /// Set under `acks=0`, where no produce response would report a missing permission.
     wants_operations: bool,
@@ -139,7 +142,8 @@ impl MetadataClient {
             create_attempts: 0,
             has_topic: false,
             is_idempotent: spec.idempotent,
-            producer_id: None,
+            producers: 1,
+            producer_ids: Vec::new(),
             request_timeout: spec.request_timeout,
             wants_operations: spec.acks == Acks::None,
             lacks_write_permission: false,
@@ -180,6 +184,11 @@ impl MetadataClient {
     pub(super) fn with_assignment(mut self, assignment: &[Vec<BrokerId>]) -> MetadataClient {
         self.topic.assignment = assignment.to_vec();
         self
+    }
+
+    /// Sets the number of producers that need an id if they are idempotent.
+    pub(super) fn with_producers(self, producers: usize) -> MetadataClient {
+        MetadataClient { producers, ..self }
     }
 
     /// The address of the current connection.
@@ -258,13 +267,17 @@ impl MetadataClient {
         if self.send_at > now {
             return Ok(());
         }
-        let correlation_id = self.link.correlation_id();
         let request = self.request(api);
-        let frame = wire::encode_request(correlation_id, CLIENT_ID, version, &request)
-            .map_err(DriverError::Request)?;
-        io.send(connection, frame, &[]);
+        let count =
+            if self.step == Step::Identify { self.producers - self.producer_ids.len() } else { 1 };
+        for following in (0..count).rev() {
+            let correlation_id = self.link.correlation_id();
+            let frame = wire::encode_request(correlation_id, CLIENT_ID, version, &request)
+                .map_err(DriverError::Request)?;
+            io.send(connection, frame, &[]);
+            self.pending.get_or_insert(PendingRequest { correlation_id, following, at: now });
+        }
         self.create_attempts += u32::from(api == ApiKey::CreateTopics);
-        self.pending = Some(PendingRequest { correlation_id, at: now });
         Ok(())
     }
 
@@ -294,6 +307,10 @@ impl MetadataClient {
             wire::parse_response(api, version, frame.freeze()).map_err(answer)?;
         if correlation_id != pending.correlation_id {
             return Ok(None);
+        }
+        if let Some(following) = pending.following.checked_sub(1) {
+            self.pending =
+                Some(PendingRequest { correlation_id: correlation_id + 1, following, at: now });
         }
         match response {
             Response::ApiVersions(response) => self.on_versions(&response, now)?,
@@ -376,7 +393,9 @@ impl MetadataClient {
     fn on_identified(&mut self, response: &InitProducerIdResponse) -> Result<(), DriverError> {
         self.check(ApiKey::InitProducerId, response.error_code)?;
         if response.error_code == ErrorCode::None.code() {
-            self.producer_id = Some(ProducerId(response.producer_id.0));
+            self.producer_ids.push(ProducerId(response.producer_id.0));
+        }
+        if self.producer_ids.len() == self.producers {
             self.step = Step::Describe;
         }
         Ok(())
@@ -404,7 +423,7 @@ impl MetadataClient {
         if view.topic_id.is_nil() && view.leaders.iter().any(Option::is_some) {
             view.versions.fetch = view.versions.fetch.min(FETCH_BY_NAME_MAX);
         }
-        view.producer_id = self.producer_id;
+        view.producer_ids.clone_from(&self.producer_ids);
         self.step = Step::Settled;
         Ok(view)
     }

@@ -25,8 +25,8 @@ pub struct View {
     pub tls: BTreeMap<BrokerId, Tls>,
     /// The leader of each partition, by index.
     pub leaders: Vec<Option<BrokerId>>,
-    /// The id given to the cell's producer, if it is idempotent.
-    pub producer_id: Option<ProducerId>,
+    /// An id for each of the thread's producers, if they are idempotent.
+    pub producer_ids: Vec<ProducerId>,
     /// Partitions whose ISR lacks a replica or that have no leader.
     pub not_ready: Vec<PartitionId>,
     /// The negotiated API versions.
@@ -51,7 +51,7 @@ impl View {
             topic_id: response.topics.first().map_or(Uuid::nil(), |topic| topic.topic_id),
             leaders: vec![None; partitions],
             not_ready: Vec::new(),
-            producer_id: None,
+            producer_ids: Vec::new(),
             brokers,
             tls: BTreeMap::new(),
             versions,

@@ -11,26 +11,29 @@ use crate::client::link::Link;
 use crate::driver::metadata::View;
 use crate::engine::Io;
 use crate::measure::evidence::ProducerEvidence;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, ProducerId};
 
-use super::{Producer, Producers, Sequence, Turns};
+use super::{Channel, Producer, Sequence, Source, Turns};
 
-impl Producers {
+impl Producer {
     /// Assigns the partitions to connections to their leaders, opening those that are missing.
-    pub fn apply(&mut self, io: &mut dyn Io, view: &View) {
+    pub fn apply(&mut self, io: &mut dyn Io, view: &View, id: Option<ProducerId>) {
+        if let Source::Accumulated(accumulator) = &mut self.source {
+            accumulator.set_leaders(&view.leaders);
+        }
         self.rules.request.version = view.versions.produce;
-        for producer in &mut self.producers {
-            producer.has_partitions = false;
-            producer.turns.clear();
+        for channel in &mut self.channels {
+            channel.has_partitions = false;
+            channel.turns.clear();
         }
         let mut by_leader: BTreeMap<BrokerId, Vec<(usize, Option<usize>)>> = BTreeMap::new();
         for (index, partition) in self.partitions.iter_mut().enumerate() {
-            if let Some(id) = view.producer_id {
+            if let Some(id) = id {
                 partition.sequence.get_or_insert_with(|| Sequence::new(id));
             }
             partition.turn = None;
             partition.spare.clear();
-            let previous = partition.producer.take();
+            let previous = partition.channel.take();
             if let Some(leader) = view.leaders.get(index).copied().flatten() {
                 by_leader.entry(leader).or_default().push((index, previous));
             }
@@ -38,24 +41,26 @@ impl Producers {
         let count = self.rules.connections;
         for (leader, led) in by_leader {
             let Some(address) = view.address_of(leader) else { continue };
-            let known = self.producers.iter().position(|producer| producer.broker == leader);
-            let first = known.unwrap_or(self.producers.len());
+            let known = self.channels.iter().position(|channel| channel.broker == leader);
+            let first = known.unwrap_or(self.channels.len());
             if known.is_none() {
-                let open = |_| Producer::new(leader, view.connect(&mut *io, leader, address));
-                self.producers.extend((0..count).map(open));
+                let open = |_| Channel::new(leader, view.connect(&mut *io, leader, address));
+                self.channels.extend((0..count).map(open));
+                self.dialled
+                    .extend(self.channels[first..].iter().filter_map(|it| it.link.connection()));
             }
-            for producer in &mut self.producers[first..first + count] {
-                view.redirect(io, &mut producer.link, leader, address);
-                producer.has_partitions = true;
+            for channel in &mut self.channels[first..first + count] {
+                view.redirect(io, &mut channel.link, leader, address);
+                channel.has_partitions = true;
             }
             for (rank, &(index, previous)) in led.iter().enumerate() {
                 let mut own: VecDeque<usize> =
                     (first + rank % count..first + count).step_by(led.len()).collect();
-                let kept = own.iter().position(|&producer| Some(producer) == previous);
+                let kept = own.iter().position(|&channel| Some(channel) == previous);
                 own.rotate_left(kept.unwrap_or(0));
                 let partition = &mut self.partitions[index];
                 partition.awaits_view = false;
-                partition.producer = own.pop_front();
+                partition.channel = own.pop_front();
                 partition.in_flight_max = match own.len() {
                     0 => usize::MAX,
                     spare => self.rules.spread_batches_max.max(spare + 1),
@@ -70,18 +75,17 @@ impl Producers {
     pub(super) fn rotate(&mut self, index: usize) {
         let partition = &mut self.partitions[index];
         let is_free = |&spare: &usize| {
-            let producer = &self.producers[spare];
-            producer.link.up().is_some() && producer.in_flight.len() < self.rules.window
+            let channel = &self.channels[spare];
+            channel.link.up().is_some() && channel.in_flight.len() < self.rules.window
         };
-        let Some((current, next)) =
-            partition.producer.zip(partition.spare.iter().position(is_free))
+        let Some((current, next)) = partition.channel.zip(partition.spare.iter().position(is_free))
         else {
             return;
         };
         if let Some(turn) = partition.turn.take() {
-            self.producers[current].turns.remove(index, turn);
+            self.channels[current].turns.remove(index, turn);
         }
-        partition.producer = partition.spare.remove(next);
+        partition.channel = partition.spare.remove(next);
         partition.spare.push_back(current);
         self.reschedule(index);
     }
@@ -90,12 +94,12 @@ impl Producers {
     pub(super) fn on_batch_ended(&mut self, index: usize) {
         let partition = &mut self.partitions[index];
         partition.in_flight -= 1;
-        let Some(current) = partition.producer.filter(|_| !partition.spare.is_empty()) else {
+        let Some(current) = partition.channel.filter(|_| !partition.spare.is_empty()) else {
             return;
         };
         let moves_on = match self.rules.keeps_order {
             true => partition.in_flight == 0,
-            false => self.producers[current].in_flight.len() >= self.rules.window,
+            false => self.channels[current].in_flight.len() >= self.rules.window,
         };
         if moves_on {
             self.rotate(index);
@@ -105,14 +109,14 @@ impl Producers {
 
     /// Adds connection `index` to those that are polled, until it is idle again.
     pub(super) fn activate(&mut self, index: usize) {
-        if !std::mem::replace(&mut self.producers[index].is_active, true) {
+        if !std::mem::replace(&mut self.channels[index].is_active, true) {
             self.active.push_back(index);
         }
     }
 
     pub(in crate::driver) fn evidence(&self) -> ProducerEvidence {
-        let used = |leader: &[Producer]| leader.iter().filter(|one| one.was_used).count();
-        let used = self.producers.chunks(self.rules.connections).map(used);
+        let used = |leader: &[Channel]| leader.iter().filter(|one| one.was_used).count();
+        let used = self.channels.chunks(self.rules.connections).map(used);
         ProducerEvidence {
             sockets: self.by_connection.len(),
             used_per_leader: used.filter(|&used| used > 0).collect(),
@@ -121,9 +125,9 @@ impl Producers {
     }
 }
 
-impl Producer {
-    fn new(broker: BrokerId, link: Link) -> Producer {
-        Producer {
+impl Channel {
+    fn new(broker: BrokerId, link: Link) -> Channel {
+        Channel {
             broker,
             link,
             established: None,

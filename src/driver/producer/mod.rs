@@ -2,7 +2,7 @@
 //!
 //! `requests` builds produce requests, `responses` handles responses and failures, `sequence` holds an
 //! idempotent producer's state, `turns` orders the partitions of a connection, and `connections`
-//! assigns partitions to connections. `load` decides when a batch closes, and `batcher` encodes it.
+//! assigns partitions to connections. `source` says when a batch is ready, and encodes it.
 //!
 //! Hot path: requests and responses reuse their memory. Partitions with nothing to send are not
 //! visited.
@@ -11,6 +11,7 @@ mod connections;
 mod requests;
 mod responses;
 mod sequence;
+mod source;
 mod turns;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -24,10 +25,8 @@ use kafka_protocol::protocol::StrBytes;
 use crate::client::link::Link;
 use crate::client::write_limit::WriteLimit;
 use crate::config::workload::LingerScope;
-use crate::driver::CLIENT_ID;
-use crate::driver::batcher::Batcher;
 use crate::driver::error::DriverError;
-use crate::driver::load::{Batching, LoadMode, PartitionLoad};
+use crate::driver::load::{Batching, LoadMode};
 use crate::driver::messages::PRODUCE;
 use crate::driver::recorder::{BatchFacts, Recorder};
 use crate::driver::role::Role;
@@ -36,9 +35,11 @@ use crate::driver::trackers::Trackers;
 use crate::engine::{ConnectionId, Io};
 use crate::measure::evidence::ProducerEvidence;
 use crate::types::{Acks, BrokerId, MonotonicTime, PartitionId, Spares};
-use crate::wire::{self, FrameEncoder, ProduceParams, ProduceResults};
+use crate::wire::{self, ProduceParams, ProduceResults};
 
 pub use self::sequence::Sequence;
+pub(super) use self::source::Encoders;
+use self::source::Source;
 use self::turns::{Turn, Turns};
 
 /// How often a full socket is polled under `acks=0`, where no response signals that it has room.
@@ -72,7 +73,6 @@ impl Round<'_> {
 
 #[derive(Debug)]
 struct Partition {
-    load: PartitionLoad,
     /// Batches to retry, in their original order. They are sent before any new batch.
     resend: VecDeque<(BatchFacts, Bytes)>,
     resend_at: MonotonicTime,
@@ -81,7 +81,7 @@ struct Partition {
     /// Set if the producer is idempotent.
     sequence: Option<Sequence>,
     /// The index of the partition's current connection.
-    producer: Option<usize>,
+    channel: Option<usize>,
     turn: Option<Turn>,
     /// Its other connections, least recently used first.
     spare: VecDeque<usize>,
@@ -109,7 +109,7 @@ struct Request {
 
 /// One connection and its requests in flight.
 #[derive(Debug)]
-struct Producer {
+struct Channel {
     broker: BrokerId,
     link: Link,
     /// Its key in `by_connection`.
@@ -152,15 +152,18 @@ struct Rules {
     write_limit: Option<Arc<WriteLimit>>,
 }
 
-/// All producer connections of a cell.
+/// One producer, with its connections to all leaders.
 #[derive(Debug)]
-pub struct Producers {
+pub struct Producer {
     rules: Rules,
     began: MonotonicTime,
+    source: Source,
     partitions: Vec<Partition>,
     /// Connections to the same leader are adjacent.
-    producers: Vec<Producer>,
+    channels: Vec<Channel>,
     by_connection: BTreeMap<ConnectionId, usize>,
+    /// The connections that were opened since the fleet last took them.
+    pub(super) dialled: Vec<ConnectionId>,
     /// The connections that are polled, next first: idle ones cost the event loop nothing.
     active: VecDeque<usize>,
     /// The number of batches in flight.
@@ -172,30 +175,21 @@ pub struct Producers {
     evidence: ProducerEvidence,
     pumped_at: MonotonicTime,
     /// Memory that requests and responses reuse.
-    encoder: FrameEncoder,
-    taken: Vec<(BatchFacts, Bytes)>,
     spare_batches: Spares<InFlight>,
     results: ProduceResults,
 }
 
-impl Producers {
-    /// Producers for the partitions of `role`, without connections yet.
-    pub(super) fn new(spec: &CellSpec, role: &Role) -> Producers {
-        let load_length = spec.warmup + spec.duration;
-        let end_ns = u64::try_from(load_length.as_nanos()).unwrap_or(u64::MAX);
+impl Producer {
+    /// The cell's producer `number`, without connections yet.
+    pub(super) fn new(spec: &CellSpec, role: &Role, number: usize) -> Producer {
         let partitions = if role.produces { spec.partitions } else { 0 };
         let batch_bytes = spec.batch_bytes.max(spec.record_bytes);
-        let load = |partition: u32| {
-            let end_ns = if role.owns(partition as usize) { end_ns } else { 0 };
-            role.shared.partitioning.load(spec, partition, end_ns)
-        };
-        let partition = |partition| Partition {
-            load: load(partition),
+        let partition = |_| Partition {
             resend: VecDeque::new(),
             resend_at: MonotonicTime::ZERO,
             awaits_view: false,
             sequence: None,
-            producer: None,
+            channel: None,
             turn: None,
             spare: VecDeque::new(),
             in_flight: 0,
@@ -207,10 +201,10 @@ impl Producers {
         };
         let linger_scope = role.shared.partitioning.linger_scope;
         let lingers = matches!(spec.load, LoadMode::OpenLoop { .. }) && !spec.linger.is_zero();
-        Producers {
+        Producer {
             rules: Rules {
                 request: ProduceParams {
-                    client_id: CLIENT_ID,
+                    client_id: StrBytes::from_string(role.shared.client_id.clone()),
                     version: PRODUCE.max,
                     topic: StrBytes::from_string(spec.topic.clone()),
                     acks: spec.acks.to_wire(),
@@ -230,16 +224,19 @@ impl Producers {
                 request_timeout: spec.request_timeout,
                 window: window_total.unwrap_or(spec.in_flight_max),
                 window_total: window_total.unwrap_or(usize::MAX),
-                unsent_bytes_max: (spec.in_flight_max.saturating_mul(spec.batch_bytes))
-                    .div_ceil(spec.connections.div_ceil(role.part_of(spec.partitions as usize))),
+                unsent_bytes_max: (spec.in_flight_max.saturating_mul(spec.batch_bytes)).div_ceil(
+                    spec.connections.div_ceil(role.part_of(spec.partitions as usize).max(1)),
+                ),
                 injected_slowdown: spec.injected_slowdown,
                 late_limit: role.shared.late_limit,
                 write_limit: role.shared.write_limit.clone(),
             },
             began: MonotonicTime::ZERO,
+            source: Source::new(spec, role, number),
             partitions: (0..partitions).map(partition).collect(),
-            producers: Vec::new(),
+            channels: Vec::new(),
             by_connection: BTreeMap::new(),
+            dialled: Vec::new(),
             active: VecDeque::new(),
             in_flight: 0,
             is_stale: false,
@@ -247,8 +244,6 @@ impl Producers {
             denied: None,
             evidence: ProducerEvidence::default(),
             pumped_at: MonotonicTime::ZERO,
-            encoder: FrameEncoder::default(),
-            taken: Vec::new(),
             spare_batches: Spares::default(),
             results: ProduceResults::default(),
         }
@@ -260,10 +255,10 @@ impl Producers {
         // For fairness, a partition that has just sent queues behind all that are due, however far
         // it lags.
         let at = at.max(self.pumped_at);
-        let Partition { producer, turn, .. } = &mut self.partitions[index];
-        if let Some(producer) = *producer {
-            self.producers[producer].turns.set(index, turn, at);
-            self.activate(producer);
+        let Partition { channel, turn, .. } = &mut self.partitions[index];
+        if let Some(channel) = *channel {
+            self.channels[channel].turns.set(index, turn, at);
+            self.activate(channel);
         }
     }
 
@@ -274,32 +269,29 @@ impl Producers {
 
     /// Extends the load to `until`, and resets the evidence for the new measured part.
     pub fn extend_to(&mut self, until: MonotonicTime) {
-        let end_ns = self.elapsed_ns(until);
+        self.source.extend_to(self.elapsed_ns(until));
         for index in 0..self.partitions.len() {
-            self.partitions[index].load.extend_to(end_ns);
             self.reschedule(index);
         }
-        self.evidence = ProducerEvidence { throttle: self.evidence.throttle, ..Default::default() };
-        self.producers.iter_mut().for_each(|producer| producer.was_used = false);
-    }
-
-    /// Whether `pump` has run since the load began.
-    pub fn has_begun(&self) -> bool {
-        self.began <= self.pumped_at
+        let ProducerEvidence { throttle, fastest_response, .. } = self.evidence;
+        self.evidence = ProducerEvidence { throttle, fastest_response, ..Default::default() };
+        self.channels.iter_mut().for_each(|channel| channel.was_used = false);
     }
 
     /// Reopens lost connections whose backoff has elapsed.
     pub fn reopen(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         for &index in &self.active {
-            self.producers[index].link.reopen_if_due(io, now);
+            let link = &mut self.channels[index].link;
+            if link.reopen_at().is_some() {
+                link.reopen_if_due(io, now);
+                self.dialled.extend(link.connection());
+            }
         }
     }
 
     /// Whether every connection to a leader is up.
     pub fn are_up(&self) -> bool {
-        self.producers
-            .iter()
-            .all(|producer| producer.link.up().is_some() || !producer.has_partitions)
+        self.channels.iter().all(|channel| channel.link.up().is_some() || !channel.has_partitions)
     }
 
     pub(super) fn is_at_write_limit(&self) -> bool {
@@ -313,8 +305,8 @@ impl Producers {
 
     /// The broker and the address that `connection` leads to, if it is one of these.
     pub(super) fn peer_of(&self, connection: ConnectionId) -> Option<(BrokerId, SocketAddr)> {
-        let producer = self.producers.iter().find(|producer| producer.link.owns(connection))?;
-        Some((producer.broker, producer.link.address()))
+        let channel = self.channels.iter().find(|channel| channel.link.owns(connection))?;
+        Some((channel.broker, channel.link.address()))
     }
 
     /// Batches in flight, over all connections.
@@ -325,51 +317,45 @@ impl Producers {
     /// Whether the metadata needs a refresh, because a request failed since the last call or a
     /// leader is unreachable.
     pub fn take_is_stale(&mut self) -> bool {
-        let is_unreachable = |one: &Producer| one.has_partitions && one.link.reopen_at().is_some();
+        let is_unreachable = |one: &Channel| one.has_partitions && one.link.reopen_at().is_some();
         std::mem::take(&mut self.is_stale) || self.polled().any(is_unreachable)
     }
 
     /// Whether every due record was sent, and every batch has completed or failed.
     pub fn is_done(&self, now: MonotonicTime) -> bool {
-        let now_ns = self.elapsed_ns(now);
         self.in_flight == 0
-            && self.partitions.iter().all(|partition| {
-                partition.resend.is_empty() && partition.load.closes_ns(now_ns).is_none()
-            })
+            && self.source.is_done(self.elapsed_ns(now))
+            && self.partitions.iter().all(|partition| partition.resend.is_empty())
     }
 
     /// Marks `connection` as established. Returns whether it belongs to a producer.
     pub fn on_connected(&mut self, connection: ConnectionId) -> bool {
-        let own = self.producers.iter().position(|producer| producer.link.owns(connection));
+        let own = self.channels.iter().position(|channel| channel.link.owns(connection));
         let Some(index) = own else { return false };
-        self.producers[index].link.on_connected();
-        if let Some(previous) = self.producers[index].established.replace(connection) {
+        self.channels[index].link.on_connected();
+        if let Some(previous) = self.channels[index].established.replace(connection) {
             self.by_connection.remove(&previous);
         }
         self.by_connection.insert(connection, index);
         true
     }
 
-    /// Whether `connection` is an established producer connection.
-    pub fn owns(&self, connection: ConnectionId) -> bool {
-        self.position(connection).is_some()
-    }
-
     fn position(&self, connection: ConnectionId) -> Option<usize> {
         let index = *self.by_connection.get(&connection)?;
-        self.producers[index].link.owns(connection).then_some(index)
+        self.channels[index].link.owns(connection).then_some(index)
     }
 
-    fn polled(&self) -> impl Iterator<Item = &Producer> {
-        self.active.iter().map(|&index| &self.producers[index])
+    fn polled(&self) -> impl Iterator<Item = &Channel> {
+        self.active.iter().map(|&index| &self.channels[index])
     }
 
-    /// Times out overdue requests and sends closed batches. Returns after [`PUMP_BATCHES_MAX`]
-    /// batches so that responses are read promptly; the deadline is then already due.
-    pub fn pump(&mut self, round: &mut Round<'_>, batcher: &mut Batcher) {
+    /// Times out overdue requests, sends closed batches and returns their number. It stops after
+    /// [`PUMP_BATCHES_MAX`] so that responses are read promptly; the deadline is then already due.
+    pub(super) fn pump(&mut self, round: &mut Round<'_>, encoders: &mut Encoders) -> usize {
         self.pumped_at = round.io.now();
         self.expire_requests(round, self.pumped_at);
         self.reopen(round.io, self.pumped_at);
+        self.accumulate(encoders);
         // One request per connection in turn, so that none waits for another's whole window.
         let (mut sent, mut untried) = (0, self.active.len());
         while untried > 0
@@ -377,34 +363,62 @@ impl Producers {
             && !self.is_at_write_limit()
             && let Some(index) = self.active.pop_front()
         {
-            let count = self.send_next(round, batcher, index, PUMP_BATCHES_MAX - sent);
-            match self.producers[index].is_idle() {
-                true => self.producers[index].is_active = false,
+            let count = self.send_next(round, encoders, index, PUMP_BATCHES_MAX - sent);
+            match self.channels[index].is_idle() {
+                true => self.channels[index].is_active = false,
                 false => self.active.push_back(index),
             }
             sent += count;
             untried = if count == 0 { untried - 1 } else { self.active.len() };
         }
-        let oldest = self.polled().filter_map(|producer| Some(producer.in_flight.front()?.sent));
-        round.recorder.stalls.awaits(oldest.min());
+        self.accumulate(encoders);
+        sent
     }
 
-    /// When [`Producers::pump`] has something to do again.
+    /// Lets an independent producer append its records.
+    fn accumulate(&mut self, encoders: &mut Encoders) {
+        let now_ns = self.elapsed_ns(self.pumped_at);
+        if let (Source::Accumulated(accumulator), Some(encoder)) =
+            (&mut self.source, &mut encoders.accumulated)
+        {
+            accumulator.fill(now_ns, self.in_flight, encoder);
+        }
+        while let Some(index) = self.source.pop_changed() {
+            self.reschedule(index);
+        }
+    }
+
+    /// When the oldest request in flight was sent.
+    pub(super) fn oldest_request(&self) -> Option<MonotonicTime> {
+        self.polled().filter_map(|channel| Some(channel.in_flight.front()?.sent)).min()
+    }
+
+    /// When [`Producer::pump`] has something to do again.
     pub fn deadline(&self) -> Option<MonotonicTime> {
-        self.polled().filter_map(|producer| self.deadline_of(producer)).min()
+        let fill_ns = match &self.source {
+            // With every window full, only a response lets anything be sent.
+            Source::Accumulated(accumulator)
+                if self.channels.iter().any(|it| self.has_window(it)) =>
+            {
+                accumulator.fill_ns(self.elapsed_ns(self.pumped_at))
+            }
+            _ => None,
+        };
+        let fill = fill_ns.map(|fill_ns| MonotonicTime(self.began.0 + fill_ns));
+        self.polled().filter_map(|channel| self.deadline_of(channel)).chain(fill).min()
     }
 
-    fn deadline_of(&self, producer: &Producer) -> Option<MonotonicTime> {
-        if let Some(reopen_at) = producer.link.reopen_at() {
+    fn deadline_of(&self, channel: &Channel) -> Option<MonotonicTime> {
+        if let Some(reopen_at) = channel.link.reopen_at() {
             return Some(reopen_at);
         }
-        let oldest = producer.in_flight.front();
+        let oldest = channel.in_flight.front();
         let timeout = oldest.map(|request| request.sent.plus(self.rules.request_timeout));
-        if producer.link.up().is_none() || !self.has_window(producer) {
+        if channel.link.up().is_none() || !self.has_window(channel) {
             return timeout;
         }
-        let closes = producer.turns.next();
-        if producer.is_socket_full {
+        let closes = channel.turns.next();
+        if channel.is_socket_full {
             return closes.map(|closes| closes.max(self.pumped_at.plus(UNSENT_PAUSE)));
         }
         closes.into_iter().chain(timeout).min()
@@ -419,12 +433,12 @@ impl Producers {
         if !partition.resend.is_empty() {
             return Some(partition.resend_at);
         }
-        let closes_ns = partition.load.closes_ns(self.elapsed_ns(self.pumped_at));
+        let closes_ns = self.source.ready_ns(index, self.elapsed_ns(self.pumped_at));
         closes_ns.map(|closes_ns| MonotonicTime(self.began.0 + closes_ns))
     }
 
-    fn has_window(&self, producer: &Producer) -> bool {
-        producer.in_flight.len() < self.rules.window && self.in_flight < self.rules.window_total
+    fn has_window(&self, channel: &Channel) -> bool {
+        channel.in_flight.len() < self.rules.window && self.in_flight < self.rules.window_total
     }
 
     fn elapsed_ns(&self, now: MonotonicTime) -> u64 {

@@ -7,15 +7,14 @@
 use bytes::Bytes;
 
 use crate::config::workload::LingerScope;
-use crate::driver::batcher::Batcher;
 use crate::driver::recorder::BatchFacts;
 use crate::driver::spec::Retry;
 use crate::driver::trackers::Produced;
 use crate::engine::ConnectionId;
-use crate::types::{Acks, MonotonicTime, PartitionId};
+use crate::types::{Acks, MonotonicTime};
 
 use super::turns::Turn;
-use super::{InFlight, Partition, Producers, Request, Round, index_of};
+use super::{Encoders, InFlight, Partition, Producer, Request, Round, index_of};
 
 /// Bytes of batches after which a request is full: Kafka's `max.request.size`.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
@@ -23,24 +22,24 @@ const REQUEST_BYTES_MAX: usize = 1 << 20;
 /// The approximate limit on bytes in flight per connection, as Kafka's `buffer.memory`.
 pub(super) const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
 
-impl Producers {
+impl Producer {
     /// Sends one request over connection `index`, if it has room and a batch is ready. Returns the
     /// number of batches sent, which `batches_max` limits under [`LingerScope::Partition`].
     pub(super) fn send_next(
         &mut self,
         round: &mut Round<'_>,
-        batcher: &mut Batcher,
+        encoders: &mut Encoders,
         index: usize,
         batches_max: usize,
     ) -> usize {
-        let producer = &self.producers[index];
-        let Some(connection) = producer.link.up() else { return 0 };
-        if !self.has_window(producer) {
+        let channel = &self.channels[index];
+        let Some(connection) = channel.link.up() else { return 0 };
+        if !self.has_window(channel) {
             return 0;
         }
         if self.rules.acks == Acks::None {
             let is_full = round.io.unsent_bytes(connection) >= self.rules.unsent_bytes_max;
-            self.producers[index].is_socket_full = is_full;
+            self.channels[index].is_socket_full = is_full;
             if is_full {
                 self.evidence.window_full += 1;
                 return 0;
@@ -48,7 +47,7 @@ impl Producers {
         }
         // A partition is requeued with a later number once its batch is taken, so it appears in the
         // request only once.
-        let places = self.producers[index].turns.count();
+        let places = self.channels[index].turns.count();
         let is_closed_loop = self.rules.window_total != usize::MAX;
         let (batches_max, size_max) = match self.rules.linger_scope {
             _ if is_closed_loop => (1, usize::MAX),
@@ -56,13 +55,13 @@ impl Producers {
             LingerScope::Partition => (batches_max, usize::MAX),
         };
         let bytes_max = (IN_FLIGHT_BYTES_MAX / self.rules.window).clamp(1, REQUEST_BYTES_MAX);
-        let (mut batches, mut bytes, mut last_bytes) = (std::mem::take(&mut self.taken), 0, 0);
+        let (mut batches, mut bytes, mut last_bytes) = (std::mem::take(&mut encoders.taken), 0, 0);
         let (mut ready, mut visited) = (self.pumped_at, None);
         // A batch is encoded only when taken, so its size is estimated from the previous one.
         while batches.len() < batches_max && bytes < bytes_max && bytes + last_bytes <= size_max {
-            let next = match self.next_ready(batcher, index, places, &mut ready) {
+            let next = match self.next_ready(encoders, index, places, &mut ready) {
                 None if !batches.is_empty() => {
-                    self.next_lingering(batcher, index, places, &mut visited)
+                    self.next_lingering(encoders, index, places, &mut visited)
                 }
                 next => next,
             };
@@ -74,12 +73,12 @@ impl Producers {
         let count = batches.len();
         if count > 0 {
             let ready = self.rules.shared_linger.map(|_| ready);
-            self.send(round, index, connection, &mut batches, ready);
+            self.send(round, encoders, index, connection, &mut batches, ready);
             if let Some(limit) = &self.rules.write_limit {
                 limit.count(bytes as u64);
             }
         }
-        self.taken = batches;
+        encoders.taken = batches;
         count
     }
 
@@ -87,21 +86,21 @@ impl Producers {
     /// partition's retries come before its new batches. Lowers `ready` to the time the batch closed.
     fn next_ready(
         &mut self,
-        batcher: &mut Batcher,
+        encoders: &mut Encoders,
         index: usize,
         places: u64,
         ready: &mut MonotonicTime,
     ) -> Option<(BatchFacts, Bytes)> {
         let now = self.pumped_at;
-        while let Some(partition_index) = self.producers[index].turns.take(now, places) {
+        while let Some(partition_index) = self.channels[index].turns.take(now, places) {
             let closes = self.closes(partition_index).filter(|closes| *closes <= now);
-            let Partition { load, sequence, resend, turn, .. } =
-                &mut self.partitions[partition_index];
+            let Partition { sequence, resend, turn, .. } = &mut self.partitions[partition_index];
             *turn = None;
             let next = closes.and_then(|closes| {
                 *ready = closes.min(*ready);
-                let id = PartitionId(partition_index as i32);
-                resend.pop_front().or_else(|| batcher.next(id, load, sequence.as_mut(), now))
+                resend
+                    .pop_front()
+                    .or_else(|| self.source.take(encoders, partition_index, sequence.as_mut(), now))
             });
             self.reschedule(partition_index);
             if next.is_some() {
@@ -115,7 +114,7 @@ impl Producers {
     /// linger, so later turns are not searched. `visited` is where the search continues.
     fn next_lingering(
         &mut self,
-        batcher: &mut Batcher,
+        encoders: &mut Encoders,
         index: usize,
         places: u64,
         visited: &mut Option<(Turn, usize)>,
@@ -123,14 +122,14 @@ impl Producers {
         let now = self.pumped_at;
         let until = now.plus(self.rules.shared_linger?);
         loop {
-            let turns = &mut self.producers[index].turns;
+            let turns = &mut self.channels[index].turns;
             let (turn, partition_index) = *visited.insert(turns.after(*visited, until, places)?);
             let partition = &mut self.partitions[partition_index];
             if partition.awaits_view || !partition.has_room() || !partition.resend.is_empty() {
                 continue;
             }
-            let id = PartitionId(partition_index as i32);
-            let next = batcher.drain(id, &mut partition.load, partition.sequence.as_mut(), now);
+            let next =
+                self.source.take(encoders, partition_index, partition.sequence.as_mut(), now);
             if next.is_some() {
                 partition.turn = None;
                 turns.remove(partition_index, turn);
@@ -143,29 +142,30 @@ impl Producers {
     fn send(
         &mut self,
         round: &mut Round<'_>,
+        encoders: &mut Encoders,
         index: usize,
         connection: ConnectionId,
         batches: &mut Vec<(BatchFacts, Bytes)>,
         ready: Option<MonotonicTime>,
     ) {
-        let producer = &mut self.producers[index];
-        let correlation_id = producer.link.correlation_id();
+        let channel = &mut self.channels[index];
+        let correlation_id = channel.link.correlation_id();
         let expects_response = self.rules.acks != Acks::None;
         let parts = batches.iter().map(|(facts, batch)| (facts.partition, batch));
-        self.encoder.produce_request(correlation_id, &self.rules.request, parts);
+        encoders.frames.produce_request(correlation_id, &self.rules.request, parts);
         let sent = round.io.now();
         for (facts, _) in batches.iter().filter(|(facts, _)| facts.attempts == 0) {
             let (first_sequence, dues) = (facts.first_sequence, facts.dues.clone());
             let produced = Produced::Sent { first_sequence, dues, at: sent };
             round.trackers.announce(index_of(facts.partition), produced);
         }
-        self.encoder.finish(|pieces| {
+        encoders.frames.finish(|pieces| {
             if let [head, payload @ ..] = pieces {
                 round.io.send(connection, std::mem::take(head), payload);
             }
         });
         // Unless another request follows, the bookkeeping below must not delay this one.
-        if producer.turns.next().is_none_or(|next| next > self.pumped_at) {
+        if channel.turns.next().is_none_or(|next| next > self.pumped_at) {
             round.io.submit_now();
         }
         let outstanding = batches.drain(..).map(|(mut facts, batch)| {
@@ -191,7 +191,7 @@ impl Producers {
             for out in &batches {
                 self.partitions[index_of(out.facts.partition)].in_flight += 1;
             }
-            producer.in_flight.push_back(Request { correlation_id, sent, ready, batches });
+            channel.in_flight.push_back(Request { correlation_id, sent, ready, batches });
         } else {
             self.spare_batches.put(batches);
         }
@@ -204,9 +204,9 @@ impl Producers {
     }
 
     fn count_request(&mut self, index: usize, partition: usize) {
-        self.producers[index].was_used = true;
+        self.channels[index].was_used = true;
         let partition = &self.partitions[partition];
-        let next = &self.producers[partition.producer.unwrap_or(index)];
+        let next = &self.channels[partition.channel.unwrap_or(index)];
         let has_room = self.has_window(next) && partition.has_room();
         let evidence = &mut self.evidence;
         evidence.requests += 1;

@@ -15,7 +15,7 @@ use crate::engine::ConnectionId;
 use crate::types::{BrokerId, ErrorCode, MonotonicTime};
 use crate::wire::{self, ApiKey, ProducePartitionResponse};
 
-use super::{InFlight, Producers, Request, Round, index_of};
+use super::{InFlight, Producer, Request, Round, index_of};
 
 /// The retry backoff. An immediate retry would fail again, since elections and restarts take time.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
@@ -24,14 +24,14 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 /// a stall, and delaying each in proportion would make the stall endless.
 const INJECTED_DELAY_MAX: Duration = Duration::from_micros(150);
 
-impl Producers {
+impl Producer {
     /// Fails the requests in flight on a closed connection. Returns whether it was a producer's.
     pub fn on_closed(&mut self, round: &mut Round<'_>, connection: ConnectionId) -> bool {
-        let own = self.producers.iter().position(|producer| producer.link.owns(connection));
+        let own = self.channels.iter().position(|channel| channel.link.owns(connection));
         let Some(index) = own else { return false };
         let now = round.io.now();
-        self.evidence.disconnects += u64::from(self.producers[index].link.up().is_some());
-        self.producers[index].link.on_closed(now);
+        self.evidence.disconnects += u64::from(self.channels[index].link.up().is_some());
+        self.channels[index].link.on_closed(now);
         self.activate(index);
         self.fail_all(round, index, Failure::Disconnected, now);
         true
@@ -49,19 +49,19 @@ impl Producers {
         let (version, mut results) =
             (self.rules.request.version, std::mem::take(&mut self.results));
         let response = wire::decode_produce_response(version, &frame.freeze(), &mut results);
-        let producer = &mut self.producers[index];
+        let channel = &mut self.channels[index];
         // Responses arrive in request order, so this finds the first entry.
         let position = response.and_then(|(correlation_id, throttle_time_ms)| {
             self.evidence.throttle.record(throttle_time_ms);
-            producer.in_flight.iter().position(|out| out.correlation_id == correlation_id)
+            channel.in_flight.iter().position(|out| out.correlation_id == correlation_id)
         });
         let Some(position) = position.filter(|_| results.iter().len() > 0) else {
-            producer.link.give_up(round.io, received);
+            channel.link.give_up(round.io, received);
             self.activate(index);
             self.fail_all(round, index, Failure::Malformed, received);
             return;
         };
-        let Some(request) = producer.in_flight.remove(position) else { return };
+        let Some(request) = channel.in_flight.remove(position) else { return };
         self.complete(round, index, connection, request, results.partitions_mut(), received);
         results.clear();
         self.results = results;
@@ -77,8 +77,8 @@ impl Producers {
         results: &mut [ProducePartitionResponse],
         received: MonotonicTime,
     ) {
-        let producer = &self.producers[index];
-        let (broker, address) = (producer.broker, producer.link.address());
+        let channel = &self.channels[index];
+        let (broker, address) = (channel.broker, channel.link.address());
         self.in_flight -= request.batches.len();
         // Kafka lists the partitions in no particular order.
         results.sort_unstable_by_key(|result| result.partition.0);
@@ -91,6 +91,7 @@ impl Producers {
             };
             if result.error == ErrorCode::None {
                 self.has_acknowledgement = true;
+                self.evidence.note_response(received.since(request.sent));
                 round.recorder.stalls.leader = Some(broker);
                 self.count_late(round.recorder, broker, &out.facts, received);
                 if let Some(leaders) = round.recorder.leaders(partition) {
@@ -187,15 +188,15 @@ impl Producers {
     /// Abandons all batches at the end of the drain. Records due from `measured_from_ns` on that
     /// were never sent are counted as unsent.
     pub fn abandon(&mut self, recorder: &mut Recorder, measured_from_ns: u64) {
-        for producer in &mut self.producers {
-            let batches = producer.in_flight.drain(..).flat_map(|request| request.batches);
+        for channel in &mut self.channels {
+            let batches = channel.in_flight.drain(..).flat_map(|request| request.batches);
             batches.for_each(|out| recorder.unanswered(&out.facts));
         }
         self.in_flight = 0;
         for partition in &mut self.partitions {
             partition.resend.drain(..).for_each(|(facts, _)| recorder.unanswered(&facts));
-            recorder.unsent(partition.load.drain_untaken(measured_from_ns));
         }
+        recorder.unsent(self.source.drain_untaken(measured_from_ns));
     }
 
     /// Closes each connection whose oldest request has timed out, which also fails its later
@@ -209,14 +210,14 @@ impl Producers {
                 batches.into_iter().for_each(|out| self.fail(round, out, Failure::TimedOut, now));
             }
             if is_given_up {
-                self.producers[index].link.give_up(round.io, now);
+                self.channels[index].link.give_up(round.io, now);
                 self.fail_all(round, index, Failure::Disconnected, now);
             }
         }
     }
 
     fn pop_overdue(&mut self, index: usize, now: MonotonicTime) -> Option<Vec<InFlight>> {
-        let in_flight = &mut self.producers[index].in_flight;
+        let in_flight = &mut self.channels[index].in_flight;
         let sent = in_flight.front()?.sent;
         if sent.plus(self.rules.request_timeout) > now {
             return None;
@@ -235,7 +236,7 @@ impl Producers {
         at: MonotonicTime,
     ) {
         self.is_stale = true;
-        while let Some(request) = self.producers[index].in_flight.pop_front() {
+        while let Some(request) = self.channels[index].in_flight.pop_front() {
             self.in_flight -= request.batches.len();
             request.batches.into_iter().for_each(|out| self.fail(round, out, failure, at));
         }

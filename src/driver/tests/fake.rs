@@ -42,7 +42,7 @@ const ELECTION_NS: u64 = 200_000_000;
 const TURNS_MAX: u64 = 5_000_000;
 /// The id of every fetch session.
 const SESSION: i32 = 9;
-/// The id that InitProducerId returns.
+/// The first id that InitProducerId returns.
 pub const PRODUCER_ID: ProducerId = ProducerId(4_711);
 
 enum Item {
@@ -121,6 +121,11 @@ pub struct Fake {
     pub unreachable: Option<usize>,
     /// The size of the largest produce request's batches.
     pub request_bytes_max: usize,
+    /// A broker whose responses take so much longer.
+    pub slow: Option<(usize, u64)>,
+    /// The client id of each connection that carried a produce request.
+    pub producing: BTreeMap<ConnectionId, String>,
+    next_producer_id: i64,
 }
 
 impl Fake {
@@ -155,6 +160,9 @@ impl Fake {
             authorized_operations: -1,
             unreachable: None,
             request_bytes_max: 0,
+            slow: None,
+            producing: BTreeMap::new(),
+            next_producer_id: PRODUCER_ID.0,
         }
     }
 
@@ -268,6 +276,11 @@ impl Fake {
     fn answer(&mut self, connection: ConnectionId, pieces: &[Bytes]) {
         let frame = BytesMut::from(pieces.concat().as_slice());
         let mut at_ns = self.now_ns.get() + self.answer_ns;
+        if let Some((broker, delay_ns)) = self.slow
+            && self.connections.get(&connection) == Some(&broker)
+        {
+            at_ns += delay_ns;
+        }
         if let Some((from_ns, until_ns)) = self.stall
             && (from_ns..until_ns).contains(&at_ns)
         {
@@ -320,9 +333,10 @@ impl Fake {
                 Response::Metadata(response)
             }
             Request::InitProducerId(request) if request.transactional_id.is_none() => {
+                self.next_producer_id += 1;
                 Response::InitProducerId(
                     InitProducerIdResponse::default()
-                        .with_producer_id(PRODUCER_ID.0.into())
+                        .with_producer_id((self.next_producer_id - 1).into())
                         .with_error_code(self.producer_id_error.code()),
                 )
             }
@@ -362,6 +376,9 @@ impl Fake {
         request: &ProduceRequest,
     ) {
         self.produce_requests += 1;
+        self.producing
+            .entry(connection)
+            .or_insert_with(|| head.client_id.as_deref().unwrap_or_default().to_owned());
         let topic = &request.topics[0];
         let partitions: BTreeSet<_> = topic.partitions.iter().map(|sent| sent.partition).collect();
         assert_eq!(partitions.len(), topic.partitions.len(), "two batches of one partition");

@@ -3,6 +3,7 @@
 mod door;
 mod evidence;
 mod fake;
+mod independent;
 mod linger;
 mod partitioners;
 mod refusals;

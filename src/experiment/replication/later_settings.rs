@@ -13,6 +13,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::cluster::Cluster;
+use super::later_load::LaterLoad;
 use super::preset::{PRESET, Preset};
 use super::zones::Zones;
 use crate::experiment::keys::{Row, Table, key, keys};
@@ -58,6 +59,8 @@ keys! {
         presets: Vec<Preset> = Vec::new();
         /// The presets' keys that the workload sets itself.
         preset_overrides: Vec<&'static str> = Vec::new();
+        /// The later keys of `[load]`.
+        load: LaterLoad = LaterLoad::plain();
     }
 }
 

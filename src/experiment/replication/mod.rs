@@ -8,10 +8,12 @@ pub mod election;
 pub mod factors;
 mod kafka;
 pub(crate) mod later_factors;
+pub(crate) mod later_load;
 pub(crate) mod later_settings;
 pub mod load;
 pub mod matrix;
 pub(crate) mod preset;
+pub(crate) mod samples;
 mod storage;
 pub mod zones;
 
@@ -21,6 +23,7 @@ use crate::experiment::factor::Factor;
 use cluster::Cluster;
 use election::ElectionConfig;
 use factors::Factors;
+use later_load::LaterLoad;
 use later_settings::{LaterMatrix, LaterSettings};
 use load::{FlushTable, Load};
 use matrix::Matrix;
@@ -39,10 +42,11 @@ impl Kind for Replication {
         for row in varied.iter_mut().filter(|row| cluster.iter().any(|it| it.name == row.name)) {
             row.default_shown = format!("`{}.{}`", Cluster::NAME, row.name);
         }
+        let load = Vec::from_iter(Load::rows().into_iter().chain(LaterLoad::rows()));
         let table = |name, about, rows: Vec<Row>| TableRows { name, about, rows };
         vec![
             table(Cluster::NAME, "The cluster each cell runs on.", cluster),
-            table(Load::NAME, "How load is made.", Load::rows()),
+            table(Load::NAME, "How load is made.", load),
             table(Matrix::NAME, "What is varied: a cell for each combination.", varied),
             table(
                 FlushTable::NAME,

@@ -12,7 +12,7 @@ use super::batch::{
     HEADER_BYTES, LAST_OFFSET_DELTA_AT, LEADER_EPOCH_AT, LENGTH_PREFIX_BYTES, MAGIC, MAGIC_AT,
     MAX_TIMESTAMP_AT, PRODUCER_EPOCH_AT, PRODUCER_ID_AT, RECORD_COUNT_AT,
 };
-use super::varint;
+use super::{Compressor, varint};
 use crate::types::{ProducerEpoch, ProducerId, crc};
 
 /// The producer id, epoch and base sequence of a non-idempotent batch.
@@ -21,7 +21,7 @@ const NOT_IDEMPOTENT: (ProducerId, ProducerEpoch, i32) = (ProducerId(-1), Produc
 /// A buffer stays in use while it has room for this many batches of the last one's size.
 const ROOM_FACTOR: usize = 4;
 
-/// Builds one uncompressed batch after the other.
+/// Builds one batch after the other.
 #[derive(Debug, Default)]
 pub struct BatchBuilder {
     /// The batch under construction from `start` on; empty before and after.
@@ -141,6 +141,20 @@ impl BatchBuilder {
     /// If nothing was pushed since `start`.
     pub fn finish_control(&mut self) -> Bytes {
         self.finish_as(CONTROL_BIT, NOT_IDEMPOTENT)
+    }
+
+    /// As [`BatchBuilder::finish`], or with `producer` as [`BatchBuilder::finish_sequenced`], under the
+    /// codec of `compressor`.
+    pub(crate) fn finish_compressed(
+        &mut self,
+        compressor: &mut Compressor,
+        producer: Option<(ProducerId, ProducerEpoch, i32)>,
+    ) -> Bytes {
+        if let Some(packed) = compressor.compress(&self.buffer[HEADER_BYTES..]) {
+            self.buffer.truncate(HEADER_BYTES);
+            self.buffer.put_slice(packed);
+        }
+        self.finish_as(compressor.attributes(), producer.unwrap_or(NOT_IDEMPOTENT))
     }
 
     fn finish_as(&mut self, attributes: i16, producer: (ProducerId, ProducerEpoch, i32)) -> Bytes {

@@ -87,7 +87,10 @@ pub(super) fn connections(context: &Context<'_>) -> Observation {
 
 pub(super) fn threads(context: &Context<'_>) -> Observation {
     let used = context.evidence.load.threads.producers;
-    let detail = "at most one per partition, and in a closed loop one per connection";
+    let detail = match context.workload.later_load().producers {
+        0 => "at most one per partition, and in a closed loop one per connection",
+        _ => "at most one per producer",
+    };
     context.compared(used, detail)
 }
 
@@ -99,6 +102,9 @@ pub(super) fn idempotent(context: &Context<'_>) -> Observation {
 }
 
 pub(super) fn record_bytes(context: &Context<'_>) -> Observation {
+    if context.workload.later_load().samples.is_some() {
+        return context.unobserved("the mean of the sample records");
+    }
     match context.evidence.load.consumer.value_bytes {
         Some(bytes) => context.compared(bytes, "the first record read back"),
         None => context.unobserved(NOT_READ),

@@ -99,6 +99,16 @@ impl Cell {
         self.observation(factor).is_some_and(|it| it.verdict >= Verdict::Differs)
     }
 
+    /// The bytes of the values over those of their batches; 1 if the producers did not compress.
+    pub(crate) fn compression_ratio(&self) -> f64 {
+        let counts = &self.counts;
+        if self.observation("compression").is_none() || counts.sent_batch_bytes == 0 {
+            return 1.0;
+        }
+        counts.sent_records as f64 * self.factors.record_bytes as f64
+            / counts.sent_batch_bytes as f64
+    }
+
     /// The settings that the cluster reported otherwise than asked, with their actual values.
     pub(crate) fn other_settings(&self) -> Vec<(&str, &str)> {
         let other = self

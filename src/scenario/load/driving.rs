@@ -49,6 +49,7 @@ impl BlockRun<'_, '_> {
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
         let mut options = Options::new(&workload.load, cpus.saturating_sub(taken), pin);
         options.brokers = workload.cluster.brokers;
+        options.later = workload.later_load().clone();
         options.topic = self.topic.clone().unwrap_or_default();
         options.late_limit = self.method().late_limit;
         if let System::External(external) = &self.system {
@@ -174,7 +175,8 @@ impl BlockRun<'_, '_> {
         &mut self,
         spec: &CellSpec,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
-        let options = Options { partitioner: Partitioner::RoundRobin, ..self.driver_options() };
+        let mut options = Options { partitioner: Partitioner::RoundRobin, ..self.driver_options() };
+        options.later.producers = 0;
         self.drive_with(spec, options)
     }
 

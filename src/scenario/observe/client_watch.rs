@@ -157,6 +157,7 @@ impl ClientWatch {
             brokers: brokers.into_values().collect(),
             late_limit_ms: 1e3 * self.late_limit.as_secs_f64(),
             refusals: refusals.collect(),
+            fastest_response_ms: producer.fastest_response.map(|took| 1e3 * took.as_secs_f64()),
             throttled_fetches: load.consumer.throttle.responses,
             leaders: leaders.collect(),
             leader_changes: deposed.into_iter().map(event).collect(),

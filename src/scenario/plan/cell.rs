@@ -161,8 +161,9 @@ pub(crate) fn flushes_needed(workload: &Workload, cell: &Cell, counts: &Counts) 
     }
     let Workload { cluster, load, .. } = workload;
     let of_request = cell.partitions as usize;
+    let producers = load.threads.max(workload.later_load().producers as usize);
     let in_flight =
-        cluster.brokers * load.threads * cell.connections * load.in_flight_max * of_request;
+        cluster.brokers * producers * cell.connections * load.in_flight_max * of_request;
     counts.batches_acknowledged.div_ceil(in_flight.max(1) as u64)
 }
 

@@ -20,7 +20,7 @@ use crate::survey::judge::evidence::Evidence;
 use crate::survey::judge::outcome::Decision;
 use crate::survey::judge::queues::Run;
 use crate::survey::judge::wait::Wait;
-use crate::survey::need::{Finding, Need, Outcome};
+use crate::survey::need::{Finding, Need, Outcome, asked_mode};
 use crate::survey::questions::reasons;
 use crate::survey::rolls::Rolls;
 use crate::survey::search::{Ladder, Rung};
@@ -158,6 +158,10 @@ impl Verdict {
 }
 
 impl ModeVerdict {
+    pub(in crate::survey) fn is_limited_by_producers(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| run.bottleneck == Some(Bottleneck::Producers))
+    }
+
     pub(in crate::survey) fn p99(&self) -> Option<Figure> {
         Some(Figure {
             marked: self.is_marked,
@@ -181,7 +185,12 @@ pub(in crate::survey) fn of(survey: &Survey, findings: &Findings, need: &Need) -
     }
     let [control, fast, lowered] = [Part::Control, Part::Fast, Part::Lowered].map(|part| {
         let of_cell = |cell: &Cell| {
-            judged(survey, &cell.factors.durability, run(survey, part, cell), Trials::default())
+            judged(
+                survey,
+                asked_mode(&cell.factors.durability),
+                run(survey, part, cell),
+                Trials::default(),
+            )
         };
         Vec::from_iter(survey.cells(part).iter().map(of_cell))
     });
@@ -350,7 +359,7 @@ fn described(
         rarest_stall_s: repeat.measured_s / STALLS_EXPECTED,
         written_bytes: f64::from(run.record.replicas())
             * records
-            * record_bytes.max(run.need.record_bytes.into()),
+            * record_bytes.max(f64::from(run.need.record_bytes) / run.cell.compression_ratio()),
         rolls_per_log: counted(Counter::Rolls).or(rolls.map(|rolls| rolls.met)),
         deletions_per_log: counted(Counter::Deletions),
         segment_bytes: rolls.map(|rolls| rolls.segment_bytes),

@@ -75,6 +75,9 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
     let remedy = |words: &str| Some(Change::Remedy(words.to_owned()));
     if let Some(doubt) = decision.doubt {
         return remedy(match doubt {
+            Doubt::FewProducers(enough) => {
+                return remedy(&format!("--producers {enough}, or your own number"));
+            }
             Doubt::Driver => evidence.system.profile().for_late_driver,
             Doubt::DriversMachine(_) => "repeat from an idle machine with dedicated CPUs",
             Doubt::Network => "a client closer to the brokers, or on a faster link",
@@ -173,6 +176,12 @@ fn remedy(record: &Record, evidence: &Evidence, cause: Bottleneck) -> Option<Str
     }
     let words = match cause {
         Bottleneck::Bandwidth => more_bandwidth(record),
+        Bottleneck::Producers => {
+            return Some(format!(
+                "--producers {}, or a larger --batch-size and --linger",
+                evidence.few_producers?.enough
+            ));
+        }
         Bottleneck::Requests => "more IOPS or fewer --partitions",
         Bottleneck::ProduceQuota | Bottleneck::FetchQuota => "a higher quota for this client",
         Bottleneck::Consumers => "more --partitions and --driver-threads",

@@ -16,6 +16,8 @@ pub(in crate::survey) enum Bottleneck {
     ProduceQuota,
     FetchQuota,
     Consumers,
+    /// The producers' windows were full although the load hardly slowed the brokers down.
+    Producers,
     /// The load fell behind while its requests were mostly on their way to the brokers.
     Network,
     /// An existing cluster fell behind in a run in which partitions changed their leader.
@@ -51,6 +53,7 @@ impl Bottleneck {
             _ if view.throttled_responses > 0 => Bottleneck::ProduceQuota,
             Reason::Lag(_) if has_failed_over => Bottleneck::Failover,
             _ if decision.doubt == Some(Doubt::Network) => Bottleneck::Network,
+            _ if decision.reason.few_producers(evidence).is_some() => Bottleneck::Producers,
             _ if evidence.fills_drive => Bottleneck::Bandwidth,
             Reason::Lag(Lag::Consumers(_)) => Bottleneck::Consumers,
             _ if is_out_of_requests => Bottleneck::Requests,

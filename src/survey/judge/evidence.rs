@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::drive_use::Sustained;
 use super::queues::{Lag, Queue, Run};
 use super::wait::{Wait, windows_were_full};
+use super::windows::FewProducers;
 use super::{BACKLOG_S_MIN, LATE_SHARE_MAX};
 use crate::results::client_view::ClientView;
 use crate::results::schema::Status;
@@ -52,6 +53,7 @@ pub(in crate::survey) struct Evidence {
     /// Empty for ackmark's brokers.
     pub(super) view: ClientView,
     pub(super) outside: Outside,
+    pub(super) few_producers: Option<FewProducers>,
 }
 
 /// Why a run is not the one that was asked for.
@@ -120,7 +122,7 @@ impl Evidence {
         let writes_per_byte = 1 + u8::from(has_journal(cell)) + u8::from(is_zero_filled(cell));
         let counted = sustained.and_then(Sustained::bandwidth);
         let speed = counted.or(record.lasting_disk_speed()).unwrap_or(f64::INFINITY);
-        let drive_bytes_per_s = speed / f64::from(writes_per_byte);
+        let drive_bytes_per_s = cell.compression_ratio() * speed / f64::from(writes_per_byte);
         let limit = need.p99_ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
         Evidence {
             system: need.system,
@@ -140,6 +142,7 @@ impl Evidence {
             pauses: cell.pause_cost(),
             wait,
             view: cell.client_view().cloned().unwrap_or_default(),
+            few_producers: FewProducers::of(run, is_mostly_in_transit(run)),
             outside: Outside {
                 is_always_late: is_always_late(run),
                 is_driver_the_limit: cell.differs_in("driver"),
@@ -212,7 +215,8 @@ fn is_always_late(Run { need, cell, repeat, .. }: Run<'_>) -> bool {
 /// broker.
 fn is_mostly_in_transit(Run { need, cell, repeat, .. }: Run<'_>) -> bool {
     let bytes = cell.client_view().and_then(|view| view.transit_bytes);
-    let bytes_per_s = repeat.achieved_per_s * f64::from(need.record_bytes);
+    let bytes_per_s =
+        repeat.achieved_per_s * f64::from(need.record_bytes) / cell.compression_ratio();
     let both = bytes.zip(cell.latency.acknowledged_service.mean_ns);
     !need.system.profile().shows_machine
         && windows_were_full(cell)

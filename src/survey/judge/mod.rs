@@ -11,6 +11,7 @@ pub(super) mod evidence;
 pub(super) mod outcome;
 pub(super) mod queues;
 pub(super) mod wait;
+mod windows;
 
 pub(super) use crate::results::culprit::LATE_SHARE_MAX;
 

@@ -4,6 +4,7 @@ use super::LATE_SHARE_MAX;
 use super::evidence::{Evidence, Flaw, Lateness};
 use super::queues::{Lag, Queue};
 use super::wait::Wait;
+use super::windows::FewProducers;
 use crate::results::stalls::Cause;
 use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
 
@@ -34,6 +35,8 @@ pub(in crate::survey) enum Doubt {
     DriversMachine(Cause),
     Network,
     OtherProcesses,
+    /// The number of producers was not the user's, and so many should be enough.
+    FewProducers(u32),
 }
 
 impl Decision {
@@ -65,6 +68,17 @@ impl Decision {
 }
 
 impl Reason {
+    /// Set if the producers' own connections explain it.
+    pub(super) fn few_producers(&self, evidence: &Evidence) -> Option<FewProducers> {
+        let is_theirs = matches!(self, Reason::LateShare | Reason::Lag(Lag::Acknowledged(_)));
+        let is_drive_full = evidence.fills_drive || evidence.drive.has_grown();
+        if is_theirs && !is_drive_full && !evidence.outside.is_driver_the_limit {
+            evidence.few_producers
+        } else {
+            None
+        }
+    }
+
     /// The cause of the stalls behind it. One long pause also drops a follower, with no growing backlog.
     pub(super) fn stalls(&self, evidence: &Evidence) -> Option<Cause> {
         match self {
@@ -105,6 +119,9 @@ fn doubt(evidence: &Evidence, reason: &Reason) -> Option<Doubt> {
     let is_of_consumers = matches!(reason, Reason::Lag(Lag::Consumers(_)));
     if view.throttled_responses > 0 || (is_of_consumers && view.throttled_fetches > 0) {
         return None;
+    }
+    if let Some(few) = reason.few_producers(evidence) {
+        return (!few.are_the_users).then_some(Doubt::FewProducers(few.enough));
     }
     if is_behind && outside.is_in_transit && view.leader_changes.is_empty() {
         return Some(Doubt::Network);

@@ -6,7 +6,7 @@ use crate::results::observed::{Verdict, keeps_up};
 use crate::results::periods::Period;
 use crate::results::schema::{Cell, Repeat, RunResult};
 use crate::survey::drive::PROBE_ERROR;
-use crate::survey::need::Need;
+use crate::survey::need::{Need, asked_mode};
 use crate::survey::plan::REPLICAS;
 use crate::survey::rolls::{DIRTY_S_MAX, stored_record_bytes};
 use crate::survey::segments;
@@ -177,13 +177,15 @@ impl Run<'_> {
         if !self.need.system.profile().shows_machine {
             return Queue::Unseen;
         }
-        let is_cached = self.cell.factors.durability == PageCache.name();
+        let is_cached = asked_mode(&self.cell.factors.durability) == PageCache.name();
         let queue = if is_cached { self.page_cache() } else { Queue::Level };
         let has_slowed = self.record.drive.slowdown().is_some_and(|fall| {
             // If the run ended before the fall, only the probes have seen the drive's lasting speed.
             let is_later = fall.between_bytes.0
                 > f64::from(REPLICAS) * self.repeat.counts.acknowledged_value_bytes as f64;
-            fall.to_bytes_per_s < self.need.bytes_per_s * if is_later { PROBE_ERROR } else { 1.0 }
+            fall.to_bytes_per_s
+                < self.need.bytes_per_s / self.cell.compression_ratio()
+                    * if is_later { PROBE_ERROR } else { 1.0 }
         });
         if has_slowed && !queue.has_grown() { Queue::Unclear(Lag::Slowdown) } else { queue }
     }

@@ -88,7 +88,7 @@ impl Wait {
             Wait::Transfer => Some("a faster network"),
             Wait::Cpu => Some("more CPUs"),
             Wait::Linger => Some("a shorter linger"),
-            Wait::Window => Some("a larger --batch-size"),
+            Wait::Window => Some("a larger --batch-size, or more --producers"),
             Wait::EventLoop | Wait::LateSends => None,
         }
     }

@@ -24,6 +24,7 @@ pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> Str
         (Some(Doubt::DriversMachine(cause)), _) => {
             format!("the load generator's own machine held it up ({})", cause.label())
         }
+        (Some(Doubt::FewProducers(_)), _) => "too few were chosen for these brokers".to_owned(),
         (Some(Doubt::Network), _) => "the network did not deliver the load to the brokers".into(),
         (Some(Doubt::OtherProcesses), _) => {
             "it fell short while other processes used the machine".to_owned()
@@ -32,6 +33,11 @@ pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> Str
         (_, Reason::Flaw(Flaw::EndedEarly(why))) => format!("its run ended early ({why})"),
         (_, Reason::Flaw(Flaw::Brief(run_s))) => format!("it had only a brief look of {run_s} s"),
         (_, Reason::Flaw(Flaw::NotInMode(mode))) => format!("its topic did not run with {mode}"),
+        (_, Reason::Lag(Lag::Acknowledged(share)))
+            if Bottleneck::of(evidence, decision) == Some(Bottleneck::Producers) =>
+        {
+            format!("they sent {} of the load", percent(*share))
+        }
         (_, Reason::Lag(found)) => lag(*found, decision.outcome == Outcome::Fails),
         (_, Reason::LateShare) => late,
         (_, Reason::FewBatches) => "it had too few batches for a p99".to_owned(),
@@ -72,6 +78,10 @@ pub(in crate::survey) fn cause(cause: Bottleneck) -> String {
     match cause {
         Bottleneck::Bandwidth => "the drive's bandwidth".to_owned(),
         Bottleneck::Requests => "the drive's limit on requests a second (IOPS)".to_owned(),
+        Bottleneck::Producers => {
+            "too few producers: their windows were full, though the load hardly slowed the brokers"
+                .to_owned()
+        }
         Bottleneck::ProduceQuota => "a produce quota".to_owned(),
         Bottleneck::FetchQuota => "a fetch quota".to_owned(),
         Bottleneck::Consumers => "fetches that deliver less than the producers write".to_owned(),

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{command, counted, mode_label};
-use crate::config::units::{show_duration, show_size};
+use super::{command, mode_label};
 use crate::survey::findings::verdict::{ModeVerdict, Verdict};
 use crate::survey::need::{Need, Outcome};
+use crate::survey::producers::describe;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::system::System;
 use crate::survey::warning::Warning;
@@ -46,6 +46,9 @@ pub(in crate::survey) fn against_control(
     verdict: &Verdict,
     deciding: &ModeVerdict,
 ) -> Option<&'static str> {
+    if deciding.is_limited_by_producers() {
+        return None;
+    }
     let [control, fast] = [&verdict.control, &verdict.fast].map(|runs| {
         runs.iter().find(|run| run.durability == deciding.durability).map(|run| run.outcome)
     });
@@ -66,17 +69,15 @@ pub(in crate::survey) fn against_control(
     })
 }
 
-/// `1 producer; batch size 16KiB, linger 5ms, 5 in flight to each broker`
+/// The producers, unless they are the usual ones for ackmark's brokers.
 pub(in crate::survey) fn producers(survey: &Survey) -> Option<String> {
-    let load = &survey.result(Part::Need).or(survey.result(Part::Control))?.workload.load;
-    let count = |key: &str| load.get(key)?.as_u64();
-    Some(format!(
-        "{}; batch size {}, linger {}, {} in flight to each broker",
-        counted(count("threads")? as usize, "producer"),
-        show_size(count("batch_bytes")?),
-        show_duration(survey.record.need.as_ref()?.linger()),
-        count("in_flight_max")?,
-    ))
+    let result = survey.result(Part::Need).or(survey.result(Part::Control))?;
+    if survey.record.profile().has_own_brokers
+        && !survey.record.need.as_ref()?.setup.producers.are_independent()
+    {
+        return None;
+    }
+    describe(&result.workload, result.cells.first())
 }
 
 /// What makes Kafka's figures other than those of a warm cluster in the mode asked for.
@@ -92,7 +93,8 @@ pub(super) fn cautions(survey: &Survey) -> Vec<String> {
             "Kafka's warm-up ended before it had settled: it may get faster",
         ),
         (
-            result.cells.iter().any(|cell| cell.differs_in("durability")),
+            result.cells.iter().any(|cell| cell.differs_in("durability"))
+                && survey.record.need.as_ref().is_some_and(|need| need.setup.flushing.is_none()),
             "Kafka's properties made it flush otherwise than the control",
         ),
     ];

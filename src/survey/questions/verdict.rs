@@ -19,7 +19,7 @@ const METHOD: &str = "Each mode named by --durability runs the load once, withou
 const ROLLS: &str = "Rolls that the run did not meet are added to the upper bound at their true \
     frequency, as if appends waited until the drive had written what a roll flushes.";
 const JAVA_PRODUCERS: &str = "Producers batch, linger, retry and stick to a partition as Kafka's \
-    Java producer does, but keep sending a slow broker its share. Latency runs from the time at \
+    Java producer does, and steer keyless records from slow brokers. Latency runs from the time at \
     which a record was due, so it includes the linger and any wait behind a full window.";
 const KAFKA: &str = "Kafka is warmed up first, and its rolls are inferred from the bytes written. \
     The control has the same producers and segments.";
@@ -41,6 +41,9 @@ pub(in crate::survey) fn load(need: &Need) -> String {
 }
 
 pub(in crate::survey) fn sentence(record: &Record, part: Part, mode: &ModeVerdict) -> String {
+    if mode.is_limited_by_producers() {
+        return format!("The producers are the limit: {}.", mode.reason);
+    }
     let verb = if mode.outcome == Outcome::Inconclusive { "is " } else { "" };
     format!(
         "{} {verb}{}: {}.",

@@ -1,6 +1,8 @@
 //! The time and the bytes that one repeat of a workload takes: guessed before, counted afterwards.
 
 use crate::config::cells::Cell;
+use crate::config::setup::brokers::SEGMENT_PROPERTY;
+use crate::config::setup::producers::FRAMING_BYTES;
 use crate::config::workload::Workload;
 use crate::results::measured::Measured;
 use crate::scenario::session::Method;
@@ -14,8 +16,6 @@ use crate::types::{DurabilityMode, Preparation};
 /// are fitted on a virtual disk.
 const CELL_OVERHEAD_S: f64 = 0.1;
 const CLUSTER_OVERHEAD_S: f64 = 0.15;
-/// What a record takes in its batch beside its value.
-pub(super) const FRAMING_BYTES: f64 = 10.0;
 
 pub(super) fn load_s(workload: &Workload) -> f64 {
     (workload.load.warmup + workload.load.duration).as_secs_f64()
@@ -64,7 +64,12 @@ pub(super) fn bytes_of(records: f64, record_bytes: u32) -> f64 {
 /// The most that the logs of one repeat keep on the disks.
 pub(super) fn retained_bytes(workload: &Workload) -> f64 {
     let logs: u32 = workload.cells().iter().map(|cell| REPLICAS * cell.partitions).sum();
-    let per_log = |limit| (limit + 2 * workload.cluster.segment_bytes) as f64;
+    let of_kafka =
+        workload.cluster.kafka_properties.iter().find(|(name, _)| name == SEGMENT_PROPERTY);
+    let segment_bytes = of_kafka
+        .and_then(|(_, bytes)| bytes.parse().ok())
+        .unwrap_or(workload.cluster.segment_bytes);
+    let per_log = |limit| (limit + 2 * segment_bytes) as f64;
     f64::from(logs) * workload.cluster.retention_bytes.map_or(f64::INFINITY, per_log)
 }
 

@@ -3,9 +3,11 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use super::{Options, Outcome, SurveyError, WRITE_BYTES_MAX, cost, feasible, sizing};
+use super::{Options, Outcome, SurveyError, WRITE_BYTES_MAX, feasible, sizing};
+use crate::config::setup::producers::{BATCH_HEADER_BYTES, FRAMING_BYTES};
 use crate::config::workload::Workload;
 use crate::environment::host_facts::HostFacts;
+use crate::results::described;
 use crate::results::schema::RunResult;
 use crate::results::time;
 use crate::scenario::session::Method;
@@ -14,19 +16,17 @@ use crate::survey::cluster::Cluster;
 use crate::survey::drive::Drive;
 use crate::survey::need::{self, Finding, Need};
 use crate::survey::plan::Plan;
+use crate::survey::producers;
 use crate::survey::schedule::{Cost, Step};
-use crate::survey::settings;
 use crate::survey::stored::{Record, Survey};
-use crate::survey::system::JAVA_BATCH_BYTES;
 use crate::survey::workloads::{ALL_MODES, Part, Site};
-
-/// The header of a record batch.
-const BATCH_HEADER_BYTES: f64 = 61.0;
 
 pub(crate) struct PlannedVerdict {
     record: Record,
     text: String,
     workload: Workload,
+    /// The workload whose series in a history it continues.
+    usual: Option<Workload>,
     /// What one replica of all partitions stores in a second.
     pub(crate) copy_bytes_per_s: f64,
 }
@@ -60,7 +60,16 @@ impl PlannedVerdict {
             Site { modes: ALL_MODES.into(), free_bytes: u64::MAX, memory_bytes: u64::MAX, run_s };
         let text = Part::Need.toml(&record, &site, 1);
         let workload = Workload::from_text(Path::new("drive"), &text)?;
-        Ok(PlannedVerdict { record, text, workload, copy_bytes_per_s })
+        Ok(PlannedVerdict { record, text, workload, usual: None, copy_bytes_per_s })
+    }
+
+    /// Keeps it in the series of `usual`, from which it differs only in what was not the user's choice.
+    pub(crate) fn continue_series_of(&mut self, usual: PlannedVerdict) {
+        self.usual = Some(usual.workload);
+    }
+
+    pub(crate) fn describe_producers(&self) -> Option<String> {
+        producers::describe(&described::workload(&self.workload), None)
     }
 
     /// What to run and how; `None` if the verdict is known without it.
@@ -78,7 +87,13 @@ impl PlannedVerdict {
         self.record.foregone = Some(Finding { outcome, reason, advice: Some(advice) });
     }
 
-    pub(crate) fn finish(self, result: Option<RunResult>) -> Outcome {
+    pub(crate) fn finish(self, mut result: Option<RunResult>) -> Outcome {
+        if let Some(result) = &mut result {
+            producers::continue_series(&self.record, result);
+            if let Some(usual) = &self.usual {
+                result.continue_cluster_series_of(&described::workload(usual));
+            }
+        }
         let workloads =
             Vec::from_iter(result.as_ref().map(|_| (Part::Need.name_in(&self.record), self.text)));
         let survey = Survey { record: self.record, results: Vec::from_iter(result) };
@@ -89,10 +104,10 @@ impl PlannedVerdict {
 /// What one replica of all partitions stores in a second. A batch ends when it has lingered or is full.
 fn stored_bytes_per_s(need: &Need, record: &Record) -> f64 {
     let (records, record_bytes) =
-        (need.records_per_s() as f64, f64::from(need.record_bytes) + cost::FRAMING_BYTES);
-    let batch_bytes = settings::size(&record.settings, "batch_bytes").unwrap_or(JAVA_BATCH_BYTES);
-    let full =
-        records / ((batch_bytes as f64 - BATCH_HEADER_BYTES) / record_bytes).floor().max(1.0);
-    let lingered = f64::from(record.partitions()) / need.linger().as_secs_f64();
+        (need.records_per_s() as f64, f64::from(need.record_bytes) + FRAMING_BYTES);
+    // A sticky producer has two batches open at most, and any other one for each partition.
+    let each = if record.settings.contains_key("partitioner") { record.partitions() } else { 2 };
+    let open = record.partitions() + each * (producers::count(record, need).unwrap_or(1) - 1);
+    let (full, lingered) = (need.batches_per_s(), f64::from(open) / need.linger().as_secs_f64());
     records * record_bytes + records.min(full + lingered) * BATCH_HEADER_BYTES
 }

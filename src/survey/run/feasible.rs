@@ -9,7 +9,10 @@ use crate::survey::stored::Record;
 use crate::survey::summary::number;
 
 pub(super) fn is_beyond(need: &Need, drive: &Drive) -> bool {
-    !drive.probes.is_empty() && need.bytes_per_s > PROBE_ERROR * drive.ceiling_bytes_per_s()
+    // Only a run shows how far its batches compress.
+    !need.setup.producers.compresses()
+        && !drive.probes.is_empty()
+        && need.bytes_per_s > PROBE_ERROR * drive.ceiling_bytes_per_s()
 }
 
 /// Notes in `record` what runs of `run_s` under `cap` mean for its verdict. Returns whether they are

@@ -15,8 +15,10 @@ use crate::environment::host_facts::HostFacts;
 use crate::environment::samplers::monitor::Directory;
 use crate::environment::scratch::{ScratchError, require_writable};
 use crate::report::document::{self, Block};
+use crate::results::described;
 use crate::survey::drive::{Drive, Sample};
 use crate::survey::plan::{Host, Plan, REPLICAS};
+use crate::survey::producers::describe;
 use crate::survey::schedule::{Schedule, Step};
 use crate::survey::segments;
 use crate::survey::summary::number;
@@ -45,7 +47,20 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
             format!("{}, if space allows", show_size(segments::wanted_bytes(&steps.record))),
         ),
     ];
-    let sizes = Block::Labelled(sizes.map(|(name, value)| (name.to_owned(), value)).into());
+    let mut sizes = Vec::from(sizes.map(|(name, value)| (name.to_owned(), value)));
+    if let Some(need) = &options.need
+        && let Some((_, workload)) = steps.workloads(Step::Need, &steps.site).pop()
+    {
+        sizes.push((
+            "load".to_owned(),
+            format!("acks={}; {}", need.acks, need.durability.join(", ")),
+        ));
+        sizes.extend(
+            describe(&described::workload(&workload), None)
+                .map(|words| ("client".to_owned(), words)),
+        );
+    }
+    let sizes = Block::Labelled(sizes);
 
     let mut warnings = [Vec::from_iter(steps.cuts(&all)), topology.warnings(is_pinned)].concat();
     warnings.extend(all.iter().filter_map(|step| {

@@ -26,6 +26,7 @@ use crate::survey::findings::verdict::{self, Verdict};
 use crate::survey::need::{Need, Outcome};
 use crate::survey::outage::Timeline;
 use crate::survey::plan::REPLICAS;
+use crate::survey::producers;
 use crate::survey::schedule::{Cost, Step};
 use crate::survey::search::Ladder;
 use crate::survey::slices::{Slice, disturbance};
@@ -518,6 +519,7 @@ impl<'a> Steps<'a> {
         record.control_write_back_s = write_back_s(Part::Control);
         let finished = sessions.iter_mut().filter_map(|(part, Open { session, site, .. })| {
             let mut result = session.result()?;
+            producers::continue_series(&record, &mut result);
             if let (Part::Need, Some((_, narrow))) = (part, &narrow) {
                 result.continue_series_of(&described::workload(narrow));
             }

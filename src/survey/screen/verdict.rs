@@ -97,9 +97,13 @@ fn lines(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<Line> {
         (Rank::Essential, "Try", advice),
         (Rank::Machine, if profile.shows_machine { "Machine" } else { "Driver" }, pauses),
     ]);
-    if !profile.has_own_brokers {
-        lines.push((Rank::Context, "Client", system::producers(survey)));
-    }
+    lines.push((Rank::Detail, "Client", system::producers(survey)));
+    let unapplied = &need.setup.unapplied;
+    lines.push((
+        Rank::Essential,
+        "Not used",
+        (!unapplied.is_empty()).then(|| unapplied.join(", ")),
+    ));
     let rebuild =
         mode.during_rebuild.map(|_| format!("while a replica is copied: {}", rebuild_text(mode)));
     lines.extend([
@@ -216,7 +220,7 @@ fn load(record: &Record, need: &Need) -> String {
     let (copies, partitions) =
         (record.copies(), counted(record.partitions() as usize, "partition"));
     let (each, sum) = (number(need.bytes_per_s / 1e6), drive::megabytes(record, need.bytes_per_s));
-    match copies > 1 && record.profile().shows_machine {
+    match copies > 1 && record.profile().shows_machine && !need.setup.producers.compresses() {
         true => format!("{partitions}; {copies} copies of {each} MB/s are {sum} MB/s on one drive"),
         false => format!("{partitions}; records of {}", show_size(need.record_bytes.into())),
     }

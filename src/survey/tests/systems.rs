@@ -8,6 +8,7 @@ use serde_json::json;
 use super::drive::probed;
 use super::verdict::{assert_is, blame, need, observe, verdict};
 use super::{assert_golden, screen_of};
+use crate::config::setup::brokers::Flushing;
 use crate::config::workload::{Partitioner, Workload};
 use crate::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
 use crate::results::stalls::Cause;
@@ -21,6 +22,7 @@ use crate::survey::run::existing::PlannedVerdict;
 use crate::survey::stored::Survey;
 use crate::survey::system::System;
 use crate::survey::workloads::{MODES, Part, Site};
+use crate::types::DurabilityMode::PageCacheFlush;
 use crate::types::SystemKind;
 
 /// A run on `system` with a pause of `pause_ms` in each second.
@@ -244,4 +246,63 @@ fn a_round_trip_beyond_the_limit_is_the_cause() {
     survey.record.cluster.as_mut().unwrap().round_trip_ms = Some(40.0);
     assert_is(&survey, Outcome::Fails, &["network round trips"]);
     assert!(!screen_of(&survey).contains("--need"));
+}
+
+#[test]
+fn full_windows_are_the_producers_limit_if_the_load_did_not_slow_the_brokers() {
+    for (count, fastest_ms, outcome, words) in [
+        (
+            Some(2),
+            7.0,
+            Outcome::Fails,
+            ["The producers are the limit: they sent 50 %", "--producers 8,"],
+        ),
+        (None, 7.0, Outcome::Inconclusive, ["too few were chosen", "--producers 8,"]),
+        (Some(2), 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
+        (None, 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
+        // Even one request alone is over the limit.
+        (None, 35.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
+    ] {
+        let mut survey =
+            behind(ClientView { fastest_response_ms: Some(fastest_ms), ..ClientView::default() });
+        survey.record.need.as_mut().unwrap().setup.producers.count = count;
+        let load = [("producers", 2), ("in_flight_max", 5)];
+        survey.results[0]
+            .workload
+            .load
+            .extend(load.map(|(key, count)| (key.to_owned(), json!(count))));
+        assert_is(&survey, outcome, &words);
+    }
+}
+
+#[test]
+fn a_long_linger_needs_a_long_run_only_if_batches_do_not_fill() {
+    let mut need = Need {
+        system: System::Existing,
+        bytes_per_s: 1_024e3,
+        linger_us: Some(100_000),
+        ..need(30.0)
+    };
+    assert_eq!(need.run_s_min(), 16.0);
+    need.setup.producers.batch_bytes = Some(1 << 20);
+    assert_eq!(need.run_s_min(), 107.0);
+    need.setup.producers.count = Some(5);
+    assert_eq!(need.run_s_min(), 23.0);
+}
+
+#[test]
+fn the_control_gets_the_users_producers_and_flushes_as_kafka_does() {
+    let mut record = on(System::Kafka, "page-cache", 0, ClientView::default()).record;
+    let setup = &mut record.need.as_mut().unwrap().setup;
+    (setup.producers.count, setup.producers.in_flight) = (Some(7), Some(2));
+    setup.flushing = Some(Flushing { messages: Some(50), interval_ms: None });
+    let site =
+        Site { modes: MODES.into(), free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
+    for part in [Part::Need, Part::Control, Part::Fast] {
+        let workload = Workload::from_text(Path::new("w"), &part.toml(&record, &site, 1)).unwrap();
+        assert_eq!((workload.later_load().producers, workload.load.in_flight_max), (7, 2));
+        let flushes =
+            matches!(workload.cells()[0].durability, PageCacheFlush(flush) if flush.messages == 50);
+        assert_eq!(flushes, part != Part::Need);
+    }
 }

@@ -30,6 +30,7 @@ pub(super) fn need(p99_ms: f64) -> Need {
         p99_ms: Some(p99_ms),
         partitions: None,
         linger_us: None,
+        setup: Default::default(),
         record_bytes: 1024,
         acks: "all".to_owned(),
         durability: vec!["fsync".to_owned()],

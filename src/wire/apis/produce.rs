@@ -230,7 +230,7 @@ pub fn encode_produce_response(head: &RequestHead, response: &ProduceResponse) -
 /// What the requests of a producer to one topic share.
 #[derive(Debug)]
 pub(crate) struct ProduceParams {
-    pub(crate) client_id: &'static str,
+    pub(crate) client_id: StrBytes,
     pub(crate) version: i16,
     pub(crate) topic: StrBytes,
     pub(crate) acks: i16,
@@ -247,7 +247,7 @@ impl FrameEncoder {
         batches: impl ExactSizeIterator<Item = (PartitionId, &'a Bytes)>,
     ) {
         let (writer, api) = (self.begin(), ApiKey::Produce);
-        head::write_request(writer, api, params.version, correlation_id, params.client_id);
+        head::write_request(writer, api, params.version, correlation_id, &params.client_id);
         writer.nullable_string(None);
         writer.i16(params.acks);
         writer.i32(params.timeout_ms);

@@ -68,7 +68,7 @@ fn a_produce_request_encodes_to_the_same_bytes_whether_its_batches_are_copied_or
         let sizes = [100, 3000].into_iter().chain([2048; 40]);
         owned.topics[0].partitions = (0..).zip(sizes).map(batch).collect();
         let params = wire::ProduceParams {
-            client_id: "c",
+            client_id: "c".into(),
             version,
             topic: owned.topics[0].name.clone(),
             acks: owned.acks,

@@ -271,3 +271,38 @@ fn a_need_gets_a_verdict_from_one_topic_that_is_deleted() {
     let records = leaders.unwrap().iter().map(|leader| leader["records"].as_u64().unwrap());
     assert_eq!(records.sum::<u64>(), 11 * 200);
 }
+
+#[test]
+fn a_verdict_runs_the_producers_of_the_users_file_with_their_sample_records() {
+    let cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let folder = tempfile::tempdir().unwrap();
+    let properties = format!(
+        "bootstrap.servers={}\nacks=1\nbatch.size=4096\nlinger.ms=9\ncompression.type=lz4\nclient.id=shop",
+        cluster.address(1)
+    );
+    fs::write(folder.path().join("p"), properties).unwrap();
+    let lines = (100..999).map(|id| format!("{id}{}\n", ",none".repeat(100)));
+    fs::write(folder.path().join("samples"), String::from_iter(lines)).unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_ackmark"))
+        .args(
+            "drive --need 100.6KB/s --budget 17s --command-config p --payload-file samples"
+                .split(' '),
+        )
+        .args("--linger 50ms --producers 4 --driver-threads 2".split(' '))
+        .current_dir(folder.path())
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let screen =
+        Vec::from_iter(String::from_utf8_lossy(&output.stdout).split_whitespace()).join(" ");
+    for words in
+        ["acks=1", "4 producers; batch size 4KiB, linger 50ms", "lz4, ratio", "Not used client.id"]
+    {
+        assert!(screen.contains(words), "{screen}");
+    }
+    let mut stored = fs::read_dir(folder.path().join("results/survey-cluster")).unwrap();
+    let result = folder::load(&stored.next().unwrap().unwrap().path()).unwrap();
+    let counts = &result.cells[0].counts;
+    assert_eq!(counts.consumed_records, 11 * 200);
+    assert!(3 * counts.sent_batch_bytes < counts.acknowledged_value_bytes, "{counts:?}");
+}

@@ -102,6 +102,9 @@ fn verdict(table: &str, key: &str, value: &str) -> Result<Workload, String> {
         ("load", "batch_bytes") | ("matrix", "record_bytes") => {
             ("", "cluster.message_bytes_max = \"64MiB\"\n")
         }
+        ("load", "buffer_bytes" | "compression") if !["\"32MiB\"", "\"none\""].contains(&value) => {
+            ("producers = 1\n", "")
+        }
         ("load", "backlog_bytes") if value.parse::<u64>().is_ok() => ("mode = \"max\"\n", ""),
         ("offsets_topic", "min_isr") => {
             ("", "cluster.brokers = 64\ncluster.replication_factor = 64\n")

@@ -1,0 +1,277 @@
+//! A deployment's `server.properties`: what a verdict on Kafka takes from it, and what its control does.
+
+use std::collections::BTreeMap;
+
+use super::broker_keys::BrokerKeys;
+use crate::cli::access::{self, Setting};
+use crate::config::setup::brokers::{DAY_MS, Flushing, PROPERTIES_KEY, SHARED, fit_control};
+use crate::survey::need::Need;
+use crate::types::DurabilityMode::Fsync;
+
+/// Only these families are taken from a file. The others hold a deployment's addresses, plug-ins and
+/// secrets, which a local cluster must not use and a result must not store.
+const TUNING: [&str; 9] = [
+    "background.",
+    "compression.",
+    "fetch.",
+    "log.",
+    "max.",
+    "num.",
+    "queued.",
+    "replica.",
+    "socket.",
+];
+/// The members of those families that the run sets itself, or that its topic cannot have.
+const NOT_TUNING: [&str; 7] = [
+    "log.dir",
+    "log.retention.",
+    "log.segment.delete.",
+    "log.initial.",
+    "log.cleaner.",
+    "log.cleanup.",
+    "replica.selector.",
+];
+const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
+const FLUSH_INTERVAL: &str = "log.flush.interval.ms";
+const FLUSH_SCHEDULER: &str = "log.flush.scheduler.interval.ms";
+/// The screen names so many faulty keys, and counts the rest.
+const NAMED_MAX: usize = 3;
+
+#[derive(Default)]
+pub(super) struct BrokerFile {
+    tuning: BTreeMap<String, String>,
+    /// The keys that were meant to tune the brokers, but are misspelt or have no value.
+    faulty: Vec<String>,
+    notes: Vec<String>,
+}
+
+impl BrokerFile {
+    /// Fails only at a value that Kafka would refuse too.
+    pub(super) fn read(
+        name: &str,
+        all: BTreeMap<String, Setting>,
+        known: &BrokerKeys,
+    ) -> Result<BrokerFile, String> {
+        let (mut file, mut unused) = (BrokerFile::default(), Vec::new());
+        for (key, Setting { origin, value }) in all {
+            let is_plain = !value.is_empty()
+                && value.chars().all(|c| c.is_ascii_graphic() && !",\\".contains(c));
+            if known.lacks(&key)
+                && let Some(meant) = known.nearest(&key)
+            {
+                file.notes.push(format!("{origin}: unknown to this Kafka: did you mean {meant}?"));
+                file.faulty.extend(is_tuning(meant).then_some(key));
+            } else if value.contains("${") && (key.contains('.') || key == "listeners") {
+                file.notes.push(format!("{origin}: not used: its ${{…}} is unresolved"));
+                file.faulty.extend(is_tuning(&key).then_some(key));
+            } else if !is_tuning(&key) || value.is_empty() {
+                unused.push(key);
+            } else if let Some(allowed) = known.refusal(&key, &value) {
+                return Err(format!("{origin} = {}: {allowed}", value.escape_debug()));
+            } else if is_plain {
+                if known.lacks(&key) {
+                    file.notes.push(format!(
+                        "{origin}: unknown to this Kafka's manual, so it may have no effect"
+                    ));
+                }
+                file.tuning.insert(key, value);
+            } else {
+                unused.push(key);
+            }
+        }
+        file.notes.extend(access::unused(name, unused.iter()));
+        Ok(file)
+    }
+
+    /// Adds the properties to `settings`, whose own values override them, and their flushing to `need`.
+    /// Returns what the user is told.
+    pub(super) fn apply(
+        mut self,
+        settings: &mut BTreeMap<String, String>,
+        need: &mut Need,
+        has_modes: bool,
+    ) -> Vec<String> {
+        for pair in settings.remove(PROPERTIES_KEY).unwrap_or_default().split_terminator(',') {
+            // The workload's parser reports a name without a value.
+            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            self.tuning.insert(name.trim().to_owned(), value.trim().to_owned());
+        }
+        self.follow_flushes(need, has_modes);
+        let mut followed = Vec::new();
+        for (property, key, unit) in SHARED {
+            // A negative number, or a time beyond any run, is Kafka's alone.
+            let is_beyond = |text: &String| {
+                text.parse::<i64>().is_ok_and(|number| !(0..=i32::MAX.into()).contains(&number))
+            };
+            if settings.contains_key(key) {
+                self.tuning.remove(property);
+            } else if !self.tuning.get(property).is_some_and(is_beyond)
+                && let Some(value) = self.tuning.remove(property)
+            {
+                followed.push((key, format!("{property}={value}")));
+                settings.insert(key.to_owned(), value + unit);
+            }
+        }
+        let mut fitted =
+            BTreeMap::from_iter(settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
+        fit_control(&mut fitted, need.record_bytes);
+        let followed = followed.into_iter().map(|(key, pair)| match &fitted[key] {
+            same if *same == settings[key] => pair,
+            nearest if key == "heartbeat_interval" => {
+                format!("{pair} (both: {nearest}, within the session)")
+            }
+            nearest => format!("{pair} (the control: {nearest})"),
+        });
+        let pairs =
+            Vec::from_iter(self.tuning.iter().map(|(name, value)| format!("{name}={value}")));
+        for (whom, list) in
+            [("Kafka and its control", &Vec::from_iter(followed)), ("Kafka", &pairs)]
+        {
+            if !list.is_empty() {
+                self.notes.push(format!("Applied to {whom}: {}", list.join(", ")));
+            }
+        }
+        settings.extend((!pairs.is_empty()).then(|| (PROPERTIES_KEY.to_owned(), pairs.join(","))));
+        let more = self.faulty.split_off(self.faulty.len().min(NAMED_MAX)).len();
+        need.setup
+            .unapplied
+            .extend(self.faulty.into_iter().chain((more > 0).then(|| format!("{more} more"))));
+        self.notes
+    }
+
+    /// Kafka syncs a log after so many records, or when its scheduler finds the last sync too old. By
+    /// default that scheduler never runs again after the start.
+    fn follow_flushes(&mut self, need: &mut Need, has_modes: bool) {
+        let number = |key: &str| self.tuning.get(key)?.parse::<u64>().ok();
+        let messages = number(FLUSH_MESSAGES).filter(|count| (1..i64::MAX as u64).contains(count));
+        let period_ms = number(FLUSH_SCHEDULER).filter(|ms| (1..DAY_MS).contains(ms));
+        let age_ms = number(FLUSH_INTERVAL).unwrap_or(1).clamp(1, DAY_MS);
+        let interval_ms = period_ms.map(|period_ms| age_ms.next_multiple_of(period_ms));
+        let mut flushing = Flushing { messages, interval_ms };
+        if period_ms.is_none() && self.tuning.remove(FLUSH_INTERVAL).is_some() {
+            self.notes.push(format!(
+                "{FLUSH_INTERVAL}: has no effect in Kafka without {FLUSH_SCHEDULER}"
+            ));
+        }
+        if messages == Some(1) {
+            if !has_modes || need.durability == [Fsync.name()] {
+                need.durability = vec![Fsync.name().to_owned()];
+                return self
+                    .notes
+                    .push(format!("{FLUSH_MESSAGES}=1: Kafka and its control run with fsync"));
+            }
+            self.notes.push(format!("{FLUSH_MESSAGES}=1: --durability overrides it"));
+            self.tuning.remove(FLUSH_MESSAGES);
+            flushing.messages = None;
+        }
+        let limits = [(flushing.messages, "records"), (interval_ms, "ms")];
+        let limits = Vec::from_iter(
+            limits.iter().filter_map(|(count, unit)| Some(format!("{} {unit}", (*count)?))),
+        );
+        if !limits.is_empty() {
+            self.notes.push(format!(
+                "In the page cache, Kafka and its control sync each log every {}",
+                limits.join(" or ")
+            ));
+            need.setup.flushing = Some(flushing);
+        }
+    }
+}
+
+fn is_tuning(key: &str) -> bool {
+    let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
+    SHARED.iter().any(|(property, ..)| *property == key)
+        || (is_among(&TUNING) && !is_among(&NOT_TUNING))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::producer_file::tests::settings;
+    use super::*;
+
+    fn need() -> Need {
+        let stored = r#"{"bytes_per_s": 1e6, "record_bytes": 99, "acks": "1", "durability": ["page-cache"]}"#;
+        serde_json::from_str(stored).unwrap()
+    }
+
+    fn unchecked(text: &str) -> BrokerFile {
+        BrokerFile::read("f", settings(text), &BrokerKeys::default()).unwrap()
+    }
+
+    #[test]
+    fn only_the_tuning_of_a_deployment_is_applied_and_flags_override_it() {
+        let file = "log.dirs=/data listeners=SSL://:9093 ssl.key.password=secret num.io.threads=4 \
+            num.replica.fetchers=2 log.segment.bytes=2147483647 log.retention.check.interval.ms=5";
+        let mut set = BTreeMap::from([(PROPERTIES_KEY.to_owned(), "num.io.threads=16".to_owned())]);
+        let notes = unchecked(file).apply(&mut set, &mut need(), false);
+        assert_eq!(
+            Vec::from_iter(set.values()),
+            ["num.io.threads=16,num.replica.fetchers=2", "2147483647B"]
+        );
+        let expected = [
+            "f: not used: listeners, log.dirs, log.retention.check.interval.ms, ssl.key.password",
+            "Applied to Kafka and its control: log.segment.bytes=2147483647 (the control: 1073741824B)",
+            "Applied to Kafka: num.io.threads=16, num.replica.fetchers=2",
+        ];
+        assert_eq!(notes, expected);
+    }
+
+    #[test]
+    fn the_control_syncs_when_kafka_does() {
+        for (text, has_modes, mode, limits) in [
+            ("log.flush.interval.messages=1", false, "fsync", None),
+            ("log.flush.interval.messages=1", true, "page-cache", None),
+            ("log.flush.interval.messages=9223372036854775807", false, "page-cache", None),
+            (
+                "log.flush.interval.messages=50 log.flush.interval.ms=9",
+                false,
+                "page-cache",
+                Some((Some(50), None)),
+            ),
+            (
+                "log.flush.scheduler.interval.ms=200 log.flush.interval.ms=300",
+                true,
+                "page-cache",
+                Some((None, Some(400))),
+            ),
+        ] {
+            let (mut need, mut set) = (need(), BTreeMap::new());
+            unchecked(text).apply(&mut set, &mut need, has_modes);
+            assert_eq!(need.durability, [mode], "{text}");
+            assert_eq!(
+                need.setup.flushing.map(|it| (it.messages, it.interval_ms)),
+                limits,
+                "{text}"
+            );
+            assert_eq!(set.is_empty(), has_modes && limits.is_none(), "{text}");
+        }
+    }
+
+    #[test]
+    fn slips_are_named_by_file_line_and_key_and_only_what_kafka_refuses_is_an_error() {
+        let known = BrokerKeys::parse(
+            "<h4><a id=\"a\">num.io.threads</a></h4><th>Type:</th><td>int</td>\
+            <th>Valid Values:</th><td>[1,...]</td>",
+        );
+        let file =
+            BrokerFile::read("f", settings("num.io.threads=${N} nun.io.treads=2"), &known).unwrap();
+        let expected = [
+            "f:1: num.io.threads: not used: its ${…} is unresolved",
+            "f:2: nun.io.treads: unknown to this Kafka: did you mean num.io.threads?",
+        ];
+        assert_eq!(
+            (file.tuning.len(), file.faulty.len(), file.notes),
+            (0, 2, expected.map(String::from).into())
+        );
+        for value in ["0", "many", "2147483648"] {
+            let error =
+                BrokerFile::read("f", settings(&format!("num.io.threads={value}")), &known).err();
+            assert_eq!(
+                error.unwrap(),
+                format!(
+                    "f:1: num.io.threads = {value}: must be a whole number from 1 to 2147483647"
+                )
+            );
+        }
+    }
+}

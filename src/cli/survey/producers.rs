@@ -1,0 +1,134 @@
+//! The flags that describe a verdict's producers. They override `--set`, which overrides a file.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use super::producer_file::{self, BATCH_BYTES, ProducerFile, Wishes, read_acks, read_codec};
+use crate::cli::access::{self, Setting};
+use crate::cli::say;
+use crate::config::setup::Setup;
+use crate::config::setup::producers::{JAVA_BATCH_BYTES, Producers};
+use crate::config::units::{self, Scalar, duration_from_str};
+use crate::config::workload::producers::{CLIENT_ID_BYTES_MAX, read_samples};
+use crate::config::workload::{Codec, PRODUCERS_MAX};
+use crate::survey::settings;
+
+/// In a payload file of fewer batches than this, a batch often draws a line twice.
+const SAMPLE_BATCHES_MIN: u64 = 20;
+
+#[derive(Debug, Args)]
+pub(super) struct ProducerFlags {
+    /// Independent producers, each with its own connections and batches [default for Kafka: one for
+    /// each of --driver-threads, or else enough for the load]
+    #[arg(long, value_name = "N", requires = "need")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PRODUCERS_MAX)))]
+    producers: Option<u32>,
+    /// Your producers' properties file; flags override it [default for drive: --command-config]
+    #[arg(long, value_name = "FILE", requires = "need")]
+    producer_config: Option<PathBuf>,
+    /// What producers wait for: 1 or all [default: all]
+    #[arg(long, value_parser = read_acks, requires = "need", allow_negative_numbers = true)]
+    acks: Option<&'static str>,
+    /// The producers' batch.size [default for Kafka: 16KiB]
+    #[arg(long, visible_alias = "batch-bytes", value_name = "SIZE", value_parser = batch_bytes, requires = "need")]
+    batch_size: Option<u64>,
+    /// The producers' linger.ms, such as 10ms [default for Kafka: 5ms]
+    #[arg(long, value_name = "TIME", value_parser = duration_from_str, requires = "need")]
+    linger: Option<Duration>,
+    /// The producers' compression.type: none, gzip, snappy, lz4 or zstd. --need counts bytes before it
+    #[arg(long, value_name = "CODEC", value_parser = read_codec, requires = "need")]
+    compression: Option<Codec>,
+    /// Sample records, one value on each line. Each record is drawn from them
+    #[arg(long, value_name = "FILE", requires = "need", conflicts_with = "record_bytes")]
+    payload_file: Option<String>,
+    /// The producers' client.id. The load shares that id's quota, so it is never read from a file
+    #[arg(long, value_name = "ID", value_parser = client_id, requires = "need")]
+    client_id: Option<String>,
+}
+
+/// What a command knows of the producers beside these flags.
+#[derive(Default)]
+pub(in crate::cli) struct Inherited {
+    /// `--driver-threads`, where it also gives their number.
+    pub(in crate::cli) threads: Option<u8>,
+    /// Their settings in `--command-config`.
+    pub(in crate::cli) properties: BTreeMap<String, Setting>,
+}
+
+/// The producers' part of a need.
+pub(super) struct Described {
+    pub(super) acks: &'static str,
+    pub(super) linger: Option<Duration>,
+    pub(super) setup: Setup,
+}
+
+impl ProducerFlags {
+    /// Adds the flags that apply to all workloads of a survey to its `settings`.
+    pub(super) fn describe(
+        &self,
+        settings: &mut BTreeMap<String, String>,
+        inherited: Inherited,
+    ) -> Result<Described, String> {
+        settings.extend(
+            self.batch_size.map(|bytes| ("batch_bytes".to_owned(), units::show_size(bytes))),
+        );
+        settings.extend(self.linger.map(|time| ("linger".to_owned(), units::show_duration(time))));
+        let read = |path: &String| {
+            read_samples(path).map_err(|why| format!("--payload-file {path}: {why}"))
+        };
+        let producers = Producers {
+            count: self.producers.or(inherited.threads.map(u32::from)),
+            is_one_per_thread: self.producers.is_none() && inherited.threads.is_some(),
+            batch_bytes: settings::size(settings, "batch_bytes"),
+            in_flight: settings.get("in_flight_max").and_then(|text| text.parse().ok()),
+            idempotent: settings.get("idempotent").and_then(|text| text.parse().ok()),
+            buffer_bytes: settings::size(settings, "buffer_bytes"),
+            compression: Codec::None,
+            payload_file: self.payload_file.clone(),
+            samples: self.payload_file.as_ref().map(read).transpose()?,
+            client_id: self.client_id.clone(),
+        };
+        // Only the workloads with independent producers may have this key.
+        if producers.buffer_bytes.is_some() {
+            settings.remove("buffer_bytes");
+        }
+        let linger = settings::duration(settings, "linger");
+        let mut wishes = Wishes { acks: self.acks, linger, codec: self.compression, producers };
+
+        let mut file = ProducerFile { settings: inherited.properties, ..ProducerFile::default() };
+        if let Some(path) = &self.producer_config {
+            let (all, known) =
+                (access::read_properties("--producer-config", path)?, producer_file::keys());
+            let others = all.keys().filter(|key| !known.contains(&key.as_str()));
+            file.notes.extend(access::unused(&path.display().to_string(), others));
+            file.settings.extend(all);
+        }
+        file.complete(&mut wishes);
+        let producers =
+            Producers { compression: wishes.codec.unwrap_or_default(), ..wishes.producers };
+        file.notes.iter().chain(&few_samples(&producers)).for_each(|note| say(note));
+        let setup = Setup { producers, flushing: None, unapplied: file.unapplied };
+        Ok(Described { acks: wishes.acks.unwrap_or("all"), linger: wishes.linger, setup })
+    }
+}
+
+fn few_samples(producers: &Producers) -> Option<String> {
+    let least = SAMPLE_BATCHES_MIN * producers.batch_bytes.unwrap_or(JAVA_BATCH_BYTES);
+    (producers.compresses() && (producers.samples.as_ref()?.total_bytes() as u64) < least).then(|| {
+        format!("--payload-file: lines will repeat within a batch, which flatters compression; give {} or more", units::show_size(least))
+    })
+}
+
+fn batch_bytes(text: &str) -> Result<u64, String> {
+    units::size_in(BATCH_BYTES)(&Scalar::Text(text.to_ascii_lowercase()))
+}
+
+fn client_id(text: &str) -> Result<String, String> {
+    match text.len() {
+        1..=CLIENT_ID_BYTES_MAX => Ok(text.to_owned()),
+        _ => Err(format!("must be 1 to {CLIENT_ID_BYTES_MAX} bytes")),
+    }
+}

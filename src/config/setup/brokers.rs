@@ -1,0 +1,119 @@
+//! The properties of Kafka's brokers that a control follows, as nearly as ackmark's brokers can.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::units::{self, Scalar};
+use crate::config::workload::Cluster;
+
+pub(crate) const PROPERTIES_KEY: &str = "kafka_properties";
+pub(crate) const SEGMENT_PROPERTY: &str = "log.segment.bytes";
+/// The properties that have a key in `[cluster]`, with that key and their unit.
+pub(crate) const SHARED: [(&str, &str, &str); 8] = [
+    (SEGMENT_PROPERTY, "segment_bytes", "B"),
+    ("message.max.bytes", "message_bytes_max", "B"),
+    ("replica.fetch.max.bytes", "replica_fetch_bytes_max", "B"),
+    ("replica.fetch.wait.max.ms", "replica_fetch_wait_max", "ms"),
+    ("replica.fetch.backoff.ms", "replica_fetch_backoff", "ms"),
+    ("replica.lag.time.max.ms", "replica_lag_time_max", "ms"),
+    ("broker.session.timeout.ms", "session_timeout", "ms"),
+    ("broker.heartbeat.interval.ms", "heartbeat_interval", "ms"),
+];
+/// No verdict lasts so long.
+pub(crate) const DAY_MS: u64 = 86_400_000;
+/// A batch of one record is at most so much larger than its value.
+const BATCH_OVERHEAD_BYTES: u64 = 128;
+
+/// A log is synced at whichever of these comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Flushing {
+    pub(crate) messages: Option<u64>,
+    pub(crate) interval_ms: Option<u64>,
+}
+
+impl Flushing {
+    /// The table of a workload.
+    pub(crate) fn toml(self) -> String {
+        let (messages, interval_ms) =
+            (self.messages.unwrap_or(i64::MAX as u64), self.interval_ms.unwrap_or(DAY_MS));
+        format!("\n[flush]\nmessages = {messages}\ninterval = \"{interval_ms}ms\"\n")
+    }
+}
+
+/// The value of `property` in a list of `kafka_properties`.
+pub(crate) fn property<'a>(list: &'a str, property: &str) -> Option<&'a str> {
+    list.split(',').find_map(|pair| pair.strip_prefix(property)?.strip_prefix('='))
+}
+
+/// Brings a workload's `keys` within what ackmark's brokers take. Kafka gets each value that this
+/// changes as a property, which overrides the key.
+pub(crate) fn fit_control(keys: &mut BTreeMap<&str, String>, record_bytes: u32) {
+    let plain = Cluster::plain();
+    for (property, key, unit) in SHARED {
+        let bytes = |key: &str| units::size(&Scalar::Text(keys.get(key)?.clone())).ok();
+        let ms =
+            |key: &str| Some(units::duration_from_str(keys.get(key)?).ok()?.as_millis() as u64);
+        let session_ms = ms("session_timeout").unwrap_or(plain.session_timeout.as_millis() as u64);
+        let (wanted, least, most) = match key {
+            "segment_bytes" => (bytes(key), 0, 1 << 30),
+            "message_bytes_max" => (
+                bytes(key).or(Some(plain.message_bytes_max as u64)),
+                bytes("batch_bytes")
+                    .unwrap_or(0)
+                    .max(u64::from(record_bytes) + BATCH_OVERHEAD_BYTES)
+                    .max(1 << 10),
+                bytes("segment_bytes").unwrap_or(u64::MAX).min(64 << 20),
+            ),
+            "replica_fetch_bytes_max" => (bytes(key), 1 << 10, 1 << 30),
+            "heartbeat_interval" => {
+                let wanted = ms(key).unwrap_or(plain.heartbeat_interval.as_millis() as u64);
+                (Some(wanted), 1, if wanted < session_ms { wanted } else { session_ms / 4 })
+            }
+            _ => (ms(key), 1, DAY_MS),
+        };
+        let Some(wanted) = wanted.filter(|wanted| !(least..=most).contains(wanted)) else {
+            continue;
+        };
+        keys.insert(key, format!("{}{unit}", wanted.min(most).max(least)));
+        // The session is the controller's setting, and would expire between the brokers' heartbeats.
+        if key != "heartbeat_interval" {
+            let list = keys.entry(PROPERTIES_KEY).or_default();
+            *list = format!("{property}={wanted},{list}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::workload::Workload;
+
+    #[test]
+    fn every_value_of_kafkas_makes_a_valid_workload_and_reaches_kafka() {
+        for (name, key, unit) in SHARED {
+            let least = match key {
+                "segment_bytes" => 1 << 20,
+                "session_timeout" => 100,
+                _ => 0,
+            };
+            for value in [least, 10 << 20, i32::MAX] {
+                let mut keys = BTreeMap::from([
+                    ("segment_bytes", "4MiB".to_owned()),
+                    ("batch_bytes", "16KiB".to_owned()),
+                ]);
+                keys.insert(key, format!("{value}{unit}"));
+                fit_control(&mut keys, 1_024);
+                let passed = keys.get(PROPERTIES_KEY).and_then(|list| property(list, name));
+                let for_kafka = passed.or(keys[key].strip_suffix(unit)).unwrap();
+                assert!(for_kafka == value.to_string() || key == "heartbeat_interval", "{keys:?}");
+                keys.remove("batch_bytes");
+                let lines = String::from_iter(
+                    keys.iter().map(|(key, value)| format!("{key} = '{value}'\n")),
+                );
+                Workload::from_text("w".as_ref(), &format!("name = 'w'\n[cluster]\n{lines}"))
+                    .unwrap();
+            }
+        }
+    }
+}

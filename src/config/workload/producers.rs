@@ -1,0 +1,122 @@
+//! Reads the keys of independent producers, and checks them against the rest of their workload.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read as _;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use super::{LaterLoad, Pacing, Samples, Workload};
+use crate::config::files::expand_home;
+use crate::config::read::ConfigError;
+use crate::config::typed::Reader;
+use crate::experiment::replication::later_settings::LaterSettings;
+
+/// Only so much of a payload file is used.
+const SAMPLE_BYTES_MAX: usize = 64 << 20;
+/// Each producer has a queue for each partition, of some 300 bytes.
+pub(crate) const QUEUES_MAX: u32 = 1_000_000;
+pub(crate) const CLIENT_ID_BYTES_MAX: usize = 255;
+
+impl Workload {
+    pub(crate) fn later_load(&self) -> &LaterLoad {
+        &self.cluster.later_settings().load
+    }
+}
+
+/// Reads a payload file, unless its samples are still in use: a survey parses many workloads that name
+/// it, and a pipe can be read only once.
+pub(crate) fn read_samples(path: &str) -> Result<Arc<Samples>, String> {
+    static IN_USE: Mutex<BTreeMap<String, Weak<Samples>>> = Mutex::new(BTreeMap::new());
+    let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(samples) = in_use.get(path).and_then(Weak::upgrade) {
+        return Ok(samples);
+    }
+    let mut text = Vec::new();
+    File::open(expand_home(path))
+        .and_then(|file| file.take(SAMPLE_BYTES_MAX as u64).read_to_end(&mut text))
+        .map_err(|error| format!("cannot be read: {error}"))?;
+    if text.len() == SAMPLE_BYTES_MAX
+        && let Some(end) = text.iter().rposition(|byte| *byte == b'\n')
+    {
+        text.truncate(end);
+    }
+    let samples = Arc::new(Samples::of_lines(&text)?);
+    in_use.insert(path.to_owned(), Arc::downgrade(&samples));
+    Ok(samples)
+}
+
+pub(super) fn add(
+    reader: &Reader<'_, LaterLoad>,
+    workload: &mut Workload,
+) -> Result<(), ConfigError> {
+    let mut load = LaterLoad::read(reader)?;
+    // Only a key that the file sets is refused, so no default is shown.
+    let refused = |key, problem| reader.clash(key, String::new(), "producers", problem);
+    if let Some((key, problem)) = problem(&load, workload) {
+        return Err(refused(key, problem));
+    }
+    if !load.payload_file.is_empty() {
+        let samples =
+            read_samples(&load.payload_file).map_err(|why| refused("payload_file", why))?;
+        let mean = samples.mean_bytes();
+        if workload.cells().iter().any(|cell| cell.record_bytes != mean) {
+            let problem =
+                format!("matrix.record_bytes must be {mean}, the mean length of its lines");
+            return Err(refused("payload_file", problem));
+        }
+        load.samples = Some(samples);
+    }
+    let cluster = &mut workload.cluster;
+    cluster.set_later_settings(LaterSettings { load, ..cluster.later_settings().clone() });
+    Ok(())
+}
+
+fn problem(load: &LaterLoad, workload: &Workload) -> Option<(&'static str, String)> {
+    if load.client_id.len() > CLIENT_ID_BYTES_MAX {
+        return Some(("client_id", format!("must be at most {CLIENT_ID_BYTES_MAX} bytes")));
+    }
+    if load.producers == 0 {
+        let plain = LaterLoad::plain();
+        let changes = [
+            ("buffer_bytes", load.buffer_bytes != plain.buffer_bytes),
+            ("compression", load.compression != plain.compression),
+            ("payload_file", load.payload_file != plain.payload_file),
+        ];
+        let (key, _) = changes.into_iter().find(|(_, is_set)| *is_set)?;
+        return Some((key, "needs load.producers of 1 or more".to_owned()));
+    }
+    let partitions = *workload.matrix.partitions.iter().max()?;
+    let problem = if !workload.faults.is_empty() || workload.group.is_some() {
+        "must be 0 with faults or a [group], whose checks need one writer for each partition"
+            .to_owned()
+    } else if !workload.matrix.pacings.iter().all(|pacing| matches!(pacing, Pacing::Open { .. })) {
+        "must be 0 unless every matrix.rate is in records per second".to_owned()
+    } else if load.producers > QUEUES_MAX / partitions {
+        format!("must be at most {} with {partitions} partitions", QUEUES_MAX / partitions)
+    } else {
+        return None;
+    };
+    Some(("producers", problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_independent_producers_cannot_do_is_refused_at_its_key() {
+        for (keys, words) in [
+            ("compression = 'lz4'", "needs load.producers"),
+            ("producers = 2\nmode = 'max'", "records per second"),
+            ("producers = 2\n[[fault]]\nkind = 'kill'\ntarget = 'leader'\nat = '1s'", "faults"),
+            ("producers = 2000\n[matrix]\npartitions = [1000]", "at most 1000 with"),
+            ("payload_file = 'absent'\nproducers = 1", "cannot be read"),
+            ("payload_file = 'LICENSE'\nproducers = 1", "record_bytes must be"),
+        ] {
+            let read =
+                Workload::from_text("w.toml".as_ref(), &format!("name = 'w'\n[load]\n{keys}"));
+            let error = read.unwrap_err().to_string();
+            assert!(error.contains("w.toml:3") && error.contains(words), "{error}");
+        }
+    }
+}

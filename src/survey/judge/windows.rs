@@ -1,0 +1,58 @@
+//! Whether full windows were the producers' own limit, or came from brokers that the load slowed down.
+
+use super::advice::MARGIN;
+use super::queues::Run;
+use super::wait::windows_were_full;
+use crate::config::workload::PRODUCERS_MAX;
+use crate::survey::findings::brokers::culprit;
+use crate::survey::producers::round_trips_s;
+use crate::types::SystemKind;
+
+/// Brokers with room take up to so many times as long as for their fastest request. Derived: a commit
+/// may have to wait for the fetch in flight, which doubles it, and a half is added for noise.
+const SLOWDOWN_MAX: f64 = 3.0;
+
+/// The producers' connections held the load back, while the brokers responded about as fast as ever.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct FewProducers {
+    pub(super) are_the_users: bool,
+    /// A number that should not be the limit.
+    pub(super) enough: u32,
+}
+
+impl FewProducers {
+    pub(super) fn of(run: Run<'_>, is_in_transit: bool) -> Option<FewProducers> {
+        let Run { need, record, result, cell, repeat, .. } = run;
+        let (view, service) = (cell.client_view()?, &cell.latency.acknowledged_service);
+        let setting = |key: &str| result.workload.load.get(key)?.as_f64();
+        let fastest_ms = view.fastest_response_ms?;
+        let trip_ms = fastest_ms.min(1e3 * round_trips_s(record).0);
+        // Kafka serves the requests of a connection one at a time, so each also waits for those before it.
+        let is_serial = cell.factors.system == SystemKind::Kafka.name() && !is_in_transit;
+        let queued = if is_serial { setting("in_flight_max")? } else { 1.0 };
+        let alone_ms = |ns: f64| trip_ms + (ns / 1e6 - trip_ms) / queued;
+        let is_healthy = view.throttled_responses == 0
+            && view.refusals.is_empty()
+            && view.leader_changes.is_empty()
+            && view.isr_shrinks.is_empty()
+            && culprit(view).is_none();
+        if !(is_healthy && windows_were_full(cell) && need.allows(fastest_ms))
+            || alone_ms(service.mean_ns?) > SLOWDOWN_MAX * fastest_ms
+        {
+            return None;
+        }
+        let (count, rate) = (setting("producers")?, need.records_per_s() as f64);
+        let least = if run.producers().has_grown() {
+            count * rate / repeat.achieved_per_s
+        } else {
+            let worst_ns = service.percentiles_ns.get("p99").copied().or(service.max_ns)?;
+            if !need.allows(alone_ms(worst_ns as f64) + 1e3 * need.linger().as_secs_f64()) {
+                return None;
+            }
+            // With so many, each has a response before its next record.
+            count.max(rate * fastest_ms / 1e3)
+        };
+        let enough = ((MARGIN * least).ceil() as u32).min(PRODUCERS_MAX);
+        Some(FewProducers { are_the_users: need.setup.producers.count.is_some(), enough })
+    }
+}
