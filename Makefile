@@ -274,10 +274,14 @@ sim: build
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile fast
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile remote-wal
 
-.PHONY: sim-verdicts
+.PHONY: sim-verdicts sim-capacities
 # judge simulated machines and count the wrong verdicts: WORLDS=5000, SEED=n; docs/calibration.md
 sim-verdicts:
 	SEED=$(SEED) WORLDS=$(or $(WORLDS),5000) $(CARGO) test --lib many_worlds -- --ignored --nocapture
+
+# search simulated machines for their capacity and count the wrong answers: WORLDS=1000, SEED=n
+sim-capacities:
+	SEED=$(SEED) WORLDS=$(or $(WORLDS),1000) $(CARGO) test --lib many_capacities -- --ignored --nocapture
 
 # search the exhaustive model in wider bounds than `make test` has time for
 model:

@@ -15,6 +15,7 @@ from pathlib import Path
 from random import Random
 
 import answers
+import capacities
 import culprits
 import drives
 import gate
@@ -39,6 +40,8 @@ PARTS = {
     "culprits": culprits.check,
     "producers": producers.check,
     "crowds": producers.check_crowds,
+    "capacities": capacities.check,
+    "headroom": capacities.check_disk,
     "gate": gate.check,
 }
 

@@ -67,6 +67,15 @@ def tool(name: str, arguments: str) -> str:
     return subprocess.check_output(java + arguments.split(), text=True)
 
 
+def set_quota(kafka: Cluster, bytes_per_s: int) -> None:
+    """Each client may produce so much to each broker."""
+    tool(
+        "org.apache.kafka.tools.ConfigCommand",
+        f"--bootstrap-server {kafka.bootstrap} --alter --entity-type clients --entity-default "
+        f"--add-config producer_byte_rate={bytes_per_s}",
+    )
+
+
 def java_p99_ms(harness: Harness, kafka: Cluster) -> float:
     topic = f"topics --bootstrap {kafka.bootstrap} --create --topic java --partitions 3"
     subprocess.check_output(
@@ -121,10 +130,6 @@ def check_drive(harness: Harness) -> Iterator[Row]:
             abs(java_ms - own_ms) <= TOLERANCE * own_ms,
         )
 
-        tool(
-            "org.apache.kafka.tools.ConfigCommand",
-            f"--bootstrap-server {kafka.bootstrap} --alter --entity-type clients --entity-default "
-            f"--add-config producer_byte_rate={QUOTA_BYTES_PER_S}",
-        )
+        set_quota(kafka, QUOTA_BYTES_PER_S)
         condition = f"quota of {QUOTA_BYTES_PER_S / 1e6} MB/s a broker, `{EASY}`"
         yield judged(condition, drive(EASY), "fails", "a produce quota")

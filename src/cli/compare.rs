@@ -118,10 +118,18 @@ pub fn allowed(
     new: &RunResult,
     allow: &[Kind],
 ) -> Result<Vec<Obstacle>, Failure> {
-    let (mut allowed, refused): (Vec<Obstacle>, Vec<Obstacle>) = comparable::obstacles(base, new)
-        .into_iter()
-        .partition(|obstacle| allow.contains(&obstacle.kind));
+    let mut allowed = overridden(comparable::obstacles(base, new), allow)?;
     allowed.extend(crate::compare::method::changes(base, new));
+    Ok(allowed)
+}
+
+/// As [`allowed`], for any `obstacles`.
+pub(super) fn overridden(
+    obstacles: Vec<Obstacle>,
+    allow: &[Kind],
+) -> Result<Vec<Obstacle>, Failure> {
+    let (allowed, refused): (Vec<Obstacle>, Vec<Obstacle>) =
+        obstacles.into_iter().partition(|obstacle| allow.contains(&obstacle.kind));
     let Some(first) = refused.first() else { return Ok(allowed) };
     let mut kinds: Vec<&str> = refused.iter().map(|obstacle| obstacle.kind.name()).collect();
     kinds.dedup();

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use crate::compare::comparable::Kind;
 use crate::history::run::Run;
+use crate::results::capacity::CapacityFigure;
 use crate::results::schema::RunResult;
 use crate::survey::{self, stored};
 
@@ -18,6 +19,8 @@ pub(super) struct Input {
     /// The results with their paths; never empty.
     pub(super) results: Vec<(PathBuf, RunResult)>,
     pub(super) is_survey: bool,
+    /// Set for `--need max`, whose only figure it is.
+    pub(super) capacity: Option<CapacityFigure>,
 }
 
 impl Input {
@@ -29,8 +32,12 @@ impl Input {
             let survey = stored::Survey::load(path).map_err(|error| Failure::usage(&error))?;
             return Err(no_results(path, &survey));
         }
+        let record = if is_survey { stored::Record::load(path).ok() } else { None };
+        let capacity = record.and_then(|record| record.capacity_figure()).transpose();
+        let capacity =
+            capacity.map_err(|why| Failure::invalid(format!("{}: {why}", path.display())))?;
         let results = paths.into_iter().map(|path| compare::load(&path).map(|it| (path, it)));
-        Ok(Input { results: results.collect::<Result<_, _>>()?, is_survey })
+        Ok(Input { results: results.collect::<Result<_, _>>()?, is_survey, capacity })
     }
 
     /// Builds the input's history entry. `commit` defaults to the one checked out here.
@@ -49,7 +56,11 @@ impl Input {
             runs.push(run.map_err(|error| Failure::invalid(format!("{path}: {error}")))?);
         }
         let run = if self.is_survey { Run::joined(stored::NAME, runs) } else { runs.pop() };
-        Ok(run.expect("an input has a result"))
+        let run = run.expect("an input has a result");
+        Ok(match &self.capacity {
+            Some(capacity) => run.with_capacity(capacity),
+            None => run,
+        })
     }
 }
 

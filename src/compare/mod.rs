@@ -12,6 +12,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub mod blocks;
+pub(crate) mod capacity;
 pub(crate) mod cluster;
 pub mod comparable;
 mod fairness;

@@ -188,7 +188,7 @@ fn rate_row(pair: &Pair, paired: bool, options: &Options) -> Row {
 }
 
 impl Row {
-    fn new(metric: Metric, blocks: (usize, usize)) -> Row {
+    pub(super) fn new(metric: Metric, blocks: (usize, usize)) -> Row {
         let is_rate = metric == Metric::Rate;
         Row {
             metric,

@@ -7,11 +7,15 @@ use serde::{Deserialize, Serialize};
 use crate::compare::blocks::complete_repeats;
 use crate::compare::cluster::Cluster;
 use crate::compare::comparable;
+use crate::compare::row::Metric;
 use crate::measure::machine::{self, Facts};
+use crate::results::capacity::CapacityFigure;
 use crate::results::schema::RunResult;
 
-use super::entry::{Entry, EntryError};
+use super::entry::{Entry, EntryCell, EntryError, Figure};
 use super::machines::digest;
+
+const CAPACITY_WORKLOAD: &str = "capacity";
 
 /// Lines of earlier releases lack some or all of the fields after `entry`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -74,6 +78,23 @@ impl Run {
         Some(joined)
     }
 
+    /// Replaces the figures of a search's stored run, whose load differs from search to search.
+    pub(crate) fn with_capacity(mut self, capacity: &CapacityFigure) -> Run {
+        let figure = Figure {
+            name: Metric::Rate.name(),
+            unit: "records/s".to_owned(),
+            bigger_is_better: true,
+            value: capacity.holds_per_s.round(),
+            interval: capacity
+                .fails_per_s
+                .map(|fails| (capacity.holds_per_s.round(), fails.round())),
+        };
+        let (name, settings) = (capacity.name.clone(), digest(&capacity.settings));
+        self.entry.cells = vec![EntryCell { name, settings, figures: vec![figure], method: None }];
+        CAPACITY_WORKLOAD.clone_into(&mut self.entry.workload);
+        Run { workload_settings: publishable(capacity.settings.clone()), ..self }
+    }
+
     /// The machine and, if it is external, the cluster.
     pub(super) fn place(&self) -> String {
         match self.cluster.as_ref().filter(|cluster| cluster.is_external()) {
@@ -83,11 +104,15 @@ impl Run {
     }
 }
 
-/// A history is often published, so paths, URLs and lists of properties are stored as digests.
 fn workload_settings(result: &RunResult) -> BTreeMap<String, String> {
     let mut settings = comparable::settings(result);
     let matrix = result.workload.matrix.iter();
     settings.extend(matrix.map(|(key, values)| (format!("matrix.{key}"), values.to_string())));
+    publishable(settings)
+}
+
+/// A history is often published, so paths, URLs and lists of properties are stored as digests.
+fn publishable(mut settings: BTreeMap<String, String>) -> BTreeMap<String, String> {
     for (key, value) in &mut settings {
         if value.contains(['/', '=']) {
             *value = digest(&BTreeMap::from([(key.clone(), value.clone())]));

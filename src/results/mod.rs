@@ -10,6 +10,7 @@
 //!   [`percentiles`] writes `.hgrm` files and [`omb`] the OpenMessaging Benchmark format.
 
 pub(crate) mod added_settings;
+pub(crate) mod capacity;
 pub(crate) mod client_view;
 pub mod clocks;
 pub(crate) mod culprit;

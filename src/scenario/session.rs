@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::config::cells::{Block, Cell};
-use crate::config::workload::{Arrival, Pacing, Workload};
+use crate::config::workload::Workload;
 use crate::environment::Environment;
+use crate::environment::owned_folder::remove_tree;
 use crate::measure::clock::BothClocks;
 use crate::results::measured::Measured;
 use crate::results::method::{STANDING_TOPIC, UNBROKEN_RUN};
@@ -16,11 +17,13 @@ use crate::results::schema::RunResult;
 use crate::system::embedded::ClusterError;
 use crate::system::hosts::Hosts;
 pub(crate) use crate::system::kafka::Jars;
-use crate::types::DurabilityMode;
 
 use super::deploy::deployment::Deployment;
 use super::deploy::remote::{self, SharedHosts};
 use super::load::Run;
+pub(crate) use super::load::overload::Overload;
+#[cfg(test)]
+pub(crate) use super::load::overload::Reading;
 use super::load::slices::Slices;
 pub(crate) use super::load::slices::{Cutoff, Method};
 use super::observe::floors::RunFloors;
@@ -39,14 +42,8 @@ pub(crate) trait Repeats {
     /// after a stop or an error.
     fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError>;
 
-    /// Measures the first cell of `mode` at another rate, and returns that instead of keeping it.
-    /// A session has either trials or repeats.
-    fn trial(
-        &mut self,
-        mode: DurabilityMode,
-        rate_per_s: u64,
-        stop: &AtomicBool,
-    ) -> Result<Option<Measured>, RunError>;
+    /// Forgets what was measured, and gives the clusters that stand another load.
+    fn renew(&mut self, workload: Workload);
 
     /// Stops the clusters that were kept. The next repeat starts new ones.
     fn stop_clusters(&mut self);
@@ -66,7 +63,7 @@ pub(crate) trait Repeats {
     /// Its folder in each data directory. Their contents may be deleted while no cluster runs.
     fn folders(&self) -> Vec<PathBuf>;
 
-    /// Stops the clusters, and returns what was measured so far, if anything.
+    /// Stops the clusters unless they stay warm, and returns what was measured so far, if anything.
     fn result(&mut self) -> Option<RunResult>;
 }
 
@@ -171,7 +168,7 @@ impl Session {
                 // The new clusters reuse these folder names, and fail to start if old data remains.
                 for cluster in fs::read_dir(self.folder.path()).into_iter().flatten().flatten() {
                     let _ = self.hosts.as_ref().map(|hosts| hosts.remove(&cluster.path()));
-                    let _ = fs::remove_dir_all(cluster.path());
+                    let _ = remove_tree(cluster.path());
                 }
                 self.attempt(blocks, stop)
             }
@@ -231,20 +228,15 @@ impl Repeats for Session {
         outcome
     }
 
-    fn trial(
-        &mut self,
-        mode: DurabilityMode,
-        rate_per_s: u64,
-        stop: &AtomicBool,
-    ) -> Result<Option<Measured>, RunError> {
-        let blocks = self.settings.workload.rounds().into_iter().flat_map(|it| it.blocks);
-        let Some(mut block) = { blocks }.find(|it| it.durability == mode) else { return Ok(None) };
-        block.cells.truncate(1);
-        block.cells[0].pacing = Pacing::Open { rate_per_s, arrival: Arrival::Uniform };
-        let index = block.cells[0].index;
-        self.run(&[block], stop)?;
-        self.repeats += 1;
-        Ok(self.measurements.repeats[index].pop().filter(|it| it.cut_short.is_none()))
+    fn renew(&mut self, mut workload: Workload) {
+        engines::resolve(&mut workload, self.hosts.as_ref(), None);
+        let earlier = std::mem::replace(&mut self.measurements, Measurements::new(&workload));
+        // A warm-up that ended too early affects every later load.
+        (self.measurements.method, self.measurements.warnings) = (earlier.method, earlier.warnings);
+        let standing = std::mem::take(&mut self.slices.standing);
+        self.slices = Slices { method: self.slices.method, standing, ..Slices::default() };
+        (self.settings.workload, self.repeats) = (workload, 0);
+        self.started = (SystemTime::now(), Instant::now());
     }
 
     fn stop_clusters(&mut self) {
@@ -283,7 +275,9 @@ impl Repeats for Session {
     }
 
     fn result(&mut self) -> Option<RunResult> {
-        self.stop_clusters();
+        if !self.slices.method.stays_warm {
+            self.stop_clusters();
+        }
         if self.measurements.is_empty() {
             return None;
         }

@@ -6,7 +6,7 @@ use super::figure::Figure;
 use super::findings::{Findings, stalls};
 use super::need::Need;
 use super::page::pictures;
-use super::questions::{answer, drive, rate_text, system, verdict};
+use super::questions::{answer, capacity, drive, rate_text, system, verdict};
 use super::screen::DETAILS_WIDTH;
 use super::segments;
 use super::stored::Survey;
@@ -80,7 +80,13 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         let figures = pairs(table, twin, same_within, [base, new]);
         (!figures.is_empty()).then_some(Figures { id: table.id, question, figures })
     };
-    let tables = Vec::from_iter(tables(&one).filter_map(shared));
+    let capacities = base.record.capacity.as_ref().zip(new.record.capacity.as_ref());
+    // The stored runs of two searches have different loads.
+    let tables = if capacities.is_some() {
+        Vec::new()
+    } else {
+        Vec::from_iter(tables(&one).filter_map(shared))
+    };
     let mut cautions = Vec::new();
     let systems = [base, new].map(|survey| system::name(&survey.record));
     if systems[0] != systems[1] {
@@ -89,8 +95,11 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
             systems[0], systems[1]
         ));
     }
-    let load =
-        |survey: &Survey| Some(Need { system: System::Ackmark, ..survey.record.need.clone()? });
+    let load = |survey: &Survey| {
+        let need = survey.record.need.clone()?;
+        let bytes_per_s = if capacities.is_some() { 0.0 } else { need.bytes_per_s };
+        Some(Need { system: System::Ackmark, bytes_per_s, ..need })
+    };
     if load(base) != load(new) {
         cautions.push("the surveys were given different needs".to_owned());
     } else if tables
@@ -136,7 +145,8 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     }
     let conditions = conditions([(base, &one), (new, &other)]);
     let [base, new] = [&one, &other].map(|summary| format!("{}; {}", summary.host, summary.setup));
-    let conclusion = conclusion(&tables, [&one, &other]);
+    let conclusion =
+        capacities.map_or_else(|| conclusion(&tables, [&one, &other]), capacity::difference);
     let findings = [one.findings, other.findings];
     Comparison { base, new, conditions, tables, cautions, conclusion, findings }
 }
@@ -165,7 +175,15 @@ fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
             ("slowdown", drive::slowdown(record)),
             ("light load", rate(survey, Part::Light)),
             ("half load", rate(survey, Part::Half)),
-            ("need", record.need.as_ref().map(verdict::load)),
+            (
+                "need",
+                record.need.as_ref().map(if record.capacity.is_some() {
+                    capacity::asked
+                } else {
+                    verdict::load
+                }),
+            ),
+            ("capacity", record.capacity.as_ref().map(capacity::loads)),
             ("verdict", summary.verdict.as_ref().map(|verdict| verdict.outcome.name().to_owned())),
             ("system", record.need.as_ref().map(|_| system::name(record))),
             ("client", system::producers(survey)),
@@ -330,7 +348,8 @@ impl Comparison {
 
     pub(crate) fn page(&self, base: &Survey, new: &Survey) -> String {
         let [before, after] = &self.findings;
-        let chart = pictures::by_load(&[(", base", base, before), (", new", new, after)]);
+        let chart = pictures::capacities(&[(", base", base), (", new", new)])
+            .or_else(|| pictures::by_load(&[(", base", base, before), (", new", new, after)]));
         document::page("Two surveys compared", &self.blocks(chart.map(Block::from)))
     }
 
@@ -342,7 +361,7 @@ impl Comparison {
             conditions.push([Some((*name).to_owned()), base.clone(), new.clone()]);
         }
         let mut blocks = vec![conditions.into()];
-        blocks.extend(chart.into_iter().chain([Block::note(LEGEND)]));
+        blocks.extend(chart.into_iter().chain(self.tables.first().map(|_| Block::note(LEGEND))));
         blocks.extend(self.tables.iter().map(Figures::block));
         blocks.push(Block::Labelled(vec![
             ("base:".into(), self.base.clone()),

@@ -1,5 +1,5 @@
 //! `ackmark survey`: ordinary workloads sized to the host, run in turns within a time budget, and
-//! summarised as answers to four questions, or as a verdict on one load.
+//! summarised as answers to four questions, as a verdict on one load, or as a [`capacity`].
 //!
 //! [`plan`] sizes the load, [`workloads`] writes it as TOML, [`budget`] sets the length of the
 //! unbroken runs and [`schedule`] fills the rest with rounds. [`run`] measures and [`stored`] saves;
@@ -12,6 +12,7 @@
 //! one, rerun `make calibrate`, and `make survey-agreement` if it estimates a time.
 
 mod budget;
+pub(crate) mod capacity;
 pub(crate) mod cluster;
 pub(crate) mod compare;
 mod drive;
@@ -33,7 +34,6 @@ mod rolls;
 pub(crate) mod run;
 pub(crate) mod schedule;
 pub(crate) mod screen;
-mod search;
 mod segments;
 pub(crate) mod settings;
 mod slices;

@@ -11,6 +11,7 @@ use crate::config::setup::Setup;
 use crate::config::setup::producers::{
     BATCH_HEADER_BYTES, FRAMING_BYTES, JAVA_BATCH_BYTES, JAVA_LINGER,
 };
+use crate::scenario::session::Overload;
 
 /// The lowest rate that `--need` takes. Below it, a slice has too few records for a percentile.
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
@@ -98,6 +99,11 @@ impl Need {
         let own = if self.records_per_s() > UNBATCHED_PER_S_MAX { most } else { Duration::ZERO };
         let default = if self.system.profile().has_own_brokers { own } else { JAVA_LINGER };
         self.linger_us.map_or(default, Duration::from_micros)
+    }
+
+    /// Ends a run of a search once it has clearly failed.
+    pub(super) fn overload(&self) -> Overload {
+        Overload::new(self.p99_ms.map(|ms| Duration::from_secs_f64(ms / 1e3)))
     }
 
     pub(super) fn allows(&self, p99_ms: f64) -> bool {

@@ -115,7 +115,8 @@ impl Step {
             Step::Need => &[Part::Control, Part::Need],
             Step::Fast => &[Part::Fast],
             Step::Lowered => &[Part::Lowered],
-            Step::Search => &[Part::Search],
+            // Each of its repeats is a verdict of its own.
+            Step::Search => &[],
             Step::Rebuild => &[Part::Rebuild],
             Step::Partitions => &[Part::Partitions],
             Step::Heavy => &[Part::Heavy],

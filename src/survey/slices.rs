@@ -5,7 +5,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::results::measured::{Measured, latency};
 use crate::results::schema::{Cell, Counts, Latency, Repeat, Status};
 
 /// One slice in so many is kept even if all were disturbed, and at least so many slices.
@@ -101,20 +100,6 @@ impl Slice {
             latency: repeat.acknowledged.clone(),
             slowest_stage: slowest.map(|(name, _)| name.clone()),
             contamination: repeat.contamination.clone(),
-        }
-    }
-
-    pub(super) fn of(durability: &str, rate_per_s: u64, measured: &Measured) -> Slice {
-        let tail = measured.stages.composition.band(0.985, 0.995).map(|band| band.mean_ns);
-        let slowest = tail.into_iter().flatten().max_by(|a, b| a.1.total_cmp(&b.1));
-        Slice {
-            durability: durability.to_owned(),
-            rate_per_s: rate_per_s as f64,
-            achieved_per_s: measured.achieved_per_s,
-            missing_records: missing(&measured.counts),
-            latency: latency(&measured.acknowledged),
-            slowest_stage: slowest.map(|(stage, _)| stage.name().to_owned()),
-            contamination: measured.contamination.clone(),
         }
     }
 

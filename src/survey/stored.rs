@@ -8,6 +8,8 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use super::budget::WriteCap;
+use super::capacity::Capacity;
+use super::capacity::trial::Trial;
 use super::cluster::Cluster;
 use super::drive::Drive;
 use super::findings::verdict::Verdict;
@@ -63,9 +65,15 @@ pub(crate) struct Record {
     /// The bare writer's slices, by the name of the workload that it ran beside.
     #[serde(default)]
     pub(super) bare: BTreeMap<String, Vec<Slice>>,
-    /// The slices of the search for the highest rate.
+    /// The short steps after a verdict, as they were measured and as they were judged. Earlier releases
+    /// have only the first.
     #[serde(default)]
     pub(super) trials: Vec<Slice>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) short_steps: Vec<Trial>,
+    /// The answer to `--need max`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) capacity: Option<Capacity>,
     /// What all replicas and probes wrote.
     #[serde(default)]
     pub(super) written_bytes: Option<u64>,
@@ -161,6 +169,8 @@ impl Record {
             write_back_s: Vec::new(),
             bare: BTreeMap::new(),
             trials: Vec::new(),
+            short_steps: Vec::new(),
+            capacity: None,
             written_bytes: None,
             method: Method::UnbrokenRuns,
             modes: Vec::new(),

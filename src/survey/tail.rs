@@ -175,6 +175,10 @@ impl Late {
         self.stalls.iter().fold(0.0, |sum, share| sum + share)
     }
 
+    pub(super) fn share_without_largest(&self) -> f64 {
+        self.stalls.iter().skip(1).sum()
+    }
+
     /// The upper bound after a run like this one, `scale` times as long. It allows for one more
     /// stall of the largest size.
     pub(super) fn at_most(&self, scale: f64) -> f64 {

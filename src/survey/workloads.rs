@@ -82,8 +82,6 @@ pub(super) enum Part {
     Lowered,
     /// A brief one of each other mode.
     OtherModes,
-    /// Slices of the needed load at other rates. It has no result of its own.
-    Search,
     Rebuild,
 }
 
@@ -122,7 +120,6 @@ impl Part {
             Part::Fast => "survey-fast",
             Part::Lowered => "survey-lowered",
             Part::Control => "survey-control",
-            Part::Search => "survey-search",
             Part::Rebuild => "survey-rebuild",
         }
     }
@@ -153,10 +150,8 @@ impl Part {
         let is_peak = matches!(self, Part::PeakSynced | Part::PeakCached);
         let is_unbroken =
             is_peak || self.is_judged() || matches!(self, Part::LightTails | Part::HalfTails);
-        let keeps_clusters = matches!(
-            self,
-            Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Search | Part::Preset
-        );
+        let keeps_clusters =
+            matches!(self, Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Preset);
         Method {
             keeps_clusters,
             warms_topics: keeps_clusters || is_unbroken || self == Part::Partitions,
@@ -230,7 +225,6 @@ impl Part {
             }
             (Part::Partitions, _) => file.many_partitions(plan),
             (Part::Steady, _) => file.steady(record, site),
-            (Part::Search, Some(need)) => file.need(record, need, modes),
             (Part::Rebuild, Some(need)) => file.rebuild(record, need, modes),
             (_, Some(need)) => {
                 file.need(record, need, modes);
@@ -536,10 +530,6 @@ impl<'a> File<'a> {
         for (key, value) in need.setup.producers.keys() {
             self.set(key, value);
         }
-        let slice_ms = (record.budget_s * 1e3 / 180.0).clamp(500.0, 10_000.0) as u16;
-        // Until the first responses arrive, less is acknowledged than is sent.
-        let warmup_ms = need.p99_ms.map_or(0, |ms| ms as u16).clamp(slice_ms / 5, slice_ms);
-        self.lasts(warmup_ms, slice_ms);
     }
 
     /// Gives the producers the defaults of Kafka's Java client. Nothing is pinned, as Kafka is not.

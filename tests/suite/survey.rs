@@ -101,6 +101,9 @@ fn bad_arguments_are_refused_before_anything_is_measured() {
         ([root, "--only", "disk"], "throughput, light"),
         ([root, "--rates-from", root], "survey.json"),
         ([root, "--need", "50"], "such as 50MB/s"),
+        ([root, "--need=1MB/s", "--up-to=2MB/s"], "--up-to: needs --need max"),
+        ([root, "--need=max", "--up-to=2M/s"], "must be 2MB/s for bytes"),
+        ([root, "--need=max", "--durability=fsync,direct"], "must be one mode"),
         ([root, "--p99", "5ms"], "--need"),
         ([root, "--set", "min_isr=1"], "commit_delay"),
         ([root, "--set", "commit_delay=soon"], "commit_delay"),
@@ -188,6 +191,41 @@ fn an_easy_load_holds_through_retention_and_can_be_gated() {
     for against in [["--baseline", &survey], ["--history", history.to_str().unwrap()]] {
         let gate = ackmark(&["gate", against[0], against[1], &survey, "--allow", "debug-build"]);
         assert_eq!(gate.status.code(), Some(0), "{gate:?}");
+    }
+}
+
+#[test]
+fn a_capacity_is_found_up_to_its_bound_and_followed_by_the_gate() {
+    let (output, survey, folder) = verdict("--need max --up-to 50/s --budget 1m");
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let mut slower = stored(&survey);
+    let capacity = &mut slower["capacity"];
+    assert_eq!(
+        (&capacity["holds_bytes_per_s"], &capacity["ended_by"]),
+        (&json!(51_200.0), &json!("up_to"))
+    );
+
+    // The same search on a machine that fails at half of that load.
+    for trial in capacity["trials"].as_array_mut().unwrap() {
+        trial["bytes_per_s"] = json!(20_480.0);
+    }
+    (capacity["holds_bytes_per_s"], capacity["fails_bytes_per_s"]) =
+        (json!(20_480.0), json!(25_600.0));
+    let copy = format!("{survey}-slower");
+    fs::create_dir(&copy).unwrap();
+    fs::write(format!("{copy}/survey.json"), slower.to_string()).unwrap();
+    let history = folder.path().join("history");
+    let history = history.to_str().unwrap();
+    for (arguments, status, words) in [
+        (&["gate", "--baseline", &survey, &survey][..], 0, "capacity at acks=all fsync"),
+        (&["gate", "--baseline", &survey, &copy], 1, "-60 %"),
+        (&["compare", &survey, &copy], 0, "capacity is LOWER"),
+        (&["gate", "--history", history, "--record", &survey], 0, "history of capacity"),
+        (&["trend", "--history", history, "--json"], 0, "capacity at acks=all fsync"),
+    ] {
+        let output = ackmark(&[arguments, &["--allow", "debug-build"]].concat());
+        let says = String::from_utf8_lossy(&output.stdout).contains(words);
+        assert!(output.status.code() == Some(status) && says, "{arguments:?}: {output:?}");
     }
 }
 

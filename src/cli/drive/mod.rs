@@ -5,6 +5,7 @@
 
 mod briefing;
 mod guard;
+mod search;
 mod space;
 mod target;
 mod topic;
@@ -19,6 +20,7 @@ use clap::Args;
 
 use crate::client::access::Access;
 use crate::client::run_topics::RunTopics;
+use crate::client::write_limit::WriteLimit;
 use crate::config::workload::Preset;
 use crate::results::schema::{INTERRUPTED, RunResult};
 use crate::results::time;
@@ -79,8 +81,9 @@ pub struct DriveArguments {
     need: NeedFlags,
     #[command(flatten)]
     topic: TopicFlags,
-    /// Total time, 10s to 2h
+    /// Total time, 10s to 2h. With --need max the default is 10m
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = survey::budget)]
+    #[arg(default_value_if("need", "max", survey::SEARCH_BUDGET))]
     budget: Duration,
     /// The most that all replicas together may write [default: 250GB]
     #[arg(long, value_name = "SIZE", value_parser = flags::size)]
@@ -148,7 +151,9 @@ impl Driver<'_> {
         check_resolvable(&servers)?;
         self.prepare_out(stored::NAME)?;
         let target = self.read(servers, access)?;
-        let (verdict, plan) = target.plan_verdict(topic, need, &options, *budget)?;
+        // A search chooses the length of each run later.
+        let length = (*budget, options.goal.map(|_| 1.0));
+        let (verdict, plan) = target.plan_verdict(topic, need, &options, length)?;
         let time = time::folder_name(SystemTime::now());
         let Some(plan) = plan else {
             let outcome = verdict.finish(None);
@@ -166,6 +171,9 @@ impl Driver<'_> {
                 self.stop.load(Ordering::Relaxed),
             );
         };
+        if let Some(goal) = options.goal {
+            return self.search(&target, (need, goal, &options), (&verdict, &plan));
+        }
         self.drive(&target, plan, |result| {
             let is_interrupted = result.is_interrupted();
             survey::conclude(verdict.finish(Some(result)), out, &time, *budget, is_interrupted)
@@ -261,7 +269,9 @@ impl Driver<'_> {
             };
             return Err(Failure::unusable(format!("{shortage}: make room, or lower {sizes}")));
         }
-        self.tell(plan.announcement.iter().chain(&plan.workload.notes).cloned())
+        self.tell(
+            plan.announcement.iter().chain(&plan.topic_notes).chain(&plan.workload.notes).cloned(),
+        )
     }
 
     /// Runs `plan`, passes its result to `finish`, and deletes the topics whatever happened.
@@ -273,41 +283,57 @@ impl Driver<'_> {
     ) -> Result<Exit, Failure> {
         let Driver { arguments, topics, stop } = self;
         self.announce(&plan)?;
-        let Plan { workload, unbroken, external, volumes, .. } = plan;
         if arguments.dry_run {
-            return external.refusal().map_or(Ok(Exit::Done), |error| Err(Failure::failed(&error)));
+            return plan
+                .external
+                .refusal()
+                .map_or(Ok(Exit::Done), |error| Err(Failure::failed(&error)));
         }
         let Target { access, run_id, found, .. } = target;
         super::say(&format!("topics of this run are named {}*-{run_id}", topics.prefix()));
-        let guard = SpaceGuard::start(access, &found.brokers, &volumes, Arc::clone(stop))
+        let guard = SpaceGuard::start(access, &found.brokers, &plan.volumes, Arc::clone(stop))
             .map_err(|error| Failure::failed(&error))?;
-        let external = external.with_write_limit(guard.limit());
-        let live = arguments.live.start(&workload)?;
-
-        let subject = Subject::External(found.bootstrap, access.clone());
-        let settings = Settings { workload, subject, run_id: run_id.clone() };
-        let mut outcome =
-            run::run_on(&settings, Some(&external), unbroken, stop, &mut live.progress());
-        drop(live);
+        let mut outcome = self.load(target, plan, run_id.clone(), guard.limit());
         if let (Some(reason), Ok(result)) = (guard.finish(), &mut outcome)
             && result.is_interrupted()
         {
             super::say(&format!("ackmark: {reason}"));
             explain_stop(result, &reason);
         }
+        // Stored first: the clean-up may be slow, or be interrupted.
+        let exit = outcome.and_then(finish);
+        self.clean_up(target);
+        exit
+    }
+
+    fn load(
+        &self,
+        target: &Target,
+        plan: Plan,
+        run_id: String,
+        limit: Arc<WriteLimit>,
+    ) -> Result<RunResult, Failure> {
+        let Plan { workload, unbroken, external, .. } = plan;
+        let (external, live) =
+            (external.with_write_limit(limit), self.arguments.live.start(&workload)?);
+        let subject = Subject::External(target.found.bootstrap, target.access.clone());
+        let settings = Settings { workload, subject, run_id };
+        let outcome =
+            run::run_on(&settings, Some(&external), unbroken, &self.stop, &mut live.progress());
         if let Err(RunError::Driver(error)) = &outcome
             && let Some(topic) = error.uncreated_topic()
         {
-            topics.forget(topic);
+            self.topics.forget(topic);
         }
-        // Stored first: the clean-up may be slow, or be interrupted.
-        let exit = outcome.map_err(super::run::failure).and_then(finish);
-        if arguments.keep_topics {
-            topics.names().iter().for_each(|name| super::say(&format!("kept topic {name}")));
+        outcome.map_err(super::run::failure)
+    }
+
+    fn clean_up(&self, target: &Target) {
+        if self.arguments.keep_topics {
+            self.topics.names().iter().for_each(|name| super::say(&format!("kept topic {name}")));
         } else {
-            delete(topics, access, &target.servers());
+            delete(&self.topics, &target.access, &target.servers());
         }
-        exit
     }
 }
 

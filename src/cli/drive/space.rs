@@ -179,6 +179,14 @@ fn is_one_volume(one: Directory<'_>, other: Directory<'_>, placement: Placement<
     agrees && one.1[0].total_bytes == other.1[0].total_bytes
 }
 
+/// How many times the planned bytes would fit.
+pub(super) fn headroom(volumes: &[Volume]) -> f64 {
+    let each = volumes
+        .iter()
+        .map(|volume| (volume.free_bytes - volume.reserved_bytes()) as f64 / volume.planned_bytes);
+    each.fold(f64::INFINITY, f64::min)
+}
+
 /// Names the volume that lacks the most, if any is too small.
 pub(super) fn shortage(volumes: &[Volume]) -> Option<String> {
     let missing = |volume: &Volume| 2.0 * volume.planned_bytes - volume.free_bytes as f64;

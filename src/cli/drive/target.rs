@@ -38,8 +38,12 @@ pub(super) struct Plan {
     pub(super) unbroken: Option<Method>,
     pub(super) external: External,
     pub(super) volumes: Vec<Volume>,
-    /// What the run will cost, and where it departs from the usual.
+    /// What all replicas may store before a volume has lost half of its free space.
+    pub(super) room_bytes: f64,
+    /// What the run will cost.
     pub(super) announcement: Vec<String>,
+    /// Where its topic departs from the usual.
+    pub(super) topic_notes: Vec<String>,
 }
 
 impl Target {
@@ -66,13 +70,13 @@ impl Target {
         Ok(Target { access, run_id, found, cluster, topics: topics.clone() })
     }
 
-    /// There is no plan if the verdict is known without a run.
+    /// There is no plan if the verdict is known without a run. `length` is as in [`PlannedVerdict::new`].
     pub(super) fn plan_verdict(
         &self,
         flags: &TopicFlags,
         need: &Need,
         options: &Options,
-        budget: Duration,
+        length: (Duration, Option<f64>),
     ) -> Result<(PlannedVerdict, Option<Plan>), Failure> {
         let Inspection { brokers, fenced, unreachable, defaults, .. } = &self.found;
         let listed = (brokers.len() + fenced.len() + unreachable.len()) as u32;
@@ -82,7 +86,7 @@ impl Target {
                 min_isr: Some(min_isr),
                 ..self.cluster.clone()
             };
-            PlannedVerdict::new(cluster, need, options, budget).map_err(survey::failure)
+            PlannedVerdict::new(cluster, need, options, length).map_err(survey::failure)
         };
         let (replicas, min_isr) = flags.choose(listed, defaults);
         let mut verdict = plan(need, (replicas, min_isr))?;
@@ -138,23 +142,33 @@ impl Target {
                 .describe_producers()
                 .map(|words| format!("Client: {words}; acks={}.", need.acks)),
         );
+        let mut topic_notes = Vec::new();
         if defaults.replication_factor.is_none() {
-            announcement.push(format!(
+            topic_notes.push(format!(
                 "The cluster does not show its defaults. The topic gets --replication-factor \
                  {replicas} --min-isr {min_isr}: raise them if your topics have more."
             ));
         }
         let assignment = external.assignment();
         if assignment.is_empty() && external.refusal().is_none() {
-            announcement.push(
+            topic_notes.push(
                 "The cluster places the replicas itself, so some brokers may lead none.".to_owned(),
             );
         }
         let placement = Placement::Topic { partitions: partitions as usize, assignment };
         let volumes = space::plan(brokers, replicas as usize, stored, placement);
+        let room_bytes = f64::from(replicas) * stored * space::headroom(&volumes);
         Ok((
             verdict,
-            Some(Plan { workload, unbroken: Some(method), external, volumes, announcement }),
+            Some(Plan {
+                workload,
+                unbroken: Some(method),
+                external,
+                volumes,
+                room_bytes,
+                announcement,
+                topic_notes,
+            }),
         ))
     }
 
@@ -179,7 +193,16 @@ impl Target {
                 "The cells without a fixed rate write as much as the cluster takes.".to_owned(),
             );
         }
-        Ok(Plan { workload, unbroken: None, external, volumes, announcement })
+        let room_bytes = replicas as f64 * stored * space::headroom(&volumes);
+        Ok(Plan {
+            workload,
+            unbroken: None,
+            external,
+            volumes,
+            room_bytes,
+            announcement,
+            topic_notes: Vec::new(),
+        })
     }
 
     fn probe(&self, workload: &Workload, wishes: TopicWishes) -> Result<External, Failure> {

@@ -15,7 +15,9 @@ use crate::compare::gate::{self, Decision, Judgement, Limits};
 use crate::compare::report::{self, Endpoints, Options, Report};
 use crate::compare::text;
 use crate::compare::verdict::Correction;
+use crate::compare::{capacity, comparable};
 use crate::measure::histogram::{PERCENTILES, Percentile};
+use crate::results::capacity::CapacityFigure;
 use crate::results::schema::RunResult;
 
 use super::compare::{self, Common};
@@ -113,6 +115,21 @@ pub fn run(arguments: &GateArguments) -> Result<Exit, Failure> {
 
 fn judge_stored(arguments: &GateArguments, base: &Path, new: &Path) -> Result<Judgement, Failure> {
     let (base, new) = (Input::load(base)?, Input::load(new)?);
+    match (&base.capacity, &new.capacity) {
+        (None, None) => {}
+        (Some(one), Some(other)) => {
+            return judge_capacities(
+                arguments,
+                [one, other],
+                [&base.results[0].1, &new.results[0].1],
+            );
+        }
+        _ => {
+            return Err(Failure::unusable(
+                "BASE and NEW: must both be of --need max, or neither".to_owned(),
+            ));
+        }
+    }
     let report = match (&base.results[..], &new.results[..]) {
         ([(_, base_result)], [(_, new_result)]) if !base.is_survey && !new.is_survey => {
             compare_stored(arguments, base_result, new_result)?
@@ -120,6 +137,20 @@ fn judge_stored(arguments: &GateArguments, base: &Path, new: &Path) -> Result<Ju
         _ => compare_surveys(arguments, &base, &new)?,
     };
     Ok(gate::judge(report, limits(arguments)))
+}
+
+/// The stored runs have different loads, so they tell only whether machine and build are alike.
+fn judge_capacities(
+    arguments: &GateArguments,
+    figures: [&CapacityFigure; 2],
+    [base, new]: [&RunResult; 2],
+) -> Result<Judgement, Failure> {
+    let mut obstacles = comparable::obstacles(base, new);
+    obstacles.retain(|obstacle| obstacle.kind != Kind::Workload);
+    obstacles.extend(capacity::obstacles(figures[0], figures[1]));
+    let allowed = compare::overridden(obstacles, &arguments.common.allow)?;
+    let report = Report { allowed, ..done(report::compare(base, new, &options(arguments)))? };
+    Ok(capacity::judge(figures, report, limits(arguments)))
 }
 
 fn compare_stored(

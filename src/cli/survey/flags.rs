@@ -10,6 +10,7 @@ use super::producers::{Described, Inherited, ProducerFlags};
 use crate::cli::exit::Failure;
 use crate::cli::say;
 use crate::config::units::{self, Scalar, duration_from_str};
+use crate::survey::capacity::Goal;
 use crate::survey::need::{Need, RECORDS_PER_S_MIN};
 use crate::survey::outage::AWAY_MIN;
 use crate::survey::plan::Sizes;
@@ -24,12 +25,16 @@ const AWAY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Verdict on one load")]
-#[group(args = ["need", "p99", "durability", "partitions", "record_bytes"])]
+#[group(args = ["need", "up_to", "p99", "durability", "partitions", "record_bytes"])]
 pub(in crate::cli) struct NeedFlags {
     /// Spend the budget on this load, such as 50MB/s, 400Mbit/s or 20k/s (records), and say whether
-    /// --durability carries it. Exit status 1 if it fails, 5 if that is inconclusive
-    #[arg(long, value_name = "RATE", value_parser = rate)]
-    need: Option<Rate>,
+    /// --durability carries it. Exit status 1 if it fails, 5 if that is inconclusive. With max, search for
+    /// the highest load that is carried
+    #[arg(long, value_name = "RATE", value_parser = wanted)]
+    need: Option<Wanted>,
+    /// The highest load that --need max may try; required on a running cluster
+    #[arg(long, value_name = "RATE", value_parser = rate, requires = "need")]
+    up_to: Option<Rate>,
     /// The highest p99 latency at which the load counts as carried
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     p99: Option<Duration>,
@@ -75,12 +80,40 @@ pub(super) struct TuningFlags {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
+enum Wanted {
+    Load(Rate),
+    Max,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Rate {
     Bytes(u64),
     Bits(u64),
     Records(u64),
     /// Records that were written as `50M/s`, which may be a slip for `50MB/s`.
     Millions(u64),
+}
+
+impl Rate {
+    /// `flag` names it in messages.
+    fn bytes_per_s(self, flag: &str, record_bytes: f64) -> Result<f64, Failure> {
+        let bytes_per_s = match self {
+            Rate::Bytes(bytes) => bytes as f64,
+            Rate::Bits(bits) => {
+                let [megabits, megabytes] = [bits, bits / 8].map(|count| count as f64 / 1e6);
+                say(&format!("{flag}: {megabits} Mbit/s are {megabytes} MB/s."));
+                (bits / 8) as f64
+            }
+            Rate::Records(records) | Rate::Millions(records) => records as f64 * record_bytes,
+        };
+        let records_per_s = bytes_per_s / record_bytes;
+        if !(RECORDS_PER_S_MIN..=units::RATE_MAX as f64).contains(&records_per_s) {
+            return Err(Failure::unusable(format!(
+                "{flag}: that is {records_per_s:.0} records/s of {record_bytes} B: must be 10/s to 1G/s"
+            )));
+        }
+        Ok(bytes_per_s)
+    }
 }
 
 impl NeedFlags {
@@ -95,12 +128,43 @@ impl NeedFlags {
             self.producers.describe(&mut settings, inherited).map_err(Failure::unusable)?;
         let need = self.need(system, producers)?;
         let question = self.question().inspect(|question| say(question));
-        Ok(Options { need, settings, question, ..Options::default() })
+        let goal = need.as_ref().map_or(Ok(None), |need| self.goal(need))?;
+        Ok(Options { need, goal, settings, question, ..Options::default() })
+    }
+
+    fn goal(&self, need: &Need) -> Result<Option<Goal>, Failure> {
+        let problem = match (self.need == Some(Wanted::Max), self.up_to) {
+            (false, None) => return Ok(None),
+            (false, Some(_)) => "--up-to: needs --need max".to_owned(),
+            (true, None) if need.system == System::Existing => {
+                "--need max: needs --up-to RATE, the highest load that this cluster may get"
+                    .to_owned()
+            }
+            // A slip here would be a thousand times the load that was meant.
+            (true, Some(Rate::Millions(records))) => {
+                let count = records as f64 / 1e6;
+                format!(
+                    "--up-to {count}M/s: must be {count}MB/s for bytes, or {records}/s for records"
+                )
+            }
+            (true, _) if need.durability.len() > 1 => {
+                format!(
+                    "--durability {}: must be one mode with --need max",
+                    need.durability.join(",")
+                )
+            }
+            (true, up_to) => {
+                let bytes_per_s =
+                    up_to.map(|rate| rate.bytes_per_s("--up-to", need.record_bytes.into()));
+                return Ok(Some(Goal { up_to_bytes_per_s: bytes_per_s.transpose()? }));
+            }
+        };
+        Err(Failure::unusable(problem))
     }
 
     /// Asks whether a rate of records was meant as one of bytes, if it looks like one.
     fn question(&self) -> Option<String> {
-        let Rate::Millions(records) = self.need? else { return None };
+        let Wanted::Load(Rate::Millions(records)) = self.need? else { return None };
         let count = records as f64 / 1e6;
         Some(format!(
             "--need {count}M/s is {count} million records a second: did you mean {count}MB/s?"
@@ -139,20 +203,10 @@ impl NeedFlags {
             samples.map_or(self.record_bytes.into(), |samples| samples.mean_bytes() as f64);
         let bytes_per_s = match self.need {
             None => return Ok(None),
-            Some(Rate::Bytes(bytes)) => bytes as f64,
-            Some(Rate::Bits(bits)) => {
-                let [megabits, megabytes] = [bits, bits / 8].map(|count| count as f64 / 1e6);
-                say(&format!("--need: {megabits} Mbit/s are {megabytes} MB/s."));
-                (bits / 8) as f64
-            }
-            Some(Rate::Records(records) | Rate::Millions(records)) => records as f64 * record_bytes,
+            Some(Wanted::Load(rate)) => rate.bytes_per_s("--need", record_bytes)?,
+            // The plan is checked with a light load.
+            Some(Wanted::Max) => RECORDS_PER_S_MIN * record_bytes,
         };
-        let records_per_s = bytes_per_s / record_bytes;
-        if !(RECORDS_PER_S_MIN..=units::RATE_MAX as f64).contains(&records_per_s) {
-            return Err(Failure::unusable(format!(
-                "--need: that is {records_per_s:.0} records/s of {record_bytes} B: must be 10/s to 1G/s"
-            )));
-        }
         Ok(Some(Need {
             bytes_per_s,
             p99_ms: self.p99.map(|limit| limit.as_micros() as f64 / 1e3),
@@ -213,6 +267,13 @@ pub(in crate::cli) fn size(text: &str) -> Result<u64, String> {
     let bytes =
         units::size(&scalar(&text.replace('t', "g"))).ok().and_then(|it| it.checked_mul(factor));
     bytes.ok_or_else(|| "must be a size such as 500MB, 64GiB or 1TB".to_owned())
+}
+
+fn wanted(text: &str) -> Result<Wanted, String> {
+    match text {
+        "max" => Ok(Wanted::Max),
+        _ => rate(text).map(Wanted::Load).map_err(|allowed| allowed + ", or max"),
+    }
 }
 
 /// A bare number could mean bytes or records, and `mb/s` bits or bytes.

@@ -29,6 +29,8 @@ use crate::survey::stored::{self, Record};
 use crate::survey::system::System;
 use crate::survey::{self, questions, screen};
 
+pub(super) const SEARCH_BUDGET: &str = "10m";
+
 /// Start here: measure what durability and replication cost on this machine, and what limits it
 #[derive(Debug, Args)]
 pub struct SurveyArguments {
@@ -40,8 +42,10 @@ pub struct SurveyArguments {
     /// load generator stays here
     #[arg(long, value_name = "HOSTS.toml")]
     hosts: Option<PathBuf>,
-    /// Total time, 10s to 2h. From 10m on, many partitions and steady state are included
+    /// Total time, 10s to 2h. From 10m on, many partitions and steady state are included. With --need max
+    /// the default is 10m
     #[arg(long, value_name = "TIME", default_value = "3m", value_parser = budget)]
+    #[arg(default_value_if("need", "max", SEARCH_BUDGET))]
     budget: Duration,
     /// Directory for the page (OUT/survey/TIME) and the results (OUT/WORKLOAD/TIME)
     #[arg(long, value_name = "OUT", default_value = "results")]
@@ -157,7 +161,9 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
         },
         budget: *budget,
         steps: match (&options.need, only.is_empty()) {
-            (Some(need), _) if need.system == System::Kafka => vec![Step::Need],
+            (Some(need), _) if need.system == System::Kafka || options.goal.is_some() => {
+                vec![Step::Need]
+            }
             (Some(_), _) => Step::OF_NEED.into(),
             (None, true) => steps,
             (None, false) => only.clone(),
@@ -168,7 +174,7 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     })
 }
 
-fn nothing_measured(budget: Duration, is_interrupted: bool) -> Failure {
+pub(super) fn nothing_measured(budget: Duration, is_interrupted: bool) -> Failure {
     if is_interrupted {
         let message = "interrupted before the first measurement ended".to_owned();
         return Failure { exit: Exit::Interrupted, message };

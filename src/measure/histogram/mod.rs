@@ -295,6 +295,12 @@ impl LatencyHistogram {
         self.counts.iter().chain(above).collect()
     }
 
+    /// The share of the samples that exceed `limit`. It allocates nothing.
+    pub(crate) fn share_above(&self, limit: Duration) -> f64 {
+        let (counts, limit_ns) = (self.counts.dense(), limit.as_nanos() as u64);
+        if self.is_empty() { 0.0 } else { 1.0 - counts.quantile_below(limit_ns) }
+    }
+
     /// The percentile's value, or `None` where the sample is too small for it.
     pub fn percentile_ns(&self, percentile: &Percentile) -> Option<u64> {
         if self.event_count < percentile.samples_min {

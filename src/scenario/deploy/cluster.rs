@@ -2,8 +2,8 @@
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
-use std::{fs, thread};
 
 use super::deployment::Deployment;
 use crate::config::cells::Block;

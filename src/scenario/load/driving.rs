@@ -185,7 +185,7 @@ impl BlockRun<'_, '_> {
         spec: &CellSpec,
         options: Options,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
-        let cutoff = self.method().cutoff;
+        let (cutoff, mut overload) = (self.method().cutoff, self.method().overload);
         let BlockRun { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
         let deadline = Instant::now() + REGISTER_TIMEOUT;
         let bootstrap = system.bootstrap();
@@ -216,7 +216,8 @@ impl BlockRun<'_, '_> {
                     is_reported = true;
                 }
                 let lost = setting_up && running.is_err();
-                let is_cut_off = cutoff.is_some_and(|it| it.is_reached(&spec, &now));
+                let is_cut_off = cutoff.is_some_and(|it| it.is_reached(&spec, &now))
+                    || overload.as_mut().is_some_and(|it| it.watch(&spec, &now));
                 halt.store(lost || is_cut_off || stop.load(Ordering::Relaxed), Ordering::Relaxed);
             };
             let error = match observe_cell(bootstrap, &spec, &options, &halt, &mut show) {

@@ -5,6 +5,7 @@ mod driving;
 pub(super) mod group_run;
 mod idle;
 pub mod member_hosts;
+pub(super) mod overload;
 mod saturation;
 pub(super) mod slices;
 pub(super) mod steady;
@@ -22,6 +23,7 @@ use crate::client::blocking::Client;
 use crate::client::clocks::DriftTracker;
 use crate::client::traffic::traffic;
 use crate::config::cells::{Block, Cell};
+use crate::config::setup::brokers::SEGMENT_PROPERTY;
 use crate::config::workload::Pacing;
 use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
@@ -229,6 +231,12 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         spec.topic_configs.retain(|(key, _)| self.system.knows(key));
         let cluster = self.system.seen();
         spec.topic_configs.extend(cluster.and_then(|it| it.durability_settings(durability)));
+        let settings = &self.run.settings.workload.cluster;
+        let is_set = settings.kafka_properties.iter().any(|(name, _)| name == SEGMENT_PROPERTY);
+        if self.method().stays_warm && !is_set {
+            // The brokers were started with the segment size of an earlier workload.
+            spec.topic_configs.push(("segment.bytes".into(), settings.segment_bytes.to_string()));
+        }
         spec
     }
 

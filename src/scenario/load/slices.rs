@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::overload::Overload;
 use super::{BlockRun, Run};
 use crate::config::cells::{Block, Cell};
 use crate::config::workload::{Arrival, Pacing};
@@ -47,6 +48,10 @@ pub(crate) struct Method {
     pub(crate) warms_topics: bool,
     /// Set for a single long run, as opposed to short slices.
     pub(crate) cutoff: Option<Cutoff>,
+    /// Set if such a run ends as soon as it has clearly failed.
+    pub(crate) overload: Option<Overload>,
+    /// Kafka's cluster keeps running after the result, for the session's next workload.
+    pub(crate) stays_warm: bool,
     /// A repeat that is stopped is kept as a partial one.
     pub(crate) keeps_partial: bool,
     /// Records how busy the busiest thread of each process is.
@@ -152,7 +157,7 @@ impl BlockRun<'_, '_> {
 
     /// Creates the topics of a new cluster, and waits until every replica has stored a record.
     pub(crate) fn warm_up(&mut self, block: &Block) -> Result<(), RunError> {
-        if self.is_warm || !self.method().warms_topics {
+        if (self.is_warm && !self.method().stays_warm) || !self.method().warms_topics {
             return Ok(());
         }
         for cell in &block.cells {

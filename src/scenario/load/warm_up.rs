@@ -48,7 +48,8 @@ impl BlockRun<'_, '_> {
     /// was warmed up in an earlier round gets one window.
     pub(crate) fn warm_up_jvm(&mut self, block: &Block) -> Result<(), RunError> {
         let window = self.run.settings.workload.load.level_window;
-        if block.system == SystemKind::Ackmark || window.is_zero() {
+        let has_stayed_warm = self.is_warm && self.method().stays_warm;
+        if block.system == SystemKind::Ackmark || window.is_zero() || has_stayed_warm {
             return Ok(());
         }
         if !self.is_warm {

@@ -1,5 +1,7 @@
 //! Whether each mode carries the needed load, how much more or less it carries, and why.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::brokers::LateBrokers;
@@ -10,6 +12,10 @@ use crate::config::units::duration_from_str;
 use crate::results::client_view::ClientView;
 use crate::results::schema::Cell;
 use crate::results::storage::Counter;
+use crate::survey::capacity::Capacity;
+use crate::survey::capacity::bracket::Bracket;
+use crate::survey::capacity::search::SETTLED;
+use crate::survey::capacity::trial::Trial;
 use crate::survey::estimate::Estimate;
 use crate::survey::figure::Figure;
 use crate::survey::judge::LATE_SHARE_MAX;
@@ -19,19 +25,14 @@ use crate::survey::judge::drive_use::Sustained;
 use crate::survey::judge::evidence::Evidence;
 use crate::survey::judge::outcome::Decision;
 use crate::survey::judge::queues::Run;
-use crate::survey::judge::wait::Wait;
 use crate::survey::need::{Finding, Need, Outcome, asked_mode};
 use crate::survey::questions::reasons;
 use crate::survey::rolls::Rolls;
-use crate::survey::search::{Ladder, Rung};
 use crate::survey::slices::Slice;
-use crate::survey::stored::{Method, Survey};
+use crate::survey::stored::{Method, Record, Survey};
 use crate::survey::tail::Tail;
 use crate::survey::workloads::{Part, mode_named};
 
-/// From this share of its throughput on, a mode's latency is that of queueing behind its limit. The
-/// value is a convention; an M/M/1 queue then waits over twice its service time.
-const NEAR_PEAK: f64 = 0.7;
 /// A run that is so many times as long as the mean time between two stalls meets one in 95 % of
 /// cases. Derived from the Poisson distribution.
 const STALLS_EXPECTED: f64 = 3.0;
@@ -84,6 +85,8 @@ pub(in crate::survey) struct UnbrokenRun {
     pub(in crate::survey) measured_s: f64,
     /// The records over the limit, with the bounds that decide.
     pub(in crate::survey) late_percent: Option<Estimate>,
+    #[serde(default)]
+    pub(in crate::survey) p50_ms: Option<f64>,
     pub(in crate::survey) worst_ms: f64,
     /// The cause of most late records; null if they were in no stall.
     pub(in crate::survey) cause: Option<String>,
@@ -211,7 +214,20 @@ pub(in crate::survey) fn of(survey: &Survey, findings: &Findings, need: &Need) -
             .map_or(Outcome::Inconclusive, |mode| mode.outcome)
     };
     let outcome = need.durability.iter().map(outcome).max().unwrap_or(Outcome::Inconclusive);
+    let outcome = survey.record.capacity.as_ref().map_or(outcome, Capacity::outcome);
     Verdict { need: need.clone(), outcome, modes, control, fast }
+}
+
+/// Judges a survey that is one load of a search.
+pub(in crate::survey) fn of_step(survey: &Survey) -> ModeVerdict {
+    let Some(cell) = survey.cells(Part::Need).first() else { return ModeVerdict::default() };
+    judged(survey, &cell.factors.durability, run(survey, Part::Need, cell), Trials::default())
+}
+
+/// The run of `mode` at the needed load, and its short steps.
+pub(in crate::survey) fn trials(record: &Record, need: &Need, mode: &ModeVerdict) -> Vec<Trial> {
+    let steps = record.short_steps.iter().filter(|trial| trial.durability == mode.durability);
+    Trial::of(need, mode, false, 0.0).into_iter().chain(steps.cloned()).collect()
 }
 
 /// The cell of `mode` at the needed load.
@@ -227,23 +243,14 @@ fn run<'a>(survey: &'a Survey, part: Part, cell: &'a Cell) -> Option<Run<'a>> {
     Some(Run { need, record, result, cell, repeat, planned_s })
 }
 
-/// The slices of `mode` at every rate.
-fn ladder<'a>(survey: &Survey, need: &'a Need, mode: &str, peak: Option<Figure>) -> Ladder<'a> {
+/// Each rate at which `mode` was measured, in records per second and ascending, with its p50.
+pub(in crate::survey) fn p50_by_rate(survey: &Survey, mode: &str) -> Vec<(f64, Figure)> {
     let own = Slice::all(cell(survey, mode).map(|(_, cell)| cell)).into_iter().flatten();
     let trials = survey.record.trials.iter().filter(|slice| slice.durability == mode).cloned();
-    let peak_per_s = peak
-        .map_or(need.records_per_s() as f64, |peak| peak.value() / survey.record.megabytes(1.0));
-    Ladder::new(need, own.chain(trials).collect(), peak_per_s)
-}
-
-/// Each rate at which `mode` was measured, in records per second and ascending, with its p50.
-pub(in crate::survey) fn p50_by_rate(
-    survey: &Survey,
-    need: &Need,
-    mode: &str,
-) -> Vec<(f64, Figure)> {
-    let ladder = ladder(survey, need, mode, None);
-    ladder.rungs().filter_map(|rung| Some((rung.rate_per_s, p50_of(&rung.slices)?))).collect()
+    let mut by_rate = BTreeMap::<u64, Vec<Slice>>::new();
+    own.chain(trials)
+        .for_each(|slice| by_rate.entry(slice.rate_per_s as u64).or_default().push(slice));
+    by_rate.iter().filter_map(|(rate, slices)| Some((*rate as f64, p50_of(slices)?))).collect()
 }
 
 /// What one run shows by itself, and what the `trials` add to its advice.
@@ -296,39 +303,39 @@ fn mode(
     trials: Trials,
 ) -> ModeVerdict {
     let own = cell(survey, durability).and_then(|(part, cell)| run(survey, part, cell));
-    let judged = judged(survey, durability, own, trials);
-    if !need.system.profile().has_own_brokers {
-        return judged;
+    let mut mode = judged(survey, durability, own, trials);
+    let record = &survey.record;
+    let mut stored = record.summary.verdict.iter().flat_map(|verdict| &verdict.modes);
+    if let Some(capacity) = &record.capacity {
+        mode.highest_bytes_per_s = capacity.holds_bytes_per_s;
+        mode.exceeded_at_bytes_per_s = capacity.fails_bytes_per_s;
+        mode.is_search_unfinished = capacity.is_at_least;
+        mode.limited_by =
+            Bracket::of(&capacity.trials).failed.and_then(|trial| trial.cause.clone());
+    } else if record.short_steps.len() < record.trials.len()
+        && let Some(stored) = stored.find(|stored| stored.durability == durability)
+    {
+        // An earlier release searched in slices, which no rule here can judge.
+        mode.highest_bytes_per_s = stored.highest_bytes_per_s;
+        mode.exceeded_at_bytes_per_s = stored.exceeded_at_bytes_per_s;
+        mode.is_search_unfinished = stored.is_search_unfinished;
+        mode.limited_by.clone_from(&stored.limited_by);
+    } else if record.profile().has_own_brokers {
+        let all = self::trials(record, need, &mode);
+        let Bracket { lower, upper, .. } = Bracket::of(&all);
+        let flat_out =
+            mode_named(durability).and_then(|mode| findings.peak(mode)).and_then(Peak::limit);
+        mode.highest_bytes_per_s = lower.map(|trial| trial.bytes_per_s);
+        mode.exceeded_at_bytes_per_s = upper.map(|trial| trial.bytes_per_s);
+        mode.is_search_unfinished = lower
+            .zip(upper)
+            .is_none_or(|(lower, upper)| upper.bytes_per_s > SETTLED * lower.bytes_per_s);
+        let wait = upper.and_then(|trial| trial.slowest_stage.clone());
+        mode.limited_by = wait.or(flat_out.map(|limit| limit.name().to_owned()));
     }
-    let flat_out = mode_named(durability).and_then(|mode| findings.peak(mode));
-    let peak = flat_out.and_then(|peak| peak.megabytes_per_s);
-    let ladder = ladder(survey, need, durability, peak);
-    let (highest, exceeded) = ladder.found();
-    // The search sees neither followers nor write-back, for which the need can have failed.
-    let highest = highest.filter(|rung| {
-        judged.outcome != Outcome::Fails || rung.rate_per_s < need.records_per_s() as f64
-    });
-    let megabytes = |rung: &Rung| survey.record.megabytes(rung.rate_per_s);
-    let is_latency = |rung: &&Rung| {
-        rung.keeps_up && peak.is_none_or(|peak| megabytes(rung) < NEAR_PEAK * peak.value())
-    };
-    let limited_by = match exceeded.filter(is_latency) {
-        Some(rung) => {
-            let worst = rung.slices.iter().max_by_key(|slice| slice.latency.max_ns);
-            worst.and_then(|slice| Wait::of(survey, slice)).map(|wait| wait.words().to_owned())
-        }
-        None => flat_out.and_then(Peak::limit).map(|limit| limit.name().to_owned()),
-    };
-    ModeVerdict {
-        highest_bytes_per_s: highest.map(|rung| 1e6 * megabytes(rung)),
-        exceeded_at_bytes_per_s: exceeded.map(|rung| 1e6 * megabytes(rung)),
-        // Without a throughput, the ladder has no rung above the need.
-        is_search_unfinished: !ladder.is_settled() || peak.is_none(),
-        limited_by,
-        during_rebuild: find(survey, Part::Rebuild, |factors| factors.durability == durability)
-            .and_then(|cell| rebuilt(run(survey, Part::Rebuild, cell)?)),
-        ..judged
-    }
+    mode.during_rebuild = find(survey, Part::Rebuild, |factors| factors.durability == durability)
+        .and_then(|cell| rebuilt(run(survey, Part::Rebuild, cell)?));
+    mode
 }
 
 fn described(
@@ -353,6 +360,11 @@ fn described(
     UnbrokenRun {
         measured_s: repeat.measured_s,
         late_percent: late.map(|late| late.map(|share| 100.0 * share)),
+        p50_ms: if tail.records.is_unanswered_at(0.5) {
+            None
+        } else {
+            tail.records.quantile_ms(0.5)
+        },
         worst_ms: tail.worst_ms(),
         cause: evidence.shares.main_cause().map(|cause| cause.name().to_owned()),
         slowest_stage: evidence.wait.map(|wait| wait.words().to_owned()),

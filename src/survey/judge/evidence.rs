@@ -21,6 +21,8 @@ use crate::types::DurabilityMode::PageCache;
 
 /// A drive is full from this share of its speed on. Derived: that speed is known within 10 %.
 const FULL_SHARE: f64 = 0.9;
+/// Derived: a load is abandoned only after it has fallen behind for longer than this.
+const LAST_SECONDS: usize = 4;
 /// Derived: an `acks=all` record wakes the leader twice, a follower twice and the driver once.
 const WAKE_UPS_PER_WRITE: f64 = 5.0;
 
@@ -36,7 +38,7 @@ pub(in crate::survey) struct Evidence {
     /// `None` without a limit.
     pub(in crate::survey) lateness: Option<Lateness>,
     /// The load that every part of the system was seen to pass on at the end of the run.
-    pub(super) carried_bytes_per_s: f64,
+    pub(in crate::survey) carried_bytes_per_s: f64,
     /// Set if a drive was seen at its limit.
     pub(in crate::survey) sustained: Option<Sustained>,
     /// Whether the replicas need all the bytes that their drive writes.
@@ -192,7 +194,7 @@ fn flaw(Run { need, cell, repeat, planned_s, .. }: Run<'_>) -> Option<Flaw> {
 /// A burst flatters the mean of a run, so its end counts too.
 fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
     let seconds = Vec::from_iter(records_by_second(run.repeat));
-    let last = &seconds[seconds.len() * 9 / 10..];
+    let last = &seconds[seconds.len().saturating_sub(LAST_SECONDS).max(seconds.len() / 2)..];
     let mut per_s = run.repeat.achieved_per_s;
     if run.producers().has_grown() && !last.contains(&0.0) {
         per_s = per_s.min(last.iter().sum::<f64>() / last.len() as f64);

@@ -96,7 +96,10 @@ impl Run<'_> {
         let is_growing = backlog.last_chunk().is_some_and(|last: &[f64; 4]| {
             last.windows(2).all(|pair| pair[1] - pair[0] > DRIVE_TOLERANCE)
         }) && waiting_s > BACKLOG_S_MIN;
-        if repeat.measured_s < self.planned_s || (has_grown && !keeps_up(share)) {
+        // A search also ends a run for its latency alone.
+        let was_abandoned = repeat.measured_s < self.planned_s
+            && (waiting_s > BACKLOG_S_MIN || self.need.p99_ms.is_none());
+        if was_abandoned || (has_grown && !keeps_up(share)) {
             Queue::Grew(Lag::Acknowledged(share))
         } else if has_grown || is_growing || (!keeps_up(share) && waiting_s > tolerated_s) {
             Queue::Unclear(Lag::Producers(waiting_s))

@@ -31,6 +31,7 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     let mut blocks = vec![Block::note(format!("{started_at} · {}", drive::heading(survey)))];
     blocks.extend(screen::findings(survey, summary, 0));
     blocks.push(Block::Warnings(cautions::urgent(survey)));
+    blocks.extend(pictures::capacities(&[("", survey)]).map(Block::from));
     let mut stalls = screen::worst_stalls(survey);
     stalls.push(Block::Gallery(pictures::over_time(survey).into_iter().map(Block::from).collect()));
     blocks.push(Block::section("Stalls, and latency over time", stalls));
@@ -42,12 +43,16 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     blocks.extend(screen::sections(summary));
     let mut trust = vec![Block::note(&summary.host), Block::note(&summary.setup)];
     let profile = survey.record.profile();
-    if profile.has_own_brokers {
+    let is_search = survey.record.capacity.is_some();
+    if profile.has_own_brokers && !is_search {
         trust.extend(METHOD.map(Block::note));
     }
     trust.push(Block::Warnings([&summary.cautions[..], &summary.warnings].concat()));
     blocks.extend([Block::section("How far to trust this", trust), full_reports(survey)]);
-    document::page(profile.page_title, &blocks)
+    document::page(
+        if is_search { "How much load is carried?" } else { profile.page_title },
+        &blocks,
+    )
 }
 
 fn full_reports(survey: &Survey) -> Block {

@@ -143,8 +143,8 @@ fn picture(title: String, x: &Axis, y: Axis, curves: &[Curve], marks: Vec<Mark>)
 
 /// Each rate at which `mode` was measured, in records per second and ascending, with its p50.
 fn p50_by_rate(survey: &Survey, findings: &Findings, mode: DurabilityMode) -> Vec<(f64, Figure)> {
-    if let Some(need) = &survey.record.need {
-        return verdict::p50_by_rate(survey, need, mode.name());
+    if survey.record.need.is_some() {
+        return verdict::p50_by_rate(survey, mode.name());
     }
     let point = |load: Load| {
         let rate = survey.cells(load.slices()).first()?.rate.asked_per_s?;
@@ -184,6 +184,39 @@ pub(in crate::survey) fn by_load(surveys: &[(&str, &Survey, &Findings)]) -> Opti
     let mark = at.map(|at| Mark { from: at, to: at, label: "need".to_owned(), level: 0 });
     let title = format!("p50 with acks={}", need.map_or("all", |need| &need.acks));
     Some(picture(title, &x, Axis::latency(&curves)?, &curves, Vec::from_iter(mark)))
+}
+
+/// The latency at each load that the searches tried, with their limits. Suffixes are as in [`by_load`].
+pub(in crate::survey) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Picture> {
+    let found: Vec<_> =
+        surveys.iter().map(|(_, survey)| survey.record.capacity.as_ref()).collect::<Option<_>>()?;
+    let loads =
+        found.iter().flat_map(|capacity| &capacity.trials).map(|trial| trial.bytes_per_s / 1e6);
+    let highest = loads.fold(0.0, f64::max);
+    let x = Axis::linear("offered MB/s", [highest].into_iter());
+    let (mut curves, mut marks) = (Vec::new(), Vec::new());
+    for (dashes, ((suffix, survey), capacity)) in surveys.iter().zip(found).enumerate() {
+        for (index, name) in ["p50", "p99"].into_iter().enumerate() {
+            let trials = capacity.by_load().into_iter();
+            let points = trials.filter_map(|trial| {
+                Some((trial.bytes_per_s / 1e6, [trial.p50_ms, trial.p99_ms][index]?))
+            });
+            let curve = Curve::new(
+                format!("m{index} d{dashes}"),
+                format!("{name}{suffix}"),
+                points.collect(),
+            );
+            curves.push(Curve { has_dots: true, ..curve });
+        }
+        if let Some(ms) = survey.record.need.as_ref()?.p99_ms {
+            let points = vec![(0.0, ms), (1.05 * highest, ms)];
+            curves.push(Curve::new("max d2", format!("limit of {ms} ms{suffix}"), points));
+        }
+        if let Some(at) = capacity.holds_bytes_per_s.map(|rate| (x.share)(rate / 1e6)) {
+            marks.push(Mark { from: at, to: at, label: format!("holds{suffix}"), level: dashes });
+        }
+    }
+    Some(picture("Latency against load".to_owned(), &x, Axis::latency(&curves)?, &curves, marks))
 }
 
 fn by_percentile(findings: &Findings, load: Load) -> Option<Picture> {

@@ -1,5 +1,6 @@
 //! Answers a survey's questions in sentences and tables, from its findings.
 
+pub(crate) mod capacity;
 pub(super) mod cautions;
 mod command;
 mod distance;
@@ -55,7 +56,10 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
         sections,
         cautions,
         warnings,
-        conclusion: verdict.as_ref().map_or(no_need, verdict::conclusion),
+        conclusion: match &survey.record.capacity {
+            Some(found) => capacity::conclusion(found),
+            None => verdict.as_ref().map_or(no_need, verdict::conclusion),
+        },
         verdict,
         slowdown: survey.record.drive.slowdown(),
         findings,

@@ -120,7 +120,8 @@ pub(in crate::survey) fn kafka_command(survey: &Survey, width: usize) -> Option<
         let flags =
             format!("drive --bootstrap HOST:PORT --need {}MB/s{limit}", need.bytes_per_s / 1e6);
         let words = [program.clone()].into_iter().chain(flags.split(' ').map(str::to_owned));
-        return Some(command::with(&Vec::from_iter(words), &modes, width));
+        // `drive` judges one mode at a time.
+        return Some(command::with(&Vec::from_iter(words), modes.split(',').next()?, width));
     }
     let words = command::without(&command::without(&record.command, "--system"), "--durability");
     Some(command::with(&words, &format!("--system kafka {modes}"), width))

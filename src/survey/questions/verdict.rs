@@ -26,8 +26,8 @@ const KAFKA: &str = "Kafka is warmed up first, and its rolls are inferred from t
 const EXISTING: &str = "The cluster's drives, rolls and write-back cannot be seen. Its leaders \
     and ISRs are read twice a second.";
 const EXTRAS: &str = "After a failure, shorter runs under the same rules try the advice. The other \
-    modes run too briefly to hold. The highest rate is searched in steps of 25 % up to the mode's throughput, \
-    in slices that miss rare stalls: confirm it with --need. For \
+    modes run too briefly to hold. The highest rate comes from steps of 3 s, which miss \
+    rare stalls: confirm it with --need max. For \
     the rebuild, one broker is killed and restarted on an empty disk after a few seconds of load; \
     its p99 is that of the records due while that broker copies its replicas. Records that meet the \
     outage before it are left out. A longer log takes longer to copy.";
@@ -76,7 +76,9 @@ pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
     let runs = runs.into_iter().filter(|(_, part, modes)| *part == Part::Need || !modes.is_empty());
     let table = |(id, part, modes): (_, Part, &Vec<ModeVerdict>)| {
         let about = match (record.system(), part) {
-            (System::Ackmark, _) => "the search for the highest rate misses rare stalls".to_owned(),
+            (System::Ackmark, _) if record.capacity.is_none() => {
+                "the search for the highest rate misses rare stalls".to_owned()
+            }
             (_, Part::Control) => "on ackmark's brokers, as the control".to_owned(),
             _ => format!("on {}", system::name(record)),
         };
@@ -97,6 +99,7 @@ pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
         tables: runs.map(table).collect(),
         method: match (record.method, record.system()) {
             (Method::Slices, _) => METHOD_OF_SLICES.to_owned(),
+            _ if record.capacity.is_some() => [super::capacity::METHOD, METHOD].join(" "),
             (_, System::Ackmark) => [METHOD, ROLLS, EXTRAS].join(" "),
             (_, System::Kafka) => [METHOD, ROLLS, JAVA_PRODUCERS, KAFKA].join(" "),
             (_, System::Existing) => [METHOD, JAVA_PRODUCERS, EXISTING].join(" "),
@@ -127,16 +130,21 @@ pub(in crate::survey) fn rebuild_text(mode: &ModeVerdict) -> String {
 
 pub(super) fn conclusion(verdict: &Verdict) -> String {
     let need = &verdict.need;
-    let modes = Vec::from_iter(need.durability.iter().map(|mode| mode_label(mode))).join(" and ");
     let deciding = verdict.modes.iter().find(|mode| need.is_decided_by(&mode.durability));
     let run =
         deciding.and_then(|mode| mode.run.as_ref()).filter(|_| verdict.outcome == Outcome::Holds);
     let length = run.map(|run| format!(", for {:.0} s", run.measured_s)).unwrap_or_default();
-    let subject = match need.system {
+    let subject = subject(need);
+    format!("{}: {}{subject}{length}.", verdict.outcome.name().to_uppercase(), load(need))
+}
+
+/// The modes and the system, as a clause that follows the load.
+pub(super) fn subject(need: &Need) -> String {
+    let modes = Vec::from_iter(need.durability.iter().map(|mode| mode_label(mode))).join(" and ");
+    match need.system {
         System::Ackmark => format!(", {modes}"),
         System::Kafka if need.durability == [PageCache.name()] => ", on Kafka".to_owned(),
         System::Kafka => format!(", on Kafka with {modes}"),
         System::Existing => String::new(),
-    };
-    format!("{}: {}{subject}{length}.", verdict.outcome.name().to_uppercase(), load(need))
+    }
 }

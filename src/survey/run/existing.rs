@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use super::{Options, Outcome, SurveyError, WRITE_BYTES_MAX, feasible, sizing};
+use super::{Options, Outcome, SurveyError, feasible, sizing};
 use crate::config::setup::producers::{BATCH_HEADER_BYTES, FRAMING_BYTES};
 use crate::config::workload::Workload;
 use crate::environment::host_facts::HostFacts;
 use crate::results::described;
 use crate::results::schema::RunResult;
 use crate::results::time;
-use crate::scenario::session::Method;
+use crate::scenario::session::{Method, Overload};
 use crate::survey::budget::{Budget, VERDICT_S_MIN, WriteCap};
 use crate::survey::cluster::Cluster;
 use crate::survey::drive::Drive;
@@ -27,18 +27,20 @@ pub(crate) struct PlannedVerdict {
     workload: Workload,
     /// The workload whose series in a history it continues.
     usual: Option<Workload>,
+    overload: Option<Overload>,
     /// What one replica of all partitions stores in a second.
     pub(crate) copy_bytes_per_s: f64,
 }
 
 impl PlannedVerdict {
+    /// `step_s` is set for one load of a search, which decides itself how long it runs.
     pub(crate) fn new(
         cluster: Cluster,
         need: &Need,
         options: &Options,
-        time: Duration,
+        (time, step_s): (Duration, Option<f64>),
     ) -> Result<PlannedVerdict, SurveyError> {
-        let cap_bytes = options.write_bytes_max.map_or(WRITE_BYTES_MAX, |bytes| bytes as f64);
+        let cap_bytes = options.cluster_write_bytes_max();
         let budget =
             Budget::new(Cost { seconds: time.as_secs_f64(), bytes: cap_bytes }, &[Step::Need]);
         // Only the driver runs on this machine, so only its threads are taken from the plan.
@@ -54,13 +56,22 @@ impl PlannedVerdict {
         };
         let copy_bytes_per_s = stored_bytes_per_s(need, &record);
         let run_bytes_per_s = f64::from(record.replicas()) * copy_bytes_per_s;
-        let run_s = budget.run_s(Step::Need, 1, run_bytes_per_s).unwrap_or(VERDICT_S_MIN);
-        feasible::admits(&mut record, need, run_s, WriteCap { bytes: cap_bytes, run_bytes_per_s });
+        let run_s =
+            step_s.or(budget.run_s(Step::Need, 1, run_bytes_per_s)).unwrap_or(VERDICT_S_MIN);
+        if step_s.is_none() {
+            feasible::admits(
+                &mut record,
+                need,
+                run_s,
+                WriteCap { bytes: cap_bytes, run_bytes_per_s },
+            );
+        }
+        let overload = step_s.map(|_| need.overload());
         let site =
             Site { modes: ALL_MODES.into(), free_bytes: u64::MAX, memory_bytes: u64::MAX, run_s };
         let text = Part::Need.toml(&record, &site, 1);
         let workload = Workload::from_text(Path::new("drive"), &text)?;
-        Ok(PlannedVerdict { record, text, workload, usual: None, copy_bytes_per_s })
+        Ok(PlannedVerdict { record, text, workload, usual: None, overload, copy_bytes_per_s })
     }
 
     /// Keeps it in the series of `usual`, from which it differs only in what was not the user's choice.
@@ -72,9 +83,15 @@ impl PlannedVerdict {
         producers::describe(&described::workload(&self.workload), None)
     }
 
+    /// What all replicas of the same topic would store in a second of `need`.
+    pub(crate) fn written_per_s(&self, need: &Need) -> f64 {
+        f64::from(self.record.replicas()) * stored_bytes_per_s(need, &self.record)
+    }
+
     /// What to run and how; `None` if the verdict is known without it.
     pub(crate) fn load(&self) -> Option<(Workload, Method)> {
         let method = Method {
+            overload: self.overload,
             late_limit: Part::Need.late_limit(&self.record),
             p99_limit: crate::survey::tail::p99_limit(&self.record),
             ..Part::Need.method(f64::INFINITY)
@@ -87,8 +104,13 @@ impl PlannedVerdict {
         self.record.foregone = Some(Finding { outcome, reason, advice: Some(advice) });
     }
 
-    pub(crate) fn finish(self, mut result: Option<RunResult>) -> Outcome {
+    pub(crate) fn finish(mut self, mut result: Option<RunResult>) -> Outcome {
         if let Some(result) = &mut result {
+            let repeats = result.cells.iter().flat_map(|cell| &cell.repeats);
+            let load_s: f64 =
+                repeats.map(|it| self.workload.load.warmup.as_secs_f64() + it.measured_s).sum();
+            let planned_bytes = f64::from(self.record.replicas()) * self.copy_bytes_per_s * load_s;
+            self.record.written_bytes = self.overload.map(|_| planned_bytes as u64);
             producers::continue_series(&self.record, result);
             if let Some(usual) = &self.usual {
                 result.continue_cluster_series_of(&described::workload(usual));

@@ -8,6 +8,7 @@ pub(crate) mod preview;
 mod probes;
 mod real;
 mod room;
+mod searching;
 mod sizing;
 mod steps;
 
@@ -23,6 +24,7 @@ use self::probes::{PROBE_BYTES_MIN, Probes};
 use self::real::RealMachine;
 use self::steps::{DELETION_SHARE, Steps};
 use super::budget::{Budget, VERDICT_S_MIN, WriteCap, max_write, trial_s};
+use super::capacity::Goal;
 use super::drive::Drive;
 use super::need::Need;
 use super::outage::Outage;
@@ -80,6 +82,8 @@ pub(crate) struct Request {
 #[derive(Debug, Default)]
 pub(crate) struct Options {
     pub(crate) need: Option<Need>,
+    /// Set if the rate of the need is to be searched for.
+    pub(crate) goal: Option<Goal>,
     /// A doubt about what the user meant, which the answer repeats.
     pub(crate) question: Option<String>,
     pub(crate) sizes: Sizes,
@@ -92,6 +96,13 @@ pub(crate) struct Options {
     pub(crate) hosts: Option<HostFile>,
     /// Set if the need is on Kafka.
     pub(crate) kafka: Option<Jars>,
+}
+
+impl Options {
+    /// The cap on writes to a cluster whose devices are not known.
+    pub(crate) fn cluster_write_bytes_max(&self) -> f64 {
+        self.write_bytes_max.map_or(WRITE_BYTES_MAX, |bytes| bytes as f64)
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -160,6 +171,11 @@ pub(super) fn run_on(
     let (host, drive) = sizing::probe(options, &mut probes, drives)?;
     let steps = plan(request, probes, (&host, drive), devices, started_at)?;
     let mut runner = Runner { request, interrupt, say, steps };
+    if let (Some(need), Some(goal)) = (&options.need, options.goal)
+        && !runner.steps.record.drive.is_memory
+    {
+        return runner.search(need, goal);
+    }
     let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
     // The signal that interrupts a survey may have reached its nodes too.
@@ -170,8 +186,7 @@ pub(super) fn run_on(
     if interrupt.load(Ordering::Relaxed) {
         notes.push("interrupted: only finished rounds are included".to_owned());
     }
-    let (survey, workloads) = runner.steps.so_far();
-    Ok(Outcome { survey, workloads, error })
+    Ok(Outcome { error, ..runner.steps.outcome() })
 }
 
 /// Sizes the steps to a machine with so many `devices`.
@@ -328,6 +343,9 @@ impl Runner<'_> {
 
     /// States the time, the wear and the space that `all` steps take.
     fn cost(&self, schedule: &Schedule, all: &[Step]) -> String {
+        if self.request.options.goal.is_some() {
+            return self.search_cost();
+        }
         let expected = self.expected_bytes(schedule);
         let largest = all.iter().map(|step| self.steps.occupied_bytes(*step)).fold(0.0, f64::max);
         let probes = WATCHING_PROBES * self.steps.probe_cost().bytes;

@@ -71,6 +71,9 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
         warnings.push("at that speed --max-write is too little".to_owned());
     }
     let cost = |step: &Step| {
+        if options.goal.is_some() {
+            return "short steps at rising loads, and then whole runs".to_owned();
+        }
         let cost = schedule.expected(*step).unwrap_or_else(|| runner.steps.guess(*step));
         format!("{}: {:.0} s, {} GB", step.label(), cost.seconds, number(cost.bytes / 1e9))
     };

@@ -26,6 +26,7 @@ const PROBE_SHARE: f64 = 0.015;
 pub(super) const PROBE_BYTES_MIN: f64 =
     (REPLICAS as u64 * WRITERS_PER_REPLICA * WRITE_BYTES) as f64;
 
+#[derive(Clone, Copy)]
 pub(super) struct Probes<'a> {
     pub(super) machine: &'a dyn Machine,
     pub(super) written_bytes: f64,

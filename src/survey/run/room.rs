@@ -105,11 +105,15 @@ impl Steps<'_> {
         self.check_memory(&workloads).and(space).err()
     }
 
+    /// Whether a repeat of `step` fits beside the older data.
+    pub(super) fn has_free_space(&self, step: Step) -> bool {
+        self.needed_bytes(&self.sized(step)) <= self.machine.free_bytes()
+    }
+
     /// Returns whether there is room for a repeat of `step`, after deleting older data if necessary.
-    /// A trial above the step's own rate takes `trial_bytes`.
-    pub(super) fn make_room(&mut self, step: Step, trial_bytes: u64) -> Result<bool, SurveyError> {
+    pub(super) fn make_room(&mut self, step: Step) -> Result<bool, SurveyError> {
         let workloads = self.sized(step);
-        let needed = self.needed_bytes(&workloads).max(self.on_fullest_drive(trial_bytes));
+        let needed = self.needed_bytes(&workloads);
         let mut free = self.machine.free_bytes();
         // The logs of standing clusters may all double their reservations at once.
         let standing = workloads.iter().filter(|(part, _)| part.method(0.0).keeps_clusters);
@@ -277,7 +281,7 @@ mod tests {
     fn a_slice_that_would_fill_the_volume_is_left_out_with_one_note() {
         planned((SMALL_VOLUME, AMPLE), 3e9, |steps, all| {
             steps.check_room(all).unwrap();
-            assert_eq!([(); 2].map(|()| steps.make_room(Step::Half, 0).unwrap()), [false; 2]);
+            assert_eq!([(); 2].map(|()| steps.make_room(Step::Half).unwrap()), [false; 2]);
             let [note] = &steps.record.notes[..] else { panic!("{:?}", steps.record.notes) };
             assert!(note.contains("half load: it needs") && note.ends_with("1900 MB"), "{note}");
         });

@@ -53,7 +53,8 @@ pub(super) fn probe(
             need.bytes_per_s + need.records_per_s() as f64 * BLOCK_BYTES
                 > drive.ceiling_bytes_per_s()
         };
-        let is_useful = probes.affords_deep() && options.need.as_ref().is_some_and(is_short);
+        let is_useful = probes.affords_deep()
+            && (options.goal.is_some() || options.need.as_ref().is_some_and(is_short));
         if drive.probes.len() == 2 && (is_useful || is_beyond(&drive)) {
             drive.deep_bytes_per_s = probes.unsynced(true)?.into_iter().reduce(f64::min);
         }

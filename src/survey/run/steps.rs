@@ -19,7 +19,8 @@ use crate::results::measured::Measured;
 use crate::scenario::session::{Method, Repeats};
 use crate::scenario::subject::broker_rings;
 use crate::statistics::median::median;
-use crate::survey::budget::Budget;
+use crate::survey::budget::{Budget, RUN_OVERHEAD_S, warm_up_s};
+use crate::survey::capacity::search::SHORT_S_MIN;
 use crate::survey::drive::{self, SLOW_SAMPLES, Sample};
 use crate::survey::findings::Findings;
 use crate::survey::findings::verdict::{self, Verdict};
@@ -28,8 +29,7 @@ use crate::survey::outage::Timeline;
 use crate::survey::plan::REPLICAS;
 use crate::survey::producers;
 use crate::survey::schedule::{Cost, Step};
-use crate::survey::search::Ladder;
-use crate::survey::slices::{Slice, disturbance};
+use crate::survey::slices::disturbance;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{PRESET_SLICES, Part, Site};
 use crate::types::cold::ColdSort;
@@ -63,6 +63,12 @@ pub(super) struct Steps<'a> {
     pub(super) verdict_free_bytes: u64,
     /// The length of the runs that try a failed verdict's advice.
     pub(super) trial_s: Option<f64>,
+    /// Set if it is one load of a search, and runs for so long.
+    step_s: Option<f64>,
+    /// The sessions of a search's earlier loads, whose files have not been deleted.
+    pub(super) retired: Vec<Box<dyn Repeats>>,
+    /// The session that keeps Kafka running between the loads of a search.
+    pub(super) warm: Option<Box<dyn Repeats>>,
     /// The modes that have failed at the needed load.
     failed: Vec<String>,
     pub(super) site: Site,
@@ -99,6 +105,9 @@ impl<'a> Steps<'a> {
             parsed: RefCell::default(),
             verdict_free_bytes: site.free_bytes,
             trial_s: None,
+            step_s: None,
+            retired: Vec::new(),
+            warm: None,
             failed: Vec::new(),
             site,
             record,
@@ -107,6 +116,31 @@ impl<'a> Steps<'a> {
             other_bytes: 0.0,
             deleted_at: machine.elapsed(),
             deletion_share: DELETION_SHARE,
+        }
+    }
+
+    /// A verdict on `need` alone, on the same machine.
+    pub(super) fn for_one_run(&self, need: &Need, run_s: f64) -> Steps<'a> {
+        let record = Record {
+            need: Some(need.clone()),
+            modes: need.durability.clone(),
+            ..self.record.clone()
+        };
+        let mut probes = self.probes;
+        probes.written_bytes = 0.0;
+        let peak = self.guessed_peak.max(need.bytes_per_s);
+        let steps =
+            Steps::new(self.request, probes, self.site.clone(), record, self.budget.clone(), peak);
+        Steps { step_s: Some(run_s), ..steps }
+    }
+
+    /// Takes what `run` wrote into account, and keeps its files and a running Kafka.
+    pub(super) fn take_over(&mut self, run: Steps<'_>) {
+        self.other_bytes += run.written_bytes();
+        let mut sessions = run.sessions.into_values().map(|open| open.session).chain(run.warm);
+        match self.record.profile().has_own_brokers {
+            true => self.retired.extend(sessions),
+            false => self.warm = sessions.next(),
         }
     }
 
@@ -130,7 +164,8 @@ impl<'a> Steps<'a> {
     /// The parts of `step` that have a mode to measure.
     fn parts(&self, step: Step, site: &Site) -> Vec<Part> {
         let has_mode = |part: &Part| !part.modes(self.record.need.as_ref(), &site.modes).is_empty();
-        step.parts().iter().copied().filter(has_mode).collect()
+        let is_wanted = |part: &Part| self.step_s.is_none() || *part != Part::Control;
+        step.parts().iter().copied().filter(has_mode).filter(is_wanted).collect()
     }
 
     pub(super) fn workloads(&self, step: Step, site: &Site) -> Vec<(Part, Rc<Workload>)> {
@@ -153,8 +188,8 @@ impl<'a> Steps<'a> {
 
     /// The length of each unbroken run of `step`; `None` if it gets none.
     pub(super) fn run_s(&self, step: Step) -> Option<f64> {
-        if matches!(step, Step::Fast | Step::Lowered) {
-            return self.trial_s;
+        if self.step_s.is_some() || matches!(step, Step::Fast | Step::Lowered) {
+            return self.step_s.or(self.trial_s);
         }
         let (runs, bytes_per_s) = self.size(step);
         // Shorter slices would hold too few syncs for a median.
@@ -201,6 +236,13 @@ impl<'a> Steps<'a> {
 
     pub(super) fn guess(&self, step: Step) -> Cost {
         let peak = self.peak_bytes_per_s();
+        if step == Step::Search {
+            let load_s = SHORT_S_MIN + warm_up_s(SHORT_S_MIN);
+            return Cost {
+                seconds: load_s + RUN_OVERHEAD_S,
+                bytes: f64::from(REPLICAS) * peak * load_s,
+            };
+        }
         let of_part = |(part, workload): (Part, Rc<Workload>)| {
             let bare = bare_cells(part, &workload).into_iter().step_by(BARE_EVERY);
             let own = cost::guess(&workload, part.method(f64::INFINITY), peak);
@@ -282,6 +324,11 @@ impl<'a> Steps<'a> {
         })
     }
 
+    pub(super) fn peak_of(&self, mode: &str) -> Option<f64> {
+        let (_, rate) = self.peaks().find(|(own, _)| own.name() == mode)?;
+        Some(1e6 * self.record.megabytes(rate))
+    }
+
     /// The throughput of the slowest mode.
     pub(super) fn peak_bytes_per_s(&self) -> f64 {
         let slowest = self.peaks().map(|(_, rate)| rate).reduce(f64::min);
@@ -334,8 +381,9 @@ impl<'a> Steps<'a> {
     pub(super) fn delete(&mut self) -> Result<(), SurveyError> {
         self.stop_clusters();
         let started = self.machine.elapsed();
-        self.machine
-            .delete(self.sessions.values().flat_map(|it| it.session.folders()).collect())?;
+        let sessions = self.sessions.values().map(|open| &open.session).chain(&self.retired);
+        self.machine.delete(sessions.flat_map(|session| session.folders()).collect())?;
+        self.retired.clear();
         let writing = started - std::mem::replace(&mut self.deleted_at, self.machine.elapsed());
         self.deletion_share = (self.deleted_at - started).div_duration_f64(writing).min(1.0);
         Ok(())
@@ -349,25 +397,26 @@ impl<'a> Steps<'a> {
         say: &dyn Fn(&str),
     ) -> Result<bool, SurveyError> {
         self.check_nodes()?;
-        if step == Step::Throughput {
-            self.probe_modes()?;
+        match step {
+            Step::Throughput => self.probe_modes()?,
+            Step::Search => return self.short_step(stop),
+            _ => {}
         }
-        if !self.make_room(step, 0)? {
+        if !self.make_room(step)? {
             return Ok(false);
         }
         for part in
             self.parts(step, &self.site).into_iter().take_while(|_| !stop.load(Ordering::Relaxed))
         {
-            if let (Part::Need, Some(version)) = (part, &self.record.kafka_version) {
+            if let (Part::Need, Some(version), None) =
+                (part, &self.record.kafka_version, &self.warm)
+            {
                 say(&format!(
                     "starting Apache Kafka {version}, warming it up, and running the load on it"
                 ));
             }
             let written_before = self.written_bytes();
             let Some(open) = self.open(step, part)? else { return Ok(false) };
-            if part == Part::Search {
-                return self.search(stop);
-            }
             let repeat = open.session.cells().first().map_or(0, |(_, done)| done.len());
             for _ in (0..part.slices()).take_while(|_| !stop.load(Ordering::Relaxed)) {
                 open.session.repeat(stop)?;
@@ -435,59 +484,38 @@ impl<'a> Steps<'a> {
                     warm_up_bytes_max,
                     ..method
                 };
-                let session = self.machine.open(Workload::clone(&workload), method)?;
+                let session = self.session(Workload::clone(&workload), method)?;
                 self.sessions.insert(part, Open { session, workload, site });
             }
         }
         Ok(self.sessions.get_mut(&part))
     }
 
-    /// The run of `mode` at the needed load.
-    fn need_run(&self, need: &Need, mode: &str) -> Option<Slice> {
-        let part = if need.is_decided_by(mode) { Part::Need } else { Part::OtherModes };
-        let mut cells = self.sessions.get(&part)?.session.cells().into_iter();
-        let (_, repeats) = cells.find(|(cell, _)| cell.durability.name() == mode)?;
-        Some(Slice::of(mode, need.records_per_s(), repeats.first()?))
+    fn session(
+        &mut self,
+        workload: Workload,
+        mut method: Method,
+    ) -> Result<Box<dyn Repeats>, SurveyError> {
+        if let Some(mut session) = self.warm.take() {
+            session.renew(workload);
+            return Ok(session);
+        }
+        if self.step_s.is_some() {
+            method.overload = self.record.need.as_ref().map(Need::overload);
+            method.stays_warm = !self.record.profile().has_own_brokers;
+            method.keeps_clusters = method.stays_warm;
+        }
+        self.machine.open(workload, method)
     }
 
     /// The verdict on the runs so far, if there is a need.
     pub(super) fn judge(&mut self) -> Option<Verdict> {
         let need = self.record.need.clone()?;
-        let (survey, _) = self.so_far();
+        let survey = self.outcome().survey;
         let verdict = verdict::of(&survey, &Findings::of(&survey), &need);
         let failed = verdict.modes.iter().filter(|mode| mode.outcome == Outcome::Fails);
         self.failed = failed.map(|mode| mode.durability.clone()).collect();
         Some(verdict)
-    }
-
-    /// One trial of each mode; whether any had a rate left to try.
-    fn search(&mut self, stop: &AtomicBool) -> Result<bool, SurveyError> {
-        let Some(need) = self.record.need.clone() else { return Ok(false) };
-        let mut has_tried = false;
-        for (mode, peak_per_s) in Vec::from_iter(self.peaks()) {
-            let mut slices = Vec::from_iter(self.need_run(&need, mode.name()));
-            slices.extend(
-                self.record.trials.iter().filter(|slice| slice.durability == mode.name()).cloned(),
-            );
-            let next = Ladder::new(&need, slices, peak_per_s).next_per_s();
-            let left = cost::records_within(self.bytes_left(), need.record_bytes);
-            let Some((rate, open)) = next.zip(self.sessions.get(&Part::Search)) else {
-                continue;
-            };
-            // Padding may double what the records take.
-            let records = 2.0 * rate as f64 * cost::load_s(&open.workload);
-            let bytes = cost::bytes_of(records, need.record_bytes) as u64;
-            if records > left || !self.make_room(Step::Search, bytes)? {
-                continue;
-            }
-            let Some(open) = self.sessions.get_mut(&Part::Search) else { continue };
-            has_tried = true;
-            if let Some(measured) = open.session.trial(mode, rate, stop)? {
-                self.other_bytes += cost::written_bytes(&open.workload, mode, &measured);
-                self.record.trials.push(Slice::of(mode.name(), rate, &measured));
-            }
-        }
-        Ok(has_tried)
     }
 
     /// The calmest outage under `acks=1` in the page cache.
@@ -501,8 +529,8 @@ impl<'a> Steps<'a> {
         Timeline::of(calmest, self.record.outage())
     }
 
-    /// The survey, and name and TOML of each workload that has a result.
-    pub(super) fn so_far(&mut self) -> (Survey, Vec<(&'static str, String)>) {
+    /// What has been measured so far.
+    pub(super) fn outcome(&mut self) -> super::Outcome {
         self.calibrate();
         self.record.timeline = self.timeline();
         self.record.written_bytes = Some(self.written_bytes() as u64);
@@ -527,7 +555,7 @@ impl<'a> Steps<'a> {
             Some((result, (part.name_in(&record), part.toml(&record, site, repeats))))
         });
         let (results, workloads) = finished.unzip();
-        (Survey { record, results }, workloads)
+        super::Outcome { survey: Survey { record, results }, workloads, error: None }
     }
 }
 

@@ -1,5 +1,6 @@
 //! A survey on one screen, and the details that `ackmark report` prints below it.
 
+mod capacity;
 mod plain;
 mod verdict;
 
@@ -20,9 +21,12 @@ const STALL_ROWS: usize = 10;
 
 /// The findings, with which the page begins too, less the `dropped` lines that matter least.
 pub(super) fn findings(survey: &Survey, summary: &Summary, dropped: usize) -> Vec<Block> {
-    match &summary.verdict {
-        Some(verdict) => verdict::findings(survey, summary, verdict, dropped),
-        None => plain::findings(survey, &summary.findings, dropped),
+    match (&summary.verdict, &survey.record.capacity) {
+        (Some(verdict), Some(found)) => {
+            capacity::findings(survey, summary, (verdict, found), dropped)
+        }
+        (Some(verdict), None) => verdict::findings(survey, summary, verdict, dropped),
+        (None, _) => plain::findings(survey, &summary.findings, dropped),
     }
 }
 

@@ -132,7 +132,7 @@ fn lines(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<Line> {
 }
 
 /// The queues that may have grown unnoticed.
-fn unseen(run: &UnbrokenRun, shows_machine: bool) -> Option<String> {
+pub(super) fn unseen(run: &UnbrokenRun, shows_machine: bool) -> Option<String> {
     let drives = match shows_machine {
         true => "the drive's write-back",
         false => "the cluster's drives, segment rolls, write-back and other load",
@@ -226,7 +226,7 @@ fn load(record: &Record, need: &Need) -> String {
     }
 }
 
-fn end_to_end(run: &UnbrokenRun) -> String {
+pub(super) fn end_to_end(run: &UnbrokenRun) -> String {
     let of =
         if run.evidence.consumers == Queue::Level { "" } else { ", of the records that it got" };
     match run.end_to_end_p99_ms {

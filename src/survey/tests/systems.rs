@@ -113,7 +113,7 @@ fn an_existing_cluster_gets_one_bounded_topic_within_the_cap_on_writes() {
     let need = Need { system: System::Existing, ..need(30.0) };
     let load = |brokers, cap| {
         let options = Options { write_bytes_max: Some(cap), ..Options::default() };
-        PlannedVerdict::new(cluster(brokers), &need, &options, Duration::from_secs(600))
+        PlannedVerdict::new(cluster(brokers), &need, &options, (Duration::from_secs(600), None))
             .unwrap()
             .load()
     };

@@ -16,7 +16,6 @@ use crate::survey::need::{Need, Outcome};
 use crate::survey::pool::Pool;
 use crate::survey::questions::answer;
 use crate::survey::run::feasible::foregone;
-use crate::survey::search::Ladder;
 use crate::survey::slices::Slice;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::system::System;
@@ -63,23 +62,6 @@ fn a_tail_is_that_of_all_records_not_the_median_of_the_slices() {
     assert_eq!(pool.quantile_ms(0.98).map(f64::round), Some(1.0));
     assert!(pool.estimate(0.99).is_some_and(|it| it.is_too_noisy()));
     assert_eq!(pool.estimate(0.9999), None);
-}
-
-#[test]
-fn the_search_brackets_the_highest_rate_from_either_side_of_the_need() {
-    let need = need(10.0);
-    for (most, peak) in [(47_000.0, 2e5), (3_000.0, 2e5), (3_000.0, 4e3), (1e9, 3e4)] {
-        let at = |rate: f64| slice(rate, 1.0, if rate > most { 500 } else { 0 });
-        let mut slices = vec![at(1e4)];
-        for _ in 0..6 {
-            let next = Ladder::new(&need, slices.clone(), peak).next_per_s();
-            slices.extend(next.map(|rate| at(rate as f64)));
-        }
-        let ladder = Ladder::new(&need, slices, peak);
-        let highest = ladder.found().0.expect("a rate that passed").rate_per_s;
-        let bound = f64::min(most, peak);
-        assert!(ladder.is_settled() && highest <= bound && 1.25 * highest > bound, "{highest}");
-    }
 }
 
 /// Makes `cell` a run of 10,000 records a second that take 1 ms, except that each second begins with

@@ -118,3 +118,20 @@ fn a_broker_that_stops_is_named_and_the_rest_get_no_weaker_topic() {
     assert_ends(drive("--need 100/s --out after"), &[5], &["degraded: broker 3"]);
     assert!(advice("after").contains("broker 3"), "{}", advice("after"));
 }
+
+#[test]
+fn a_search_rises_from_below_to_its_bound_and_leaves_no_topic() {
+    let foreign = Foreign::start(Proxy::with_volume(60_000_000));
+    let folder = tempfile::tempdir().unwrap();
+    let drive = |words| drive(folder.path(), foreign.bootstrap, words);
+    assert_ends(drive("--need max"), &[2], &["needs --up-to"]);
+    let order = ["left] 0.0102 MB/s", "left] 0.02 MB/s", "holds at least 0.02 MB/s", "by --up-to"];
+    assert_ends(drive("--need max --up-to 20KB/s --budget 70s"), &[0], &order);
+    let (status, said) = drive("--need max --up-to 1GB/s --dry-run");
+    assert!(!said.contains("Topics left"), "{said}");
+    assert_ends(
+        (status, said),
+        &[0],
+        &["up to 10m", "30.0 MB over all replicas (half of the free"],
+    );
+}

@@ -11,7 +11,13 @@ use crate::survey::system::System::{self, Ackmark, Kafka};
 use crate::survey::tests::{assert_golden, verdict};
 use crate::survey::workloads::Part;
 
-fn case(world: World, system: System, mode: &str, megabytes: f64, p99_ms: Option<f64>) -> Case {
+pub(super) fn case(
+    world: World,
+    system: System,
+    mode: &str,
+    megabytes: f64,
+    p99_ms: Option<f64>,
+) -> Case {
     let (bytes_per_s, durability) = (1e6 * megabytes, vec![mode.to_owned()]);
     Case::new(world, Some(Need { bytes_per_s, p99_ms, durability, system, ..verdict::need(0.0) }))
 }

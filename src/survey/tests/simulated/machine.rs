@@ -14,7 +14,7 @@ use serde_json::json;
 use super::model::{Cluster, DriveState, Load, Piece, World};
 use super::observers::Trace;
 use crate::config::cells::Cell;
-use crate::config::workload::{Arrival, Pacing, Preset, Workload};
+use crate::config::workload::{Preset, Workload};
 use crate::environment::bare::writer::BareLoad;
 use crate::environment::cpu::examples::graviton;
 use crate::environment::cpu::topology::Topology;
@@ -27,7 +27,7 @@ use crate::results::schema::{self, RunResult, Status};
 use crate::results::{described, folder};
 use crate::scenario::remote::SharedHosts;
 use crate::scenario::run::RunError;
-use crate::scenario::session::{Method, Repeats};
+use crate::scenario::session::{Method, Reading, Repeats};
 use crate::survey::drive::Device;
 use crate::survey::run::machine::{Machine, Result, Work};
 use crate::survey::slices::Slice;
@@ -49,7 +49,13 @@ pub(super) struct State {
     began_s: f64,
     occupied_bytes: f64,
     random: ChaCha8Rng,
-    /// What the deciding run and its write-back met.
+    pub(super) runs: Vec<Met>,
+}
+
+/// What a judged run and its write-back met.
+#[derive(Clone, Copy)]
+pub(super) struct Met {
+    pub(super) is_of_search: bool,
     pub(super) has_met_pause: bool,
     pub(super) has_spent_credit: bool,
 }
@@ -60,6 +66,7 @@ struct Session {
     method: Method,
     cells: Vec<(Cell, Vec<Measured>, schema::Cell)>,
     write_backs: Vec<Duration>,
+    is_warm: bool,
 }
 
 impl Simulated {
@@ -68,14 +75,7 @@ impl Simulated {
         let began_s = random.random_range(0.0..1e3);
         let drive =
             DriveState { now_s: began_s, credit_bytes: world.burst_bytes, written_bytes: 0.0 };
-        let state = State {
-            drive,
-            began_s,
-            occupied_bytes: 0.0,
-            random,
-            has_met_pause: false,
-            has_spent_credit: false,
-        };
+        let state = State { drive, began_s, occupied_bytes: 0.0, random, runs: Vec::new() };
         Simulated { world, state: Rc::new(RefCell::new(state)) }
     }
 
@@ -200,14 +200,7 @@ impl Machine for Simulated {
     }
 
     fn open(&self, workload: Workload, method: Method) -> Result<Box<dyn Repeats>> {
-        let cells = workload.cells().into_iter().map(|planned| {
-            let mut cell = measured::cell(&workload, &planned, &[], None);
-            (cell.status, cell.status_reason) = (Status::Complete, None);
-            cell.set_method(if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC });
-            (planned, Vec::new(), cell)
-        });
-        let (machine, cells) = (self.clone(), cells.collect());
-        Ok(Box::new(Session { machine, workload, method, cells, write_backs: Vec::new() }))
+        Ok(Box::new(Session::new(self, workload, method)))
     }
 }
 
@@ -225,6 +218,17 @@ fn pieces(
 }
 
 impl Session {
+    fn new(machine: &Simulated, workload: Workload, method: Method) -> Session {
+        let cells = workload.cells().into_iter().map(|planned| {
+            let mut cell = measured::cell(&workload, &planned, &[], None);
+            (cell.status, cell.status_reason) = (Status::Complete, None);
+            cell.set_method(if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC });
+            (planned, Vec::new(), cell)
+        });
+        let (machine, cells) = (machine.clone(), cells.collect());
+        Session { machine, workload, method, cells, write_backs: Vec::new(), is_warm: false }
+    }
+
     fn load(&self, cell: &Cell) -> Load {
         let (world, workload) = (&self.machine.world, &self.workload);
         let mut load = Load {
@@ -255,7 +259,7 @@ impl Session {
         let world =
             &World { round_trip_s: cell.cluster.zone_rtt.as_secs_f64(), ..self.machine.world };
         let start_s = if self.method.keeps_clusters { 0.05 } else { 0.3 + 20.0 * world.sync_s };
-        self.machine.sleep(Duration::from_secs_f64(if load.is_kafka {
+        self.machine.sleep(Duration::from_secs_f64(if load.is_kafka && !self.is_warm {
             KAFKA_WARM_UP_S
         } else {
             start_s
@@ -272,13 +276,21 @@ impl Session {
         let mut cluster = Cluster::new(world, load, state.drive, load_s);
         pieces(&mut cluster, warmup_s, |_| false);
         let (mut seconds, mut measured_s) = (Vec::new(), ((load_s - warmup_s) * 1e6).round() / 1e6);
+        let (mut overload, mut late_s) = (self.method.overload, 0.0);
         while (seconds.len() as f64) < measured_s {
             let mut second =
                 pieces(&mut cluster, (measured_s - seconds.len() as f64).min(1.0), |_| false);
             let noise = state.random.random_range(0.95..1.05);
             second.iter_mut().for_each(|piece| piece.usual_s *= noise);
+            let has_failed = overload.as_mut().is_some_and(|overload| {
+                let limit_s = overload.limit.map_or(f64::MAX, |limit| limit.as_secs_f64());
+                late_s += second.iter().map(|piece| piece.late_s(limit_s)).sum::<f64>();
+                let [due_s, acknowledged_s] =
+                    [cluster.at.time, cluster.at.acknowledged].map(|at| (at - warmup_s).max(0.0));
+                overload.read(Reading { due_s, acknowledged_s, late_s }, load_s - warmup_s)
+            });
             seconds.push(second);
-            if cluster.at.time - cluster.at.acknowledged > backlog_s_max {
+            if has_failed || cluster.at.time - cluster.at.acknowledged > backlog_s_max {
                 (measured_s, cluster.load_s) =
                     (measured_s.min(seconds.len() as f64), cluster.at.time);
             }
@@ -293,9 +305,13 @@ impl Session {
             write_back.push(pieces(&mut cluster, 1.0, |it| !it.flush()));
         }
         if self.method.keeps_partial {
-            state.has_met_pause = has_met_pause;
-            state.has_spent_credit =
+            let has_spent_credit =
                 seconds.iter().chain(&write_back).flatten().any(|piece| piece.is_out_of_credit);
+            state.runs.push(Met {
+                is_of_search: overload.is_some(),
+                has_met_pause,
+                has_spent_credit,
+            });
         }
         state.drive = cluster.drive;
         drop(state);
@@ -304,6 +320,10 @@ impl Session {
             self.workload.cluster.retention_bytes.map_or(f64::INFINITY, |bytes| bytes as f64);
         let retained = load.partitions * (retention + 2.0 * load.segment_bytes);
         self.machine.occupy(world.copies * retained.min(cluster.load_s * load.bytes_per_s));
+        if self.method.stays_warm {
+            // Kafka deletes the topic.
+            self.machine.state.borrow_mut().occupied_bytes = 0.0;
+        }
         let is_timed = self.method.cutoff.is_some() && !load.is_synced;
         let after_s = (cluster.at.time - warmup_s - measured_s).max(0.0);
         self.write_backs.extend(is_timed.then(|| Duration::from_secs_f64(after_s)));
@@ -337,16 +357,8 @@ impl Repeats for Session {
         Ok(())
     }
 
-    fn trial(
-        &mut self,
-        mode: DurabilityMode,
-        rate_per_s: u64,
-        _: &AtomicBool,
-    ) -> std::result::Result<Option<Measured>, RunError> {
-        let planned = self.cells.iter().map(|it| it.0).find(|cell| cell.durability == mode);
-        let pacing = Pacing::Open { rate_per_s, arrival: Arrival::Uniform };
-        Ok(planned
-            .map(|cell| self.run(&Cell { pacing, ..cell }).measured(0, cell.record_bytes as u64)))
+    fn renew(&mut self, workload: Workload) {
+        *self = Session { is_warm: true, ..Session::new(&self.machine, workload, self.method) };
     }
 
     fn stop_clusters(&mut self) {}

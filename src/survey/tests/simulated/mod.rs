@@ -1,6 +1,7 @@
 //! Whole surveys on simulated machines: the shipped planner, runner, judge and screen, against a model
 //! that knows the truth.
 
+mod capacities;
 mod examples;
 mod machine;
 mod model;
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 use self::machine::Simulated;
 use self::model::World;
+use crate::survey::capacity::Goal;
 use crate::survey::findings::verdict::ModeVerdict;
 use crate::survey::need::Need;
 use crate::survey::run::{Options, Request, SurveyError, run_on};
@@ -27,6 +29,7 @@ struct Case {
     seed: u64,
     world: World,
     need: Option<Need>,
+    goal: Option<Goal>,
     budget: Duration,
     max_write: Option<u64>,
     settings: BTreeMap<String, String>,
@@ -51,6 +54,7 @@ impl Case {
             seed: 0,
             world,
             need,
+            goal: None,
             budget: super::BUDGET,
             max_write: None,
             settings,
@@ -88,6 +92,7 @@ impl Case {
             directories: vec!["simulated".into()],
             budget: self.budget,
             steps: match system {
+                _ if self.goal.is_some() => vec![Step::Need],
                 None => Step::within(self.budget),
                 Some(System::Ackmark) if self.is_whole => Step::OF_NEED.into(),
                 Some(System::Ackmark) => Step::FIRST.into(),
@@ -97,6 +102,7 @@ impl Case {
             executable: "ackmark".into(),
             options: Options {
                 need: self.need.clone(),
+                goal: self.goal,
                 write_bytes_max: self.max_write,
                 settings: self.settings.clone(),
                 ..Options::default()

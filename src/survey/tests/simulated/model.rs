@@ -192,7 +192,7 @@ impl Piece {
         [self.from, self.to].map(|at| (at.time - at.acknowledged).max(0.0))
     }
 
-    fn late_s(&self, limit_s: f64) -> f64 {
+    pub(super) fn late_s(&self, limit_s: f64) -> f64 {
         let [first, last] = self.waits_s();
         let late = SPREAD.iter().map(|(factor, share)| {
             let excess_s = first.max(last) + factor * self.usual_s - limit_s;

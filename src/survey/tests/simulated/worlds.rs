@@ -1,13 +1,15 @@
 //! Draws machines and loads by a seed, and counts how often their verdicts are right.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::Case;
+use super::machine::Met;
 use super::model::{Load, UNLIMITED, World};
-use super::{Answer, Case};
 use crate::survey::need::{Need, Outcome};
 use crate::survey::run::SurveyError;
 use crate::survey::system::System;
@@ -86,7 +88,7 @@ pub(super) fn carries(world: &World, need: &Need, bytes_per_s: f64) -> bool {
 }
 
 /// A case, and its load as a multiple of the true limit. Worlds that carry next to nothing are drawn again.
-fn draw(seed: u64) -> (Case, f64) {
+pub(super) fn draw(seed: u64) -> (Case, f64) {
     let mut dice = Dice(ChaCha8Rng::seed_from_u64(seed));
     loop {
         let world = dice.world();
@@ -108,12 +110,12 @@ fn draw(seed: u64) -> (Case, f64) {
 }
 
 /// Whether the model places the trouble after the run, and the screen lists its kind as untested.
-fn is_beyond_the_run(world: &World, need: &Need, answer: &Answer) -> bool {
-    let (state, mut as_met) = (answer.machine.state.borrow(), *world);
-    if !state.has_spent_credit && answer.screen.contains("burst credits beyond") {
+pub(super) fn is_beyond_the_run(world: &World, need: &Need, met: Met, screen: &str) -> bool {
+    let mut as_met = *world;
+    if !met.has_spent_credit && screen.contains("burst credits beyond") {
         as_met.bytes_per_s *= world.burst_factor;
     }
-    if !state.has_met_pause && answer.screen.contains("a stall rarer than") {
+    if !met.has_met_pause && screen.contains("a stall rarer than") {
         as_met.pause_s = 0.0;
     }
     carries(&as_met, need, need.bytes_per_s)
@@ -158,10 +160,14 @@ fn score(seed: u64, is_whole: bool) -> Vec<&'static str> {
         });
     }
     if distance > 0.1 {
+        let deciding =
+            answer.machine.state.borrow().runs.iter().rfind(|run| !run.is_of_search).copied();
         counts.push(if holds { "truly holds, by over 10 %" } else { "truly fails, by over 10 %" });
         counts.extend(match (holds, answer.mode.outcome) {
             (true, Outcome::Fails) => Some("MISS: wrong FAILS"),
-            (false, Outcome::Holds) if is_beyond_the_run(&case.world, need, &answer) => {
+            (false, Outcome::Holds)
+                if is_beyond_the_run(&case.world, need, deciding.unwrap(), &answer.screen) =>
+            {
                 Some("HOLDS, with the trouble listed as untested")
             }
             (false, Outcome::Holds) => Some("MISS: wrong HOLDS"),
@@ -174,12 +180,14 @@ fn score(seed: u64, is_whole: bool) -> Vec<&'static str> {
     counts
 }
 
-/// The steps after the verdict run in one world of every `whole_every`.
-fn check(seeds: std::ops::Range<u64>, whole_every: u64) {
+/// Counts and prints the names that `score` gives to each world.
+pub(super) fn tally(
+    seeds: Range<u64>,
+    score: &(dyn Fn(u64) -> Vec<&'static str> + Sync),
+) -> BTreeMap<&'static str, f64> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let of_seed = |seed: u64| {
-        let scored =
-            catch_unwind(AssertUnwindSafe(|| score(seed, seed.is_multiple_of(whole_every))));
+        let scored = catch_unwind(AssertUnwindSafe(|| score(seed)));
         scored.unwrap_or_else(|_| {
             eprintln!("MISS: broken, seed {seed}\n{:?}", draw(seed));
             vec!["MISS: broken"]
@@ -196,6 +204,12 @@ fn check(seeds: std::ops::Range<u64>, whole_every: u64) {
         }
     });
     eprintln!("simulated worlds {seeds:?}: {counts:#?}");
+    counts
+}
+
+/// The steps after the verdict run in one world of every `whole_every`.
+fn check(seeds: Range<u64>, whole_every: u64) {
+    let counts = tally(seeds, &|seed| score(seed, seed.is_multiple_of(whole_every)));
     let count = |name| counts.get(name).copied().unwrap_or(0.0);
     let [holding, failing] = ["truly holds, by over 10 %", "truly fails, by over 10 %"].map(count);
     assert_eq!(count("MISS: broken"), 0.0);
@@ -227,7 +241,11 @@ fn the_padding_of_many_partitions_stays_within_the_cap_on_writes() {
 #[test]
 #[ignore = "takes minutes: make sim-verdicts"]
 fn many_worlds() {
+    check(asked_seeds(), 1);
+}
+
+pub(super) fn asked_seeds() -> Range<u64> {
     let number = |name| std::env::var(name).unwrap().parse::<u64>().unwrap();
     let first = 1_000_000 * number("SEED");
-    check(first..first + number("WORLDS"), 1);
+    first..first + number("WORLDS")
 }

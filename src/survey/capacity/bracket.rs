@@ -1,0 +1,113 @@
+//! What a series of trials shows together.
+//!
+//! A volume or a quota saves up credit while it is used less than it could be, and that credit carries
+//! a load above its limit for a while. So a limit that one trial met counts against every other, until
+//! the trials since then have passed on more than it allows in all that time.
+
+use super::trial::Trial;
+use crate::survey::need::Outcome;
+
+/// Derived: it is the tolerance with which the judge compares a load with its drive.
+const LIMIT_ERROR: f64 = 1.05;
+
+pub(in crate::survey) struct Bracket<'a> {
+    /// The heaviest load that held in a whole run, and not on credit.
+    pub(in crate::survey) held: Option<&'a Trial>,
+    /// The heaviest load below `upper` that passed, if only in a short step.
+    pub(in crate::survey) lower: Option<&'a Trial>,
+    /// The lightest load above `held` that did not pass.
+    pub(in crate::survey) upper: Option<&'a Trial>,
+    pub(in crate::survey) failed: Option<&'a Trial>,
+    /// The lowest limit that stands, and the index of the trial that met it.
+    pub(super) limit: Option<(usize, f64)>,
+}
+
+impl<'a> Bracket<'a> {
+    pub(in crate::survey) fn of(trials: &'a [Trial]) -> Bracket<'a> {
+        let limits = trials
+            .iter()
+            .enumerate()
+            .filter_map(|(at, trial)| Some((at, trial.limit_bytes_per_s?)));
+        let standing = limits.filter(|(at, limit)| !refutes(&trials[at + 1..], *limit));
+        let limit = standing.min_by(|a, b| a.1.total_cmp(&b.1));
+        let bracket = Bracket { held: None, lower: None, upper: None, failed: None, limit };
+        let (mut passed, mut others) = (Vec::new(), Vec::new());
+        for (at, trial) in trials.iter().enumerate() {
+            // Later short steps still guide the search, or one bad second would hold it down for good.
+            let is_later = limit.is_some_and(|(met_at, _)| met_at < at);
+            match bracket.is_on_credit(trial) {
+                true if trial.is_whole => others.push(trial),
+                true if !is_later => {}
+                _ if trial.passes => passed.push(trial),
+                _ => others.push(trial),
+            }
+        }
+        let by_rate = |a: &&Trial, b: &&Trial| a.bytes_per_s.total_cmp(&b.bytes_per_s);
+        let is_below = |trial: &Trial, other: Option<&Trial>| {
+            other.is_none_or(|other| trial.bytes_per_s < other.bytes_per_s)
+        };
+        let failed = trials.iter().filter(|trial| trial.outcome == Outcome::Fails).min_by(by_rate);
+        let whole =
+            passed.iter().copied().filter(|trial| trial.is_whole && is_below(trial, failed));
+        let held = whole.max_by(by_rate);
+        let above =
+            others.into_iter().filter(|trial| held.is_none_or(|held| is_below(held, Some(trial))));
+        let upper = above.rev().min_by(by_rate);
+        let lower = passed.into_iter().filter(|trial| is_below(trial, upper)).max_by(by_rate);
+        Bracket { held, lower, upper, failed, limit }
+    }
+
+    /// Whether `trial` passed a load above a limit that stands.
+    pub(in crate::survey) fn is_on_credit(&self, trial: &Trial) -> bool {
+        trial.passes && self.limit.is_some_and(|(_, limit)| trial.bytes_per_s > LIMIT_ERROR * limit)
+    }
+}
+
+/// Whether the `later` trials have at some time passed on more than `limit` allows, pauses included.
+fn refutes(later: &[Trial], limit: f64) -> bool {
+    let mut credit_bytes = 0.0;
+    later.iter().any(|trial| {
+        credit_bytes += LIMIT_ERROR * limit * trial.took_s - trial.acknowledged_bytes;
+        credit_bytes < 0.0
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn holds(bytes_per_s: f64, idle_s: f64) -> Trial {
+        Trial {
+            bytes_per_s,
+            is_whole: true,
+            passes: true,
+            outcome: Outcome::Holds,
+            took_s: 100.0 + idle_s,
+            acknowledged_bytes: 100.0 * bytes_per_s,
+            ..Trial::default()
+        }
+    }
+
+    #[test]
+    fn a_load_above_a_limit_holds_only_if_credit_cannot_explain_it() {
+        let limit_bytes_per_s = Some(100.0);
+        let met = || Trial {
+            bytes_per_s: 200.0,
+            outcome: Outcome::Fails,
+            limit_bytes_per_s,
+            ..Trial::default()
+        };
+        for (trials, expected) in [
+            (vec![holds(150.0, 0.0), met()], None),
+            (vec![met(), holds(120.0, 30.0)], None),
+            (vec![met(), holds(70.0, 0.0), holds(120.0, 0.0)], Some(70.0)),
+            (vec![met(), holds(150.0, 30.0)], Some(150.0)),
+        ] {
+            assert_eq!(
+                Bracket::of(&trials).held.map(|trial| trial.bytes_per_s),
+                expected,
+                "{trials:?}"
+            );
+        }
+    }
+}

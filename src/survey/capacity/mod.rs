@@ -1,0 +1,136 @@
+//! The search for the highest load that holds. It is a series of verdicts at different rates.
+//!
+//! Each run becomes a [`trial`]. A [`bracket`] says what the trials show together, [`search`] chooses
+//! the next load from that, and [`series`] runs them on a machine or a cluster. The survey that is
+//! stored is the verdict on the load that held, with a [`Capacity`] in its record.
+
+pub(super) mod bracket;
+pub(super) mod search;
+pub(crate) mod series;
+pub(super) mod trial;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use self::bracket::Bracket;
+use self::trial::Trial;
+use super::need::{Need, Outcome};
+use super::stored::Record;
+use crate::results::capacity::CapacityFigure;
+
+/// `--need max`
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Goal {
+    pub(crate) up_to_bytes_per_s: Option<f64>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Capacity {
+    #[serde(flatten)]
+    pub(super) goal: Goal,
+    /// The highest load that held in a whole run.
+    pub(super) holds_bytes_per_s: Option<f64>,
+    /// The lowest load that failed.
+    pub(super) fails_bytes_per_s: Option<f64>,
+    /// Whether something other than the brokers ended the search.
+    pub(super) is_at_least: bool,
+    pub(super) ended_by: End,
+    /// They are in the order of time.
+    pub(super) trials: Vec<Trial>,
+}
+
+/// Why a search tried no further load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum End {
+    /// The load that holds and the load that fails are close together.
+    Settled,
+    /// The loads between them were inconclusive.
+    Undecided,
+    /// Not even the lightest load held.
+    Lightest,
+    /// The driver or its network could not offer more.
+    Driver,
+    UpTo,
+    Budget,
+    MaxWrite,
+    Space,
+    Interrupt,
+    /// A run could not start or did not finish.
+    Error,
+}
+
+impl Capacity {
+    fn of(goal: Goal, trials: Vec<Trial>, ended_by: End) -> Capacity {
+        let bracket = Bracket::of(&trials);
+        let [holds_bytes_per_s, fails_bytes_per_s] =
+            [bracket.held, bracket.failed].map(|trial| trial.map(|trial| trial.bytes_per_s));
+        let is_at_least = !matches!(ended_by, End::Settled | End::Undecided | End::Lightest);
+        Capacity { goal, holds_bytes_per_s, fails_bytes_per_s, is_at_least, ended_by, trials }
+    }
+
+    /// The trial whose run is stored: the one that held, or else the last at the lightest load.
+    pub(super) fn stored_trial(&self) -> Option<&Trial> {
+        let lightest =
+            self.trials.iter().rev().min_by(|a, b| a.bytes_per_s.total_cmp(&b.bytes_per_s));
+        Bracket::of(&self.trials).held.or(lightest)
+    }
+
+    pub(super) fn outcome(&self) -> Outcome {
+        match self.stored_trial() {
+            _ if self.holds_bytes_per_s.is_some() => Outcome::Holds,
+            Some(trial) if self.ended_by == End::Lightest && trial.outcome == Outcome::Fails => {
+                Outcome::Fails
+            }
+            _ => Outcome::Inconclusive,
+        }
+    }
+
+    /// The last trial of each load, the lightest first.
+    pub(super) fn by_load(&self) -> Vec<&Trial> {
+        let each = self.trials.iter().map(|trial| (trial.bytes_per_s as u64, trial));
+        BTreeMap::from_iter(each).into_values().collect()
+    }
+}
+
+impl Record {
+    /// What `gate` and `trend` follow of a search, or why they cannot. `None` for any other survey.
+    pub(crate) fn capacity_figure(&self) -> Option<Result<CapacityFigure, &'static str>> {
+        let (capacity, need) = (self.capacity.as_ref()?, self.need.as_ref()?);
+        if matches!(capacity.ended_by, End::Interrupt | End::Error) {
+            return Some(Err("its search ended early"));
+        }
+        if capacity.outcome() == Outcome::Inconclusive {
+            return Some(Err("its search found no load that holds"));
+        }
+        let Need { p99_ms, record_bytes, acks, linger_us, durability, setup, .. } = need;
+        let asked = serde_json::json!({
+            "--p99": p99_ms,
+            "--up-to": capacity.goal.up_to_bytes_per_s,
+            "--partitions": self.partitions(),
+            "--record-bytes": record_bytes,
+            "--linger": linger_us,
+            "--shards": self.plan.shards,
+            "--replication-factor": self.replicas(),
+            "--min-isr": self.min_isr(),
+            "--producers": setup.producers.count,
+        });
+        let mut settings = self.settings.clone();
+        settings
+            .extend(setup.producers.keys().into_iter().map(|(key, value)| (key.to_owned(), value)));
+        settings
+            .extend(asked.as_object()?.iter().map(|(key, value)| (key.clone(), value.to_string())));
+        let per_s = |bytes_per_s: f64| bytes_per_s / f64::from(*record_bytes);
+        Some(Ok(CapacityFigure {
+            name: format!(
+                "{}: capacity at acks={acks} {}",
+                self.profile().workload_name,
+                durability.join(",")
+            ),
+            settings,
+            holds_per_s: per_s(capacity.stored_trial()?.bytes_per_s),
+            fails_per_s: capacity.fails_bytes_per_s.map(per_s),
+        }))
+    }
+}

@@ -1,0 +1,211 @@
+//! Chooses the next load and its length from the trials so far.
+//!
+//! Short steps double the load until one does not pass, and then halve the gap. Whole runs go down from
+//! there until one holds, and then up until one fails. The ratios and shares are conventions, which
+//! `make sim-capacities` checks.
+
+use super::End;
+use super::bracket::Bracket;
+use super::trial::Trial;
+use crate::survey::budget::{VERDICT_S_MIN, warm_up_s};
+use crate::survey::judge::LATE_SHARE_MAX;
+use crate::survey::need::{Need, Outcome, RECORDS_PER_S_MIN};
+use crate::survey::schedule::Cost;
+
+/// A search is settled once the load that fails is within this factor of the load that holds.
+pub(in crate::survey) const SETTLED: f64 = 1.3;
+/// Whole runs are this far apart, so that two of them can settle a search.
+const STRIDE: f64 = 1.25;
+/// Short steps end once they are this close, since a load near its limit is inconclusive.
+const NARROW: f64 = 1.15;
+/// The screen has a row for each.
+const TRIALS_MAX: usize = 13;
+const SHORT_STEPS_MAX: usize = 9;
+/// A short step is too short to hold.
+pub(in crate::survey) const SHORT_S_MIN: f64 = 3.0;
+const SHORT_S_MAX: f64 = VERDICT_S_MIN - 1.0;
+/// The shares of the time and of the bytes for one short step, for all of them and for one whole run.
+const SHORT_SHARE: f64 = 0.04;
+const ALL_SHORT_SHARE: f64 = 0.4;
+const WHOLE_SHARE: f64 = 0.2;
+/// This share of the bytes is kept for indexes, journals and the errors of the count.
+const UNCOUNTED_SHARE: f64 = 0.03;
+/// The time for starting, draining and storing a run.
+const OVERHEAD_S: f64 = 5.0;
+/// Derived: at this rate, the shortest verdict has the batches for a p99.
+const LIGHTEST_PER_S: f64 = 200.0;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Attempt {
+    pub(crate) need: Need,
+    pub(crate) run_s: f64,
+    pub(in crate::survey) is_whole: bool,
+}
+
+pub(in crate::survey) struct Search<'a> {
+    /// It has the rate of the first step.
+    pub(in crate::survey) first: &'a Need,
+    pub(in crate::survey) up_to_bytes_per_s: f64,
+    pub(in crate::survey) total: Cost,
+    /// What all replicas write in a second of a load.
+    pub(in crate::survey) written_per_s: &'a dyn Fn(&Need) -> f64,
+}
+
+fn rate(trial: Option<&Trial>) -> Option<f64> {
+    trial.map(|trial| trial.bytes_per_s)
+}
+
+impl Search<'_> {
+    pub(super) fn next(&self, trials: &[Trial], left: Cost) -> Result<Attempt, End> {
+        let bracket = Bracket::of(trials);
+        let is_lightest = |trial: &Trial| trial.bytes_per_s <= self.at(0.0).bytes_per_s;
+        if bracket
+            .upper
+            .is_some_and(|it| is_lightest(it) && (it.is_whole || it.outcome == Outcome::Fails))
+        {
+            return Err(End::Lightest);
+        }
+        let has_share = |left: f64, total: f64| left > (1.0 - ALL_SHORT_SHARE) * total;
+        let may_step = trials.len() < SHORT_STEPS_MAX
+            && trials.iter().all(|trial| !trial.is_whole)
+            && has_share(left.seconds, self.total.seconds)
+            && has_share(left.bytes, self.total.bytes);
+        if may_step && let Some(need) = self.short_step(trials) {
+            let run_s = self.share_s(&need, SHORT_SHARE).clamp(SHORT_S_MIN, SHORT_S_MAX);
+            return self.fitted(Attempt { need, run_s, is_whole: false }, SHORT_S_MIN, left);
+        }
+        let need = match bracket.held {
+            Some(held) => self.above(trials, &bracket, held.bytes_per_s)?,
+            None => self.at(self.below(trials, &bracket)),
+        };
+        if trials.len() >= TRIALS_MAX {
+            return Err(End::Budget);
+        }
+        let usual_s = self.share_s(&need, WHOLE_SHARE).max(need.run_s_min());
+        let rolls_bytes = trials.iter().map(|trial| trial.rolls_bytes).fold(0.0, f64::max);
+        let run_s = (rolls_bytes / need.bytes_per_s)
+            .min(self.share_s(&need, 2.0 * WHOLE_SHARE))
+            .max(usual_s);
+        let least_s = (usual_s / 2.0).max(need.run_s_min());
+        let is_new = trials.iter().all(|trial| trial.bytes_per_s != need.bytes_per_s);
+        match self.fitted(Attempt { need: need.clone(), run_s, is_whole: true }, least_s, left) {
+            // What is left may still show that the load fails.
+            Err(_) if bracket.held.is_some() && is_new => {
+                self.fitted(Attempt { need, run_s, is_whole: false }, SHORT_S_MIN, left)
+            }
+            whole => whole,
+        }
+    }
+
+    /// The load of the next short step, unless they have found the region.
+    pub(in crate::survey) fn short_step(&self, trials: &[Trial]) -> Option<Need> {
+        let Bracket { lower, upper, .. } = Bracket::of(trials);
+        let limit = upper.and_then(|trial| trial.limit_bytes_per_s);
+        let wanted = match (rate(lower), rate(upper), limit) {
+            (None, None, _) => self.first.bytes_per_s,
+            (Some(lower), None, _) => 2.0 * lower,
+            (Some(lower), Some(upper), _) if upper <= NARROW * lower => return None,
+            // An overloaded system shows its limit, so the steps go to either side of that.
+            (lower, Some(upper), Some(limit)) if lower.is_none_or(|lower| lower < limit) => {
+                if upper > 1.03 * NARROW * limit {
+                    NARROW * limit
+                } else if lower.is_none_or(|lower| SETTLED * lower < upper) {
+                    upper / STRIDE
+                } else {
+                    return None;
+                }
+            }
+            (None, Some(upper), _) => upper / 4.0,
+            (Some(lower), Some(upper), _) => (lower * upper).sqrt(),
+        };
+        let need = self.at(wanted);
+        trials.iter().all(|trial| trial.bytes_per_s != need.bytes_per_s).then_some(need)
+    }
+
+    /// The load of a whole run while none has held.
+    fn below(&self, trials: &[Trial], bracket: &Bracket<'_>) -> f64 {
+        let Some(upper) = bracket.upper else {
+            return rate(bracket.lower).unwrap_or(self.first.bytes_per_s);
+        };
+        let misses = trials.iter().filter(|trial| trial.is_whole).count();
+        let divisor = match upper.stalled_share {
+            // Stalls make a share of the records late that grows at least as fast as the load.
+            Some(share) if upper.is_whole => {
+                (share / LATE_SHARE_MAX).clamp(STRIDE, 2.0_f64.powi(misses as i32))
+            }
+            _ => STRIDE.powi(misses.max(1) as i32),
+        };
+        let known = match bracket.limit {
+            Some((_, limit)) if misses > 0 => limit / STRIDE.sqrt(),
+            _ if misses > 0 => f64::INFINITY,
+            _ => rate(bracket.lower).unwrap_or(upper.bytes_per_s / 4.0),
+        };
+        known.min(upper.bytes_per_s / divisor)
+    }
+
+    /// The load of a whole run after `held` has held.
+    fn above(&self, trials: &[Trial], bracket: &Bracket<'_>, held: f64) -> Result<Need, End> {
+        let failed = rate(bracket.failed).unwrap_or(f64::INFINITY);
+        if failed <= SETTLED * held {
+            return Err(End::Settled);
+        }
+        if bracket.upper.is_some_and(|it| it.is_driver_bound && it.bytes_per_s <= SETTLED * held) {
+            return Err(End::Driver);
+        }
+        let whole = trials.iter().filter(|trial| trial.is_whole).map(|trial| trial.bytes_per_s);
+        let undecided = whole.filter(|rate| held < *rate && *rate < failed);
+        let (lowest, highest) =
+            (undecided.clone().fold(failed, f64::min), undecided.fold(held, f64::max));
+        let (from, wanted) = if lowest > SETTLED * held {
+            let middle = rate(bracket.upper).map_or(2.0 * held, |upper| (held * upper).sqrt());
+            (held, middle.max(0.98 * SETTLED * held))
+        } else if failed > SETTLED * highest {
+            (highest, STRIDE * highest)
+        } else {
+            return Err(End::Undecided);
+        };
+        match self.at(wanted) {
+            need if need.bytes_per_s > from => Ok(need),
+            _ if from >= self.up_to_bytes_per_s => Err(End::UpTo),
+            _ => Err(End::MaxWrite),
+        }
+    }
+
+    /// The nearest load that is allowed, with three significant digits.
+    fn at(&self, bytes_per_s: f64) -> Need {
+        let record_bytes = f64::from(self.first.record_bytes);
+        let lightest = (LIGHTEST_PER_S * record_bytes).min(self.first.bytes_per_s / 4.0);
+        let mut need = Need { bytes_per_s: bytes_per_s.max(lightest), ..self.first.clone() };
+        // The shortest whole run must fit beside the short steps.
+        need.bytes_per_s *=
+            (self.share_s_of_bytes(&need, ALL_SHORT_SHARE) / VERDICT_S_MIN).min(1.0);
+        let unit = 10_f64.powf(need.bytes_per_s.log10().floor() - 2.0);
+        let rounded = (need.bytes_per_s / unit).round() * unit;
+        need.bytes_per_s =
+            rounded.max(RECORDS_PER_S_MIN * record_bytes).min(self.up_to_bytes_per_s);
+        need
+    }
+
+    fn share_s_of_bytes(&self, need: &Need, share: f64) -> f64 {
+        share * self.total.bytes / (self.written_per_s)(need)
+    }
+
+    fn share_s(&self, need: &Need, share: f64) -> f64 {
+        self.share_s_of_bytes(need, share).min(share * self.total.seconds)
+    }
+
+    /// Shortens `attempt` to what is `left`, but not below `least_s`.
+    fn fitted(&self, attempt: Attempt, least_s: f64, left: Cost) -> Result<Attempt, End> {
+        let by_bytes =
+            (left.bytes - UNCOUNTED_SHARE * self.total.bytes) / (self.written_per_s)(&attempt.need);
+        let load_s = by_bytes.min(left.seconds - OVERHEAD_S);
+        let run_s = attempt.run_s.min(load_s - warm_up_s(load_s)).floor();
+        if run_s >= least_s.floor() {
+            Ok(Attempt { run_s, ..attempt })
+        } else if load_s < by_bytes {
+            Err(End::Budget)
+        } else {
+            Err(End::MaxWrite)
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! The sentences and the table of a search for the highest load.
+
+use super::verdict::subject;
+use crate::report::document::Table;
+use crate::survey::capacity::bracket::Bracket;
+use crate::survey::capacity::trial::Trial;
+use crate::survey::capacity::{Capacity, End};
+use crate::survey::need::{Need, Outcome};
+use crate::survey::summary::number;
+
+pub(super) const METHOD: &str = "Short steps find the region of the highest load, and only a whole \
+    run can hold. Each load gets a new topic, and ends early once it has fallen behind or been late \
+    for five seconds in a row. A load above a limit that another run met is put down to burst credit, \
+    unless the runs since then carried more than that limit allows. The figures here are those of the \
+    load that held or, if none did, of the lightest.";
+
+/// Three significant digits, since neighbouring loads may agree in two.
+pub(crate) fn megabytes(bytes_per_s: f64) -> String {
+    let unit = 10_f64.powf(bytes_per_s.max(1e2).log10().floor() - 2.0);
+    ((bytes_per_s / unit).round() * unit / 1e6).to_string()
+}
+
+/// `holds at 84 MB/s, fails at 100`
+pub(in crate::survey) fn loads(capacity: &Capacity) -> String {
+    let held = match capacity.holds_bytes_per_s.map(megabytes) {
+        Some(load) if capacity.is_at_least => format!("holds at least {load} MB/s"),
+        Some(load) => format!("holds at {load} MB/s"),
+        None => "no load held".to_owned(),
+    };
+    match capacity.fails_bytes_per_s.map(megabytes) {
+        Some(load) if capacity.outcome() == Outcome::Fails => format!("fails even at {load} MB/s"),
+        Some(load) if capacity.holds_bytes_per_s.is_none() => {
+            format!("{held}; fails at {load} MB/s")
+        }
+        Some(load) => format!("{held}, fails at {load}"),
+        None => held,
+    }
+}
+
+pub(super) fn conclusion(capacity: &Capacity) -> String {
+    let cause = Bracket::of(&capacity.trials).failed.and_then(|trial| trial.cause.as_ref());
+    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+    format!("CAPACITY: {}{cause}.", loads(capacity))
+}
+
+/// `acks=all with a p99 of 10 ms, fsync`
+pub(in crate::survey) fn asked(need: &Need) -> String {
+    let limit = need.p99_ms.map(|ms| format!(" with a p99 of {ms} ms")).unwrap_or_default();
+    format!("acks={}{limit}{}", need.acks, subject(need))
+}
+
+/// What ended the search, unless it found its answer.
+pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
+    Some(match capacity.ended_by {
+        End::Settled | End::Lightest => return None,
+        End::Undecided => "with the loads in between undecided; try a larger --budget",
+        End::Driver => "by the load generator or its network, which could not offer more",
+        End::UpTo => "by --up-to",
+        End::Budget => "by --budget",
+        End::MaxWrite => "by --max-write",
+        End::Space => "by the free space",
+        End::Interrupt => "by Ctrl-C",
+        End::Error => "by a run that did not finish",
+    })
+}
+
+/// `100 MB/s: it acknowledged 88 % of the load`
+pub(in crate::survey) fn reason(trial: &Trial) -> String {
+    format!("{} MB/s: {}", megabytes(trial.bytes_per_s), trial.reason)
+}
+
+pub(in crate::survey) fn outcome_word(trial: &Trial) -> &'static str {
+    if trial.passes && !trial.is_whole { "passes a short step" } else { trial.outcome.name() }
+}
+
+pub(in crate::survey) fn table(capacity: &Capacity) -> Table {
+    let bracket = Bracket::of(&capacity.trials);
+    let mut table = Table::new(&["MB/s"]).numbers(&["ran, s", "p50, ms", "p99, ms"]).words(&[""]);
+    for trial in capacity.by_load() {
+        let more = if trial.is_p99_higher { "over " } else { "" };
+        let outcome = if bracket.is_on_credit(trial) {
+            "passes, perhaps on burst credit"
+        } else {
+            outcome_word(trial)
+        };
+        table.push([
+            Some(megabytes(trial.bytes_per_s)),
+            Some(format!("{:.0}", trial.measured_s)),
+            trial.p50_ms.map(number),
+            trial.p99_ms.map(|ms| format!("{more}{}", number(ms))),
+            Some(outcome.to_owned()),
+        ]);
+    }
+    table
+}
+
+/// One capacity is lower only if it fails at a load at which the other holds.
+pub(in crate::survey) fn difference((base, new): (&Capacity, &Capacity)) -> String {
+    let is_below = |one: &Capacity, other: &Capacity| {
+        one.fails_bytes_per_s
+            .zip(other.holds_bytes_per_s)
+            .is_some_and(|(fails, holds)| fails <= holds)
+    };
+    let both = base.holds_bytes_per_s.zip(new.holds_bytes_per_s);
+    let ratio = both.map(|(base, new)| {
+        format!(" The load that holds is {} times the base's.", number(new / base))
+    });
+    let finding = match (is_below(new, base), is_below(base, new)) {
+        (true, _) => "The new capacity is LOWER.",
+        (_, true) => "The new capacity is HIGHER.",
+        _ => "Neither fails at a load at which the other holds.",
+    };
+    finding.to_owned() + &ratio.unwrap_or_default()
+}

@@ -1,0 +1,195 @@
+//! Runs the loads of a search on a survey's own clusters: all of `--need max`, and the short steps
+//! that follow a verdict.
+
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use super::steps::Steps;
+use super::{DELETION_REST, Outcome, Runner, SurveyError};
+use crate::config::units::show_duration;
+use crate::scenario::reason::with_sources;
+use crate::survey::budget::VERDICT_S_MIN;
+use crate::survey::capacity::search::{Attempt, SHORT_S_MIN, Search};
+use crate::survey::capacity::series::{Rig, Series};
+use crate::survey::capacity::trial::Trial;
+use crate::survey::capacity::{End, Goal};
+use crate::survey::findings::verdict;
+use crate::survey::need::Need;
+use crate::survey::schedule::Step;
+use crate::survey::slices::Slice;
+use crate::survey::summary::number;
+use crate::survey::warning::ENDED_EARLY;
+use crate::survey::workloads::Part;
+use crate::types::cold::ColdSort;
+
+/// The first load is this share of the guessed throughput. The value is a convention.
+const FIRST_SHARE: f64 = 0.25;
+
+struct OwnRig<'a> {
+    runner: Runner<'a>,
+    /// How long Kafka took to start and warm up, which is outside the budget.
+    warm_up: Option<Duration>,
+    error: Option<SurveyError>,
+}
+
+impl Runner<'_> {
+    pub(super) fn search_cost(&self) -> String {
+        let warm_up = match self.request.options.kafka {
+            Some(_) => " Kafka's warm-up takes up to 5 minutes more.",
+            None => "",
+        };
+        format!(
+            "The search takes up to {} and writes up to {} GB (--max-write).{warm_up}",
+            show_duration(self.request.budget),
+            number(self.steps.budget.total.bytes / 1e9),
+        )
+    }
+
+    /// `--need max`
+    pub(super) fn search(self, need: &Need, goal: Goal) -> Result<Outcome, SurveyError> {
+        self.steps.check(Step::Need)?;
+        self.steps.check_locked_memory(&[Step::Need])?;
+        (self.say)(&format!("{} Ctrl-C ends it early.", self.search_cost()));
+        let probed_bytes = self.steps.written_bytes();
+        let series = Series {
+            first: Need {
+                bytes_per_s: FIRST_SHARE * self.steps.peak_bytes_per_s(),
+                ..need.clone()
+            },
+            goal,
+            budget: self.request.budget,
+            bytes_max: (self.steps.bytes_left(), End::MaxWrite),
+            say: self.say,
+        };
+        let mut rig = OwnRig { runner: self, warm_up: None, error: None };
+        let found = series.run(&mut rig);
+        let OwnRig { runner: Runner { mut steps, .. }, error, .. } = rig;
+        if let Some(mut kafka) = steps.warm.take() {
+            kafka.stop_clusters();
+            steps.retired.push(kafka);
+        }
+        let mut error = error.or(steps.delete().err());
+        let Ok(mut outcome) = found else {
+            return error.map_or_else(|| Ok(steps.outcome()), Err);
+        };
+        // A lack of space only ends the search, and its answer says so.
+        error.take_if(|error| matches!(error, SurveyError::Room(_)));
+        let record = &mut outcome.survey.record;
+        record.written_bytes = record.written_bytes.map(|bytes| bytes + probed_bytes as u64);
+        record
+            .notes
+            .extend(error.iter().map(|error| format!("{ENDED_EARLY}: {}", with_sources(error))));
+        Ok(Outcome { error, ..outcome })
+    }
+}
+
+impl Rig for OwnRig<'_> {
+    fn elapsed(&self) -> Duration {
+        self.runner.elapsed() - self.warm_up.unwrap_or_default()
+    }
+
+    fn written_per_s(&self, need: &Need) -> f64 {
+        self.runner.steps.written_per_s(need)
+    }
+
+    fn run(&mut self, attempt: &Attempt) -> Result<Outcome, End> {
+        let (began, runner) = (self.runner.elapsed(), &mut self.runner);
+        let outcome = runner.steps.attempt(attempt, runner.interrupt, runner.say);
+        if runner.steps.warm.is_some() {
+            let took = runner.elapsed() - began;
+            self.warm_up.get_or_insert(took.saturating_sub(Duration::from_secs_f64(attempt.run_s)));
+        }
+        outcome.map_err(|error| {
+            let end = if matches!(error, SurveyError::Room(_)) { End::Space } else { End::Error };
+            // The signal that interrupts a survey may have reached its nodes too.
+            self.error = (!self.runner.is_interrupted()).then_some(error);
+            end
+        })
+    }
+
+    fn rest(&self, time: Duration) {
+        // Kafka is deleting the previous topic.
+        let deletion = self.warm_up.map_or(Duration::ZERO, |_| DELETION_REST);
+        self.runner.steps.machine.sleep(time.max(deletion));
+    }
+
+    fn halted(&self) -> Option<End> {
+        self.runner.is_interrupted().then_some(End::Interrupt)
+    }
+}
+
+impl Steps<'_> {
+    fn written_per_s(&self, need: &Need) -> f64 {
+        self.for_one_run(need, VERDICT_S_MIN).size(Step::Need).1
+    }
+
+    /// Runs `attempt` as a verdict of its own. Its files stay until space is short.
+    fn attempt(
+        &mut self,
+        attempt: &Attempt,
+        stop: &AtomicBool,
+        say: &dyn Fn(&str),
+    ) -> Result<Outcome, SurveyError> {
+        let mut run_s = attempt.run_s;
+        let mut own = loop {
+            let mut own = self.for_one_run(&attempt.need, run_s);
+            own.widen_for_verdict();
+            run_s = (run_s * 0.7).floor();
+            if own.shortage(Step::Need).is_none() || run_s < attempt.need.run_s_min() {
+                break own;
+            }
+        };
+        if !own.has_free_space(Step::Need) {
+            self.delete()?;
+            self.machine.sleep(DELETION_REST);
+        }
+        own.warm = self.warm.take();
+        let repeated = own.repeat(Step::Need, stop, say);
+        let outcome = own.outcome();
+        let ended = repeated.and(own.check_nodes());
+        self.take_over(own);
+        ended.map(|()| outcome)
+    }
+
+    /// Runs one short step after a verdict, and returns whether any mode had a load left to try.
+    pub(super) fn short_step(&mut self, stop: &AtomicBool) -> Result<bool, SurveyError> {
+        let Some(mut verdict) = self.judge() else { return Ok(false) };
+        verdict.modes.cold_sort_by_key(|mode| !verdict.need.is_decided_by(&mode.durability));
+        let next = verdict.modes.iter().filter(|mode| mode.run.is_some()).find_map(|mode| {
+            let search = Search {
+                first: &Need { durability: vec![mode.durability.clone()], ..verdict.need.clone() },
+                up_to_bytes_per_s: f64::INFINITY,
+                total: self.budget.total,
+                written_per_s: &|need| self.written_per_s(need),
+            };
+            let trials = verdict::trials(&self.record, &verdict.need, mode);
+            let mut need = search.short_step(&trials)?;
+            // Doubling would take too long to reach a throughput that is known already.
+            if let ([own], Some(peak)) = (&trials[..], self.peak_of(&mode.durability))
+                && own.passes
+            {
+                need.bytes_per_s = need.bytes_per_s.max(peak / 2.0);
+            }
+            (2.0 * SHORT_S_MIN * self.written_per_s(&need) < self.bytes_left()).then_some(need)
+        });
+        let Some(need) = next else { return Ok(false) };
+        let (attempt, began) =
+            (Attempt { need, run_s: SHORT_S_MIN, is_whole: false }, self.machine.elapsed());
+        let survey = match self.attempt(&attempt, stop, &|_| {}) {
+            Err(SurveyError::Room(_)) => return Ok(false),
+            outcome => outcome?.survey,
+        };
+        let Some(slice) = Slice::all(survey.cells(Part::Need).first()).pop().flatten() else {
+            return Ok(false);
+        };
+        let took_s = (self.machine.elapsed() - began).as_secs_f64();
+        self.record.trials.push(slice);
+        self.record.short_steps.extend(Trial::of(
+            &attempt.need,
+            &verdict::of_step(&survey),
+            false,
+            took_s,
+        ));
+        Ok(true)
+    }
+}

@@ -1,0 +1,183 @@
+//! Searches for the highest load on machines whose true capacity the model knows.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::examples::case;
+use super::machine::Met;
+use super::model::World;
+use super::worlds::{asked_seeds, carries, draw, is_beyond_the_run, tally};
+use super::{Answer, Case};
+use crate::survey::capacity::{Capacity, End, Goal};
+use crate::survey::compare::compare;
+use crate::survey::need::{Need, Outcome};
+use crate::survey::run::SurveyError;
+use crate::survey::run::machine::Machine;
+use crate::survey::stored::Survey;
+use crate::survey::system::System::{Ackmark, Kafka};
+use crate::survey::tests::assert_golden;
+use crate::survey::{page, questions, screen};
+
+fn max(case: &Case) -> Case {
+    Case { goal: Some(Goal::default()), ..case.with("--need 10/s --budget 10m") }
+}
+
+fn search(case: &Case) -> (Capacity, Answer) {
+    let answer = case.run().unwrap();
+    (answer.survey.record.capacity.clone().unwrap(), answer)
+}
+
+fn synced(world: World, p99_ms: f64) -> Case {
+    max(&case(world, Ackmark, "fsync", 0.0, Some(p99_ms)))
+}
+
+/// The names of the counts that one world adds to.
+fn score(seed: u64) -> Vec<&'static str> {
+    let (case, factor) = draw(seed);
+    let (world, need) = (&case.world, case.need.as_ref().unwrap());
+    let truth = need.bytes_per_s / factor;
+    let answer = match max(&case).run() {
+        Err(SurveyError::Room(_)) => {
+            return vec!["at least, or nothing held", "refused for space or memory"];
+        }
+        answer => answer.unwrap(),
+    };
+    let capacity = answer.survey.record.capacity.as_ref().unwrap();
+    let held = capacity.holds_bytes_per_s.unwrap_or(0.0);
+    let mut counts = Vec::new();
+    if held > 1.1 * truth && !carries(world, need, held) {
+        let runs = &answer.machine.state.borrow().runs;
+        let own = capacity.trials.iter().rposition(|trial| trial.bytes_per_s == held).unwrap();
+        // Credit that any load has spent is no excuse.
+        let met =
+            Met { has_spent_credit: runs.iter().any(|run| run.has_spent_credit), ..runs[own] };
+        let need = Need { bytes_per_s: held / 1.1, ..need.clone() };
+        counts.push(match is_beyond_the_run(world, &need, met, &answer.screen) {
+            true => "too high, with the trouble listed as untested",
+            false => "MISS: too high",
+        });
+    }
+    if capacity.is_at_least || capacity.outcome() == Outcome::Inconclusive {
+        counts.push("at least, or nothing held");
+        counts.extend((held == 0.0).then_some("MISS: nothing held"));
+    } else {
+        counts.push("exact");
+        counts.extend((held < 0.75 * truth).then_some("MISS: too low"));
+        counts
+            .extend((capacity.fails_bytes_per_s.unwrap() > 1.3 * held).then_some("MISS: too wide"));
+    }
+    if counts != ["exact"] {
+        let order = Vec::from_iter(capacity.trials.iter().map(|trial| trial.bytes_per_s / 1e6));
+        eprintln!(
+            "{counts:?}, seed {seed}, truly {:.1} MB/s, tried {order:?}\n{world:?}\n{}",
+            truth / 1e6,
+            answer.screen
+        );
+    }
+    counts
+}
+
+fn check(seeds: Range<u64>) {
+    let (worlds, counts) = ((seeds.end - seeds.start) as f64, tally(seeds, &score));
+    let count = |name| counts.get(name).copied().unwrap_or(0.0);
+    assert_eq!(count("MISS: broken"), 0.0);
+    assert!(count("MISS: too high") <= 0.01 * worlds);
+    assert!(count("too high, with the trouble listed as untested") <= 0.1 * worlds);
+    assert!(count("at least, or nothing held") <= 0.2 * worlds);
+    assert!(count("MISS: too low") <= 0.1 * count("exact"));
+    assert!(count("MISS: too wide") <= 0.2 * count("exact"));
+}
+
+#[test]
+fn capacities_of_drawn_worlds_are_close_below_the_truth() {
+    check(0..100);
+}
+
+#[test]
+#[ignore = "takes minutes: make sim-capacities"]
+fn many_capacities() {
+    check(asked_seeds());
+}
+
+#[test]
+fn burst_credit_does_not_raise_a_capacity() {
+    let world = World { burst_bytes: 4e9, ..World::default() };
+    for (system, mode) in [(Ackmark, "fsync"), (Ackmark, "page-cache"), (Kafka, "page-cache")] {
+        let (capacity, answer) = search(&max(&case(world, system, mode, 0.0, None)));
+        let share = 3.0 * capacity.holds_bytes_per_s.unwrap_or(0.0) / world.bytes_per_s;
+        assert!(
+            (0.75..1.05).contains(&share) && answer.screen.contains("bandwidth"),
+            "{}",
+            answer.screen
+        );
+        let warm_up = Duration::from_secs(if system == Kafka { 90 } else { 0 });
+        assert!(answer.machine.elapsed() < Duration::from_secs(630) + warm_up);
+    }
+}
+
+#[test]
+fn whatever_ends_a_search_early_is_named_beside_at_least() {
+    let free = synced(World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() }, 500.0);
+    let goal = Some(Goal { up_to_bytes_per_s: Some(77.77e6) });
+    for (case, end, words) in [
+        (Case { goal, ..free.clone() }, End::UpTo, "by --up-to"),
+        (free.with("--max-write 5GB"), End::MaxWrite, "by --max-write"),
+        (free.with("--budget 30s"), End::Budget, "by --budget"),
+    ] {
+        let (capacity, Answer { screen, .. }) = search(&case);
+        assert!(
+            capacity.ended_by == end && screen.contains("holds at least") && screen.contains(words),
+            "{screen}"
+        );
+        if end == End::UpTo {
+            assert_eq!(capacity.by_load().last().unwrap().bytes_per_s, 77.77e6);
+            assert_golden("capacity-at-least", &screen);
+        }
+    }
+}
+
+#[test]
+fn a_limit_below_one_sync_fails_at_the_lightest_load_within_seconds_of_each() {
+    let (capacity, answer) = search(&synced(World { sync_s: 10e-3, ..World::default() }, 5.0));
+    assert_eq!(capacity.outcome(), Outcome::Fails, "{}", answer.screen);
+    assert!(capacity.trials.iter().all(|trial| trial.measured_s <= 5.0));
+    assert_golden("capacity-fails", &answer.screen);
+}
+
+#[test]
+fn a_stored_search_is_shown_again_compared_and_followed_as_one_series() {
+    let out = tempfile::tempdir().unwrap();
+    let [base, new] = [250e6, 125e6].map(|bytes_per_s| {
+        let (_, mut answer) = search(&synced(World { bytes_per_s, ..World::default() }, 100.0));
+        let summary = questions::answer(&answer.survey);
+        let stored =
+            Survey::load(&answer.survey.save(out.path(), "now", &summary, &[]).unwrap()).unwrap();
+        assert_eq!(screen::render(&stored, &questions::answer(&stored)), answer.screen);
+        assert!(page::render(&stored, &summary).contains("limit of 100 ms"));
+        stored
+    });
+    assert_golden("capacity", &screen::render(&base, &questions::answer(&base)));
+    assert_golden("capacity-compared", &compare(&base, &new, 0.03).text());
+    let [base, new] = [base, new].map(|survey| survey.record.capacity_figure().unwrap().unwrap());
+    assert_eq!((&base.name, &base.settings), (&new.name, &new.settings));
+    assert!(new.fails_per_s.unwrap() < base.holds_per_s);
+}
+
+#[test]
+fn short_steps_after_a_verdict_bracket_the_highest_rate_from_either_side() {
+    for megabytes in [5.0, 60.0] {
+        let answer = case(World::default(), Ackmark, "fsync", megabytes, Some(100.0))
+            .with("--budget 10m")
+            .run()
+            .unwrap();
+        let (mode, record) = (answer.mode, answer.survey.record);
+        let [highest, exceeded] =
+            [mode.highest_bytes_per_s, mode.exceeded_at_bytes_per_s].map(Option::unwrap);
+        assert!(
+            (30e6..42e6).contains(&highest) && (39e6..55e6).contains(&exceeded),
+            "{:#?}",
+            record.short_steps
+        );
+        assert!(!mode.is_search_unfinished && record.trials.len() == record.short_steps.len());
+    }
+}
