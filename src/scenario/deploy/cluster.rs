@@ -9,6 +9,7 @@ use super::deployment::Deployment;
 use crate::config::cells::Block;
 use crate::config::workload::{Fault, GroupExperiment, Preset, Workload};
 use crate::environment::filesystem::evict;
+use crate::environment::owned_folder::remove_tree;
 use crate::measure::clocks::ClockHistory;
 use crate::results::clocks::Link;
 use crate::scenario::load::{BlockRun, Run, slices};
@@ -228,7 +229,7 @@ impl<'a> Run<'a> {
             for folder in self.stopped_folders.drain(..) {
                 // If a removal fails, the space check below reports it.
                 let _ = hosts.map(|hosts| hosts.remove(&folder));
-                let _ = fs::remove_dir_all(folder);
+                let _ = remove_tree(folder);
             }
             self.measurements.devices.write_back();
             thread::sleep(PAUSE_AFTER_DELETION);

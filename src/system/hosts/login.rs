@@ -25,6 +25,7 @@ const OPTIONS: [&str; 5] = [
 ];
 /// On standard error once the program is there, before the host's architecture and C library.
 const COPIED: &str = ":ackmark-copied ";
+const MOUNTS: &str = "/proc/self/mountinfo";
 
 #[derive(Clone, Debug)]
 pub(in crate::system) struct Login {
@@ -32,6 +33,15 @@ pub(in crate::system) struct Login {
     ssh_config: Option<PathBuf>,
     /// The run's folder in each data directory. The first holds the program.
     pub(super) folders: Vec<PathBuf>,
+}
+
+/// The script that removes the shell-quoted `folders`, unless `mounts` lists a mount below one. Their
+/// names are unique to the run, and `rm --one-file-system` would miss a bind mount.
+fn removal(folders: &str, mounts: &str) -> String {
+    format!(
+        "for d in {folders}; do ! cut -d' ' -f5 {mounts} | grep -qF \"/$(basename \"$d\")\" || \
+         {{ echo \"$d holds a mount point\" >&2; exit 1; }}; done; rm -rf {folders}"
+    )
 }
 
 impl Login {
@@ -59,10 +69,11 @@ impl Login {
         let file = File::open(executable).map_err(failed)?;
         let bytes = file.metadata().map_err(failed)?.len();
         let (folders, nodes, copy) = (self.in_each(""), self.in_each(NODES), self.program());
+        let removal = removal(&folders, MOUNTS);
         let script = format!(
             "umask 077; for d in {folders} {nodes}; do test -d \"$d\" || mkdir \"$d\" || exit; done; \
              test -e {copy} || {{ cat > {copy}.part && test $(wc -c < {copy}.part) -eq {bytes} && \
-             chmod 700 {copy}.part && mv {copy}.part {copy} || {{ rm -rf {folders}; exit 1; }}; }}; \
+             chmod 700 {copy}.part && mv {copy}.part {copy} || {{ {removal}; exit 1; }}; }}; \
              echo {COPIED}$(uname -m) $(getconf GNU_LIBC_VERSION 2>/dev/null) >&2; {copy} --version"
         );
         let mut ssh = self.ssh(&script);
@@ -81,7 +92,7 @@ impl Login {
     pub(in crate::system) fn remove(&self) -> Result<(), HostError> {
         let folders = self.in_each("");
         let doing = format!("remove {folders}");
-        self.run(&doing, &format!("rm -rf {folders}"), Stdio::null()).map(drop)
+        self.run(&doing, &removal(&folders, MOUNTS), Stdio::null()).map(drop)
     }
 
     pub(in crate::system) fn monitor(&self) -> Launch {
@@ -194,6 +205,21 @@ fn under_sh(script: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_folder_with_a_mount_below_it_is_not_removed() {
+        let root = tempfile::tempdir().unwrap();
+        let (folder, mounts) = (root.path().join("my data/ackmark-7/"), root.path().join("mounts"));
+        std::fs::create_dir_all(&folder).unwrap();
+        for (point, is_removed) in
+            [(r"/my\040data/ackmark-7/nodes/x", false), (r"/my\040data", true)]
+        {
+            std::fs::write(&mounts, format!("9 1 8:0 /ackmark-7 {point} rw\n")).unwrap();
+            let script = removal(&quoted(&folder), &quoted(&mounts));
+            let status = Command::new("sh").args(["-c", &script]).output().unwrap().status;
+            assert_eq!((status.success(), folder.exists()), (is_removed, !is_removed));
+        }
+    }
 
     #[test]
     fn every_installed_login_shell_passes_a_script_on_unchanged() {
