@@ -90,6 +90,9 @@ pub(crate) struct Record {
     /// The same for the control of a verdict on Kafka.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) control_write_back_s: Option<f64>,
+    /// The same for the runs that try the advice, by the name of their workload.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) advice_write_back_s: BTreeMap<String, f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) kafka_version: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -177,6 +180,7 @@ impl Record {
             drive: Drive::default(),
             need_write_back_s: None,
             control_write_back_s: None,
+            advice_write_back_s: BTreeMap::new(),
             kafka_version: None,
             cluster: None,
             foregone: None,
@@ -217,6 +221,9 @@ impl Record {
 
     /// How long after the needed load of `result` the page cache was on disk.
     pub(super) fn write_back_of(&self, result: &RunResult) -> Option<f64> {
+        if let Some(took_s) = self.advice_write_back_s.get(&result.workload.name) {
+            return Some(*took_s);
+        }
         let (own, control) = (self.need_write_back_s, self.control_write_back_s);
         let times = [(Part::Need, own), (Part::OtherModes, own), (Part::Control, control)];
         times.into_iter().find(|(part, _)| part.name_in(self) == result.workload.name)?.1

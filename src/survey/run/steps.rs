@@ -545,6 +545,11 @@ impl<'a> Steps<'a> {
             |part| Some(sessions.get(&part)?.session.write_backs().first()?.as_secs_f64());
         record.need_write_back_s = write_back_s(Part::Need).or(write_back_s(Part::OtherModes));
         record.control_write_back_s = write_back_s(Part::Control);
+        for part in [Part::Fast, Part::Lowered] {
+            record
+                .advice_write_back_s
+                .extend(write_back_s(part).map(|took_s| (part.name().to_owned(), took_s)));
+        }
         let finished = sessions.iter_mut().filter_map(|(part, Open { session, site, .. })| {
             let mut result = session.result()?;
             producers::continue_series(&record, &mut result);
