@@ -69,7 +69,14 @@ def main() -> int:
     ) and not shutil.which("fio"):
         parser.error("the reference measurements need fio: apt-get install fio")
     on_kafka = sorted(
-        {"kafka", "cluster", "culprits", "producers", "crowds"}.intersection(parts)
+        {
+            "kafka",
+            "cluster",
+            "culprits",
+            "producers",
+            "crowds",
+            "capacities",
+        }.intersection(parts)
     )
     if on_kafka and not Path(kafka.JARS).is_dir():
         parser.error(f"the part {on_kafka[0]} needs Apache Kafka: make kafka")
