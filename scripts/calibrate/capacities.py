@@ -12,6 +12,7 @@ SHARE_MIN, SHARE_MAX = 0.75, 1.05
 SEARCH = "--need max --budget 3m"
 # Large batches keep the rig's own CPU time and the padding of each sync small.
 ON_RIG = f"{SEARCH} --set linger=40ms"
+ON_KAFKA = "--need max --budget 5m --up-to 4MB/s --p99 2s"
 ON_DISK = "--p99 100ms"
 
 
@@ -39,7 +40,7 @@ def under_quota(harness: Harness) -> Row:
     quota = 10_000 * harness.random.randint(10, 30)
     with kafka.cluster(harness) as cluster:
         kafka.set_quota(cluster, quota)
-        options = f"--bootstrap {cluster.bootstrap} {SEARCH} --up-to 4MB/s --p99 2s"
+        options = f"--bootstrap {cluster.bootstrap} {ON_KAFKA}"
         survey = harness.survey([], options, subcommand="drive")
     condition = f"Kafka with a quota of {quota / 1e6} MB/s a broker"
     return near(condition, survey, len(cluster.pids) * quota)

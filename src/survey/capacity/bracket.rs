@@ -1,6 +1,6 @@
 //! What a series of trials shows together.
 //!
-//! A volume or a quota saves up credit while it is used less than it could be, and that credit carries
+//! A volume saves up credit while it is used less than it could be, and that credit carries
 //! a load above its limit for a while. So a limit that one trial met counts against every other, until
 //! the trials since then have passed on more than it allows in all that time.
 

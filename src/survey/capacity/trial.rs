@@ -65,7 +65,9 @@ impl Trial {
         let is_clean = is_level && is_in_time && !is_throttled && doubt.is_none();
         let unseen_share = lateness.map_or(0.0, |it| it.unseen_share);
         let has_stalls = evidence.shares.main_cause().is_some() || unseen_share > LATE_SHARE_MAX;
-        let has_limit = queues.iter().any(|queue| matches!(queue, Queue::Grew(_)))
+        // A throttled client gets less than its quota until it has made up for its burst.
+        let has_limit = !is_throttled
+            && queues.iter().any(|queue| matches!(queue, Queue::Grew(_)))
             && evidence.carried_bytes_per_s > 0.0
             && !keeps_up(evidence.carried_bytes_per_s / need.bytes_per_s);
         Some(Trial {
