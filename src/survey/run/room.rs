@@ -46,7 +46,9 @@ impl Shortage {
     pub(super) fn advice(&self) -> &'static str {
         match self {
             Shortage::Space { .. } => "name a directory on a larger volume",
-            Shortage::Memory { .. } => "raise the limit (memory.max, or `docker run --memory`)",
+            Shortage::Memory { .. } => {
+                "raise the limit (memory.max, memory.high, or `docker run --memory`)"
+            }
         }
     }
 }
