@@ -49,7 +49,7 @@ fn decode(
         Compression::None => read(&mut body),
         Compression::Gzip => read(&mut flate2::bufread::MultiGzDecoder::new(body)),
         Compression::Lz4 => read(&mut lz4_flex::frame::FrameDecoder::new(body)),
-        Compression::Zstd => read(&mut ruzstd::decoding::StreamingDecoder::new(body).ok()?),
+        Compression::Zstd => read(&mut zstd::Decoder::with_buffer(body).ok()?),
         Compression::Snappy if body.starts_with(XERIAL_MAGIC) => {
             let rest = body.get(XERIAL_HEADER_BYTES..).unwrap_or_default();
             read(&mut Xerial { rest, block: io::Cursor::default() })
@@ -97,8 +97,6 @@ impl Read for Xerial<'_> {
 mod tests {
     use std::io::Write as _;
 
-    use ruzstd::encoding::{CompressionLevel, compress_to_vec};
-
     use super::*;
     use crate::record::BatchBuilder;
     use crate::record::batch::{ATTRIBUTES_AT, BATCH_LENGTH_AT, LENGTH_PREFIX_BYTES};
@@ -120,7 +118,7 @@ mod tests {
             (2, snappy(plain)),
             (2, xerial),
             (3, lz4.finish().unwrap()),
-            (4, compress_to_vec(plain, CompressionLevel::Fastest)),
+            (4, zstd::bulk::compress(plain, 1).unwrap()),
         ]
     }
 

@@ -2,15 +2,11 @@
 //!
 //! Each codec keeps its tables and its output buffer from batch to batch.
 
-mod matcher;
-
-use std::io::{self, Cursor, Write as _};
+use std::io::{self, Write as _};
 
 use flate2::write::DeflateEncoder;
 use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
-use ruzstd::encoding::{CompressionLevel, FrameCompressor};
 
-use self::matcher::HashMatcher;
 use super::Compression;
 use super::compressed::XERIAL_MAGIC;
 
@@ -19,14 +15,12 @@ const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 const XERIAL_VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
 const XERIAL_BLOCK_BYTES: usize = 32 << 10;
 
-type ZstdEncoder = FrameCompressor<Cursor<Vec<u8>>, Vec<u8>, HashMatcher>;
-
 enum Encoder {
     None,
     Gzip(DeflateEncoder<Vec<u8>>),
     Snappy(Box<snap::raw::Encoder>),
     Lz4(Box<FrameEncoder<Vec<u8>>>),
-    Zstd(Box<ZstdEncoder>),
+    Zstd(zstd::bulk::Compressor<'static>),
 }
 
 pub(crate) struct Compressor {
@@ -36,12 +30,10 @@ pub(crate) struct Compressor {
 }
 
 impl Compressor {
-    /// If the records `are_random`, gzip and zstd store them without the search that would end the same.
+    /// If the records `are_random`, gzip stores them without the search that would end the same.
     pub(crate) fn new(compression: Compression, are_random: bool) -> Compressor {
-        let (gzip_level, zstd_level) = match are_random {
-            true => (flate2::Compression::none(), CompressionLevel::Uncompressed),
-            false => (flate2::Compression::default(), CompressionLevel::Fastest),
-        };
+        let gzip_level =
+            if are_random { flate2::Compression::none() } else { flate2::Compression::default() };
         let encoder = match compression {
             Compression::None => Encoder::None,
             Compression::Gzip => Encoder::Gzip(DeflateEncoder::new(Vec::new(), gzip_level)),
@@ -50,10 +42,7 @@ impl Compressor {
                 let frame = FrameInfo::new().block_size(BlockSize::Max64KB);
                 Encoder::Lz4(Box::new(FrameEncoder::with_frame_info(frame, Vec::new())))
             }
-            Compression::Zstd => Encoder::Zstd(Box::new(ZstdEncoder::new_with_matcher(
-                HashMatcher::default(),
-                zstd_level,
-            ))),
+            Compression::Zstd => Encoder::Zstd(zstd::bulk::Compressor::default()),
         };
         Compressor { compression, encoder, packed: Vec::new() }
     }
@@ -102,12 +91,8 @@ impl Compressor {
                 std::mem::swap(packed, encoder.get_mut());
             }
             Encoder::Zstd(encoder) => {
-                let mut source = encoder.take_source().unwrap_or_default().into_inner();
-                plain.clone_into(&mut source);
-                encoder.set_source(Cursor::new(source));
-                encoder.set_drain(std::mem::take(packed));
-                encoder.compress();
-                *packed = encoder.take_drain().unwrap_or_default();
+                packed.reserve(zstd::zstd_safe::compress_bound(plain.len()));
+                encoder.compress_to_buffer(plain, packed)?;
             }
         }
         Ok(())
