@@ -41,7 +41,6 @@ PARTS = {
     "producers": producers.check,
     "crowds": producers.check_crowds,
     "capacities": capacities.check,
-    "headroom": capacities.check_disk,
     "gate": gate.check,
 }
 

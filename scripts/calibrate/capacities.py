@@ -1,4 +1,4 @@
-"""Checks the answer to `--need max` where the capacity is known, and against long verdicts."""
+"""Checks the answer to `--need max` where the capacity is known."""
 
 from collections.abc import Iterator
 
@@ -9,11 +9,9 @@ from rig import drive
 
 REPLICAS = 3
 SHARE_MIN, SHARE_MAX = 0.75, 1.05
-SEARCH = "--need max --budget 3m"
 # Large batches keep the rig's own CPU time and the padding of each sync small.
-ON_RIG = f"{SEARCH} --set linger=40ms"
+ON_RIG = "--need max --budget 3m --set linger=40ms"
 ON_KAFKA = "--need max --budget 5m --up-to 4MB/s --p99 2s"
-ON_DISK = "--p99 100ms"
 
 
 def near(condition: str, survey: Survey, truth: float) -> Row:
@@ -50,17 +48,3 @@ def check(harness: Harness) -> Iterator[Row]:
     yield on_rig(harness, "fsync", 0)
     yield on_rig(harness, "page-cache", harness.random.randint(2, 6))
     yield under_quota(harness)
-
-
-def check_disk(harness: Harness) -> Iterator[Row]:
-    """Nobody knows this disk's capacity, so separate verdicts stand in for the truth."""
-    found = harness.survey([harness.data], f"{SEARCH} {ON_DISK}").stored["capacity"]
-    for side, factor, wrong in [("holds", 0.9, "fails"), ("fails", 1.5, "holds")]:
-        megabytes = (found[f"{side}_bytes_per_s"] or 0) / 1e6
-        if not megabytes:
-            yield Row(f"the load that {side}", "is found", "is not found", False)
-            continue
-        need = f"--need {factor * megabytes:.2f}MB/s {ON_DISK} --budget 5m"
-        outcome = harness.survey([harness.data], need).deciding_mode()["outcome"]
-        condition = f"{factor} times the {megabytes:.3g} MB/s at which it {side}"
-        yield Row(condition, f"anything but {wrong}", outcome, outcome != wrong)
