@@ -23,8 +23,8 @@ from medium import Behaviour
 
 SETTINGS, AGREEING = 12, 11
 PARTITIONS, TURN_S, RECORD_BYTES = 6, 4, 400
-# A small young generation makes collections frequent and short, so that every turn meets them alike.
-JVM = [*JAVA, "-Xms320m", "-Xmn12m", "-XX:MetaspaceSize=256m", "-XX:-UsePerfData"]
+# A heap or a metaspace that has to grow causes a full collection.
+JVM = [*JAVA, "-Xms320m", "-XX:MetaspaceSize=256m", "-XX:-UsePerfData"]
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 # Three brokers and the producers then leave two CPUs mostly idle.
 REQUESTS_PER_S_MAX = 200
