@@ -10,8 +10,9 @@ from rig import drive
 REPLICAS = 3
 SHARE_MIN, SHARE_MAX = 0.75, 1.05
 # Large batches keep the rig's own CPU time and the padding of each sync small.
-ON_RIG = "--need max --budget 3m --set linger=40ms"
-ON_KAFKA = "--need max --budget 5m --up-to 4MB/s --p99 2s"
+ON_RIG = "--need max --set linger=40ms"
+# A quota also counts the headers of requests, which full batches keep within 2 %.
+ON_KAFKA = "--need max --up-to 8MB/s --p99 2s --producers 1 --linger 50ms"
 
 
 def near(condition: str, survey: Survey, truth: float) -> Row:
@@ -35,7 +36,7 @@ def on_rig(harness: Harness, mode: str, burst_s: int) -> Row:
 
 
 def under_quota(harness: Harness) -> Row:
-    quota = 10_000 * harness.random.randint(10, 30)
+    quota = 10_000 * harness.random.randint(30, 60)
     with kafka.cluster(harness) as cluster:
         kafka.set_quota(cluster, quota)
         options = f"--bootstrap {cluster.bootstrap} {ON_KAFKA}"

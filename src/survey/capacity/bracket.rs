@@ -1,7 +1,7 @@
 //! What a series of trials shows together.
 //!
 //! A volume saves up credit while it is used less than it could be, and that credit carries
-//! a load above its limit for a while. So a limit that one trial met counts against every other, until
+//! a load above its limit for a while. So the last limit that a trial met counts against every other, until
 //! the trials since then have passed on more than it allows in all that time.
 
 use super::trial::Trial;
@@ -18,18 +18,19 @@ pub(in crate::survey) struct Bracket<'a> {
     /// The lightest load above `held` that did not pass.
     pub(in crate::survey) upper: Option<&'a Trial>,
     pub(in crate::survey) failed: Option<&'a Trial>,
-    /// The lowest limit that stands, and the index of the trial that met it.
+    /// The last limit that was met, if it stands, after the index of its trial.
     pub(super) limit: Option<(usize, f64)>,
 }
 
 impl<'a> Bracket<'a> {
     pub(in crate::survey) fn of(trials: &'a [Trial]) -> Bracket<'a> {
-        let limits = trials
+        // A later backlog is the milder one, and so was measured for longer.
+        let latest = trials
             .iter()
             .enumerate()
-            .filter_map(|(at, trial)| Some((at, trial.limit_bytes_per_s?)));
-        let standing = limits.filter(|(at, limit)| !refutes(&trials[at + 1..], *limit));
-        let limit = standing.min_by(|a, b| a.1.total_cmp(&b.1));
+            .rev()
+            .find_map(|(at, trial)| Some((at, trial.limit_bytes_per_s?)));
+        let limit = latest.filter(|(at, limit)| !refutes(&trials[at + 1..], *limit));
         let bracket = Bracket { held: None, lower: None, upper: None, failed: None, limit };
         let (mut passed, mut others) = (Vec::new(), Vec::new());
         for (at, trial) in trials.iter().enumerate() {
@@ -100,6 +101,10 @@ mod tests {
         for (trials, expected) in [
             (vec![holds(150.0, 0.0), met()], None),
             (vec![met(), holds(120.0, 30.0)], None),
+            (
+                vec![met(), Trial { limit_bytes_per_s: Some(130.0), ..met() }, holds(120.0, 30.0)],
+                Some(120.0),
+            ),
             (vec![met(), holds(70.0, 0.0), holds(120.0, 0.0)], Some(70.0)),
             (vec![met(), holds(150.0, 30.0)], Some(150.0)),
         ] {

@@ -133,6 +133,8 @@ impl Search<'_> {
             Some(share) if upper.is_whole => {
                 (share / LATE_SHARE_MAX).clamp(STRIDE, 2.0_f64.powi(misses as i32))
             }
+            // A short step is inconclusive close to the limit, so the load that fails is still above it.
+            _ if misses == 0 && upper.outcome != Outcome::Fails => NARROW,
             _ => STRIDE.powi(misses.max(1) as i32),
         };
         let known = match bracket.limit {

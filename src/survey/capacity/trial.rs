@@ -68,8 +68,8 @@ impl Trial {
         // A throttled client gets less than its quota until it has made up for its burst.
         let has_limit = !is_throttled
             && queues.iter().any(|queue| matches!(queue, Queue::Grew(_)))
-            && evidence.carried_bytes_per_s > 0.0
-            && !keeps_up(evidence.carried_bytes_per_s / need.bytes_per_s);
+            && evidence.final_bytes_per_s > 0.0
+            && !keeps_up(evidence.final_bytes_per_s / need.bytes_per_s);
         Some(Trial {
             durability: mode.durability.clone(),
             bytes_per_s: need.bytes_per_s,
@@ -93,7 +93,7 @@ impl Trial {
                 doubt,
                 Some(Doubt::Driver | Doubt::Network | Doubt::FewProducers(_))
             ),
-            limit_bytes_per_s: has_limit.then_some(evidence.carried_bytes_per_s),
+            limit_bytes_per_s: has_limit.then_some(evidence.final_bytes_per_s),
             took_s,
             acknowledged_bytes: need.bytes_per_s
                 * run.measured_s

@@ -38,7 +38,9 @@ pub(in crate::survey) struct Evidence {
     /// `None` without a limit.
     pub(in crate::survey) lateness: Option<Lateness>,
     /// The load that every part of the system was seen to pass on at the end of the run.
-    pub(in crate::survey) carried_bytes_per_s: f64,
+    pub(super) carried_bytes_per_s: f64,
+    /// The same without the caution that advice needs: neither the probes nor the mean of the run lower it.
+    pub(in crate::survey) final_bytes_per_s: f64,
     /// Set if a drive was seen at its limit.
     pub(in crate::survey) sustained: Option<Sustained>,
     /// Whether the replicas need all the bytes that their drive writes.
@@ -125,6 +127,8 @@ impl Evidence {
         let counted = sustained.and_then(Sustained::bandwidth);
         let speed = counted.or(record.lasting_disk_speed()).unwrap_or(f64::INFINITY);
         let drive_bytes_per_s = cell.compression_ratio() * speed / f64::from(writes_per_byte);
+        let (delivered, mean) =
+            (delivered_bytes_per_s(run), repeat.achieved_per_s * f64::from(need.record_bytes));
         let limit = need.p99_ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
         Evidence {
             system: need.system,
@@ -135,7 +139,12 @@ impl Evidence {
             drive: run.drive(),
             consumers: run.consumers(),
             lateness: Lateness::of(need, tail, rolls.as_ref()),
-            carried_bytes_per_s: delivered_bytes_per_s(run).min(drive_bytes_per_s),
+            carried_bytes_per_s: delivered.min(mean).min(drive_bytes_per_s),
+            final_bytes_per_s: if counted.is_some() {
+                delivered.min(drive_bytes_per_s)
+            } else {
+                delivered
+            },
             sustained,
             fills_drive: need.bytes_per_s >= FULL_SHARE * drive_bytes_per_s,
             rolls,
@@ -191,13 +200,13 @@ fn flaw(Run { need, cell, repeat, planned_s, .. }: Run<'_>) -> Option<Flaw> {
     }
 }
 
-/// A burst flatters the mean of a run, so its end counts too.
+/// A burst flatters the mean of a run, and the warm-up's backlog lowers it, so its end counts.
 fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
     let seconds = Vec::from_iter(records_by_second(run.repeat));
     let last = &seconds[seconds.len().saturating_sub(LAST_SECONDS).max(seconds.len() / 2)..];
     let mut per_s = run.repeat.achieved_per_s;
-    if run.producers().has_grown() && !last.contains(&0.0) {
-        per_s = per_s.min(last.iter().sum::<f64>() / last.len() as f64);
+    if run.producers().has_grown() && !last.is_empty() && !last.contains(&0.0) {
+        per_s = last.iter().sum::<f64>() / last.len() as f64;
     }
     // The last period includes the drain.
     if let (true, [.., period, _] | [period]) = (run.consumers().has_grown(), &run.cell.periods[..])
