@@ -91,13 +91,14 @@ impl PartitionLog {
                 segment.store_index(end_offset)?;
             }
         }
-        if is_closing {
-            files.remove_spares()?;
-        }
         checkpoint::store_epochs(self.directory(), &self.contents.epochs)?;
         producer_state::store(self.directory(), &self.contents.producers)?;
         files.sync_names()?;
-        files.store_recovery_point(end)
+        files.store_recovery_point(end)?;
+        if is_closing {
+            files.remove_spares()?;
+        }
+        Ok(())
     }
 
     /// Has the next start trust what lies here.

@@ -5,6 +5,7 @@ pub(super) mod preparer;
 pub(super) mod queue;
 pub(super) mod reclaim;
 pub(super) mod recycle;
+pub(super) mod small_files;
 pub(super) mod tasks;
 
 use std::collections::VecDeque;

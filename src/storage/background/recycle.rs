@@ -20,10 +20,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::preparer::{Prepared, prepared_path};
+use super::small_files::SmallFiles;
 use crate::storage::StorageError;
 use crate::storage::disk::allocation::SegmentSpec;
 use crate::storage::disk::{device, reserve, space};
-use crate::storage::segment::{index_path, remove_if_there};
+use crate::storage::segment::index_path;
 
 /// Unused spare files of a log. Retention is not in step with rolls, so two segments may expire
 /// between two rolls and none before the next.
@@ -43,7 +44,11 @@ pub(crate) struct Spare {
 impl Spare {
     /// Renames the segment at `path`. `None` if it does not exist, has a second name (a backup's),
     /// is larger than segments now are, or if a full disk needs its space.
-    pub(crate) fn take(path: &Path, spec: SegmentSpec) -> Result<Option<Spare>, StorageError> {
+    pub(super) fn take(
+        path: &Path,
+        spec: SegmentSpec,
+        small_files: &mut SmallFiles,
+    ) -> Result<Option<Spare>, StorageError> {
         let usable = |it: &fs::Metadata| {
             it.nlink() == 1 && it.len() <= spec.capacity_bytes && !reserve::is_short()
         };
@@ -52,7 +57,7 @@ impl Spare {
         else {
             return Ok(None);
         };
-        remove_if_there(&index_path(path))?;
+        small_files.retire_index(&index_path(path))?;
         let spare = prepared_path(directory);
         reserve::with_space(path, space::is_full, || fs::rename(path, &spare))
             .map_err(StorageError::io("recycle the segment", path))?;

@@ -11,16 +11,18 @@ use bytes::Bytes;
 use super::queue::Executor;
 use super::reclaim::Reclaimer;
 use super::recycle::{SPARES_MAX, Spare};
+use super::small_files::SmallFiles;
 use crate::engine::helper::start_write_back;
 use crate::measure::storage::{Counter, StorageCounters};
 use crate::record::Producers;
 use crate::storage::StorageError;
 use crate::storage::disk::allocation::SegmentSpec;
 use crate::storage::disk::device;
+use crate::storage::format::checkpoint::{self, RECOVERY_POINT_FILE};
 use crate::storage::format::index::Index;
 use crate::storage::format::log_start::{self, LogStart};
+use crate::storage::format::producer_state;
 use crate::storage::format::trailer::Trailers;
-use crate::storage::format::{checkpoint, producer_state};
 use crate::storage::segment::{
     find_batch, index_path, list_segments, remove_if_there, remove_segment, segment_path,
 };
@@ -150,6 +152,7 @@ pub(crate) struct LogFiles {
     reclaimer: Reclaimer,
     /// Each until it is named as a segment.
     spares: Vec<Spare>,
+    small_files: SmallFiles,
     /// As stored.
     pub(crate) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
@@ -257,6 +260,7 @@ impl LogFiles {
             spec,
             reclaimer,
             spares: Vec::new(),
+            small_files: SmallFiles::new(spec.recycles()),
             recovery_point,
             writing: None,
             deferred: Vec::new(),
@@ -371,11 +375,17 @@ impl LogFiles {
         sync(&file, &path)?;
         self.writing.take_if(|(open, _)| *open == seal.segment);
         let Seal { end_offset, end_position, largest_timestamp_ms, .. } = *seal;
-        seal.index.store(&index_path(&path), end_offset, end_position, largest_timestamp_ms)?;
+        let index = seal.index.encode(end_offset, end_position, largest_timestamp_ms);
+        self.small_files.store_index(&index_path(&path), &index)?;
         checkpoint::store_epochs(&self.directory, &seal.epochs)?;
-        producer_state::store(&self.directory, &seal.producers)?;
-        self.sync_names()?;
+        self.store_checkpoint(producer_state::FILE, &producer_state::text(&seal.producers))?;
         self.store_recovery_point(end_offset)
+    }
+
+    /// Replaces the file `name` durably.
+    fn store_checkpoint(&mut self, name: &str, text: &str) -> Result<(), StorageError> {
+        self.small_files.replace(&self.directory.join(name), text.as_bytes())?;
+        self.sync_names()
     }
 
     pub(crate) fn store_recovery_point(&mut self, offset: Offset) -> Result<(), StorageError> {
@@ -383,9 +393,9 @@ impl LogFiles {
             self.sync_names()?;
             log_start::store(&self.directory, start)?;
         }
-        checkpoint::store_recovery_point(&self.directory, offset)?;
+        self.store_checkpoint(RECOVERY_POINT_FILE, &checkpoint::recovery_point_text(offset))?;
         self.recovery_point = offset;
-        self.sync_names()
+        Ok(())
     }
 
     /// The recovery point is lowered first, so a crash leaves a log that is longer than asked for,
@@ -431,14 +441,17 @@ impl LogFiles {
         if self.has_unsynced_names {
             self.sync_names()?;
         }
-        log_start::store(&self.directory, start)
+        self.store_checkpoint(log_start::FILE, &start.text())
     }
 
     /// Expired segments are never sealed; only their producers are kept.
     fn store_unsynced_start(&mut self, start: LogStart) -> Result<(), StorageError> {
         let expired = self.deferred.partition_point(|it| Some(it.segment) < start.first_segment);
         if let Some(last) = self.deferred.drain(..expired).next_back() {
-            producer_state::store_unsynced(&self.directory, &last.producers)?;
+            let path = self.directory.join(producer_state::FILE);
+            // Recovery does not use a file that a power loss has torn.
+            self.small_files
+                .replace_unsynced(&path, producer_state::text(&last.producers).as_bytes())?;
         }
         self.unsynced_start = Some(start);
         log_start::overwrite_unsynced(&self.directory, start)
@@ -471,7 +484,7 @@ impl LogFiles {
     fn retire(&mut self, path: &Path) -> Result<(), StorageError> {
         if self.spec.recycles()
             && self.spares.iter().filter(|spare| !spare.is_used()).count() < SPARES_MAX
-            && let Some(spare) = Spare::take(path, self.spec)?
+            && let Some(spare) = Spare::take(path, self.spec, &mut self.small_files)?
         {
             self.spares.push(spare);
             return Ok(());
@@ -481,6 +494,7 @@ impl LogFiles {
 
     /// Durable once the directory is.
     pub(crate) fn remove_spares(&mut self) -> Result<(), StorageError> {
+        self.small_files.remove_spares()?;
         self.spares.drain(..).try_for_each(|spare| remove_if_there(&spare.path))
     }
 }

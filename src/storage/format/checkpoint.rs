@@ -159,9 +159,9 @@ pub(crate) fn load_epochs(directory: &Path) -> Result<Vec<(LeaderEpoch, Offset)>
     Ok(epochs)
 }
 
-/// Writes `recovery-point`.
-pub(crate) fn store_recovery_point(directory: &Path, offset: Offset) -> Result<(), StorageError> {
-    replace(&directory.join(RECOVERY_POINT_FILE), format!("0\n{offset}\n").as_bytes())
+/// The content of `recovery-point`.
+pub(crate) fn recovery_point_text(offset: Offset) -> String {
+    format!("0\n{offset}\n")
 }
 
 /// Reads `recovery-point`; zero, which trusts nothing, if there is none.
@@ -238,7 +238,8 @@ mod tests {
         assert_eq!(load_recovery_point(directory).expect("none"), Offset::ZERO);
         let epochs = [(LeaderEpoch(0), Offset(0)), (LeaderEpoch(7), Offset(12))];
         store_epochs(directory, &epochs).expect("stored");
-        store_recovery_point(directory, Offset(12)).expect("stored");
+        fs::write(directory.join(RECOVERY_POINT_FILE), recovery_point_text(Offset(12)))
+            .expect("stored");
         assert_eq!(load_epochs(directory).expect("two"), epochs);
         assert_eq!(load_recovery_point(directory).expect("one"), Offset(12));
         let text = fs::read_to_string(directory.join(EPOCHS_FILE)).expect("text");

@@ -105,6 +105,15 @@ impl Index {
         end_position: u64,
         largest_timestamp_ms: i64,
     ) -> Result<(), StorageError> {
+        checkpoint::replace(path, &self.encode(end_offset, end_position, largest_timestamp_ms))
+    }
+
+    pub(crate) fn encode(
+        &self,
+        end_offset: Offset,
+        end_position: u64,
+        largest_timestamp_ms: i64,
+    ) -> Vec<u8> {
         let mut bytes = [MAGIC, VERSION.to_be_bytes()].concat();
         for entry in &self.entries {
             bytes.extend_from_slice(&entry.relative_offset.to_be_bytes());
@@ -115,7 +124,7 @@ impl Index {
         bytes.extend_from_slice(&largest_timestamp_ms.to_be_bytes());
         let crc = crc::crc32c(&bytes);
         bytes.extend_from_slice(&crc.to_be_bytes());
-        checkpoint::replace(path, &bytes)
+        bytes
     }
 
     /// Reads the file; `None` if it is missing or does not check out.

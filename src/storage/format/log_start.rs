@@ -31,20 +31,24 @@ pub(crate) struct LogStart {
 }
 
 impl LogStart {
-    fn text(self, width: usize) -> String {
+    pub(crate) fn text(self) -> String {
+        self.lines(0)
+    }
+
+    fn lines(self, width: usize) -> String {
         let number = |offset: Offset| format!("{:0width$}", offset.0);
         let segment = self.first_segment.map_or(NO_SEGMENT.to_owned(), number);
         format!("0\n{}\n{segment}\n", number(self.offset))
     }
 
     fn unsynced_text(self) -> String {
-        format!("{}{UNSYNCED}\n", self.text(20))
+        format!("{}{UNSYNCED}\n", self.lines(20))
     }
 }
 
 /// Replaces the file durably.
 pub(crate) fn store(directory: &Path, start: LogStart) -> Result<(), StorageError> {
-    checkpoint::replace(&directory.join(FILE), start.text(0).as_bytes())?;
+    checkpoint::replace(&directory.join(FILE), start.text().as_bytes())?;
     device::sync_directory(directory)
 }
 

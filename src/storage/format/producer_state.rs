@@ -24,12 +24,7 @@ pub(crate) fn store(directory: &Path, producers: &Producers) -> Result<(), Stora
     checkpoint::replace(&directory.join(FILE), text(producers).as_bytes())
 }
 
-/// Survives the process. A file that a power loss has torn is not used.
-pub(crate) fn store_unsynced(directory: &Path, producers: &Producers) -> Result<(), StorageError> {
-    checkpoint::replace_unsynced(&directory.join(FILE), text(producers).as_bytes())
-}
-
-fn text(producers: &Producers) -> String {
+pub(crate) fn text(producers: &Producers) -> String {
     let mut text =
         format!("{VERSION}\n{} {}\n", producers.end_offset(), producers.forgotten_below());
     for (id, last) in producers.batches() {

@@ -1,9 +1,9 @@
 //! What a power loss can leave of a real directory tree.
 //!
 //! Of a file that was not synced, each sector holds any content that was observed since, and the
-//! length is any that was observed. Of a directory, any subset of the unsynced links, renames and
-//! unlinks survives. Files are observed and not calls, so no operation of the code under test is
-//! missed.
+//! length is any that was observed. Of a directory, any subset of the unsynced links, renames,
+//! exchanges and unlinks survives. Files are observed and not calls, so no operation of the code
+//! under test is missed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -15,6 +15,8 @@ use std::path::{Path, PathBuf};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+
+use crate::storage::background::small_files::SPARE_SUFFIX;
 
 pub(in crate::storage) const SECTOR_BYTES: usize = 512;
 
@@ -217,7 +219,15 @@ fn tear(states: &[Vec<u8>], random: &mut ChaCha8Rng) -> Vec<u8> {
     content
 }
 
-/// A rename is atomic: the inode never loses both names.
+/// The name and inode of the spare that `name` was exchanged with.
+fn exchanged(before: &Listing, after: &Listing, name: &OsString) -> Option<(OsString, u64)> {
+    let mut spare = name.clone();
+    spare.push(SPARE_SUFFIX);
+    let inode = *after.get(&spare)?;
+    (before.get(name) == Some(&inode)).then_some((spare, inode))
+}
+
+/// A rename is atomic: the inode never loses both names. So is an exchange.
 fn reorder(states: &[Listing], random: &mut ChaCha8Rng) -> Listing {
     let mut listing = states[0].clone();
     for (before, after) in states.iter().zip(&states[1..]) {
@@ -227,10 +237,12 @@ fn reorder(states: &[Listing], random: &mut ChaCha8Rng) -> Listing {
                 listing.retain(|_, linked| *linked != inode);
             }
         }
+        let spares = Listing::from_iter(after.keys().filter_map(|it| exchanged(before, after, it)));
         for (name, inode) in in_stable_order(after) {
-            if before.get(name) != Some(&inode) && random.random() {
+            if before.get(name) != Some(&inode) && !spares.contains_key(name) && random.random() {
                 listing.retain(|_, linked| *linked != inode);
                 listing.insert(name.clone(), inode);
+                listing.extend(exchanged(before, after, name));
             }
         }
     }

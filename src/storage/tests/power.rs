@@ -93,3 +93,18 @@ fn only_what_was_synced_is_in_every_image() {
         assert_eq!(outcomes(), 1);
     });
 }
+
+#[test]
+fn an_exchange_of_names_survives_whole_or_not_at_all() {
+    use rustix::fs::{CWD, RenameFlags, renameat_with};
+
+    let root = tempfile::tempdir().unwrap();
+    let [path, spare] = ["file", "file.spare.tmp"].map(|name| root.path().join(name));
+    fs::write(&path, "old").unwrap();
+    fs::write(&spare, "new").unwrap();
+    simulate(Some(root.path()), 1, || {
+        renameat_with(CWD, &spare, CWD, &path, RenameFlags::EXCHANGE).unwrap();
+        let images = (0..50).filter_map(|_| take_images().pop());
+        assert_eq!(images.collect::<std::collections::BTreeSet<_>>().len(), 2);
+    });
+}

@@ -78,6 +78,31 @@ fn a_log_under_retention_keeps_writing_the_same_files() {
     }
 }
 
+#[test]
+fn a_roll_frees_no_checkpoint_or_index() {
+    for (_root, settings, mut rig) in MODES.into_iter().filter_map(start) {
+        let (directory, mut files) = (rig.directory(0), Vec::new());
+        for turn in 0..30 {
+            commit(&mut rig, &[3500]);
+            let log = &mut rig.replicas[0].log;
+            log.advance_log_start(&mut rig.disk, Offset((log.log_end_offset().0 - 6).max(0)))
+                .unwrap();
+            rig.turn([0]);
+            rig.settle();
+            if turn >= 10 {
+                let open = |name: String| (fs::File::open(directory.join(&name)).unwrap(), name);
+                files.extend(list_names(&directory).unwrap().into_iter().map(open));
+            }
+        }
+        assert!(files.iter().any(|(_, name)| name == "producer-state"));
+        for (file, name) in files {
+            assert_eq!(file.metadata().unwrap().nlink(), 1, "{}: {name}", settings.log.durability);
+        }
+        rig.close();
+        assert!(!list_names(&directory).unwrap().iter().any(|name| name.ends_with(".tmp")));
+    }
+}
+
 /// Two segments expire at every second roll, and early ones end a block short of later ones.
 #[test]
 fn every_write_is_an_overwrite_once_files_recycle() {
