@@ -34,9 +34,9 @@ use bytes::{Bytes, BytesMut};
 pub use self::affinity::allowed_cpus;
 pub use self::direct_write::passes_page_cache;
 pub use self::error::EngineError;
-pub(crate) use self::framing::placing::FrameBuffer;
 #[doc(hidden)]
 pub use self::framing::placing::FramePlacer;
+pub(crate) use self::framing::placing::{FrameBuffer, PLACED_BYTES_MIN};
 use self::tls::{Tls, TlsError};
 pub use self::waker::Waker;
 use crate::types::{Engine, Idle, MonotonicTime, Sync};

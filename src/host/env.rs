@@ -258,6 +258,15 @@ pub trait Log {
         stamp: bool,
     ) -> Result<(), StorageError>;
 
+    /// Appends the first batches of a follower's `records` if that saves copying them, and returns
+    /// their number. The caller appends the others.
+    ///
+    /// # Errors
+    /// See the trait.
+    fn append_in_place(&mut self, _records: &Bytes) -> Result<usize, StorageError> {
+        Ok(0)
+    }
+
     /// Pushes whole batches of `[from, until)` to `out`: one at least if there is one, then no more
     /// than `bytes_max`; or starts `operation`, which reads them from disk.
     ///

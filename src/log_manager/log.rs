@@ -145,6 +145,10 @@ impl host::Log for Log {
         self.log.append_received(batch, base_offset, end_offset, leader_epoch, stamp)
     }
 
+    fn append_in_place(&mut self, records: &Bytes) -> Result<usize, StorageError> {
+        self.log.append_in_place(records)
+    }
+
     fn read(
         &self,
         io: &mut dyn Io,

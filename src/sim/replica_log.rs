@@ -113,6 +113,7 @@ impl Log for SimLog {
     }
 
     forward! { &mut Self;
+        fn append_in_place(records: &Bytes) -> Stored<usize>;
         fn make_files() -> Stored<bool>;
         fn append(batch: &Bytes, base: Offset, end: Offset, epoch: LeaderEpoch, stamp: bool)
             -> Stored<()>;

@@ -11,7 +11,7 @@
 //!
 //! | part | modules |
 //! |---|---|
-//! | append and read | `log`, `contents`, `memory`, `read` |
+//! | append and read | `log`, `runs`, `contents`, `memory`, `read` |
 //! | `segments` layout | `write` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `salvage`, `retention`, `delete`, `unwritten` |
@@ -37,6 +37,7 @@ mod open;
 mod read;
 mod recovery;
 mod retention;
+mod runs;
 mod salvage;
 mod segment;
 mod segments;

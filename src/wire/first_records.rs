@@ -1,6 +1,8 @@
-//! Finds where the records begin in a frame of which only the first bytes have arrived.
+//! Finds where the first records lie in a frame of which only the first bytes have arrived.
 //!
 //! The answer only decides where in memory the frame goes. It is decoded in full like any other.
+
+use std::ops::Range;
 
 use bytes::Bytes;
 
@@ -14,8 +16,8 @@ const STATUS_BYTES: usize = 10;
 /// A fetched partition's index, error code, high watermark, last stable offset and log start.
 const OFFSETS_BYTES: usize = 30;
 
-/// The position of the first partition's records, if `head` begins a Produce request.
-pub(crate) fn produced_records_at(head: &Bytes) -> Option<usize> {
+/// The place of the first partition's records, if `head` begins a Produce request.
+pub(crate) fn produced_records_at(head: &Bytes) -> Option<Range<usize>> {
     let mut reader = Reader::new(head);
     match head::read_preamble(&mut reader, Listener::Broker).ok()? {
         Preamble::Served(request) if request.api == ApiKey::Produce => {
@@ -26,7 +28,7 @@ pub(crate) fn produced_records_at(head: &Bytes) -> Option<usize> {
     }
 }
 
-fn skip_to_produced(reader: &mut Reader<'_>) -> Result<usize, Problem> {
+fn skip_to_produced(reader: &mut Reader<'_>) -> Result<Range<usize>, Problem> {
     reader.skip_string()?; // transactional id
     reader.i16()?; // acks
     reader.i32()?; // timeout
@@ -34,16 +36,16 @@ fn skip_to_produced(reader: &mut Reader<'_>) -> Result<usize, Problem> {
     reader.skip_string()?;
     reader.bare_length()?; // partitions
     reader.i32()?;
-    reader.bare_length()?;
-    Ok(reader.position())
+    let length = reader.bare_length()?;
+    Ok(reader.position()..reader.position() + length)
 }
 
-/// The position of the first records, if `head` begins a Fetch response with topic ids.
-pub(crate) fn fetched_records_at(head: &Bytes) -> Option<usize> {
+/// The place of the first records, if `head` begins a Fetch response with topic ids.
+pub(crate) fn fetched_records_at(head: &Bytes) -> Option<Range<usize>> {
     skip_to_fetched(&mut Reader::new(head)).ok()
 }
 
-fn skip_to_fetched(reader: &mut Reader<'_>) -> Result<usize, Problem> {
+fn skip_to_fetched(reader: &mut Reader<'_>) -> Result<Range<usize>, Problem> {
     reader.i32()?; // correlation id
     reader.set_flexible(true);
     reader.skip_tags()?;
@@ -54,8 +56,9 @@ fn skip_to_fetched(reader: &mut Reader<'_>) -> Result<usize, Problem> {
             reader.skip(OFFSETS_BYTES)?;
             reader.bare_length()?; // aborted transactions, of which a follower gets none
             reader.i32()?; // preferred read replica
-            if reader.bare_length()? > 0 {
-                return Ok(reader.position());
+            let length = reader.bare_length()?;
+            if length > 0 {
+                return Ok(reader.position()..reader.position() + length);
             }
             reader.skip_tags()?;
         }
@@ -75,11 +78,14 @@ mod tests {
 
     static RECORDS: [u8; 70_000] = [0xee; 70_000];
 
-    fn check(frame: Vec<u8>, find: fn(&Bytes) -> Option<usize>) {
+    fn check(frame: Vec<u8>, find: fn(&Bytes) -> Option<Range<usize>>) {
         let at = frame.windows(32).position(|window| window == &RECORDS[..32]).unwrap();
         let frame = Bytes::from(frame);
         for arrived in 0..at + 100 {
-            assert_eq!(find(&frame.slice(..arrived)), (arrived >= at).then_some(at));
+            assert_eq!(
+                find(&frame.slice(..arrived)),
+                (arrived >= at).then_some(at..at + RECORDS.len())
+            );
         }
     }
 

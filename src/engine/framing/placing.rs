@@ -9,8 +9,9 @@ use bytes::{Bytes, BytesMut};
 
 use super::{FrameReader, LENGTH_BYTES};
 
-/// Derived: smaller frames hold no batch that a log would keep in place.
-const PLACED_BYTES_MIN: usize = 48 << 10;
+/// Derived: a log copies up to two blocks of a frame anyway, and a producer that is limited to
+/// 64 KiB should stay above it.
+pub(crate) const PLACED_BYTES_MIN: usize = 48 << 10;
 /// What the app sees of a frame. Derived: it holds the longest topic name and a client id like it.
 const HEAD_BYTES: usize = 768;
 /// The length of a short read, which has space for a small frame before a head.

@@ -188,7 +188,11 @@ impl BatchLists {
                 leader_high_watermark: response.high_watermark.unwrap_or(Offset::ZERO),
                 diverging: response.diverging,
             };
-            replicas.step_fetched(cx, slot, &fetched, &self.batches, data.received);
+            let records = match data.records {
+                [records] if response.objects.is_empty() => Some(records),
+                _ => None,
+            };
+            replicas.step_fetched(cx, slot, &fetched, &self.batches, records, data.received);
         }
         if let Err(error) = checked {
             replicas.step(cx, slot, Input::FetchFailed { request_leader_epoch, error });

@@ -30,7 +30,7 @@ pub(in crate::host) struct FetchedBatch {
 pub(super) enum InputData<'a> {
     Nothing,
     Produced { part: &'a ProducePart, record_count: i64, append_started: MonotonicTime },
-    Fetched { batches: &'a [FetchedBatch], received: MonotonicTime },
+    Fetched { batches: &'a [FetchedBatch], records: Option<&'a Bytes>, received: MonotonicTime },
 }
 
 impl<L: Log> Replicas<L> {
@@ -63,18 +63,20 @@ impl<L: Log> Replicas<L> {
         self.finish_step(cx, slot, input_data, may_change_isr);
     }
 
-    /// Steps a follower with a fetch response. `batches` are those of `fetched`.
+    /// Steps a follower with a fetch response. `batches` are those of `fetched`, and `records`
+    /// begins with them if they came in one piece.
     pub(in crate::host) fn step_fetched<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
         slot: Slot,
         fetched: &Fetched<'_>,
         batches: &[FetchedBatch],
+        records: Option<&Bytes>,
         received: MonotonicTime,
     ) {
         let Some(replica) = self.slots.get_mut(slot).filter(|it| !it.is_doomed) else { return };
         replica.machine.step_fetched(cx.shard.now, fetched, &mut self.outputs);
-        self.finish_step(cx, slot, &InputData::Fetched { batches, received }, false);
+        self.finish_step(cx, slot, &InputData::Fetched { batches, records, received }, false);
     }
 
     /// Tells a state machine how far its log's files have followed it, if that has changed.

@@ -1,9 +1,11 @@
 //! Writes what was appended, once per batch of events, and reports what is durable to the state
 //! machines.
 
+use bytes::Bytes;
+
 use super::followed::Followed;
 use super::overview::Overview;
-use super::stepping::InputData;
+use super::stepping::{FetchedBatch, InputData};
 use super::{OPERATION_BITS, Replica, Replicas, check, object_events};
 use crate::engine::OperationId;
 use crate::host::env::{Log, ShardEnv};
@@ -11,6 +13,7 @@ use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::protocol::broker::{Unable, VouchedLog};
 use crate::protocol::partition::{BatchSpan, Input};
+use crate::storage::StorageError;
 use crate::types::{ErrorCode, FollowerStamps, MonotonicTime, Offset, TopicPartition};
 
 impl<L: Log> Replica<L> {
@@ -31,6 +34,23 @@ impl<L: Log> Replica<L> {
         cx: &mut Context<'_, P>,
     ) -> Result<(), ErrorCode> {
         if self.log.has_space() { Ok(()) } else { self.refuse(cx) }
+    }
+
+    /// Appends a follower's batches, with which `records` begins.
+    fn append_batches(
+        &mut self,
+        batches: &[FetchedBatch],
+        records: Option<&Bytes>,
+    ) -> Result<(), StorageError> {
+        let mut appended = 0;
+        if let (Some(records), [_, _, ..]) = (records, batches) {
+            let length: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
+            appended = self.log.append_in_place(&records.slice(..length))?;
+        }
+        batches[appended..].iter().try_for_each(|batch| {
+            let BatchSpan { base_offset, end_offset, leader_epoch } = batch.span;
+            self.log.append(&batch.bytes, base_offset, end_offset, leader_epoch, false)
+        })
     }
 
     #[cold]
@@ -137,7 +157,7 @@ impl<L: Log> Replicas<L> {
         count: usize,
         input_data: &InputData<'_>,
     ) {
-        let InputData::Fetched { batches, received } = input_data else {
+        let InputData::Fetched { batches, records, received } = input_data else {
             return cx
                 .shard
                 .fail_invariant("a follower was to append batches that it has not fetched");
@@ -146,10 +166,7 @@ impl<L: Log> Replicas<L> {
         if count > 0 {
             replica.roll_if_old(*received);
         }
-        let appended = batches.iter().take(count).try_for_each(|batch| {
-            let BatchSpan { base_offset, end_offset, leader_epoch } = batch.span;
-            replica.log.append(&batch.bytes, base_offset, end_offset, leader_epoch, false)
-        });
+        let appended = replica.append_batches(&batches[..count], *records);
         let (id, end) = (replica.id, replica.log.contents().log_end_offset);
         let stamps = FollowerStamps {
             clock: cx.shard.clock,

@@ -56,7 +56,7 @@ impl Process {
         Some(FramePlacer::new(move |head, is_response, length| {
             let find =
                 if is_response { wire::fetched_records_at } else { wire::produced_records_at };
-            memory(head, find(&head.to_vec().into())?, length)
+            memory(find(&head.to_vec().into())?, length)
         }))
     }
 

@@ -79,9 +79,17 @@ pub(super) const OF_STORAGE: [&str; 25] = [
 
 pub(super) const STREAMED: &str = "streamed fetch responses";
 pub(super) const SPLICED: &str = "spliced batches sent";
+pub(super) const RUN_SPLICED: &str = "fetched runs spliced";
 
-pub(super) const OF_FAST: [&str; 6] =
-    [STREAMED, SPLICED, LOG_RESTARTED, CRASH_WITH_JOURNAL, CRASH_AFTER_RECYCLING, DISK_REPLACED];
+pub(super) const OF_FAST: [&str; 7] = [
+    STREAMED,
+    SPLICED,
+    RUN_SPLICED,
+    LOG_RESTARTED,
+    CRASH_WITH_JOURNAL,
+    CRASH_AFTER_RECYCLING,
+    DISK_REPLACED,
+];
 
 pub(super) fn of(profile: Profile) -> &'static [&'static str] {
     match profile {

@@ -14,7 +14,7 @@ use crate::protocol::partition::BatchSpan;
 use crate::record;
 use crate::sim::disk::{Batch, Disk};
 use crate::sim::scenarios;
-use crate::storage::simulated::append_as_received;
+use crate::storage::simulated::{append_as_fetched, append_as_received};
 use crate::storage::{self, Contents, DiskRead, SegmentSummary, StorageError};
 use crate::types::{Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId, TopicPartition};
 
@@ -75,6 +75,22 @@ impl Log for StoredLog {
         let span = BatchSpan { base_offset, end_offset, leader_epoch };
         self.disk.append(Batch { span, bytes: bytes.into() });
         Ok(())
+    }
+
+    fn append_in_place(&mut self, records: &Bytes) -> Result<usize, StorageError> {
+        if !self.shared.splices_batches {
+            return Ok(0);
+        }
+        let count = append_as_fetched(self.log.partition_log_mut(), records)?;
+        for (header, range) in record::batches(records).flatten().take(count) {
+            let (base_offset, leader_epoch) = (header.base_offset, header.leader_epoch);
+            let span = BatchSpan { base_offset, end_offset: header.end_offset(), leader_epoch };
+            self.disk.append(Batch { span, bytes: Bytes::copy_from_slice(&records[range]) });
+        }
+        if count > 1 {
+            self.shared.count(scenarios::RUN_SPLICED, true);
+        }
+        Ok(count)
     }
 
     fn read(

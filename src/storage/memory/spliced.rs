@@ -1,6 +1,6 @@
-//! A chunk's bytes, with the middles of large batches left where they were received.
+//! A chunk's bytes, with the middles of long runs of batches left where they were received.
 //!
-//! Only the two ends of such a batch are copied: the leader stamps the first, and the last shares
+//! Only the two ends of such a run are copied: the leader stamps the first, and the last shares
 //! its block with what follows. The middle is borrowed in whole blocks, so every piece suits
 //! O_DIRECT. Positions here count borrowed bytes as if they had been copied.
 
@@ -13,10 +13,18 @@ use crate::record::HEADER_BYTES;
 
 #[derive(Debug)]
 struct Borrowed {
-    start: usize,
-    bytes: Bytes,
+    /// The positions of the middle of `run`.
+    range: Range<usize>,
+    run: Bytes,
+    run_start: usize,
     /// The length of this piece and all earlier ones.
     total_bytes: usize,
+}
+
+impl Borrowed {
+    fn in_run(&self, range: Range<usize>) -> Range<usize> {
+        range.start - self.run_start..range.end - self.run_start
+    }
 }
 
 #[derive(Debug)]
@@ -53,28 +61,24 @@ impl Spliced {
         self.own.append(bytes, edit);
     }
 
-    /// Appends `batch`, and copies a header's length and less than a block more at each of its
-    /// ends. `edit` may change the header.
-    pub(crate) fn splice(
-        &mut self,
-        batch: &Bytes,
-        block_bytes: usize,
-        edit: impl FnOnce(&mut [u8]),
-    ) {
-        let at = self.filled();
-        let start = (at + HEADER_BYTES).next_multiple_of(block_bytes);
-        let end = (at + batch.len() - HEADER_BYTES) / block_bytes * block_bytes;
+    /// Appends `run`, and copies a header's length and less than a block more at each of its
+    /// ends. `edit` may change the first header.
+    pub(crate) fn splice(&mut self, run: &Bytes, block_bytes: usize, edit: impl FnOnce(&mut [u8])) {
+        let run_start = self.filled();
+        let start = (run_start + HEADER_BYTES).next_multiple_of(block_bytes);
+        let end = (run_start + run.len() - HEADER_BYTES) / block_bytes * block_bytes;
         if end <= start {
-            return self.append(batch, edit);
+            return self.append(run, edit);
         }
         let total_bytes = self.borrowed_bytes() + end - start;
-        self.own.append(&batch[..start - at], edit);
+        self.own.append(&run[..start - run_start], edit);
         self.borrowed.push(Borrowed {
-            start,
-            bytes: batch.slice(start - at..end - at),
+            range: start..end,
+            run: run.clone(),
+            run_start,
             total_bytes,
         });
-        self.own.append(&batch[end - at..], |_| ());
+        self.own.append(&run[end - run_start..], |_| ());
     }
 
     /// See [`Chunk::pad_to`].
@@ -87,37 +91,39 @@ impl Spliced {
         self.borrowed.is_empty() && self.own.recycle()
     }
 
-    /// The borrowed pieces within `range`, and the length of those before it. Neither end of
-    /// `range` is inside a piece.
+    /// The borrowed pieces that overlap `range`, and the length of those before it.
     fn borrowed_in(&self, range: &Range<usize>) -> (&[Borrowed], usize) {
-        let [first, end] = [range.start, range.end]
-            .map(|at| self.borrowed.partition_point(|piece| piece.start < at));
+        let first = self.borrowed.partition_point(|piece| piece.range.end <= range.start);
+        let (earlier, later) = self.borrowed.split_at(first);
         (
-            &self.borrowed[first..end],
-            self.borrowed[..first].last().map_or(0, |piece| piece.total_bytes),
+            &later[..later.partition_point(|piece| piece.range.start < range.end)],
+            earlier.last().map_or(0, |piece| piece.total_bytes),
         )
     }
 
-    /// The bytes in `range`.
-    ///
-    /// # Panics
-    /// If some of them are borrowed.
-    pub(crate) fn copied(&self, range: Range<usize>) -> &[u8] {
-        let (within, before) = self.borrowed_in(&range);
-        assert!(within.is_empty(), "{range:?} is in pieces");
-        self.own.bytes(range.start - before..range.end - before)
+    /// A header's length at either end of a batch, or any range that was copied.
+    pub(crate) fn bytes(&self, range: Range<usize>) -> &[u8] {
+        match self.borrowed_in(&range) {
+            ([], before) => self.own.bytes(range.start - before..range.end - before),
+            ([piece, ..], _) => &piece.run[piece.in_run(range)],
+        }
     }
 
     /// Passes the pieces of a range of whole batches to `take`, in order and without a copy.
     pub(crate) fn pieces(&self, range: Range<usize>, mut take: impl FnMut(Bytes)) {
         let (within, mut before) = self.borrowed_in(&range);
-        let mut from = range.start - before;
+        let mut from = range.start;
         for piece in within {
-            take(self.own.view(from..piece.start - before));
-            take(piece.bytes.clone());
-            (from, before) = (piece.start - before, piece.total_bytes);
+            let (start, end) = (piece.range.start.max(from), piece.range.end.min(range.end));
+            if from < start {
+                take(self.own.view(from - before..start - before));
+            }
+            take(piece.run.slice(piece.in_run(start..end)));
+            (from, before) = (end, piece.total_bytes);
         }
-        take(self.own.view(from..range.end - before));
+        if from < range.end {
+            take(self.own.view(from - before..range.end - before));
+        }
     }
 
     /// A range of whole batches in one piece, which is a copy if some of it is borrowed.

@@ -5,9 +5,9 @@
 //! append. In the direct modes a group is padded with zeros to the block when it is cut: the next
 //! batch starts in the next block, and no block that went to disk is written again.
 //!
-//! The middle of a large batch is not copied at all: see `spliced`. For a direct write it must lie
-//! in memory as it will in its blocks, so the batches before it are padded as a group of their own,
-//! even if one write takes them all.
+//! The middle of a large batch, or of a run of fetched ones, is not copied at all: see `spliced`.
+//! For a direct write it must lie in memory as it will in its blocks, so the batches before it are
+//! padded as a group of their own, even if one write takes them all.
 //!
 //! Hot path: no allocation per record. Chunks and their lists are used again once no view of them
 //! is alive.
@@ -18,7 +18,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::config::node::LogConfig;
-use crate::record::HEADER_BYTES;
+use crate::engine::PLACED_BYTES_MIN;
+use crate::record::{self, HEADER_BYTES};
 use crate::types::Offset;
 
 use super::aligned::{Chunk, Pool};
@@ -37,9 +38,8 @@ const CHUNK_BYTES_MIN: usize = 64 << 10;
 /// size took 4 % less of all CPU time than those of 1 MiB.
 const GATHERED_BYTES_MAX: usize = 4 << 20;
 
-/// Smaller batches are copied. Derived: up to two blocks of a batch are copied anyway, and a producer
-/// that is limited to 64 KiB should stay above it.
-pub(crate) const SPLICED_BYTES_MIN: usize = 48 << 10;
+/// Smaller batches and runs are copied.
+pub(crate) const SPLICED_BYTES_MIN: usize = PLACED_BYTES_MIN;
 
 /// Dropped chunks kept for reuse: views outlive the drop by one socket write or so.
 const RETIRED_CHUNKS_MAX: usize = 2;
@@ -242,6 +242,22 @@ impl Tail {
         self.held_bytes += held_bytes - held_before;
     }
 
+    /// Splices in valid batches that carry their offsets, after [`Tail::make_room_to_splice`].
+    pub(crate) fn append_run(&mut self, run: &Bytes) {
+        let block_bytes = self.block_bytes;
+        let chunk = self.active_mut();
+        let (held_before, start) = (chunk.held_bytes(), chunk.memory.filled());
+        chunk.memory.splice(run, block_bytes, |_| ());
+        chunk.batches.extend(record::batches(run).flatten().map(|(header, range)| Batch {
+            base_offset: header.base_offset,
+            end_offset: header.end_offset(),
+            start: (start + range.start) as u32,
+            length: range.len() as u32,
+        }));
+        let held_bytes = chunk.held_bytes();
+        self.held_bytes += held_bytes - held_before;
+    }
+
     /// Cuts everything not yet issued, up to the end of a chunk, as the next commit group.
     pub(crate) fn next_group(&mut self) -> Option<GroupBytes> {
         let number = self.skips_to_unissued()?;
@@ -286,7 +302,7 @@ impl Tail {
     pub(crate) fn batches_from(&self, from: Offset) -> impl Iterator<Item = (&[u8], Offset)> {
         self.chunks_from(from).flat_map(move |chunk| {
             let batches = chunk.batches_from(from).iter();
-            batches.map(|it| (chunk.memory.copied(it.start as usize..it.end()), it.end_offset))
+            batches.map(|it| (chunk.memory.bytes(it.start as usize..it.end()), it.end_offset))
         })
     }
 
@@ -294,7 +310,7 @@ impl Tail {
     pub(crate) fn end_of_batch(&self, offset: Offset) -> Option<&[u8]> {
         self.chunks_from(offset).find_map(|chunk| {
             let end = chunk.batches_from(offset).first()?.end();
-            Some(chunk.memory.copied(end - HEADER_BYTES..end))
+            Some(chunk.memory.bytes(end - HEADER_BYTES..end))
         })
     }
 

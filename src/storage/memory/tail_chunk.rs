@@ -84,7 +84,7 @@ impl TailChunk {
             let mut digest = Digest::new(key);
             for batch in &self.batches[self.batches.len() - self.batches_after(start).count()..] {
                 let header = batch.start as usize;
-                digest.add(self.memory.copied(header..header + HEADER_BYTES));
+                digest.add(self.memory.bytes(header..header + HEADER_BYTES));
             }
             // Chunks of a log with trailers begin at block boundaries.
             let trailer_end = trailer::end_after(self.memory.filled() as u64) as usize;

@@ -10,6 +10,7 @@ mod startup;
 
 use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -32,7 +33,6 @@ use super::{PartitionLog, Preparer, Recovery, StorageError, validate};
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::engine::{FrameBuffer, Io, OperationId};
-use crate::record;
 use crate::types::{DurabilityMode, MonotonicTime, Offset, Preparation, TopicPartition, WriteBack};
 
 /// What fallocate reserves for a log's first records.
@@ -125,17 +125,16 @@ impl ShardStorage {
     }
 
     /// Finds memory for a frame whose batches the logs can then keep without a copy. The function
-    /// takes the frame's first bytes, where its records begin, and the length wanted.
+    /// takes the place of the frame's first records, and the length wanted.
     pub(crate) fn frame_memory(
         &self,
-    ) -> impl Fn(&[u8], usize, usize) -> Option<Box<dyn FrameBuffer>> + use<> {
+    ) -> impl Fn(Range<usize>, usize) -> Option<Box<dyn FrameBuffer>> + use<> {
         let pool = Arc::clone(&self.pool);
-        move |head, records_at, length| {
-            let header = head.get(records_at..records_at + record::HEADER_BYTES)?;
-            if record::declared_bytes(header) < SPLICED_BYTES_MIN as i64 {
+        move |records, length| {
+            if records.len() < SPLICED_BYTES_MIN {
                 return None;
             }
-            Some(Box::new(pool.lease(length, records_at)?))
+            Some(Box::new(pool.lease(length, records.start)?))
         }
     }
 

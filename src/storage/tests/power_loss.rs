@@ -62,7 +62,7 @@ enum Variant {
     Recycles,
     /// Whole groups on any route, in recycled files or not, with paced write-back.
     Fast,
-    /// As `Fast`, with batches of several blocks that stay where they were received.
+    /// As `Fast`, with batches and runs of several blocks that stay where they were received.
     Splices,
 }
 
@@ -151,11 +151,14 @@ impl History {
         match random.random_range(0..80 + background_share) {
             0..35 => {
                 let mut value = vec![random.random_range(1..=255); random.random_range(1..5000)];
+                let mut parts = 1;
                 if rig.splices {
+                    parts = random.random_range(1..5);
                     // A piece in the wrong place must show.
                     value = (0..3 * value.len()).map(|at| value[0] ^ (at % 251) as u8).collect();
                 }
-                now.batches.push(rig.append(index, LeaderEpoch(self.epoch), &value));
+                let values = Vec::from_iter(value.chunks(value.len().div_ceil(parts)));
+                now.batches.extend(rig.append_all(index, LeaderEpoch(self.epoch), &values));
                 return Some(index);
             }
             35..70 => {

@@ -406,6 +406,18 @@ fn a_batch_in_a_value_does_not_replace_one_whose_first_sectors_were_lost() {
 }
 
 #[test]
+fn a_batch_in_a_value_begins_a_segment_also_within_a_run() {
+    let mode = DurabilityMode::Fsync;
+    let settings = Settings { logs: 1, ..Settings::small(mode, LogLayout::Segments) };
+    let root = directory(mode).unwrap();
+    let mut rig = Rig::start(root.path(), &settings);
+    let length = commit(&mut rig, &[100])[0].len();
+    rig.splices = true;
+    rig.append_all(0, LeaderEpoch(0), &[&[7; 100], &value_with_batch(4, 4096 - 2 * length)]);
+    assert_eq!(rig.replicas[0].log.segments.active().base_offset, Offset(4));
+}
+
+#[test]
 fn segments_of_a_topics_own_size_are_recycled() {
     for (_root, _, mut rig) in MODES.into_iter().filter_map(start) {
         rig.replicas[0].log.set_segment_bytes(24 << 10);

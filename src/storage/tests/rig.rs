@@ -13,7 +13,7 @@ use crate::config::storage::StorageConfig;
 use crate::engine::OperationId;
 use crate::record::{self, BatchBuilder};
 use crate::storage::background::queue::Job;
-use crate::storage::simulated::append_as_received;
+use crate::storage::simulated::{append_as_fetched, append_as_received};
 use crate::storage::{
     PartitionLog, Preparer, Read, ShardStorage, StorageError, StorageOptions, topic_of,
 };
@@ -120,18 +120,37 @@ impl Rig {
 
     /// Appends a batch of two records; gives it as stored.
     pub(super) fn append(&mut self, index: usize, epoch: LeaderEpoch, value: &[u8]) -> Vec<u8> {
+        self.append_all(index, epoch, &[value]).remove(0)
+    }
+
+    /// As [`Rig::append`] for each value. If the rig splices, several arrive as one run.
+    pub(super) fn append_all(
+        &mut self,
+        index: usize,
+        epoch: LeaderEpoch,
+        values: &[&[u8]],
+    ) -> Vec<Vec<u8>> {
         let log = &mut self.replicas[index].log;
-        let end = log.log_end_offset();
-        let mut builder = BatchBuilder::default();
-        builder.start(1000 + end.0);
-        builder.push(0, None, value);
-        builder.push(0, None, b"");
-        let mut batch =
-            builder.finish_sequenced(ProducerId(1), ProducerEpoch(0), end.0 as i32).to_vec();
-        record::stamp(&mut batch, end, epoch);
+        let batch = |(value, offset): (&&[u8], i64)| {
+            let mut builder = BatchBuilder::default();
+            builder.start(1000 + offset);
+            builder.push(0, None, value);
+            builder.push(0, None, b"");
+            let mut batch =
+                builder.finish_sequenced(ProducerId(1), ProducerEpoch(0), offset as i32).to_vec();
+            record::stamp(&mut batch, Offset(offset), epoch);
+            batch
+        };
+        let batches =
+            Vec::from_iter(values.iter().zip((log.log_end_offset().0..).step_by(2)).map(batch));
+        let is_run = self.splices && batches.len() > 1;
+        let spliced = if is_run { append_as_fetched(log, &batches.concat()).unwrap() } else { 0 };
         let append = if self.splices { append_as_received } else { PartitionLog::append };
-        append(log, &batch, end, end.plus(2), epoch, false).unwrap();
-        batch
+        for batch in &batches[spliced..] {
+            let end = log.log_end_offset();
+            append(log, batch, end, end.plus(2), epoch, false).unwrap();
+        }
+        batches
     }
 
     /// The end of a batch of events in which the logs `changed` were changed.

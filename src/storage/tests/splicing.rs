@@ -1,4 +1,4 @@
-//! Large batches that stay in the memory that they were received into.
+//! Large batches and long runs that stay in the memory that they were received into.
 
 use bytes::Bytes;
 
@@ -22,7 +22,7 @@ fn batch(value_bytes: usize) -> Vec<u8> {
 /// The records of a frame in the shard's memory, if that takes it.
 fn receive(rig: &Rig, records: &[u8]) -> Option<Bytes> {
     let frame = [&[0; RECORDS_AT], records].concat();
-    let mut buffer = rig.storage.frame_memory()(&frame, RECORDS_AT, frame.len())?;
+    let mut buffer = rig.storage.frame_memory()(RECORDS_AT..frame.len(), frame.len())?;
     (*buffer).as_mut().copy_from_slice(&frame);
     Some(buffer.freeze().slice(RECORDS_AT..))
 }
@@ -88,6 +88,55 @@ fn only_the_ends_of_received_batches_are_copied() {
     });
 }
 
+/// Batches as a leader would send them next.
+fn fetched(rig: &Rig, value_bytes: usize, count: usize) -> Vec<Vec<u8>> {
+    let stamped = |offset| {
+        let mut batch = batch(value_bytes);
+        record::stamp(&mut batch, Offset(offset), EPOCH);
+        batch
+    };
+    (rig.replicas[0].log.log_end_offset().0..).take(count).map(stamped).collect()
+}
+
+#[test]
+fn only_the_ends_of_a_fetched_run_are_copied_and_each_batch_can_be_read() {
+    with_each_log(|rig| {
+        let mut stored = Vec::new();
+        for (value_bytes, count) in [(16_000, 8), (16_000, 50), (100, 900)] {
+            let batches = fetched(rig, value_bytes, count);
+            let records = receive(rig, &batches.concat()).unwrap();
+            assert_eq!(rig.replicas[0].log.append_in_place(&records).unwrap(), count);
+            assert!(shared_bytes(rig, &records) > records.len() * 9 / 10);
+            stored.extend(batches);
+        }
+        for (offset, batch) in (2..).map(Offset).zip(&stored) {
+            let mut pieces = Vec::new();
+            rig.replicas[0]
+                .log
+                .read_as(offset, offset.plus(1), 1, Runs::Split, &mut pieces)
+                .unwrap();
+            assert!(pieces.concat() == *batch, "{offset}");
+        }
+        stored
+    });
+}
+
+#[test]
+fn a_run_ends_before_a_gap_and_can_be_truncated_anywhere() {
+    for kept in 0..=5 {
+        with_each_log(|rig| {
+            let mut batches = fetched(rig, 16_000, 8);
+            batches.remove(5);
+            let records = receive(rig, &batches.concat()).unwrap();
+            let log = &mut rig.replicas[0].log;
+            assert_eq!(log.append_in_place(&records).unwrap(), 5);
+            log.truncate(&mut rig.disk, Offset(2 + kept as i64)).unwrap();
+            batches.truncate(kept);
+            [batches, append(rig, &batch(10).into())].concat()
+        });
+    }
+}
+
 #[test]
 fn a_whole_group_gathers_large_batches_into_longer_direct_writes() {
     let mode = DurabilityMode::Direct;
@@ -130,7 +179,7 @@ fn a_truncation_keeps_the_positions_of_unwritten_batches() {
 fn frames_take_no_more_than_the_pool_and_other_memory_is_not_kept() {
     with_each_log(|rig| {
         let large = Bytes::from(batch(900_000));
-        assert!(receive(rig, &batch(1000).repeat(100)).is_none());
+        assert!(receive(rig, &batch(1000).repeat(40)).is_none());
         let held = Vec::from_iter((0..10).map_while(|_| receive(rig, &large)));
         assert_eq!(held.len(), POOL_BYTES / large.len());
         let stored = append(rig, &large);
