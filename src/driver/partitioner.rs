@@ -45,9 +45,17 @@ impl Slots {
         (choice / own * self.cycle_length + position) * self.run + number % self.run
     }
 
+    /// How many of this partition's records directly follow its record `number` in the schedule.
+    #[inline]
+    pub(super) fn rest_of_run(&self, number: u64) -> u64 {
+        self.run - 1 - number % self.run
+    }
+
     /// The key of this partition's record `number`.
     #[inline]
     pub(super) fn key(&self, number: u64) -> Option<&[u8]> {
+        // All records have a key or none has, and the division is not free.
+        self.own[0].1?;
         self.own[(number % self.own.len() as u64) as usize].1.as_ref().map(Key::as_slice)
     }
 }

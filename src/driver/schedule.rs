@@ -57,10 +57,28 @@ impl Rate {
     /// When record `index` of a uniform schedule is due, in nanoseconds after its start. Rational,
     /// not a multiple of a rounded interval: off by less than a nanosecond at any index.
     #[inline]
-    fn due_ns(self, index: u64) -> u64 {
-        let exact = u128::from(index) * SECOND_NS * MICRO / u128::from(self.micro_records_per_s);
-        u64::try_from(exact).unwrap_or(u64::MAX)
+    fn due(self, index: u64) -> Exact {
+        let (scaled, rate) =
+            (u128::from(index) * SECOND_NS * MICRO, u128::from(self.micro_records_per_s));
+        let ns = scaled / rate;
+        Exact { ns: u64::try_from(ns).unwrap_or(u64::MAX), rest: (scaled - ns * rate) as u64 }
     }
+
+    #[inline]
+    fn add(self, time: Exact, interval: Exact) -> Exact {
+        let (ns, rest) = (time.ns.saturating_add(interval.ns), time.rest + interval.rest);
+        match rest.checked_sub(self.micro_records_per_s) {
+            Some(rest) => Exact { ns: ns.saturating_add(1), rest },
+            None => Exact { ns, rest },
+        }
+    }
+}
+
+/// A time with the remainder of its division by the rate, so that sums need no division.
+#[derive(Clone, Copy, Debug, Default)]
+struct Exact {
+    ns: u64,
+    rest: u64,
 }
 
 /// How records are spread over time.
@@ -106,8 +124,20 @@ pub struct Schedule {
 )]
 #[derive(Clone, Debug)]
 enum Walk {
-    Uniform { rate: Rate, index: u64, step: u64 },
-    Poisson { mean_ns: f64, at_ns: f64, random: ChaCha8Rng },
+    /// The next `evenly` records follow the one that is `due`, each after `interval`.
+    Uniform {
+        rate: Rate,
+        index: u64,
+        step: u64,
+        due: Exact,
+        interval: Exact,
+        evenly: u64,
+    },
+    Poisson {
+        mean_ns: f64,
+        at_ns: f64,
+        random: ChaCha8Rng,
+    },
 }
 
 impl Schedule {
@@ -128,7 +158,15 @@ impl Schedule {
         let (first, step) = if slots.is_some() { (0, 1) } else { (share.partition, share.of) };
         let walk = match arrivals {
             Arrivals::Uniform => {
-                Walk::Uniform { rate, index: u64::from(first), step: u64::from(step) }
+                let (index, step) = (u64::from(first), u64::from(step));
+                Walk::Uniform {
+                    rate,
+                    index,
+                    step,
+                    due: Exact::default(),
+                    interval: rate.due(step),
+                    evenly: 0,
+                }
             }
             Arrivals::Poisson => {
                 let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -151,8 +189,13 @@ impl Schedule {
     /// Advances to the next record.
     #[inline]
     pub fn advance(&mut self) {
-        if let Walk::Uniform { index, step, .. } = &mut self.walk {
+        if let Walk::Uniform { rate, index, step, due, interval, evenly } = &mut self.walk {
             *index += *step;
+            if *evenly > 0 {
+                (*due, *evenly) = (rate.add(*due, *interval), *evenly - 1);
+                self.next_ns = due.ns;
+                return;
+            }
         }
         self.look_up();
     }
@@ -176,8 +219,12 @@ impl Schedule {
 
     fn look_up(&mut self) {
         self.next_ns = match &mut self.walk {
-            Walk::Uniform { rate, index, .. } => {
-                rate.due_ns(self.slots.as_ref().map_or(*index, |slots| slots.index(*index)))
+            Walk::Uniform { rate, index, due, evenly, .. } => {
+                (*due, *evenly) = match &self.slots {
+                    Some(slots) => (rate.due(slots.index(*index)), slots.rest_of_run(*index)),
+                    None => (rate.due(*index), u64::MAX),
+                };
+                due.ns
             }
             Walk::Poisson { mean_ns, at_ns, random } => {
                 // 1 - u is in (0, 1], so the logarithm is finite.
@@ -212,10 +259,19 @@ mod tests {
     fn a_uniform_schedule_is_as_long_as_its_rate_says() {
         for rate in [0.5, 500.0, 7e5, 3e6, 1.5e9] {
             let records = 30_000_000_u64;
-            let length_ns = Rate::per_second(rate).unwrap().due_ns(records) as f64;
+            let length_ns = Rate::per_second(rate).unwrap().due(records).ns as f64;
             let asked_ns = records as f64 / rate * 1e9;
             let ppm = (length_ns / asked_ns - 1.0).abs() * 1e6;
             assert!(ppm < 1.0, "{rate}/s: {ppm} ppm");
+        }
+    }
+
+    #[test]
+    fn adding_intervals_gives_the_times_that_dividing_does() {
+        for rate in [0.37, 7_001.0, 1.5e9].map(|rate| Rate::per_second(rate).unwrap()) {
+            let schedule = Schedule::new(rate, Arrivals::Uniform, Share { partition: 2, of: 7 }, 0);
+            let divided = (0..20_000).map(|turn| rate.due(2 + 7 * turn).ns);
+            assert!(times(schedule).take(20_000).eq(divided), "{rate:?}");
         }
     }
 

@@ -50,11 +50,34 @@ impl Dues {
 
     /// Instants and how many records were due at each, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = (MonotonicTime, u64)> + Clone {
-        let (together, apart): (_, &[MonotonicTime]) = match &self.0 {
-            Times::Together { at, records } => (Some((*at, u64::from(*records))), &[]),
-            Times::Apart(times) => (None, times),
-        };
-        together.into_iter().chain(apart.iter().map(|at| (*at, 1)))
+        let (times, records) = self.instants();
+        times.iter().map(move |at| (*at, records))
+    }
+
+    /// As [`Dues::iter`], with the records that were due by `floor` together at that instant.
+    pub(crate) fn not_before(
+        &self,
+        floor: MonotonicTime,
+    ) -> impl Iterator<Item = (MonotonicTime, u64)> {
+        let (times, records) = self.instants();
+        let (earlier, later) = times.split_at(times.partition_point(|at| *at <= floor));
+        std::iter::once((floor, earlier.len() as u64 * records))
+            .chain(later.iter().map(move |at| (*at, records)))
+    }
+
+    /// When the newest was due.
+    pub(crate) fn newest(&self) -> MonotonicTime {
+        let (times, _) = self.instants();
+        times[times.len() - 1]
+    }
+
+    /// The instants, and how many records each has.
+    #[inline]
+    fn instants(&self) -> (&[MonotonicTime], u64) {
+        match &self.0 {
+            Times::Together { at, records } => (std::slice::from_ref(at), u64::from(*records)),
+            Times::Apart(times) => (times, 1),
+        }
     }
 
     /// The records due in `from..until`; `None` if there are none.

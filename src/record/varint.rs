@@ -62,6 +62,18 @@ pub fn write_i64(out: &mut impl BufMut, value: i64) {
     write_u64(out, zigzag(value));
 }
 
+/// As [`write_i64`] at the front of `out`. Returns the rest.
+#[inline]
+pub(super) fn put_i64(out: &mut [u8], value: i64) -> &mut [u8] {
+    let (mut value, mut at) = (zigzag(value), 0);
+    while value >= 0x80 {
+        out[at] = value as u8 | 0x80;
+        (value, at) = (value >> 7, at + 1);
+    }
+    out[at] = value as u8;
+    &mut out[at + 1..]
+}
+
 /// How many bytes [`write_i64`] appends for `value`.
 pub fn size_of_i64(value: i64) -> usize {
     size_of_u64(zigzag(value))

@@ -225,8 +225,7 @@ impl Recorder {
         counts.batches_sent += 1;
         counts.batch_bytes_sent += batch_bytes as u64;
         let closed = self.closed(batch).unwrap_or(MonotonicTime::ZERO);
-        let ready = dues.iter().map(|(due, records)| (due.max(closed), records));
-        self.outcome.schedule_lag.record_batch(ready, batch.sent);
+        self.outcome.schedule_lag.record_batch(dues.not_before(closed), batch.sent);
     }
 
     /// When `batch` stopped lingering, because it was full or its time was up; `None` without linger.
@@ -236,7 +235,7 @@ impl Recorder {
         if u64::from(batch.dues.records()) < records_max {
             return Some(expired);
         }
-        batch.dues.iter().last().map(|(filled, _)| filled.min(expired))
+        Some(batch.dues.newest().min(expired))
     }
 
     /// Records an acknowledgement read at `at`. `broker` holds the response's stage timestamps.

@@ -1,84 +1,120 @@
 //! The buckets of a histogram: laid out for recording, or packed for keeping.
-
-use std::borrow::Cow;
+//!
+//! They are HdrHistogram's buckets. They are counted here because the library takes a call for each
+//! sample, and the driver records several for each record.
 
 use hdrhistogram::Histogram;
 
 use super::{LatencyHistogram, SIGNIFICANT_DIGITS};
 
+/// Each doubling has two to the power of this many buckets.
+const DOUBLING_BITS: u32 = 10_u32.pow(SIGNIFICANT_DIGITS as u32).next_power_of_two().ilog2();
+const BUCKETS: usize = index_of(LatencyHistogram::TRACKED_MAX_NS) + 1;
+
+#[inline]
+pub(super) const fn index_of(value_ns: u64) -> usize {
+    let shift = (value_ns | 1 << DOUBLING_BITS).ilog2() - DOUBLING_BITS;
+    ((shift as usize) << DOUBLING_BITS) + (value_ns >> shift) as usize
+}
+
+fn largest_of(index: usize) -> u64 {
+    let shift = (index >> DOUBLING_BITS).saturating_sub(1);
+    (((index - (shift << DOUBLING_BITS)) as u64 + 1) << shift) - 1
+}
+
 #[derive(Clone, Debug)]
-pub(super) enum Counts {
-    /// A quarter of a megabyte, whatever it holds.
-    Dense(Histogram<u64>),
+pub(super) struct Counts {
+    /// A quarter of a megabyte, whatever it holds; empty while the counts are packed.
+    all: Vec<u64>,
+    /// The buckets of `all` from here on are empty.
+    end: usize,
     /// Value and count of each bucket with samples.
-    Packed(Vec<(u64, u64)>),
+    packed: Vec<(u64, u64)>,
+    total: u64,
 }
 
 impl Counts {
     pub(super) fn new() -> Counts {
-        Counts::Dense(laid_out(&[]))
+        Counts { all: vec![0; BUCKETS], end: 0, packed: Vec::new(), total: 0 }
     }
 
-    pub(super) fn dense(&self) -> Cow<'_, Histogram<u64>> {
-        match self {
-            Counts::Dense(dense) => Cow::Borrowed(dense),
-            Counts::Packed(buckets) => Cow::Owned(laid_out(buckets)),
-        }
+    pub(super) fn to_hdr(&self) -> Histogram<u64> {
+        let mut hdr =
+            Histogram::new_with_bounds(1, LatencyHistogram::TRACKED_MAX_NS, SIGNIFICANT_DIGITS)
+                .expect("the bounds are constants that HdrHistogram accepts");
+        self.iter().for_each(|(value_ns, count)| hdr.saturating_record_n(value_ns, count));
+        hdr
     }
 
+    /// The counts by [`index_of`]. Whoever adds to them calls [`Counts::added`].
     #[inline]
-    pub(super) fn dense_mut(&mut self) -> &mut Histogram<u64> {
-        if let Counts::Packed(buckets) = self {
-            *self = Counts::Dense(laid_out(buckets));
+    pub(super) fn laid_out(&mut self) -> &mut [u64] {
+        if self.all.is_empty() {
+            self.unpack();
         }
-        match self {
-            Counts::Dense(dense) => dense,
-            Counts::Packed(_) => unreachable!("it was just unpacked"),
-        }
+        &mut self.all
+    }
+
+    /// Takes in that `count` samples of at most `max_ns` were added.
+    #[inline]
+    pub(super) fn added(&mut self, count: u64, max_ns: u64) {
+        self.total += count;
+        self.end = self.end.max(index_of(max_ns) + 1).min(BUCKETS);
+    }
+
+    #[cold]
+    fn unpack(&mut self) {
+        let packed = std::mem::replace(self, Counts::new());
+        self.add(&packed);
+    }
+
+    pub(super) fn pack(&mut self) {
+        *self =
+            Counts { all: Vec::new(), end: 0, packed: self.iter().collect(), total: self.total };
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.laid_out();
+        self.all[..self.end].fill(0);
+        (self.end, self.total) = (0, 0);
     }
 
     pub(super) fn len(&self) -> u64 {
-        match self {
-            Counts::Dense(dense) => dense.len(),
-            Counts::Packed(buckets) => buckets.iter().map(|(_, count)| count).sum(),
-        }
+        self.total
     }
 
     /// The largest value of each bucket with samples, ascending, and its count.
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, u64)> {
-        let (dense, packed) = match self {
-            Counts::Dense(dense) => (Some(dense.iter_recorded()), &[][..]),
-            Counts::Packed(buckets) => (None, &buckets[..]),
-        };
-        let dense = dense.into_iter().flatten();
-        dense.map(|it| (it.value_iterated_to(), it.count_at_value())).chain(packed.iter().copied())
+        let used = self.all[..self.end].iter().enumerate().filter(|(_, count)| **count > 0);
+        used.map(|(index, count)| (largest_of(index), *count)).chain(self.packed.iter().copied())
     }
 
     pub(super) fn add(&mut self, other: &Counts) {
-        let own = self.dense_mut();
-        match other {
-            Counts::Dense(dense) => own.add(dense).expect("both have the same bounds"),
-            Counts::Packed(buckets) => {
-                buckets.iter().for_each(|(value_ns, n)| own.saturating_record_n(*value_ns, *n));
-            }
-        }
+        other.iter().for_each(|(value_ns, count)| {
+            self.laid_out()[index_of(value_ns)] += count;
+            self.added(count, value_ns);
+        });
     }
-}
-
-#[cold]
-fn laid_out(buckets: &[(u64, u64)]) -> Histogram<u64> {
-    let mut dense =
-        Histogram::new_with_bounds(1, LatencyHistogram::TRACKED_MAX_NS, SIGNIFICANT_DIGITS)
-            .expect("the bounds are constants that HdrHistogram accepts");
-    for (value_ns, count) in buckets {
-        dense.saturating_record_n(*value_ns, *count);
-    }
-    dense
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_buckets_are_those_of_the_library() {
+        let (mut own, mut hdr) = (LatencyHistogram::new(), Counts::new().to_hdr());
+        for index in 0..BUCKETS - 1 {
+            for (value_ns, count) in [(largest_of(index), 1), (largest_of(index) + 1, 2)] {
+                own.record_n_ns(value_ns, count);
+                hdr.record_n(value_ns, count).unwrap();
+            }
+        }
+        let expected = hdr.iter_recorded().map(|it| (it.value_iterated_to(), it.count_at_value()));
+        assert!(expected.eq(own.counts.iter()) && own.counts.to_hdr() == hdr);
+        let share = own.share_above(std::time::Duration::from_millis(7));
+        assert!((share + hdr.quantile_below(7_000_000) - 1.0).abs() < 1e-12);
+    }
 
     #[test]
     fn packing_changes_no_figure_and_recording_goes_on() {

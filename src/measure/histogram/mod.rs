@@ -22,7 +22,7 @@ use hdrhistogram::serialization::{
     DeserializeError, Deserializer, Serializer, V2DeflateSerializeError, V2DeflateSerializer,
 };
 
-use self::counts::Counts;
+use self::counts::{Counts, index_of};
 use crate::types::MonotonicTime;
 
 /// Decimal digits a bucket resolves: values within 0.1 % of each other may share one.
@@ -145,25 +145,14 @@ impl LatencyHistogram {
     /// Counts `n` samples of one value, each an event of its own; nothing if `n` is 0.
     pub fn record_n_ns(&mut self, value_ns: u64, n: u64) {
         self.event_count += n;
-        self.add(value_ns, n);
+        self.add(std::iter::once((value_ns, n)));
     }
 
     /// Records (value, count) pairs as one independent event, such as a batch. Empty input records
     /// nothing.
     pub fn record_event_ns(&mut self, samples: impl Iterator<Item = (u64, u64)>) {
-        let mut is_any = false;
-        // Equal neighbours are added at once: the records of a lingering batch share their lag.
-        let (mut last_ns, mut count) = (0, 0);
-        for (value_ns, n) in samples {
-            is_any |= n > 0;
-            if value_ns != last_ns {
-                self.add(last_ns, count);
-                (last_ns, count) = (value_ns, 0);
-            }
-            count += n;
-        }
-        self.add(last_ns, count);
-        self.event_count += u64::from(is_any);
+        let count = self.add(samples);
+        self.event_count += u64::from(count > 0);
     }
 
     /// Counts the time from when each record of a batch was due to `to`, as one event. Where the
@@ -185,18 +174,26 @@ impl LatencyHistogram {
         self.clock_anomaly_count += anomalies;
     }
 
+    /// Returns the number of samples. The totals are kept in registers until the last one.
     #[inline]
-    fn add(&mut self, value_ns: u64, n: u64) {
-        if n == 0 {
-            return;
-        }
-        if value_ns > Self::TRACKED_MAX_NS || self.counts.dense_mut().record_n(value_ns, n).is_err()
-        {
-            self.overflow_count += n;
-        }
-        self.min_ns = self.min_ns.min(value_ns);
-        self.max_ns = self.max_ns.max(value_ns);
-        self.sum_ns += u128::from(value_ns) * u128::from(n);
+    fn add(&mut self, samples: impl Iterator<Item = (u64, u64)>) -> u64 {
+        let buckets = self.counts.laid_out();
+        let (mut tracked, mut above) = (0, 0);
+        let LatencyHistogram { mut min_ns, mut max_ns, mut sum_ns, .. } = *self;
+        samples.filter(|(_, n)| *n > 0).for_each(|(value_ns, n)| {
+            if value_ns <= Self::TRACKED_MAX_NS {
+                buckets[index_of(value_ns)] += n;
+                tracked += n;
+            } else {
+                above += n;
+            }
+            (min_ns, max_ns) = (min_ns.min(value_ns), max_ns.max(value_ns));
+            sum_ns += u128::from(value_ns) * u128::from(n);
+        });
+        (self.min_ns, self.max_ns, self.sum_ns) = (min_ns, max_ns, sum_ns);
+        self.counts.added(tracked, max_ns);
+        self.overflow_count += above;
+        tracked + above
     }
 
     /// Counts one sample.
@@ -297,8 +294,9 @@ impl LatencyHistogram {
 
     /// The share of the samples that exceed `limit`. It allocates nothing.
     pub(crate) fn share_above(&self, limit: Duration) -> f64 {
-        let (counts, limit_ns) = (self.counts.dense(), limit.as_nanos() as u64);
-        if self.is_empty() { 0.0 } else { 1.0 - counts.quantile_below(limit_ns) }
+        let last = index_of(limit.as_nanos() as u64);
+        let above = self.counts.iter().filter(|(value_ns, _)| index_of(*value_ns) > last);
+        above.map(|(_, count)| count).sum::<u64>() as f64 / self.counts.len().max(1) as f64
     }
 
     /// The percentile's value, or `None` where the sample is too small for it.
@@ -334,12 +332,12 @@ impl LatencyHistogram {
 
     /// Frees the memory of the empty buckets, until the next sample.
     pub(crate) fn pack(&mut self) {
-        self.counts = Counts::Packed(self.counts.iter().collect());
+        self.counts.pack();
     }
 
     /// Forgets all samples and keeps the memory.
     pub fn clear(&mut self) {
-        self.counts.dense_mut().clear();
+        self.counts.clear();
         self.event_count = 0;
         self.overflow_count = 0;
         self.clock_anomaly_count = 0;
@@ -353,7 +351,7 @@ impl LatencyHistogram {
     pub fn to_base64(&self) -> String {
         let mut bytes = Vec::new();
         let outcome: Result<usize, V2DeflateSerializeError> =
-            V2DeflateSerializer::new().serialize(&self.counts.dense(), &mut bytes);
+            V2DeflateSerializer::new().serialize(&self.counts.to_hdr(), &mut bytes);
         outcome.expect("writing to memory does not fail");
         BASE64.encode(bytes)
     }

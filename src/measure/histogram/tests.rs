@@ -115,7 +115,7 @@ fn what_is_not_a_histogram_is_refused() {
 fn what_a_histogram_claims_is_not_believed() {
     let stored = |change: &dyn Fn(&mut Vec<u8>)| {
         let mut plain = Vec::new();
-        V2Serializer::new().serialize(&of(&[1, 2, 3]).counts.dense(), &mut plain).unwrap();
+        V2Serializer::new().serialize(&of(&[1, 2, 3]).counts.to_hdr(), &mut plain).unwrap();
         change(&mut plain);
         let mut packed = ZlibEncoder::new(COMPRESSED_COOKIE.to_vec(), Compression::fast());
         packed.get_mut().extend([0, 0, 1, 0]);

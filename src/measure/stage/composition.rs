@@ -29,6 +29,14 @@ struct Bucket {
     stage_ns: [u64; Stage::COUNT],
 }
 
+/// The sums over consecutive records of a batch.
+#[derive(Clone, Copy, Default)]
+struct Neighbours {
+    records: u64,
+    lag_ns: u64,
+    linger_ns: u64,
+}
+
 /// The records of a band of latencies.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Band {
@@ -51,24 +59,38 @@ impl Composition {
     /// Counts the records of one batch: `lags` are their own [`Stage::ScheduleLag`]s and how many
     /// records have each, `gaps` has the stages they share.
     pub fn record(&mut self, gaps: &Gaps, lags: impl Iterator<Item = (u64, u64)>) {
-        let shared_ns = gaps.after_lag_ns();
-        // Neighbours mostly fall into one bucket: the shared stages are added once for all of them.
-        let (mut index, mut records) = (0, 0);
-        for (lag_ns, n) in lags {
-            let own = index_of(lag_ns + shared_ns);
-            if own != index {
-                self.add_shared(gaps, index, records);
-                (index, records) = (own, 0);
-            }
-            records += n;
-            self.buckets[own].stage_ns[Stage::ScheduleLag as usize] += lag_ns * n;
-        }
-        self.add_shared(gaps, index, records);
+        self.record_lingered(gaps, lags, u64::MAX);
     }
 
-    fn add_shared(&mut self, gaps: &Gaps, index: usize, records: u64) {
+    /// As [`Composition::record`]. What a lag has beyond `late_ns` is [`Stage::Linger`].
+    pub(super) fn record_lingered(
+        &mut self,
+        gaps: &Gaps,
+        lags: impl Iterator<Item = (u64, u64)>,
+        late_ns: u64,
+    ) {
+        let shared_ns = gaps.after_lag_ns();
+        // Neighbours mostly fall into one bucket, and are added to it together.
+        let (mut index, mut range, mut sums) = (0, 0..0, Neighbours::default());
+        for (lag_ns, n) in lags {
+            if !range.contains(&(lag_ns + shared_ns)) {
+                self.add(gaps, index, std::mem::take(&mut sums));
+                index = index_of(lag_ns + shared_ns);
+                range = least_of(index)..least_of(index + 1);
+            }
+            sums.records += n;
+            sums.lag_ns += lag_ns.min(late_ns) * n;
+            sums.linger_ns += lag_ns.saturating_sub(late_ns) * n;
+        }
+        self.add(gaps, index, sums);
+    }
+
+    fn add(&mut self, gaps: &Gaps, index: usize, sums: Neighbours) {
+        let Neighbours { records: records @ 1.., lag_ns, linger_ns } = sums else { return };
         let bucket = &mut self.buckets[index];
         bucket.count += records;
+        bucket.stage_ns[Stage::ScheduleLag as usize] += lag_ns;
+        bucket.stage_ns[Stage::Linger as usize] += linger_ns;
         for (stage, gap_ns) in gaps.after_lag() {
             bucket.stage_ns[*stage as usize] += gap_ns * records;
         }

@@ -299,26 +299,17 @@ impl StageHistograms {
                     let shared = std::iter::once((gap_ns, records));
                     self.stages[stage as usize].record_event_ns(shared);
                 }
-                let lags = dues.iter().map(|(due, n)| (sent.since(due).as_nanos() as u64, n));
+                let lag = |(due, n): (MonotonicTime, u64)| (sent.0.saturating_sub(due.0), n);
+                let lags = dues.iter().map(lag);
                 let late_ns = closed.map_or(u64::MAX, |closed| sent.0.saturating_sub(closed.0));
-                let late = lags.clone().map(|(lag_ns, n)| (lag_ns.min(late_ns), n));
+                let late = dues.not_before(closed.unwrap_or(MonotonicTime::ZERO)).map(lag);
                 self.stages[Stage::ScheduleLag as usize].record_event_ns(late);
                 let shared_ns = gaps.after_lag_ns();
                 self.sum.record_event_ns(lags.clone().map(|(lag_ns, n)| (lag_ns + shared_ns, n)));
-                self.composition.record(&gaps, lags.clone());
+                self.composition.record_lingered(&gaps, lags.clone(), late_ns);
                 if closed.is_some() {
-                    let lingers =
-                        lags.clone().map(|(lag_ns, n)| (lag_ns.saturating_sub(late_ns), n));
+                    let lingers = lags.map(|(lag_ns, n)| (lag_ns.saturating_sub(late_ns), n));
                     self.stages[Stage::Linger as usize].record_event_ns(lingers);
-                    for (lag_ns, n) in lags {
-                        let linger_ns = lag_ns.saturating_sub(late_ns) * n;
-                        self.composition.reassign(
-                            lag_ns + shared_ns,
-                            Stage::ScheduleLag,
-                            Stage::Linger,
-                            linger_ns,
-                        );
-                    }
                 }
                 self.transfers.record(&gaps, dues, sent);
             }

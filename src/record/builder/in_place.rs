@@ -23,16 +23,16 @@ impl BatchBuilder {
         let key = key.unwrap_or_default();
         let varints = [offset_delta, key_length, value_bytes as i64].map(varint::size_of_i64);
         let body_bytes = FIXED_BYTES + varints.iter().sum::<usize>() + key.len() + value_bytes;
-        varint::write_i64(&mut self.buffer, body_bytes as i64);
-        self.buffer.put_slice(&[0, 0]);
-        varint::write_i64(&mut self.buffer, offset_delta);
-        varint::write_i64(&mut self.buffer, key_length);
-        self.buffer.put_slice(key);
-        varint::write_i64(&mut self.buffer, value_bytes as i64);
         let start = self.buffer.len();
-        // The last zero is the header count.
-        self.buffer.put_bytes(0, value_bytes + 1);
-        write(&mut self.buffer[start..start + value_bytes]);
+        // The fixed bytes stay zero.
+        self.buffer.put_bytes(0, varint::size_of_i64(body_bytes as i64) + body_bytes);
+        let mut rest = &mut varint::put_i64(&mut self.buffer[start..], body_bytes as i64)[2..];
+        rest = varint::put_i64(rest, offset_delta);
+        rest = varint::put_i64(rest, key_length);
+        if !key.is_empty() {
+            rest.put_slice(key);
+        }
+        write(&mut varint::put_i64(rest, value_bytes as i64)[..value_bytes]);
         self.record_count += 1;
     }
 }
