@@ -49,7 +49,7 @@ pub(crate) fn graviton(cores: usize) -> Topology {
 }
 
 /// Four fast ARM cores and four slow ones.
-pub(crate) fn big_little() -> Topology {
+pub(in crate::environment) fn big_little() -> Topology {
     let line = |cpu| {
         format!("devices/system/cpu/cpu{cpu}/cpu_capacity = {}", if cpu < 4 { 1024 } else { 414 })
     };

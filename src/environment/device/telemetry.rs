@@ -48,7 +48,7 @@ pub(crate) struct Health {
 }
 
 /// The directories of this machine's drives.
-pub(crate) fn all_drives() -> Vec<PathBuf> {
+pub(in crate::environment) fn all_drives() -> Vec<PathBuf> {
     Sysfs::mounted().all_drives()
 }
 
@@ -73,16 +73,16 @@ impl Sensors {
     }
 
     /// The directories of the whole device and of all below it.
-    pub(crate) fn layers(&self) -> Vec<PathBuf> {
+    pub(in crate::environment) fn layers(&self) -> Vec<PathBuf> {
         Sysfs::mounted().layers(&self.whole)
     }
 
     /// The lowest devices that count each of its bytes once. They count its neighbours' too.
-    pub(crate) fn lowest_volumes(&self) -> Vec<PathBuf> {
+    pub(in crate::environment) fn lowest_volumes(&self) -> Vec<PathBuf> {
         Sysfs::mounted().lowest_volumes(&self.whole)
     }
 
-    pub(crate) fn drive_names(&self) -> Vec<String> {
+    pub(in crate::environment) fn drive_names(&self) -> Vec<String> {
         self.drives.iter().map(|drive| file_name(drive)).collect()
     }
 

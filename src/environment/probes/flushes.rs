@@ -148,7 +148,7 @@ pub(crate) fn preloaded(variable: &str, file: &str) -> Vec<String> {
 }
 
 /// The libraries preloaded into this process, which its children inherit.
-pub(crate) fn preloaded_here() -> Vec<String> {
+pub(in crate::environment) fn preloaded_here() -> Vec<String> {
     let variable = std::env::var("LD_PRELOAD").unwrap_or_default();
     preloaded(&variable, &crate::environment::text::read("/etc/ld.so.preload").unwrap_or_default())
 }

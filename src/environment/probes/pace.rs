@@ -31,7 +31,7 @@ impl Pace {
     }
 
     /// Ticks that fit into `duration`; at least one.
-    pub(crate) fn ticks_in(&self, duration: Duration) -> u64 {
+    pub(in crate::environment) fn ticks_in(&self, duration: Duration) -> u64 {
         let ticks = duration.as_secs_f64() / self.interval.as_secs_f64();
         (ticks.round() as u64).max(1)
     }

@@ -91,7 +91,7 @@ impl PatternFile {
     }
 
     /// Writes the next piece and waits until its mode's promise holds.
-    pub(crate) fn write_next(&mut self) -> io::Result<WriteTime> {
+    pub(in crate::environment) fn write_next(&mut self) -> io::Result<WriteTime> {
         let position = self.position - self.position % self.block_bytes;
         self.position = (self.position + self.step_bytes) % self.pattern.file_bytes;
         let started = clock::now();
@@ -137,12 +137,12 @@ impl PatternFile {
 }
 
 /// Whether a mode calls fdatasync(2) after its write.
-pub(crate) fn syncs_apart(mode: DurabilityMode) -> bool {
+pub(in crate::environment) fn syncs_apart(mode: DurabilityMode) -> bool {
     matches!(mode, DurabilityMode::Fsync | DurabilityMode::DirectFsync)
 }
 
 /// Makes a file of `length` zeros and puts it, and its name, on the device.
-pub(crate) fn zero_filled(path: &Path, length: u64) -> io::Result<()> {
+pub(in crate::environment) fn zero_filled(path: &Path, length: u64) -> io::Result<()> {
     let file = created(path)?;
     fill_with_zeros(&file, length)?;
     put_on_device(&file, path)

@@ -52,7 +52,7 @@ pub(crate) fn require_writable(directory: &Path) -> io::Result<()> {
 }
 
 /// A name for one small file in `directory` that its maker removes at once.
-pub(crate) fn trial_path(directory: &Path) -> PathBuf {
+pub(in crate::environment) fn trial_path(directory: &Path) -> PathBuf {
     directory.join(format!(".ackmark-trial-{}", suffix()))
 }
 

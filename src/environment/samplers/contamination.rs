@@ -139,7 +139,7 @@ impl StealLevel {
 
 /// All ticks and stolen ticks of the first line of /proc/stat. Guest time (fields 9 and 10) is
 /// already inside user time.
-pub(crate) fn parse_cpu_line(stat: &str) -> Option<(u64, u64)> {
+pub(in crate::environment) fn parse_cpu_line(stat: &str) -> Option<(u64, u64)> {
     let line = stat.lines().find_map(|line| line.strip_prefix("cpu "))?;
     let ticks: Vec<u64> =
         line.split_whitespace().take(8).map(str::parse).collect::<Result<_, _>>().ok()?;
@@ -147,7 +147,7 @@ pub(crate) fn parse_cpu_line(stat: &str) -> Option<(u64, u64)> {
 }
 
 /// The total of the `some` line, in microseconds.
-pub(crate) fn parse_pressure(text: &str) -> Option<Duration> {
+pub(in crate::environment) fn parse_pressure(text: &str) -> Option<Duration> {
     let line = text.lines().find(|line| line.starts_with("some"))?;
     let total = line.split_whitespace().find_map(|word| word.strip_prefix("total="))?;
     total.parse().ok().map(Duration::from_micros)
@@ -162,7 +162,9 @@ fn throttled() -> Option<Duration> {
 
 /// The sum over the `cpu.stat` of a group and of all above it, each of which reports its own quota
 /// only: microseconds in version 2, nanoseconds in version 1.
-pub(crate) fn parse_throttled(stats: impl Iterator<Item = String>) -> Option<Duration> {
+pub(in crate::environment) fn parse_throttled(
+    stats: impl Iterator<Item = String>,
+) -> Option<Duration> {
     let of_group = |stat: String| {
         stat.lines().find_map(|line| {
             let (key, value) = line.split_once(' ')?;

@@ -29,7 +29,7 @@ impl OomKills {
 }
 
 /// The number in the line `oom_kill NUMBER`.
-pub(crate) fn kills_in(counters: &str) -> Option<u64> {
+pub(in crate::environment) fn kills_in(counters: &str) -> Option<u64> {
     let number = counters.lines().find_map(|line| line.strip_prefix("oom_kill "))?;
     number.trim().parse().ok()
 }

@@ -44,7 +44,7 @@ impl ProcessUse {
     }
 
     /// `threads` are their `status` files.
-    pub(crate) fn from_texts(
+    pub(in crate::environment) fn from_texts(
         status: &str,
         cpu_time: Option<Duration>,
         io: &str,

@@ -29,33 +29,33 @@ const FILL_BYTES_PER_SECOND: u64 = 64 << 20;
 const TASK_THREADS: usize = 4;
 
 /// Suffix of a segment prepared ahead. It is renamed after the roll, when its base offset is known.
-pub(crate) const PREPARED_SUFFIX: &str = ".prepared";
+pub(in crate::storage) const PREPARED_SUFFIX: &str = ".prepared";
 
 /// Counts prepared files, so that no two of a process share a name.
 static PREPARED_COUNT: AtomicU64 = AtomicU64::new(0);
 
 /// A file ready to become a segment.
 #[derive(Debug)]
-pub(crate) struct Prepared {
-    pub(crate) path: PathBuf,
+pub(in crate::storage) struct Prepared {
+    pub(in crate::storage) path: PathBuf,
     /// Opened with O_DIRECT if the spec says so.
-    pub(crate) file: File,
-    pub(crate) allocated_bytes: u64,
+    pub(in crate::storage) file: File,
+    pub(in crate::storage) allocated_bytes: u64,
     /// Bytes from its start that an expired segment has left written.
-    pub(crate) recycled_bytes: u64,
+    pub(in crate::storage) recycled_bytes: u64,
     /// The free space that a new file left on the disk.
-    pub(crate) available_bytes: Option<u64>,
+    pub(in crate::storage) available_bytes: Option<u64>,
 }
 
 /// An unused name for a prepared file.
-pub(crate) fn prepared_path(directory: &Path) -> PathBuf {
+pub(in crate::storage) fn prepared_path(directory: &Path) -> PathBuf {
     let count = PREPARED_COUNT.fetch_add(1, Ordering::Relaxed);
     directory.join(format!("next-{}-{count}{PREPARED_SUFFIX}", std::process::id()))
 }
 
 /// Creates a segment file in `directory` under a temporary name. `pause` runs between the pieces
 /// of a zero-fill.
-pub(crate) fn prepare(
+pub(in crate::storage) fn prepare(
     spec: SegmentSpec,
     directory: &Path,
     allocated_bytes: u64,
@@ -75,7 +75,7 @@ pub(crate) fn prepare(
 
 /// A segment file requested ahead of the roll.
 #[derive(Debug)]
-pub(crate) struct Order {
+pub(in crate::storage) struct Order {
     spec: SegmentSpec,
     directory: PathBuf,
     allocated_bytes: u64,
@@ -95,18 +95,18 @@ enum Outcome {
 
 impl Order {
     /// Fills at full speed from now on.
-    pub(crate) fn hurry(&self) {
+    pub(in crate::storage) fn hurry(&self) {
         if !self.is_urgent.swap(true, Ordering::Relaxed) {
             self.urgent.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn is_pending(&self) -> bool {
+    pub(in crate::storage) fn is_pending(&self) -> bool {
         matches!(*lock(&self.outcome), Outcome::Pending)
     }
 
     /// See [`Prepared::available_bytes`]. It is known once the file is ready.
-    pub(crate) fn available_bytes(&self) -> Option<u64> {
+    pub(in crate::storage) fn available_bytes(&self) -> Option<u64> {
         match &*lock(&self.outcome) {
             Outcome::Finished(Ok(prepared)) => prepared.available_bytes,
             _ => None,
@@ -114,7 +114,7 @@ impl Order {
     }
 
     /// The result, if there is one. Otherwise the order is cancelled.
-    pub(crate) fn take(&self) -> Option<Result<Prepared, StorageError>> {
+    pub(in crate::storage) fn take(&self) -> Option<Result<Prepared, StorageError>> {
         match std::mem::replace(&mut *lock(&self.outcome), Outcome::Taken) {
             Outcome::Finished(result) => Some(result),
             Outcome::Pending | Outcome::Taken => None,
@@ -122,7 +122,7 @@ impl Order {
     }
 
     /// Cancels the order unless it has a result. Returns whether it did.
-    pub(crate) fn cancel_if_pending(&self) -> bool {
+    pub(in crate::storage) fn cancel_if_pending(&self) -> bool {
         let mut outcome = lock(&self.outcome);
         let is_pending = matches!(*outcome, Outcome::Pending);
         if is_pending {

@@ -15,12 +15,12 @@ use crate::storage::StorageError;
 use crate::types::TopicPartition;
 
 /// Work for a background thread.
-pub(crate) trait Job: Send + Sync {
+pub(in crate::storage) trait Job: Send + Sync {
     fn run(self: Arc<Self>);
 }
 
 /// Runs the tasks of one queue, and holds the state they share.
-pub(crate) trait Executor: Debug + Send + 'static {
+pub(in crate::storage) trait Executor: Debug + Send + 'static {
     type Task: Debug + Send;
     type Done: Debug + Send;
 
@@ -29,13 +29,13 @@ pub(crate) trait Executor: Debug + Send + 'static {
 
 /// Wakes a shard, and names the log that needs its attention.
 #[derive(Clone, Debug)]
-pub(crate) struct Notifier {
-    pub(crate) log: Option<(TopicPartition, Sender<TopicPartition>)>,
-    pub(crate) waker: Waker,
+pub(in crate::storage) struct Notifier {
+    pub(in crate::storage) log: Option<(TopicPartition, Sender<TopicPartition>)>,
+    pub(in crate::storage) waker: Waker,
 }
 
 impl Notifier {
-    pub(crate) fn notify(&self) {
+    pub(in crate::storage) fn notify(&self) {
         if let Some((id, ready)) = &self.log {
             // The receiver is gone only when the shard has ended.
             let _ = ready.send(*id);
@@ -45,7 +45,7 @@ impl Notifier {
 }
 
 #[derive(Debug)]
-pub(crate) struct Queue<E: Executor> {
+pub(in crate::storage) struct Queue<E: Executor> {
     /// Locked while a task runs. The event loop takes it only to open and close.
     executor: Mutex<E>,
     state: Mutex<State<E>>,
@@ -64,7 +64,7 @@ struct State<E: Executor> {
 }
 
 impl<E: Executor> Queue<E> {
-    pub(crate) fn new(
+    pub(in crate::storage) fn new(
         executor: E,
         threads: Sender<Arc<dyn Job>>,
         notifier: Option<Notifier>,
@@ -79,11 +79,11 @@ impl<E: Executor> Queue<E> {
         })
     }
 
-    pub(crate) fn notifier(&self) -> Option<&Notifier> {
+    pub(in crate::storage) fn notifier(&self) -> Option<&Notifier> {
         self.notifier.as_ref()
     }
 
-    pub(crate) fn push(self: &Arc<Self>, task: E::Task) {
+    pub(in crate::storage) fn push(self: &Arc<Self>, task: E::Task) {
         let mut state = lock(&self.state);
         if state.has_failed {
             return;
@@ -96,7 +96,7 @@ impl<E: Executor> Queue<E> {
     }
 
     /// The result of the oldest finished task that was not taken yet.
-    pub(crate) fn take_result(&self) -> Option<Result<E::Done, StorageError>> {
+    pub(in crate::storage) fn take_result(&self) -> Option<Result<E::Done, StorageError>> {
         if !self.has_results.load(Ordering::Acquire) {
             return None;
         }
@@ -107,7 +107,7 @@ impl<E: Executor> Queue<E> {
     }
 
     /// Lets `edit` remove tasks that have not started. Returns how many it removed.
-    pub(crate) fn withdraw(&self, edit: impl FnOnce(&mut VecDeque<E::Task>)) -> usize {
+    pub(in crate::storage) fn withdraw(&self, edit: impl FnOnce(&mut VecDeque<E::Task>)) -> usize {
         let tasks = &mut lock(&self.state).tasks;
         let before = tasks.len();
         edit(tasks);
@@ -115,12 +115,12 @@ impl<E: Executor> Queue<E> {
     }
 
     /// Drops the tasks that have not started.
-    pub(crate) fn cancel(&self) {
+    pub(in crate::storage) fn cancel(&self) {
         lock(&self.state).tasks.clear();
     }
 
     /// Blocks until all tasks have run, running them on this thread if no other does.
-    pub(crate) fn drain(&self) -> MutexGuard<'_, E> {
+    pub(in crate::storage) fn drain(&self) -> MutexGuard<'_, E> {
         let mut executor = lock(&self.executor);
         while self.run_next(&mut executor) {}
         executor
@@ -162,6 +162,6 @@ impl<E: Executor> Job for Queue<E> {
 }
 
 /// Ignores poisoning: the guarded values are consistent between any two statements.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(in crate::storage) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

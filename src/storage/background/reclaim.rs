@@ -30,10 +30,10 @@ const IDLE_PAUSES: u32 = 32;
 
 /// Handle of the thread; the default has none and frees at once.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reclaimer(Option<Sender<PathBuf>>);
+pub(in crate::storage) struct Reclaimer(Option<Sender<PathBuf>>);
 
 impl Reclaimer {
-    pub(crate) fn start() -> io::Result<Reclaimer> {
+    pub(in crate::storage) fn start() -> io::Result<Reclaimer> {
         let (sender, paths) = unbounded::<PathBuf>();
         threads::start("log-reclaimer", move || {
             for first in &paths {
@@ -48,7 +48,7 @@ impl Reclaimer {
     }
 
     /// Removes the segment at `path`; its space follows, at once if the disk is full.
-    pub(crate) fn remove(&self, path: &Path) -> Result<(), StorageError> {
+    pub(in crate::storage) fn remove(&self, path: &Path) -> Result<(), StorageError> {
         let Some(paths) = self.0.as_ref().filter(|_| !reserve::is_short()) else {
             return remove_segment(path);
         };

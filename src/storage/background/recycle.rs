@@ -28,12 +28,12 @@ use crate::storage::segment::index_path;
 
 /// Unused spare files of a log. Retention is not in step with rolls, so two segments may expire
 /// between two rolls and none before the next.
-pub(crate) const SPARES_MAX: usize = 2;
+pub(in crate::storage) const SPARES_MAX: usize = 2;
 
 /// An expired segment under a prepared file's name.
 #[derive(Clone, Debug)]
-pub(crate) struct Spare {
-    pub(crate) path: PathBuf,
+pub(in crate::storage) struct Spare {
+    pub(in crate::storage) path: PathBuf,
     bytes: u64,
     written_bytes: u64,
     /// The event loop sets it. The task that names the file may wait behind many seals, and the
@@ -71,11 +71,11 @@ impl Spare {
     }
 
     /// Whether a segment is being written to it.
-    pub(crate) fn is_used(&self) -> bool {
+    pub(in crate::storage) fn is_used(&self) -> bool {
         self.is_used.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn open(self, spec: SegmentSpec) -> Result<Prepared, StorageError> {
+    pub(in crate::storage) fn open(self, spec: SegmentSpec) -> Result<Prepared, StorageError> {
         let Spare { path, bytes: allocated_bytes, written_bytes, is_used } = self;
         let file = device::open_segment(&path, false, spec.direct)?;
         is_used.store(true, Ordering::Relaxed);

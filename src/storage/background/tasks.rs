@@ -33,7 +33,7 @@ const DEFERRED_SEALS_MAX: usize = 64;
 
 /// Segments are named by their base offsets.
 #[derive(Debug)]
-pub(crate) enum Task {
+pub(in crate::storage) enum Task {
     /// Creates the directory and its first segment.
     Create {
         topic_id: TopicId,
@@ -88,44 +88,44 @@ pub(crate) enum Task {
 
 /// The changes of a log that have reached its files.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Confirmed {
-    pub(crate) start_offset: Offset,
+pub(in crate::storage) struct Confirmed {
+    pub(in crate::storage) start_offset: Offset,
     /// The number of truncations and restarts.
-    pub(crate) cuts: u64,
+    pub(in crate::storage) cuts: u64,
 }
 
 /// A rolled segment to be synced and indexed, so that recovery need not scan it.
 #[derive(Debug)]
-pub(crate) struct Seal {
-    pub(crate) segment: Offset,
-    pub(crate) index: Arc<Index>,
-    pub(crate) end_offset: Offset,
-    pub(crate) end_position: u64,
+pub(in crate::storage) struct Seal {
+    pub(in crate::storage) segment: Offset,
+    pub(in crate::storage) index: Arc<Index>,
+    pub(in crate::storage) end_offset: Offset,
+    pub(in crate::storage) end_position: u64,
     /// The topic's segment size, which may have changed.
-    pub(crate) capacity_bytes: u64,
-    pub(crate) largest_timestamp_ms: i64,
+    pub(in crate::storage) capacity_bytes: u64,
+    pub(in crate::storage) largest_timestamp_ms: i64,
     /// As of `end_offset`.
-    pub(crate) epochs: Vec<(LeaderEpoch, Offset)>,
+    pub(in crate::storage) epochs: Vec<(LeaderEpoch, Offset)>,
     /// As of `end_offset`.
-    pub(crate) producers: Producers,
+    pub(in crate::storage) producers: Producers,
 }
 
 #[derive(Debug)]
-pub(crate) struct Truncation {
+pub(in crate::storage) struct Truncation {
     /// The segment that is cut, as it is afterwards.
-    pub(crate) kept: Seal,
+    pub(in crate::storage) kept: Seal,
     /// If not, the position is looked up on disk and the segment is sealed there.
-    pub(crate) is_position_known: bool,
+    pub(in crate::storage) is_position_known: bool,
     /// No write went past this byte.
-    pub(crate) written_end: u64,
+    pub(in crate::storage) written_end: u64,
     /// Kept batches from here on are written after the truncation.
-    pub(crate) issued_offset: Offset,
-    pub(crate) removed: Vec<Offset>,
+    pub(in crate::storage) issued_offset: Offset,
+    pub(in crate::storage) removed: Vec<Offset>,
 }
 
 /// What a log learns from a finished task.
 #[derive(Debug)]
-pub(crate) enum Done {
+pub(in crate::storage) enum Done {
     Nothing,
     /// Files are as the log expects them: writes may go on.
     Unblocked,
@@ -146,7 +146,7 @@ pub(crate) enum Done {
 
 /// The background side of one log.
 #[derive(Debug)]
-pub(crate) struct LogFiles {
+pub(in crate::storage) struct LogFiles {
     directory: PathBuf,
     spec: SegmentSpec,
     reclaimer: Reclaimer,
@@ -154,7 +154,7 @@ pub(crate) struct LogFiles {
     spares: Vec<Spare>,
     small_files: SmallFiles,
     /// As stored.
-    pub(crate) recovery_point: Offset,
+    pub(in crate::storage) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
     writing: Option<(Offset, File)>,
     /// See [`SegmentSpec::defers_syncs`]. They run before any task that relies on them.
@@ -249,7 +249,7 @@ impl Executor for LogFiles {
 }
 
 impl LogFiles {
-    pub(crate) fn new(
+    pub(in crate::storage) fn new(
         directory: PathBuf,
         spec: SegmentSpec,
         reclaimer: Reclaimer,
@@ -302,7 +302,7 @@ impl LogFiles {
     }
 
     /// Makes the directory's entries durable, and its own name.
-    pub(crate) fn sync_names(&mut self) -> Result<(), StorageError> {
+    pub(in crate::storage) fn sync_names(&mut self) -> Result<(), StorageError> {
         device::sync_directory(&self.directory)?;
         self.has_unsynced_names = false;
         if std::mem::take(&mut self.has_unsynced_directory) {
@@ -338,7 +338,7 @@ impl LogFiles {
     }
 
     /// Closes the segment that was written last. [`Task::Sync`] does not cover it any more.
-    pub(crate) fn close_segment(&mut self) {
+    pub(in crate::storage) fn close_segment(&mut self) {
         self.writing = None;
     }
 
@@ -388,7 +388,10 @@ impl LogFiles {
         self.sync_names()
     }
 
-    pub(crate) fn store_recovery_point(&mut self, offset: Offset) -> Result<(), StorageError> {
+    pub(in crate::storage) fn store_recovery_point(
+        &mut self,
+        offset: Offset,
+    ) -> Result<(), StorageError> {
         if let Some(start) = self.unsynced_start.take() {
             self.sync_names()?;
             log_start::store(&self.directory, start)?;
@@ -493,13 +496,13 @@ impl LogFiles {
     }
 
     /// Durable once the directory is.
-    pub(crate) fn remove_spares(&mut self) -> Result<(), StorageError> {
+    pub(in crate::storage) fn remove_spares(&mut self) -> Result<(), StorageError> {
         self.small_files.remove_spares()?;
         self.spares.drain(..).try_for_each(|spare| remove_if_there(&spare.path))
     }
 }
 
-pub(crate) fn name_segment(from: &Path, to: &Path) -> Result<(), StorageError> {
+pub(in crate::storage) fn name_segment(from: &Path, to: &Path) -> Result<(), StorageError> {
     fs::rename(from, to).map_err(StorageError::io("name the segment", to))
 }
 

@@ -18,53 +18,53 @@ use crate::types::Preparation;
 
 /// Files are filled and scanned in pieces of this size: the largest write whose latency is still
 /// near that of a small one (spec/io.md section 2, "Group commit").
-pub(crate) const PIECE_BYTES: usize = 1 << 20;
+pub(in crate::storage) const PIECE_BYTES: usize = 1 << 20;
 
 /// The most that [`SegmentSpec::zero_rest`] writes: two batches of the default maximum size.
 const ZEROED_REST_BYTES_MAX: u64 = 2 << 20;
 
 /// How the segment files of a log are made.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SegmentSpec {
-    pub(crate) capacity_bytes: u64,
+pub(in crate::storage) struct SegmentSpec {
+    pub(in crate::storage) capacity_bytes: u64,
     /// The least that fallocate reserves; more follows as the log is written.
-    pub(crate) allocation_bytes_min: u64,
-    pub(crate) preparation: Preparation,
+    pub(in crate::storage) allocation_bytes_min: u64,
+    pub(in crate::storage) preparation: Preparation,
     /// Whether fallocate leaves the file size alone. Where appends are synced it does not, so that
     /// a sync carries no size change.
-    pub(crate) keeps_size: bool,
+    pub(in crate::storage) keeps_size: bool,
     /// The `direct` mode leaves its appends in the device's cache. Any sync flushes all of that and
     /// holds up the appends meanwhile, so its rolls do not sync.
-    pub(crate) defers_syncs: bool,
+    pub(in crate::storage) defers_syncs: bool,
     /// Whether a prepared file's name is durable before it takes appends. On a busy drive that
     /// sync outlasts half a segment, so appends that are not synced themselves must not need it.
-    pub(crate) syncs_prepared_name: bool,
+    pub(in crate::storage) syncs_prepared_name: bool,
     /// Whether write-back follows the appends closely, so that a seal has little left to sync.
-    pub(crate) paces_write_back: bool,
+    pub(in crate::storage) paces_write_back: bool,
     /// Set if expired segments are reused, which only a shard's logs do.
-    pub(crate) trailer_key: Option<Key>,
-    pub(crate) direct: bool,
-    pub(crate) block_bytes: usize,
+    pub(in crate::storage) trailer_key: Option<Key>,
+    pub(in crate::storage) direct: bool,
+    pub(in crate::storage) block_bytes: usize,
 }
 
 impl SegmentSpec {
-    pub(crate) fn recycles(&self) -> bool {
+    pub(in crate::storage) fn recycles(&self) -> bool {
         self.trailer_key.is_some()
     }
 
     /// Byte after a commit group whose batches end at `batches_end`: its trailer and padding.
-    pub(crate) fn group_end(&self, batches_end: u64) -> u64 {
+    pub(in crate::storage) fn group_end(&self, batches_end: u64) -> u64 {
         let trailer_bytes = if self.recycles() && batches_end > 0 { TRAILER_BYTES } else { 0 };
         device::align_up(batches_end + trailer_bytes as u64, self.block_bytes)
     }
 
     /// Whether a segment has space for a batch at `position`.
-    pub(crate) fn fits(&self, position: u64, batch_bytes: usize) -> bool {
+    pub(in crate::storage) fn fits(&self, position: u64, batch_bytes: usize) -> bool {
         self.group_end(position + batch_bytes as u64) <= self.capacity_bytes
     }
 
     /// Space to allocate for a segment that is expected to take `wanted_bytes`.
-    pub(crate) fn allocation(&self, wanted_bytes: u64) -> u64 {
+    pub(in crate::storage) fn allocation(&self, wanted_bytes: u64) -> u64 {
         match self.preparation {
             Preparation::Growing => 0,
             Preparation::ZeroFill => self.capacity_bytes,
@@ -76,7 +76,7 @@ impl SegmentSpec {
     }
 
     /// Creates the file at `path` with `bytes` allocated. Its name is not durable yet.
-    pub(crate) fn create(
+    pub(in crate::storage) fn create(
         &self,
         path: &Path,
         bytes: u64,
@@ -98,7 +98,7 @@ impl SegmentSpec {
 
     /// Reserves the first `bytes`. A file system without fallocate, or nearly full, may still take
     /// the appends.
-    pub(crate) fn allocate(&self, file: &File, bytes: u64) -> io::Result<()> {
+    pub(in crate::storage) fn allocate(&self, file: &File, bytes: u64) -> io::Result<()> {
         if bytes == 0 || !space::may_reserve(file, bytes) {
             return Ok(());
         }
@@ -141,7 +141,12 @@ impl SegmentSpec {
     /// The block that holds `position` is rewritten with its kept bytes unchanged. A device that
     /// tears a sector could damage them. The next start then ends the log before the damage, and
     /// the replica fetches them again.
-    pub(crate) fn erase(&self, file: &File, position: u64, written_end: u64) -> io::Result<()> {
+    pub(in crate::storage) fn erase(
+        &self,
+        file: &File,
+        position: u64,
+        written_end: u64,
+    ) -> io::Result<()> {
         if self.preparation == Preparation::ZeroFill {
             let length = |at| written_end.saturating_sub(at).min(PIECE_BYTES as u64) as usize;
             let zeros = vec![0; length(position)];
@@ -157,7 +162,11 @@ impl SegmentSpec {
 
     /// Writes zeros from byte `from` to the capacity if the file at `path` is nearly full, so that
     /// all its blocks are written ones when it is recycled. Gives whether it did.
-    pub(crate) fn zero_rest(&self, path: &Path, from: u64) -> Result<bool, StorageError> {
+    pub(in crate::storage) fn zero_rest(
+        &self,
+        path: &Path,
+        from: u64,
+    ) -> Result<bool, StorageError> {
         let is_small = |rest: &u64| *rest <= ZEROED_REST_BYTES_MAX.min(from / 2);
         let Some(rest) = self.capacity_bytes.checked_sub(from).filter(is_small) else {
             return Ok(false);
@@ -179,13 +188,13 @@ impl SegmentSpec {
 
     /// Frees what a rolled segment has beyond its last batch. Readers such as `kafka-dump-log` take
     /// trailing zeros for damage; direct files keep their last block whole.
-    pub(crate) fn trim(&self, file: &File, end_position: u64) -> io::Result<()> {
+    pub(in crate::storage) fn trim(&self, file: &File, end_position: u64) -> io::Result<()> {
         file.set_len(self.group_end(end_position))
     }
 }
 
 /// Zeros in memory that is aligned for O_DIRECT.
-pub(crate) fn zeros(length: usize, block_bytes: usize) -> Bytes {
+pub(in crate::storage) fn zeros(length: usize, block_bytes: usize) -> Bytes {
     let mut chunk = Chunk::new(length, device::memory_alignment(block_bytes));
     chunk.pad_to(length);
     chunk.view(0..length)

@@ -21,7 +21,7 @@ use crate::storage::memory::aligned::MEMORY_ALIGNMENT_BYTES;
 const PHYSICAL_BLOCK_BYTES_ASSUMED: usize = 4096;
 
 /// Of the files that O_DIRECT is checked with.
-pub(crate) const TRIAL_PREFIX: &str = "direct-check-";
+pub(in crate::storage) const TRIAL_PREFIX: &str = "direct-check-";
 
 /// `statfs` types that are named in messages.
 const FILE_SYSTEMS_IN_MEMORY: [(u64, &str); 2] = [(0x0102_1994, "tmpfs"), (0x8584_58f6, "ramfs")];
@@ -43,7 +43,10 @@ pub struct DirectIo {
 /// ones [`DirectIo::block_bytes`].
 ///
 /// Errors: [`StorageError::DirectUnavailable`] if a direct mode cannot reach a device from here.
-pub(crate) fn block_bytes(directory: &Path, mode: DurabilityMode) -> Result<usize, StorageError> {
+pub(in crate::storage) fn block_bytes(
+    directory: &Path,
+    mode: DurabilityMode,
+) -> Result<usize, StorageError> {
     if !mode.is_direct() {
         return Ok(1);
     }
@@ -62,13 +65,13 @@ pub(crate) fn block_bytes(directory: &Path, mode: DurabilityMode) -> Result<usiz
 
 /// The unit of buffered writes to recycled files in `directory`. The kernel would have to read a
 /// block that is overwritten in part.
-pub(crate) fn overwrite_block_bytes(directory: &Path) -> usize {
+pub(in crate::storage) fn overwrite_block_bytes(directory: &Path) -> usize {
     substitute::current()
         .map_or_else(|| file_system_block_bytes(directory), |disk| disk.block_bytes())
 }
 
 /// Bytes of the file at `path` before its first hole or unwritten extent; 0 if that is unknown.
-pub(crate) fn written_bytes(path: &Path) -> u64 {
+pub(in crate::storage) fn written_bytes(path: &Path) -> u64 {
     File::open(path).map_or(0, |file| rustix::fs::seek(file, SeekFrom::Hole(0)).unwrap_or(0))
 }
 
@@ -88,7 +91,11 @@ pub fn direct_io(trial: &Path) -> Result<Result<DirectIo, String>, StorageError>
 }
 
 /// Opens a segment file for reading and writing; `direct` adds O_DIRECT and verifies it.
-pub(crate) fn open_segment(path: &Path, create: bool, direct: bool) -> Result<File, StorageError> {
+pub(in crate::storage) fn open_segment(
+    path: &Path,
+    create: bool,
+    direct: bool,
+) -> Result<File, StorageError> {
     let disk = substitute::current();
     if let Some(disk) = disk.as_ref().filter(|_| create) {
         disk.check_space().map_err(StorageError::io("open the segment", path))?;
@@ -111,18 +118,18 @@ pub(crate) fn open_segment(path: &Path, create: bool, direct: bool) -> Result<Fi
 
 /// fsync(2). Every blocking sync of this module goes through here, [`sync_data`] or
 /// [`sync_file_system`], where the crash tests' simulated disk sees it.
-pub(crate) fn sync_all(file: &File) -> io::Result<()> {
+pub(in crate::storage) fn sync_all(file: &File) -> io::Result<()> {
     sync(file, File::sync_all)
 }
 
 /// fdatasync(2).
-pub(crate) fn sync_data(file: &File) -> io::Result<()> {
+pub(in crate::storage) fn sync_data(file: &File) -> io::Result<()> {
     sync(file, File::sync_data)
 }
 
 /// syncfs(2) of the file system that holds `directory`. The fsync(2) flushes the device once more:
 /// ext4 without a journal writes metadata after the first flush.
-pub(crate) fn sync_file_system(directory: &File) -> io::Result<()> {
+pub(in crate::storage) fn sync_file_system(directory: &File) -> io::Result<()> {
     #[cfg(test)]
     if crate::storage::tests::power::intercept_file_system_sync() {
         return Ok(());
@@ -144,19 +151,19 @@ fn sync(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {
 
 /// Starts write-back of a range that was just written, so that the next sync has little left to
 /// do. A hint; Linux drops no page for it that is still dirty.
-pub(crate) fn start_writeback(file: &File, position: u64, length: usize) {
+pub(in crate::storage) fn start_writeback(file: &File, position: u64, length: usize) {
     let length = std::num::NonZeroU64::new(length as u64);
     let _ = rustix::fs::fadvise(file, position, length, Advice::DontNeed);
 }
 
 /// A hint.
-pub(crate) fn drop_clean_pages(file: &File) {
+pub(in crate::storage) fn drop_clean_pages(file: &File) {
     let _ = rustix::fs::fadvise(file, 0, None, Advice::DontNeed);
 }
 
 /// Block size of the file system at `path`. ext4 and XFS serialise direct writes that are not
 /// aligned to it, and io_uring hands them to a kernel worker.
-pub(crate) fn file_system_block_bytes(path: &Path) -> usize {
+pub(in crate::storage) fn file_system_block_bytes(path: &Path) -> usize {
     let stated = rustix::fs::statvfs(path).map_or(0, |status| status.f_frsize as usize);
     // Network file systems and ZFS state a transfer size instead.
     match stated.is_power_of_two() && (512..=64 << 10).contains(&stated) {
@@ -173,7 +180,7 @@ pub(crate) fn sync_directory(directory: &Path) -> Result<(), StorageError> {
 }
 
 /// Makes the name of a directory durable.
-pub(crate) fn sync_parent(directory: &Path) -> Result<(), StorageError> {
+pub(in crate::storage) fn sync_parent(directory: &Path) -> Result<(), StorageError> {
     let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
     parent.map_or(Ok(()), sync_directory)
 }
@@ -257,12 +264,12 @@ fn physical_block_bytes(directory: &Path) -> Option<usize> {
 }
 
 /// Alignment of the memory that is written in units of `block_bytes`.
-pub(crate) fn memory_alignment(block_bytes: usize) -> usize {
+pub(in crate::storage) fn memory_alignment(block_bytes: usize) -> usize {
     block_bytes.max(MEMORY_ALIGNMENT_BYTES)
 }
 
 /// `position` rounded up to a multiple of `block_bytes`, a power of two.
-pub(crate) fn align_up(position: u64, block_bytes: usize) -> u64 {
+pub(in crate::storage) fn align_up(position: u64, block_bytes: usize) -> u64 {
     position.next_multiple_of(block_bytes as u64)
 }
 

@@ -52,7 +52,7 @@ impl DiskFaults {
     }
 
     /// What the device would say to a sync of a whole file, if not what it says.
-    pub(crate) fn sync_refusal(&self) -> Option<io::Error> {
+    pub(in crate::storage) fn sync_refusal(&self) -> Option<io::Error> {
         let fault = FAULTS[usize::from(self.fault.load(Ordering::Relaxed)) % FAULTS.len()];
         (fault == DiskFault::SyncError).then(|| io::Error::from_raw_os_error(libc::EIO))
     }

@@ -26,13 +26,13 @@ static PROMISED_BYTES: AtomicU64 = AtomicU64::new(0);
 
 /// Space for a log that was admitted and is not on disk yet. Counted for the whole process.
 #[derive(Debug)]
-pub(crate) struct Promise {
+pub(in crate::storage) struct Promise {
     /// Of a first segment that is written in full.
     bytes: u64,
 }
 
 impl Promise {
-    pub(crate) fn new(bytes: u64) -> Promise {
+    pub(in crate::storage) fn new(bytes: u64) -> Promise {
         PROMISED_LOGS.fetch_add(1, Ordering::Relaxed);
         PROMISED_BYTES.fetch_add(bytes, Ordering::Relaxed);
         Promise { bytes }
@@ -49,19 +49,19 @@ impl Drop for Promise {
 /// Tells from a log's readings of the free space whether its disk is running out. A log does not
 /// know how many others share the disk, so the threshold is half of its highest reading.
 #[derive(Debug, Default)]
-pub(crate) struct Gauge {
+pub(in crate::storage) struct Gauge {
     highest_bytes: u64,
 }
 
 impl Gauge {
-    pub(crate) fn is_low(&mut self, available_bytes: u64) -> bool {
+    pub(in crate::storage) fn is_low(&mut self, available_bytes: u64) -> bool {
         self.highest_bytes = self.highest_bytes.max(available_bytes);
         available_bytes < AMPLE_BYTES.min(self.highest_bytes / 2)
     }
 }
 
 /// What may still be written to the file system of `file`; `None` if unknown or unlimited.
-pub(crate) fn available_bytes(file: &File) -> Option<u64> {
+pub(in crate::storage) fn available_bytes(file: &File) -> Option<u64> {
     if let Some(disk) = substitute::current() {
         return disk.available_bytes();
     }
@@ -71,7 +71,7 @@ pub(crate) fn available_bytes(file: &File) -> Option<u64> {
 
 /// Whether `bytes` are free beside what was promised. A file system without a limit states a size
 /// of zero.
-pub(crate) fn fits(space: &StatVfs, bytes: u64) -> bool {
+pub(in crate::storage) fn fits(space: &StatVfs, bytes: u64) -> bool {
     let logs = PROMISED_LOGS.load(Ordering::Relaxed) + RACING_LOGS;
     let promised = PROMISED_BYTES.load(Ordering::Relaxed) + logs * BLOCKS_PER_LOG * space.f_frsize;
     let has_blocks = space.f_bavail.saturating_mul(space.f_frsize) >= promised + bytes;
@@ -80,7 +80,7 @@ pub(crate) fn fits(space: &StatVfs, bytes: u64) -> bool {
 }
 
 /// Whether `parent` takes another log, and `bytes` more.
-pub(crate) fn admits_log(parent: &Path, bytes: u64) -> bool {
+pub(in crate::storage) fn admits_log(parent: &Path, bytes: u64) -> bool {
     if let Some(disk) = substitute::current() {
         return disk.check_space().is_ok();
     }
@@ -89,14 +89,14 @@ pub(crate) fn admits_log(parent: &Path, bytes: u64) -> bool {
 
 /// Whether the first `bytes` of `file` may be reserved. A reservation that fails can keep what it
 /// got, which is all that was free.
-pub(crate) fn may_reserve(file: &File, bytes: u64) -> bool {
+pub(in crate::storage) fn may_reserve(file: &File, bytes: u64) -> bool {
     let (Ok(space), Ok(metadata)) = (fstatvfs(file), file.metadata()) else { return true };
     let headroom = HEADROOM_BYTES.min(space.f_blocks.saturating_mul(space.f_frsize) / 4);
     fits(&space, bytes.saturating_sub(allocated_bytes(&metadata)) + headroom)
 }
 
 /// Fails at once where writing `bytes` to `file` would fill the disk and then fail.
-pub(crate) fn require(file: &File, bytes: u64) -> io::Result<()> {
+pub(in crate::storage) fn require(file: &File, bytes: u64) -> io::Result<()> {
     match fstatvfs(file) {
         Ok(space) if free_bytes(&space) < bytes => Err(no_space()),
         _ => Ok(()),
@@ -104,14 +104,14 @@ pub(crate) fn require(file: &File, bytes: u64) -> io::Result<()> {
 }
 
 /// What `directory` could hold if it were emptied, and `other` too; `None` if unknown.
-pub(crate) fn attainable_bytes(directory: &Path, other: &Path) -> Option<u64> {
+pub(in crate::storage) fn attainable_bytes(directory: &Path, other: &Path) -> Option<u64> {
     let device = fs::metadata(directory).ok()?.dev();
     let own = if directory.starts_with(other) { 0 } else { used_bytes(directory, device) };
     let used = own + used_bytes(other, device);
     Some(free_bytes(&statvfs(directory).ok()?).saturating_add(used))
 }
 
-pub(crate) fn no_space() -> io::Error {
+pub(in crate::storage) fn no_space() -> io::Error {
     io::Error::from_raw_os_error(libc::ENOSPC)
 }
 

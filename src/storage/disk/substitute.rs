@@ -6,7 +6,7 @@ use std::io;
 use std::rc::Rc;
 
 /// What `device` calls instead of the kernel. O_DIRECT is not used meanwhile.
-pub(crate) trait Substitute {
+pub(in crate::storage) trait Substitute {
     fn sync(&self, file: &File) -> io::Result<()>;
     fn sync_file_system(&self) -> io::Result<()>;
     /// Whether a file can be created.
@@ -27,17 +27,19 @@ thread_local! {
     static CURRENT: RefCell<Option<Rc<dyn Substitute>>> = const { RefCell::new(None) };
 }
 
-pub(crate) fn current() -> Option<Rc<dyn Substitute>> {
+pub(in crate::storage) fn current() -> Option<Rc<dyn Substitute>> {
     CURRENT.with_borrow(Clone::clone)
 }
 
 /// A negative control: whether recovery is to take a batch behind a segment's end for a sign of lost
 /// writes, and drop the later segments. Never without a simulated disk.
-pub(crate) fn trusts_stale_batches() -> bool {
+pub(in crate::storage) fn trusts_stale_batches() -> bool {
     current().is_some_and(|disk| disk.trusts_stale_batches())
 }
 
 /// Returns the previous one.
-pub(crate) fn replace(substitute: Option<Rc<dyn Substitute>>) -> Option<Rc<dyn Substitute>> {
+pub(in crate::storage) fn replace(
+    substitute: Option<Rc<dyn Substitute>>,
+) -> Option<Rc<dyn Substitute>> {
     CURRENT.replace(substitute)
 }

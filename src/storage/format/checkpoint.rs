@@ -23,21 +23,21 @@ use crate::storage::disk::device::{sync_all, sync_directory};
 use crate::storage::disk::{reserve, space};
 use crate::storage::segment::remove_if_there;
 
-pub(crate) const METADATA_FILE: &str = "partition.metadata";
-pub(crate) const METADATA_VERSION: u32 = 1;
-pub(crate) const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
-pub(crate) const RECOVERY_POINT_FILE: &str = "recovery-point";
+pub(in crate::storage) const METADATA_FILE: &str = "partition.metadata";
+pub(in crate::storage) const METADATA_VERSION: u32 = 1;
+pub(in crate::storage) const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
+pub(in crate::storage) const RECOVERY_POINT_FILE: &str = "recovery-point";
 /// Suffix of a file that is not yet whole; removed when a log is opened.
-pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
+pub(in crate::storage) const TEMPORARY_SUFFIX: &str = ".tmp";
 
 /// Puts `bytes` in place of the file at `path`: whole or not at all. Durable after the directory's
 /// sync, which the caller may share among several files.
-pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
+pub(in crate::storage) fn replace(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     replace_with(path, bytes, sync_all)
 }
 
 /// As [`replace`], but a power loss may leave the file torn.
-pub(crate) fn replace_unsynced(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
+pub(in crate::storage) fn replace_unsynced(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     replace_with(path, bytes, |_| Ok(()))
 }
 
@@ -56,7 +56,10 @@ fn replace_with(
 
 /// Checks that the log in `directory` is `topic_id`'s; a new directory becomes it. Gives what is
 /// stored of its trailers.
-pub(crate) fn claim(directory: &Path, topic_id: TopicId) -> Result<Option<Trailers>, StorageError> {
+pub(in crate::storage) fn claim(
+    directory: &Path,
+    topic_id: TopicId,
+) -> Result<Option<Trailers>, StorageError> {
     let path = directory.join(METADATA_FILE);
     let Some((found, trailers)) = load_metadata(directory)? else {
         store_metadata(directory, topic_id, None)?;
@@ -70,7 +73,7 @@ pub(crate) fn claim(directory: &Path, topic_id: TopicId) -> Result<Option<Traile
 }
 
 /// Writes `partition.metadata`.
-pub(crate) fn store_metadata(
+pub(in crate::storage) fn store_metadata(
     directory: &Path,
     topic_id: TopicId,
     trailers: Option<Trailers>,
@@ -88,7 +91,7 @@ pub(crate) fn store_metadata(
 }
 
 /// Reads `partition.metadata`; `None` if there is none.
-pub(crate) fn load_metadata(
+pub(in crate::storage) fn load_metadata(
     directory: &Path,
 ) -> Result<Option<(TopicId, Option<Trailers>)>, StorageError> {
     let path = directory.join(METADATA_FILE);
@@ -119,12 +122,12 @@ pub(crate) fn load_metadata(
 }
 
 /// Whose log is in `directory`; `None` if it does not say.
-pub(crate) fn load_topic(directory: &Path) -> Result<Option<TopicId>, StorageError> {
+pub(in crate::storage) fn load_topic(directory: &Path) -> Result<Option<TopicId>, StorageError> {
     Ok(load_metadata(directory)?.map(|(topic_id, _)| topic_id))
 }
 
 /// Writes `leader-epoch-checkpoint`.
-pub(crate) fn store_epochs(
+pub(in crate::storage) fn store_epochs(
     directory: &Path,
     epochs: &[(LeaderEpoch, Offset)],
 ) -> Result<(), StorageError> {
@@ -141,7 +144,9 @@ pub(crate) fn store_epochs(
 }
 
 /// Reads `leader-epoch-checkpoint`; empty if there is none.
-pub(crate) fn load_epochs(directory: &Path) -> Result<Vec<(LeaderEpoch, Offset)>, StorageError> {
+pub(in crate::storage) fn load_epochs(
+    directory: &Path,
+) -> Result<Vec<(LeaderEpoch, Offset)>, StorageError> {
     let path = directory.join(EPOCHS_FILE);
     let Some(text) = read(&path)? else { return Ok(Vec::new()) };
     let mut lines = Lines::new(&path, &text);
@@ -160,12 +165,12 @@ pub(crate) fn load_epochs(directory: &Path) -> Result<Vec<(LeaderEpoch, Offset)>
 }
 
 /// The content of `recovery-point`.
-pub(crate) fn recovery_point_text(offset: Offset) -> String {
+pub(in crate::storage) fn recovery_point_text(offset: Offset) -> String {
     format!("0\n{offset}\n")
 }
 
 /// Reads `recovery-point`; zero, which trusts nothing, if there is none.
-pub(crate) fn load_recovery_point(directory: &Path) -> Result<Offset, StorageError> {
+pub(in crate::storage) fn load_recovery_point(directory: &Path) -> Result<Offset, StorageError> {
     let path = directory.join(RECOVERY_POINT_FILE);
     let Some(text) = read(&path)? else { return Ok(Offset::ZERO) };
     let mut lines = Lines::new(&path, &text);
@@ -174,7 +179,7 @@ pub(crate) fn load_recovery_point(directory: &Path) -> Result<Offset, StorageErr
 }
 
 /// Trusts nothing any more.
-pub(crate) fn remove_recovery_point(directory: &Path) -> Result<(), StorageError> {
+pub(in crate::storage) fn remove_recovery_point(directory: &Path) -> Result<(), StorageError> {
     remove_if_there(&directory.join(RECOVERY_POINT_FILE))
 }
 
@@ -187,12 +192,12 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>, StorageError> {
 }
 
 /// A number that is not negative.
-pub(crate) fn number<T: FromStr + PartialOrd + From<u8>>(text: &str) -> Option<T> {
+pub(in crate::storage) fn number<T: FromStr + PartialOrd + From<u8>>(text: &str) -> Option<T> {
     text.parse().ok().filter(|number| *number >= T::from(0))
 }
 
 /// The lines of a checkpoint, with errors that name the line.
-pub(crate) struct Lines<'a> {
+pub(in crate::storage) struct Lines<'a> {
     path: &'a Path,
     lines: std::str::Lines<'a>,
     /// Number of the line last taken, from 1.
@@ -200,15 +205,15 @@ pub(crate) struct Lines<'a> {
 }
 
 impl<'a> Lines<'a> {
-    pub(crate) fn new(path: &'a Path, text: &'a str) -> Lines<'a> {
+    pub(in crate::storage) fn new(path: &'a Path, text: &'a str) -> Lines<'a> {
         Lines { path, lines: text.lines(), line: 0 }
     }
 
-    pub(crate) fn literal(&mut self, expected: &str) -> Result<(), StorageError> {
+    pub(in crate::storage) fn literal(&mut self, expected: &str) -> Result<(), StorageError> {
         self.next_with(&format!("`{expected}`"), |line| (line == expected).then_some(()))
     }
 
-    pub(crate) fn next_with<T>(
+    pub(in crate::storage) fn next_with<T>(
         &mut self,
         expected: &str,
         parse: impl FnOnce(&str) -> Option<T>,

@@ -12,22 +12,22 @@ use crate::storage::StorageError;
 use crate::types::Offset;
 
 /// A batch and its position.
-pub(crate) type Found = (u64, BatchHeader);
+pub(in crate::storage) type Found = (u64, BatchHeader);
 
 #[derive(Clone, Debug)]
-pub(crate) struct GroupScan {
+pub(in crate::storage) struct GroupScan {
     /// With the first offset that needs a trailer.
     trailers: Option<(Key, Offset)>,
     position: u64,
     /// Offset after the last valid batch, confirmed or not.
-    pub(crate) expected: Offset,
+    pub(in crate::storage) expected: Offset,
     /// Byte after the last batch given, and after its trailer if it has one.
-    pub(crate) end_position: u64,
+    pub(in crate::storage) end_position: u64,
 }
 
 impl GroupScan {
     /// Of the segment at `base_offset`, which is followed by the one at `next`.
-    pub(crate) fn new(
+    pub(in crate::storage) fn new(
         trailers: Option<Trailers>,
         base_offset: Offset,
         next: Option<Offset>,
@@ -40,7 +40,7 @@ impl GroupScan {
 
     /// Replaces `group` with the next batches; gives `false` at the end of the segment's part of
     /// the log. `is_valid` gets each header, the bytes from it on, and whether padding precedes it.
-    pub(crate) fn next_group<F: Borrow<File>, P: AsRef<Path>>(
+    pub(in crate::storage) fn next_group<F: Borrow<File>, P: AsRef<Path>>(
         &mut self,
         window: &mut FileWindow<F, P>,
         mut is_valid: impl FnMut(&BatchHeader, &[u8], bool) -> bool,

@@ -19,10 +19,10 @@ const INTERVAL_BYTES: u64 = 4096;
 
 const ENTRY_BYTES: usize = 8;
 const MAGIC: [u8; 4] = *b"AKIX";
-pub(crate) const VERSION: u32 = 1;
+pub(in crate::storage) const VERSION: u32 = 1;
 
 /// The version that the front of an index file states.
-pub(crate) fn version(bytes: &[u8]) -> Option<u32> {
+pub(in crate::storage) fn version(bytes: &[u8]) -> Option<u32> {
     bytes.strip_prefix(&MAGIC)?.first_chunk().copied().map(u32::from_be_bytes)
 }
 
@@ -37,30 +37,30 @@ struct Entry {
 
 /// Sparse index of one segment. Invariant: both columns of `entries` grow strictly.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Index {
+pub(in crate::storage) struct Index {
     base_offset: Offset,
     entries: Vec<Entry>,
 }
 
 /// What an index file says about its segment.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct StoredIndex {
-    pub(crate) index: Index,
+pub(in crate::storage) struct StoredIndex {
+    pub(in crate::storage) index: Index,
     /// Offset after the segment's last batch.
-    pub(crate) end_offset: Offset,
+    pub(in crate::storage) end_offset: Offset,
     /// Byte after it.
-    pub(crate) end_position: u64,
+    pub(in crate::storage) end_position: u64,
     /// `None` in version 0.
-    pub(crate) largest_timestamp_ms: Option<i64>,
+    pub(in crate::storage) largest_timestamp_ms: Option<i64>,
 }
 
 impl Index {
-    pub(crate) fn new(base_offset: Offset) -> Index {
+    pub(in crate::storage) fn new(base_offset: Offset) -> Index {
         Index { base_offset, entries: Vec::new() }
     }
 
     /// Notes a batch appended at `position`; keeps it if the last entry is far enough back.
-    pub(crate) fn note(&mut self, base_offset: Offset, position: u64) {
+    pub(in crate::storage) fn note(&mut self, base_offset: Offset, position: u64) {
         let last = self.entries.last().map(|entry| u64::from(entry.position));
         if last.is_some_and(|last| position < last + INTERVAL_BYTES) {
             return;
@@ -72,12 +72,12 @@ impl Index {
     }
 
     /// The lowest position at which [`Index::note`] keeps a batch.
-    pub(crate) fn next_position(&self) -> u64 {
+    pub(in crate::storage) fn next_position(&self) -> u64 {
         self.entries.last().map_or(0, |last| u64::from(last.position) + INTERVAL_BYTES)
     }
 
     /// The last known batch start at or before `offset`; the segment's start if none is known.
-    pub(crate) fn floor(&self, offset: Offset) -> (Offset, u64) {
+    pub(in crate::storage) fn floor(&self, offset: Offset) -> (Offset, u64) {
         let after = self.first_after(offset);
         match after.checked_sub(1) {
             Some(at) => self.at(at),
@@ -86,19 +86,19 @@ impl Index {
     }
 
     /// Position of the first known batch start after `offset`.
-    pub(crate) fn ceiling(&self, offset: Offset) -> Option<u64> {
+    pub(in crate::storage) fn ceiling(&self, offset: Offset) -> Option<u64> {
         let after = self.first_after(offset);
         self.entries.get(after).map(|entry| u64::from(entry.position))
     }
 
     /// Forgets batches that start at or after `offset`.
-    pub(crate) fn truncate(&mut self, offset: Offset) {
+    pub(in crate::storage) fn truncate(&mut self, offset: Offset) {
         let kept = self.first_after(Offset(offset.0 - 1));
         self.entries.truncate(kept);
     }
 
     /// Writes the file; durable once the directory is.
-    pub(crate) fn store(
+    pub(in crate::storage) fn store(
         &self,
         path: &Path,
         end_offset: Offset,
@@ -108,7 +108,7 @@ impl Index {
         checkpoint::replace(path, &self.encode(end_offset, end_position, largest_timestamp_ms))
     }
 
-    pub(crate) fn encode(
+    pub(in crate::storage) fn encode(
         &self,
         end_offset: Offset,
         end_position: u64,
@@ -128,7 +128,7 @@ impl Index {
     }
 
     /// Reads the file; `None` if it is missing or does not check out.
-    pub(crate) fn load(path: &Path, base_offset: Offset) -> Option<StoredIndex> {
+    pub(in crate::storage) fn load(path: &Path, base_offset: Offset) -> Option<StoredIndex> {
         let bytes = fs::read(path).ok()?;
         let (body, crc) = bytes.split_last_chunk::<4>()?;
         if crc::crc32c(body) != u32::from_be_bytes(*crc) {

@@ -19,19 +19,19 @@ use crate::storage::disk::device;
 use crate::storage::segment::{list_segments, remove_segment, segment_path};
 use crate::types::Offset;
 
-pub(crate) const FILE: &str = "log-start-offset";
+pub(in crate::storage) const FILE: &str = "log-start-offset";
 const NO_SEGMENT: &str = "none";
 const UNSYNCED: &str = "unsynced";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LogStart {
+pub(in crate::storage) struct LogStart {
     /// May lie inside a segment or a batch.
-    pub(crate) offset: Offset,
-    pub(crate) first_segment: Option<Offset>,
+    pub(in crate::storage) offset: Offset,
+    pub(in crate::storage) first_segment: Option<Offset>,
 }
 
 impl LogStart {
-    pub(crate) fn text(self) -> String {
+    pub(in crate::storage) fn text(self) -> String {
         self.lines(0)
     }
 
@@ -47,18 +47,24 @@ impl LogStart {
 }
 
 /// Replaces the file durably.
-pub(crate) fn store(directory: &Path, start: LogStart) -> Result<(), StorageError> {
+pub(in crate::storage) fn store(directory: &Path, start: LogStart) -> Result<(), StorageError> {
     checkpoint::replace(&directory.join(FILE), start.text().as_bytes())?;
     device::sync_directory(directory)
 }
 
 /// Creates the file for [`overwrite_unsynced`]; durable once the directory is.
-pub(crate) fn create_unsynced(directory: &Path, start: LogStart) -> Result<(), StorageError> {
+pub(in crate::storage) fn create_unsynced(
+    directory: &Path,
+    start: LogStart,
+) -> Result<(), StorageError> {
     checkpoint::replace(&directory.join(FILE), start.unsynced_text().as_bytes())
 }
 
 /// Survives the process, but not necessarily a power loss.
-pub(crate) fn overwrite_unsynced(directory: &Path, start: LogStart) -> Result<(), StorageError> {
+pub(in crate::storage) fn overwrite_unsynced(
+    directory: &Path,
+    start: LogStart,
+) -> Result<(), StorageError> {
     let (path, text) = (directory.join(FILE), start.unsynced_text());
     let written = OpenOptions::new().write(true).open(&path).and_then(|file| {
         file.write_all_at(text.as_bytes(), 0)?;
@@ -69,7 +75,7 @@ pub(crate) fn overwrite_unsynced(directory: &Path, start: LogStart) -> Result<()
 }
 
 /// The stored start, and whether it is marked as unsynced.
-pub(crate) fn load(directory: &Path) -> Result<Option<(LogStart, bool)>, StorageError> {
+pub(in crate::storage) fn load(directory: &Path) -> Result<Option<(LogStart, bool)>, StorageError> {
     let path = directory.join(FILE);
     let Some(text) = checkpoint::read(&path)? else { return Ok(None) };
     let mut lines = Lines::new(&path, &text);
@@ -84,7 +90,7 @@ pub(crate) fn load(directory: &Path) -> Result<Option<(LogStart, bool)>, Storage
 }
 
 /// Empties the log, which then starts at `at`. Atomic under a crash.
-pub(crate) fn restart(directory: &Path, at: Offset) -> Result<(), StorageError> {
+pub(in crate::storage) fn restart(directory: &Path, at: Offset) -> Result<(), StorageError> {
     store(directory, LogStart { offset: at, first_segment: None })?;
     for base_offset in list_segments(directory)? {
         remove_segment(&segment_path(directory, base_offset))?;

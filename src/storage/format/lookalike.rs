@@ -13,25 +13,25 @@ use crate::record::{self, HEADER_BYTES};
 use crate::types::{LeaderEpoch, Offset};
 
 /// Positions in a batch header, and the only magic.
-pub(crate) const MAGIC_AT: usize = 16;
+pub(in crate::storage) const MAGIC_AT: usize = 16;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const RECORD_COUNT_AT: usize = 57;
-pub(crate) const MAGIC: u8 = 2;
+pub(in crate::storage) const MAGIC: u8 = 2;
 
 /// Where and how a batch is about to be stored.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Placement {
+pub(in crate::storage) struct Placement {
     /// Base offset of the segment.
-    pub(crate) segment: Offset,
-    pub(crate) position: u64,
-    pub(crate) base_offset: Offset,
-    pub(crate) leader_epoch: LeaderEpoch,
+    pub(in crate::storage) segment: Offset,
+    pub(in crate::storage) position: u64,
+    pub(in crate::storage) base_offset: Offset,
+    pub(in crate::storage) leader_epoch: LeaderEpoch,
 }
 
 impl Placement {
     /// Whether `batch` would put the magic of such a header into the segment. `previous` gives the
     /// end of the batch before it, if that is in memory.
-    pub(crate) fn has_lookalike<'a>(
+    pub(in crate::storage) fn has_lookalike<'a>(
         self,
         batch: &[u8],
         previous: impl FnOnce() -> Option<&'a [u8]>,
@@ -93,7 +93,7 @@ impl Placement {
 
 /// Whether the record count in a header fits its offsets, as in every batch that a broker stores.
 /// A broker's recovery accepts no other after padding.
-pub(crate) fn has_counts(header: &[u8]) -> bool {
+pub(in crate::storage) fn has_counts(header: &[u8]) -> bool {
     let number = |at: usize| header.get(at..)?.first_chunk().copied().map(i32::from_be_bytes);
     let count = number(LAST_OFFSET_DELTA_AT).and_then(|delta| delta.checked_add(1));
     count.is_some() && count == number(RECORD_COUNT_AT)

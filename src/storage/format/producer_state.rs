@@ -16,15 +16,18 @@ use super::checkpoint;
 use crate::storage::StorageError;
 use crate::storage::segment::remove_if_there;
 
-pub(crate) const FILE: &str = "producer-state";
+pub(in crate::storage) const FILE: &str = "producer-state";
 const VERSION: &str = "0";
 
 /// Writes the file; durable once the directory is.
-pub(crate) fn store(directory: &Path, producers: &Producers) -> Result<(), StorageError> {
+pub(in crate::storage) fn store(
+    directory: &Path,
+    producers: &Producers,
+) -> Result<(), StorageError> {
     checkpoint::replace(&directory.join(FILE), text(producers).as_bytes())
 }
 
-pub(crate) fn text(producers: &Producers) -> String {
+pub(in crate::storage) fn text(producers: &Producers) -> String {
     let mut text =
         format!("{VERSION}\n{} {}\n", producers.end_offset(), producers.forgotten_below());
     for (id, last) in producers.batches() {
@@ -41,14 +44,14 @@ pub(crate) fn text(producers: &Producers) -> String {
 
 /// What is written of the log that begins at `start`; if it cannot be used, nothing is taken in
 /// yet.
-pub(crate) fn load(directory: &Path, start: Offset) -> Producers {
+pub(in crate::storage) fn load(directory: &Path, start: Offset) -> Producers {
     let text = fs::read_to_string(directory.join(FILE)).ok();
     let stored = text.as_deref().and_then(parse).filter(|stored| stored.end_offset() >= start);
     stored.unwrap_or_else(|| Producers::starting_at(start))
 }
 
 /// Has the next start read the batches.
-pub(crate) fn remove(directory: &Path) -> Result<(), StorageError> {
+pub(in crate::storage) fn remove(directory: &Path) -> Result<(), StorageError> {
     remove_if_there(&directory.join(FILE))
 }
 

@@ -22,11 +22,11 @@ use crate::storage::StorageError;
 use crate::storage::disk::allocation::PIECE_BYTES;
 
 /// Smallest block any device writes, and the grid padding is skipped on.
-pub(crate) const PADDING_UNIT_BYTES: usize = 512;
+pub(in crate::storage) const PADDING_UNIT_BYTES: usize = 512;
 
 /// What lies at a position.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(in crate::storage) enum Step {
     /// The batch that must come next; its CRC has not been checked.
     Batch(BatchHeader),
     /// So many bytes up to the next boundary: zeros, and maybe a trailer.
@@ -39,7 +39,7 @@ pub(crate) enum Step {
 
 /// Looks at `bytes`, which start at byte `position` of a segment, for the batch with base offset
 /// `expected`.
-pub(crate) fn step(bytes: &[u8], position: u64, expected: Offset) -> Step {
+pub(in crate::storage) fn step(bytes: &[u8], position: u64, expected: Offset) -> Step {
     let length = PADDING_UNIT_BYTES - (position % PADDING_UNIT_BYTES as u64) as usize;
     if position > 0 && bytes.get(..length).and_then(trailer::find).is_some() {
         return Step::Padding(length);
@@ -72,11 +72,11 @@ fn padding(bytes: &[u8], position: u64, length: usize) -> Step {
 }
 
 /// A file that somebody else has open, seen through one buffer.
-pub(crate) type Window<'f> = FileWindow<&'f File, &'f Path>;
+pub(in crate::storage) type Window<'f> = FileWindow<&'f File, &'f Path>;
 
 /// A file seen through one buffer that follows the reader.
 #[derive(Debug)]
-pub(crate) struct FileWindow<F, P> {
+pub(in crate::storage) struct FileWindow<F, P> {
     file: F,
     path: P,
     length: u64,
@@ -88,7 +88,7 @@ pub(crate) struct FileWindow<F, P> {
 
 impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
     /// A window on `file`, whose length is read once.
-    pub(crate) fn new(file: F, path: P) -> Result<FileWindow<F, P>, StorageError> {
+    pub(in crate::storage) fn new(file: F, path: P) -> Result<FileWindow<F, P>, StorageError> {
         let metadata = file.borrow().metadata();
         let length =
             metadata.map_err(StorageError::io("read the segment's size", path.as_ref()))?.len();
@@ -96,24 +96,28 @@ impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
     }
 
     /// The file's length.
-    pub(crate) fn length(&self) -> u64 {
+    pub(in crate::storage) fn length(&self) -> u64 {
         self.length
     }
 
     /// How often it has read from the file.
-    pub(crate) fn reads(&self) -> u64 {
+    pub(in crate::storage) fn reads(&self) -> u64 {
         self.reads
     }
 
     /// Ends the window at `length`, to which the file was truncated.
-    pub(crate) fn shrink_to(&mut self, length: u64) {
+    pub(in crate::storage) fn shrink_to(&mut self, length: u64) {
         self.length = length;
         self.buffer.clear();
     }
 
     /// The bytes from `position` on: at least `wanted` and at least a batch header, or all there
     /// are. `position` is not past the end.
-    pub(crate) fn bytes(&mut self, position: u64, wanted: usize) -> Result<&[u8], StorageError> {
+    pub(in crate::storage) fn bytes(
+        &mut self,
+        position: u64,
+        wanted: usize,
+    ) -> Result<&[u8], StorageError> {
         let available = usize::try_from(self.length - position).unwrap_or(usize::MAX);
         let needed = wanted.max(PADDING_UNIT_BYTES).min(available);
         let end = self.start + self.buffer.len() as u64;
@@ -132,7 +136,7 @@ impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
     /// The batch with base offset `expected` at `position` or behind padding from there on, whole
     /// but with its CRC unchecked: `position` is where it begins then. `None` if something else, or
     /// nothing, is there: `position` is where that begins.
-    pub(crate) fn next_batch(
+    pub(in crate::storage) fn next_batch(
         &mut self,
         position: &mut u64,
         expected: Offset,
@@ -151,7 +155,7 @@ impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
     }
 
     /// At most `length_max` of the bytes from `position` on, and one at least unless it is the end.
-    pub(crate) fn piece(
+    pub(in crate::storage) fn piece(
         &mut self,
         position: u64,
         length_max: usize,

@@ -20,7 +20,7 @@ use crate::storage::disk::device;
 use crate::storage::segment::{list_segments, segment_path};
 use crate::types::Offset;
 
-pub(crate) const TRAILER_BYTES: usize = 16;
+pub(in crate::storage) const TRAILER_BYTES: usize = 16;
 
 /// Every byte has its high bit set. Whatever zeros precede it, a batch header there would have a
 /// negative offset or length, or no length.
@@ -33,15 +33,15 @@ const PRIME: u64 = (1 << 61) - 1;
 
 /// A log's secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Key(u64);
+pub(in crate::storage) struct Key(u64);
 
 impl Key {
-    pub(crate) fn random() -> Key {
+    pub(in crate::storage) fn random() -> Key {
         let (high, low) = Uuid::new_v4().as_u64_pair();
         Key::from(high ^ low)
     }
 
-    pub(crate) fn number(self) -> u64 {
+    pub(in crate::storage) fn number(self) -> u64 {
         self.0
     }
 }
@@ -54,16 +54,16 @@ impl From<u64> for Key {
 
 /// What is stored of a log that has ever had trailers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Trailers {
-    pub(crate) key: Key,
+pub(in crate::storage) struct Trailers {
+    pub(in crate::storage) key: Key,
     /// Batches from this offset on need one; `None` once the log no longer recycles. It is raised
     /// only over batches that are on the device.
-    pub(crate) from: Option<Offset>,
+    pub(in crate::storage) from: Option<Offset>,
 }
 
 impl Trailers {
     /// Of the log in `directory`. Batches below its recovery point are on the device too.
-    pub(crate) fn load(directory: &Path) -> Result<Option<Trailers>, StorageError> {
+    pub(in crate::storage) fn load(directory: &Path) -> Result<Option<Trailers>, StorageError> {
         let Some((_, Some(stored))) = checkpoint::load_metadata(directory)? else {
             return Ok(None);
         };
@@ -72,7 +72,10 @@ impl Trailers {
     }
 
     /// Stores another [`Trailers::from`]; durable once the directory is.
-    pub(crate) fn store_from(directory: &Path, from: Offset) -> Result<(), StorageError> {
+    pub(in crate::storage) fn store_from(
+        directory: &Path,
+        from: Offset,
+    ) -> Result<(), StorageError> {
         let Some((topic_id, Some(stored))) = checkpoint::load_metadata(directory)? else {
             return Ok(());
         };
@@ -82,7 +85,7 @@ impl Trailers {
 
     /// Before a truncation cuts a trailer off: syncs the segments from the one that holds
     /// `recovery_point` on, and durably stores that batches below `offset` need no trailer.
-    pub(crate) fn waive_below(
+    pub(in crate::storage) fn waive_below(
         directory: &Path,
         offset: Offset,
         recovery_point: Offset,
@@ -101,18 +104,18 @@ impl Trailers {
 /// A polynomial of the headers' words, evaluated at the key. Two different groups of up to `n`
 /// batches have the same digest for at most `4n` of the 2^61 keys.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Digest {
+pub(in crate::storage) struct Digest {
     key: Key,
     value: u64,
 }
 
 impl Digest {
-    pub(crate) fn new(key: Key) -> Digest {
+    pub(in crate::storage) fn new(key: Key) -> Digest {
         Digest { key, value: 1 }
     }
 
     /// Adds the header at the start of `batch`.
-    pub(crate) fn add(&mut self, batch: &[u8]) {
+    pub(in crate::storage) fn add(&mut self, batch: &[u8]) {
         for word in batch[..DIGESTED_BYTES].as_chunks::<WORD_BYTES>().0 {
             let mut bytes = [0; 8];
             bytes[..WORD_BYTES].copy_from_slice(word);
@@ -123,7 +126,7 @@ impl Digest {
         }
     }
 
-    pub(crate) fn trailer(self) -> [u8; TRAILER_BYTES] {
+    pub(in crate::storage) fn trailer(self) -> [u8; TRAILER_BYTES] {
         let mut trailer = [0; TRAILER_BYTES];
         trailer[..TAG.len()].copy_from_slice(&TAG);
         trailer[TAG.len()..].copy_from_slice(&self.value.to_be_bytes());
@@ -132,12 +135,12 @@ impl Digest {
 }
 
 /// Byte after the trailer of a group whose batches end at `batches_end`.
-pub(crate) fn end_after(batches_end: u64) -> u64 {
+pub(in crate::storage) fn end_after(batches_end: u64) -> u64 {
     (batches_end + TRAILER_BYTES as u64).next_multiple_of(PADDING_UNIT_BYTES as u64)
 }
 
 /// The trailer at the end of `gap`, if only zeros precede it.
-pub(crate) fn find(gap: &[u8]) -> Option<[u8; TRAILER_BYTES]> {
+pub(in crate::storage) fn find(gap: &[u8]) -> Option<[u8; TRAILER_BYTES]> {
     let (zeros, trailer) = gap.split_last_chunk::<TRAILER_BYTES>()?;
     (trailer.starts_with(&TAG) && zeros.iter().all(|byte| *byte == 0)).then_some(*trailer)
 }

@@ -35,7 +35,7 @@ pub(crate) fn check_versions(
     Location::find(data_directory, journal_directory)?.check_versions()
 }
 
-pub(crate) fn check_log(directory: &Path) -> Result<(), StorageError> {
+pub(in crate::storage) fn check_log(directory: &Path) -> Result<(), StorageError> {
     for name in list_names(directory)? {
         let path = directory.join(&name);
         if TEXT_FILES.contains(&name.as_str()) {
@@ -47,7 +47,7 @@ pub(crate) fn check_log(directory: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-pub(crate) fn check_text(path: &Path) -> Result<(), StorageError> {
+pub(in crate::storage) fn check_text(path: &Path) -> Result<(), StorageError> {
     let head = head(path);
     let head = String::from_utf8_lossy(&head);
     let line = head.split_once('\n').map(|(line, _)| line.trim_start_matches("version: "));
@@ -56,7 +56,7 @@ pub(crate) fn check_text(path: &Path) -> Result<(), StorageError> {
 }
 
 /// A file without a readable version is damaged, which is for its reader to handle.
-pub(crate) fn check(
+pub(in crate::storage) fn check(
     path: &Path,
     name: &'static str,
     found: Option<u32>,

@@ -27,7 +27,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use bytes::Bytes;
 
 /// Alignment of every chunk's memory: a page, and at least any block size met in practice.
-pub(crate) const MEMORY_ALIGNMENT_BYTES: usize = 4096;
+pub(in crate::storage) const MEMORY_ALIGNMENT_BYTES: usize = 4096;
 
 /// Pooled chunks are multiples of this, and slabs are aligned to it.
 const UNIT_BYTES: usize = 64 << 10;
@@ -93,12 +93,12 @@ impl Slab {
 /// Memory for the recent batches of a shard's logs, touched in advance. A first touch is a page
 /// fault, and in a virtual machine one can take tens of milliseconds.
 #[derive(Debug)]
-pub(crate) struct Pool {
+pub(in crate::storage) struct Pool {
     slabs: Vec<Arc<Slab>>,
 }
 
 impl Pool {
-    pub(crate) fn new(bytes: usize) -> Pool {
+    pub(in crate::storage) fn new(bytes: usize) -> Pool {
         let slab = |start: usize| {
             let length = (bytes - start).min(SLAB_BYTES).next_multiple_of(UNIT_BYTES);
             let memory = Memory::allocate(length, UNIT_BYTES);
@@ -126,14 +126,14 @@ impl Pool {
 
     /// Leases `length` bytes, of which the one at `aligned_at` begins a page. They hold whatever
     /// their last user left there.
-    pub(crate) fn lease(&self, length: usize, aligned_at: usize) -> Option<Lease> {
+    pub(in crate::storage) fn lease(&self, length: usize, aligned_at: usize) -> Option<Lease> {
         let skipped = aligned_at.wrapping_neg() % MEMORY_ALIGNMENT_BYTES;
         let memory = self.take(length.checked_add(skipped)?, MEMORY_ALIGNMENT_BYTES)?;
         Some(Lease { memory, skipped, length })
     }
 
     /// Whether `bytes` lie in this pool's memory.
-    pub(crate) fn holds(&self, bytes: &[u8]) -> bool {
+    pub(in crate::storage) fn holds(&self, bytes: &[u8]) -> bool {
         let offset =
             |slab: &Slab| bytes.as_ptr().addr().wrapping_sub(slab.memory.start.addr().get());
         self.slabs.iter().any(|slab| offset(slab) < slab.length)
@@ -142,7 +142,7 @@ impl Pool {
 
 /// Pooled memory that a frame is received into.
 #[derive(Debug)]
-pub(crate) struct Lease {
+pub(in crate::storage) struct Lease {
     memory: Memory,
     skipped: usize,
     length: usize,
@@ -227,7 +227,7 @@ impl fmt::Debug for Views {
 ///
 /// Invariant: `filled <= capacity`; bytes below `filled` do not change while a view is alive.
 #[derive(Debug)]
-pub(crate) struct Chunk {
+pub(in crate::storage) struct Chunk {
     /// There from the first byte on: most logs of a broker with many are idle.
     memory: Option<Arc<Memory>>,
     views: Views,
@@ -239,12 +239,16 @@ pub(crate) struct Chunk {
 
 impl Chunk {
     /// An empty chunk. `alignment` is a power of two; it holds for the memory's start.
-    pub(crate) fn new(capacity: usize, alignment: usize) -> Chunk {
+    pub(in crate::storage) fn new(capacity: usize, alignment: usize) -> Chunk {
         Chunk { memory: None, views: Views::default(), capacity, alignment, filled: 0, pool: None }
     }
 
     /// As [`Chunk::new`], with memory from `pool` while that has some.
-    pub(crate) fn pooled(capacity: usize, alignment: usize, pool: Option<&Arc<Pool>>) -> Chunk {
+    pub(in crate::storage) fn pooled(
+        capacity: usize,
+        alignment: usize,
+        pool: Option<&Arc<Pool>>,
+    ) -> Chunk {
         let pool = pool.filter(|_| alignment <= UNIT_BYTES).cloned();
         let unit = if pool.is_some() { UNIT_BYTES } else { 1 };
         Chunk { pool, ..Chunk::new(capacity.next_multiple_of(unit), alignment) }
@@ -254,7 +258,7 @@ impl Chunk {
     ///
     /// # Panics
     /// If the range is not filled.
-    pub(crate) fn bytes(&self, range: Range<usize>) -> &[u8] {
+    pub(in crate::storage) fn bytes(&self, range: Range<usize>) -> &[u8] {
         let filled = self.memory.as_ref().map_or(&[][..], |memory| {
             // SAFETY: bytes below `filled` are written only through `&mut self`.
             unsafe { std::slice::from_raw_parts(memory.start.as_ptr(), self.filled) }
@@ -266,7 +270,7 @@ impl Chunk {
     ///
     /// # Panics
     /// If a view is alive.
-    pub(crate) fn edit(&mut self) -> &mut [u8] {
+    pub(in crate::storage) fn edit(&mut self) -> &mut [u8] {
         self.views = Views::default();
         let Some(memory) = &mut self.memory else { return &mut [] };
         let memory = Arc::get_mut(memory).unwrap_or_else(|| panic!("edit of a shared chunk"));
@@ -275,12 +279,12 @@ impl Chunk {
     }
 
     /// Bytes it can hold.
-    pub(crate) fn capacity(&self) -> usize {
+    pub(in crate::storage) fn capacity(&self) -> usize {
         self.capacity
     }
 
     /// Bytes it holds: all that views may cover.
-    pub(crate) fn filled(&self) -> usize {
+    pub(in crate::storage) fn filled(&self) -> usize {
         self.filled
     }
 
@@ -288,7 +292,11 @@ impl Chunk {
     ///
     /// # Panics
     /// If they do not fit.
-    pub(crate) fn append(&mut self, bytes: &[u8], edit: impl FnOnce(&mut [u8])) -> Range<usize> {
+    pub(in crate::storage) fn append(
+        &mut self,
+        bytes: &[u8],
+        edit: impl FnOnce(&mut [u8]),
+    ) -> Range<usize> {
         let range = self.filled..self.filled + bytes.len();
         let target = self.unfilled(bytes.len());
         target.copy_from_slice(bytes);
@@ -301,7 +309,7 @@ impl Chunk {
     ///
     /// # Panics
     /// If `end` is above the capacity.
-    pub(crate) fn pad_to(&mut self, end: usize) {
+    pub(in crate::storage) fn pad_to(&mut self, end: usize) {
         let missing = end.saturating_sub(self.filled);
         if missing > 0 {
             self.unfilled(missing).fill(0);
@@ -313,7 +321,7 @@ impl Chunk {
     ///
     /// # Panics
     /// If the range is not filled.
-    pub(crate) fn view(&self, range: Range<usize>) -> Bytes {
+    pub(in crate::storage) fn view(&self, range: Range<usize>) -> Bytes {
         assert!(range.start <= range.end && range.end <= self.filled, "{range:?} is not filled");
         let Some(memory) = &self.memory else { return Bytes::new() };
         let owner = || Filled { memory: Arc::clone(memory), length: self.filled };
@@ -321,7 +329,7 @@ impl Chunk {
     }
 
     /// Empties the chunk if no view of it is alive; says whether it did.
-    pub(crate) fn recycle(&mut self) -> bool {
+    pub(in crate::storage) fn recycle(&mut self) -> bool {
         self.views = Views::default();
         let unshared = self.memory.as_mut().is_none_or(|memory| Arc::get_mut(memory).is_some());
         if unshared {

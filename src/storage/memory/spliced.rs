@@ -28,42 +28,47 @@ impl Borrowed {
 }
 
 #[derive(Debug)]
-pub(crate) struct Spliced {
+pub(in crate::storage) struct Spliced {
     own: Chunk,
     borrowed: Vec<Borrowed>,
 }
 
 impl Spliced {
-    pub(crate) fn new(own: Chunk) -> Spliced {
+    pub(in crate::storage) fn new(own: Chunk) -> Spliced {
         Spliced { own, borrowed: Vec::new() }
     }
 
     /// The size of its own memory.
-    pub(crate) fn capacity(&self) -> usize {
+    pub(in crate::storage) fn capacity(&self) -> usize {
         self.own.capacity()
     }
 
     /// Bytes that can still be copied in.
-    pub(crate) fn room(&self) -> usize {
+    pub(in crate::storage) fn room(&self) -> usize {
         self.own.capacity() - self.own.filled()
     }
 
-    pub(crate) fn borrowed_bytes(&self) -> usize {
+    pub(in crate::storage) fn borrowed_bytes(&self) -> usize {
         self.borrowed.last().map_or(0, |piece| piece.total_bytes)
     }
 
-    pub(crate) fn filled(&self) -> usize {
+    pub(in crate::storage) fn filled(&self) -> usize {
         self.own.filled() + self.borrowed_bytes()
     }
 
     /// See [`Chunk::append`].
-    pub(crate) fn append(&mut self, bytes: &[u8], edit: impl FnOnce(&mut [u8])) {
+    pub(in crate::storage) fn append(&mut self, bytes: &[u8], edit: impl FnOnce(&mut [u8])) {
         self.own.append(bytes, edit);
     }
 
     /// Appends `run`, and copies a header's length and less than a block more at each of its
     /// ends. `edit` may change the first header.
-    pub(crate) fn splice(&mut self, run: &Bytes, block_bytes: usize, edit: impl FnOnce(&mut [u8])) {
+    pub(in crate::storage) fn splice(
+        &mut self,
+        run: &Bytes,
+        block_bytes: usize,
+        edit: impl FnOnce(&mut [u8]),
+    ) {
         let run_start = self.filled();
         let start = (run_start + HEADER_BYTES).next_multiple_of(block_bytes);
         let end = (run_start + run.len() - HEADER_BYTES) / block_bytes * block_bytes;
@@ -82,12 +87,12 @@ impl Spliced {
     }
 
     /// See [`Chunk::pad_to`].
-    pub(crate) fn pad_to(&mut self, end: usize) {
+    pub(in crate::storage) fn pad_to(&mut self, end: usize) {
         self.own.pad_to(end - self.borrowed_bytes());
     }
 
     /// See [`Chunk::recycle`].
-    pub(crate) fn recycle(&mut self) -> bool {
+    pub(in crate::storage) fn recycle(&mut self) -> bool {
         self.borrowed.is_empty() && self.own.recycle()
     }
 
@@ -102,7 +107,7 @@ impl Spliced {
     }
 
     /// A header's length at either end of a batch, or any range that was copied.
-    pub(crate) fn bytes(&self, range: Range<usize>) -> &[u8] {
+    pub(in crate::storage) fn bytes(&self, range: Range<usize>) -> &[u8] {
         match self.borrowed_in(&range) {
             ([], before) => self.own.bytes(range.start - before..range.end - before),
             ([piece, ..], _) => &piece.run[piece.in_run(range)],
@@ -110,7 +115,7 @@ impl Spliced {
     }
 
     /// Passes the pieces of a range of whole batches to `take`, in order and without a copy.
-    pub(crate) fn pieces(&self, range: Range<usize>, mut take: impl FnMut(Bytes)) {
+    pub(in crate::storage) fn pieces(&self, range: Range<usize>, mut take: impl FnMut(Bytes)) {
         let (within, mut before) = self.borrowed_in(&range);
         let mut from = range.start;
         for piece in within {
@@ -127,7 +132,7 @@ impl Spliced {
     }
 
     /// A range of whole batches in one piece, which is a copy if some of it is borrowed.
-    pub(crate) fn joined(&self, range: Range<usize>) -> Bytes {
+    pub(in crate::storage) fn joined(&self, range: Range<usize>) -> Bytes {
         if let ([], before) = self.borrowed_in(&range) {
             return self.own.view(range.start - before..range.end - before);
         }

@@ -39,7 +39,7 @@ const CHUNK_BYTES_MIN: usize = 64 << 10;
 const GATHERED_BYTES_MAX: usize = 4 << 20;
 
 /// Smaller batches and runs are copied.
-pub(crate) const SPLICED_BYTES_MIN: usize = PLACED_BYTES_MIN;
+pub(in crate::storage) const SPLICED_BYTES_MIN: usize = PLACED_BYTES_MIN;
 
 /// Dropped chunks kept for reuse: views outlive the drop by one socket write or so.
 const RETIRED_CHUNKS_MAX: usize = 2;
@@ -54,7 +54,7 @@ struct Cursor {
 
 /// The ring. Invariant: the last chunk is the one appended to, so there is always one.
 #[derive(Debug)]
-pub(crate) struct Tail {
+pub(in crate::storage) struct Tail {
     chunks: VecDeque<TailChunk>,
     /// Number of the first chunk.
     first_chunk: u64,
@@ -74,7 +74,7 @@ pub(crate) struct Tail {
 
 impl Tail {
     /// An empty tail; the first append goes to `position`, a multiple of the block size.
-    pub(crate) fn new(
+    pub(in crate::storage) fn new(
         config: &LogConfig,
         spec: SegmentSpec,
         pool: Option<Arc<Pool>>,
@@ -103,7 +103,7 @@ impl Tail {
 
     /// Lets one direct write take more large batches. Buffered writes stay short, because they are
     /// the steps in which write-back is paced.
-    pub(crate) fn gather_writes(&mut self) {
+    pub(in crate::storage) fn gather_writes(&mut self) {
         if self.is_direct {
             self.borrowed_bytes_max =
                 (self.memory_bytes_max / 4).min(GATHERED_BYTES_MAX).max(self.chunk_bytes);
@@ -111,23 +111,23 @@ impl Tail {
     }
 
     /// First offset that may be served from memory.
-    pub(crate) fn start_offset(&self) -> Offset {
+    pub(in crate::storage) fn start_offset(&self) -> Offset {
         self.chunks.front().map_or(Offset::ZERO, |chunk| chunk.base_offset)
     }
 
     /// The segment and position up to which disk holds what memory does not.
-    pub(crate) fn start_place(&self) -> Option<(Offset, u64)> {
+    pub(in crate::storage) fn start_place(&self) -> Option<(Offset, u64)> {
         self.chunks.front().map(|chunk| (chunk.segment, chunk.file_position))
     }
 
     /// Where the next batch goes if it goes into the present chunk.
-    pub(crate) fn append_position(&self) -> u64 {
+    pub(in crate::storage) fn append_position(&self) -> u64 {
         let chunk = self.active();
         chunk.file_position + chunk.memory.filled() as u64
     }
 
     /// Where the next batch goes if it starts a chunk.
-    pub(crate) fn next_chunk_position(&self) -> u64 {
+    pub(in crate::storage) fn next_chunk_position(&self) -> u64 {
         let trailer_bytes = if self.active().ends_with_batch() { self.trailer_bytes() } else { 0 };
         align_up(self.append_position() + trailer_bytes as u64, self.block_bytes)
     }
@@ -137,19 +137,23 @@ impl Tail {
     }
 
     /// Whether the present chunk takes `length` more bytes.
-    pub(crate) fn has_room(&self, length: usize) -> bool {
+    pub(in crate::storage) fn has_room(&self, length: usize) -> bool {
         length + self.trailer_bytes() <= self.active().memory.room()
     }
 
     /// Whether `batch` is worth splicing. Any memory but the pool's could keep a read buffer of
     /// any size alive.
-    pub(crate) fn may_splice(&self, batch: &[u8]) -> bool {
+    pub(in crate::storage) fn may_splice(&self, batch: &[u8]) -> bool {
         batch.len() >= SPLICED_BYTES_MIN && self.pool.as_ref().is_some_and(|pool| pool.holds(batch))
     }
 
     /// Moves the append position to where `batch` can be spliced in, if there is such a position
     /// and it `fits` the segment. Gives whether it did.
-    pub(crate) fn make_room_to_splice(&mut self, batch: &[u8], fits: impl Fn(u64) -> bool) -> bool {
+    pub(in crate::storage) fn make_room_to_splice(
+        &mut self,
+        batch: &[u8],
+        fits: impl Fn(u64) -> bool,
+    ) -> bool {
         let (block_bytes, active) = (self.block_bytes, self.active());
         // This covers both ends of the batch, and the end of a group on either side of it.
         let own_bytes = 2 * (HEADER_BYTES + TRAILER_BYTES + 2 * block_bytes);
@@ -187,14 +191,14 @@ impl Tail {
     }
 
     /// Bytes of memory it takes.
-    pub(crate) fn held_bytes(&self) -> usize {
+    pub(in crate::storage) fn held_bytes(&self) -> usize {
         self.held_bytes
     }
 
     /// Ends the present chunk; batches go to `place` from now on. The chunk holds at least
     /// `length` bytes.
     #[cold]
-    pub(crate) fn start_chunk(&mut self, place: LogPosition, length: usize) {
+    pub(in crate::storage) fn start_chunk(&mut self, place: LogPosition, length: usize) {
         let mut chunk = self.take_chunk(length + self.trailer_bytes());
         // The list is sized once, for batches like the first. One unusually small batch must not
         // make it much longer than the previous chunk's.
@@ -216,7 +220,7 @@ impl Tail {
     ///
     /// # Panics
     /// If there is no room: see [`Tail::has_room`] and [`Tail::make_room_to_splice`].
-    pub(crate) fn append(
+    pub(in crate::storage) fn append(
         &mut self,
         batch: &[u8],
         spliced: Option<&Bytes>,
@@ -243,7 +247,7 @@ impl Tail {
     }
 
     /// Splices in valid batches that carry their offsets, after [`Tail::make_room_to_splice`].
-    pub(crate) fn append_run(&mut self, run: &Bytes) {
+    pub(in crate::storage) fn append_run(&mut self, run: &Bytes) {
         let block_bytes = self.block_bytes;
         let chunk = self.active_mut();
         let (held_before, start) = (chunk.held_bytes(), chunk.memory.filled());
@@ -259,7 +263,7 @@ impl Tail {
     }
 
     /// Cuts everything not yet issued, up to the end of a chunk, as the next commit group.
-    pub(crate) fn next_group(&mut self) -> Option<GroupBytes> {
+    pub(in crate::storage) fn next_group(&mut self) -> Option<GroupBytes> {
         let number = self.skips_to_unissued()?;
         if number != self.unissued.chunk {
             self.unissued = Cursor { chunk: number, byte: 0 };
@@ -288,18 +292,21 @@ impl Tail {
     }
 
     /// The segment that the next commit group belongs to.
-    pub(crate) fn unissued_segment(&self) -> Option<Offset> {
+    pub(in crate::storage) fn unissued_segment(&self) -> Option<Offset> {
         let number = self.skips_to_unissued()?;
         Some(self.chunks[(number - self.first_chunk) as usize].segment)
     }
 
     /// Whether [`Tail::forget_oldest`] is held up by batches that are in no commit group yet.
-    pub(crate) fn is_held_by_unissued(&self) -> bool {
+    pub(in crate::storage) fn is_held_by_unissued(&self) -> bool {
         self.held_bytes > CHUNK_BYTES_MIN && !self.is_issued(self.first_chunk)
     }
 
     /// The batches from offset `from` on, each with its end offset. None of them may be spliced.
-    pub(crate) fn batches_from(&self, from: Offset) -> impl Iterator<Item = (&[u8], Offset)> {
+    pub(in crate::storage) fn batches_from(
+        &self,
+        from: Offset,
+    ) -> impl Iterator<Item = (&[u8], Offset)> {
         self.chunks_from(from).flat_map(move |chunk| {
             let batches = chunk.batches_from(from).iter();
             batches.map(|it| (chunk.memory.bytes(it.start as usize..it.end()), it.end_offset))
@@ -307,7 +314,7 @@ impl Tail {
     }
 
     /// The last [`HEADER_BYTES`] of the batch that holds `offset`, if that is in memory.
-    pub(crate) fn end_of_batch(&self, offset: Offset) -> Option<&[u8]> {
+    pub(in crate::storage) fn end_of_batch(&self, offset: Offset) -> Option<&[u8]> {
         self.chunks_from(offset).find_map(|chunk| {
             let end = chunk.batches_from(offset).first()?.end();
             Some(chunk.memory.bytes(end - HEADER_BYTES..end))
@@ -324,7 +331,7 @@ impl Tail {
     }
 
     /// Everything below was cut into commit groups.
-    pub(crate) fn issued_offset(&self) -> Offset {
+    pub(in crate::storage) fn issued_offset(&self) -> Offset {
         let chunk = &self.chunks[(self.unissued.chunk - self.first_chunk) as usize];
         let issued = chunk.batches.partition_point(|batch| batch.end() <= self.unissued.byte);
         match issued.checked_sub(1) {
@@ -334,7 +341,7 @@ impl Tail {
     }
 
     /// Drops the oldest chunks above the memory limit whose batches are durable.
-    pub(crate) fn trim(&mut self, durable_offset: Offset) {
+    pub(in crate::storage) fn trim(&mut self, durable_offset: Offset) {
         while self.held_bytes > self.memory_bytes_max
             && self.chunks.len() > 1
             && self.is_oldest_done(durable_offset)
@@ -346,7 +353,7 @@ impl Tail {
 
     /// Gives the memory of the oldest chunk back, if its batches are durable. Gives whether it did. The last
     /// chunk of a log stays if it is small: the next batch would have to have another.
-    pub(crate) fn forget_oldest(&mut self, durable_offset: Offset) -> bool {
+    pub(in crate::storage) fn forget_oldest(&mut self, durable_offset: Offset) -> bool {
         self.retired.clear();
         if self.held_bytes <= CHUNK_BYTES_MIN || !self.is_oldest_done(durable_offset) {
             return false;
@@ -379,7 +386,7 @@ impl Tail {
     /// Pushes the batches from the one with offset `from`, whole ones, none past `until`; one at
     /// least, then no more than `bytes_max`. `from` is not below [`Tail::start_offset`]. Gives the
     /// offset after the last and the bytes.
-    pub(crate) fn read(
+    pub(in crate::storage) fn read(
         &self,
         from: Offset,
         until: Offset,
@@ -416,7 +423,7 @@ impl Tail {
 
     /// The batch boundary at or before `to` and where it is on disk. `None` if memory does not
     /// reach back to it.
-    pub(crate) fn boundary(&self, to: Offset) -> Option<LogPosition> {
+    pub(in crate::storage) fn boundary(&self, to: Offset) -> Option<LogPosition> {
         let at = self.chunks.partition_point(|chunk| chunk.end_offset() <= to);
         let chunk = self.chunks.get(at)?;
         let batch = chunk.batches.get(chunk.batches.partition_point(|b| b.end_offset <= to))?;
@@ -428,7 +435,7 @@ impl Tail {
     }
 
     /// Forgets the batches from `boundary` on, as found by [`Tail::boundary`].
-    pub(crate) fn truncate(&mut self, boundary: LogPosition) {
+    pub(in crate::storage) fn truncate(&mut self, boundary: LogPosition) {
         while self.chunks.len() > 1 && self.active().base_offset > boundary.offset {
             self.take_newest();
         }
@@ -483,7 +490,7 @@ impl Tail {
     }
 
     /// Forgets everything; the next append goes to `start`.
-    pub(crate) fn reset(&mut self, start: LogPosition) {
+    pub(in crate::storage) fn reset(&mut self, start: LogPosition) {
         self.first_chunk += self.chunks.len() as u64;
         while let Some(chunk) = self.take_newest() {
             self.retire(chunk);
@@ -493,7 +500,7 @@ impl Tail {
     }
 
     /// Bytes of batches that wait to be written.
-    pub(crate) fn unissued_bytes(&self) -> usize {
+    pub(in crate::storage) fn unissued_bytes(&self) -> usize {
         let numbered = (self.first_chunk..).zip(&self.chunks);
         let unissued = numbered.map(|(number, chunk)| match number.cmp(&self.unissued.chunk) {
             std::cmp::Ordering::Less => 0,
@@ -503,7 +510,7 @@ impl Tail {
         unissued.sum()
     }
 
-    pub(crate) fn check_invariants(&self) {
+    pub(in crate::storage) fn check_invariants(&self) {
         let held: usize = self.chunks.iter().map(TailChunk::held_bytes).sum();
         assert_eq!(self.held_bytes, held, "bytes held");
     }

@@ -24,37 +24,37 @@ pub(crate) enum Runs {
 
 /// One batch in a chunk.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Batch {
-    pub(crate) base_offset: Offset,
-    pub(crate) end_offset: Offset,
+pub(in crate::storage) struct Batch {
+    pub(in crate::storage) base_offset: Offset,
+    pub(in crate::storage) end_offset: Offset,
     /// First byte in the chunk.
-    pub(crate) start: u32,
-    pub(crate) length: u32,
+    pub(in crate::storage) start: u32,
+    pub(in crate::storage) length: u32,
 }
 
 impl Batch {
-    pub(crate) fn end(&self) -> usize {
+    pub(in crate::storage) fn end(&self) -> usize {
         self.start as usize + self.length as usize
     }
 }
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct TailChunk {
-    pub(crate) memory: Spliced,
+pub(in crate::storage) struct TailChunk {
+    pub(in crate::storage) memory: Spliced,
     /// Where the batches begin that have no trailer or padding yet.
-    pub(crate) group_start: usize,
+    pub(in crate::storage) group_start: usize,
     /// Base offset of the segment the bytes belong to.
-    pub(crate) segment: Offset,
+    pub(in crate::storage) segment: Offset,
     /// Where the chunk's first byte goes in that segment.
-    pub(crate) file_position: u64,
+    pub(in crate::storage) file_position: u64,
     /// Offset of the first batch, there or to come.
-    pub(crate) base_offset: Offset,
-    pub(crate) batches: Vec<Batch>,
+    pub(in crate::storage) base_offset: Offset,
+    pub(in crate::storage) batches: Vec<Batch>,
 }
 
 impl TailChunk {
-    pub(crate) fn new(memory: Spliced) -> TailChunk {
+    pub(in crate::storage) fn new(memory: Spliced) -> TailChunk {
         TailChunk {
             memory,
             group_start: 0,
@@ -65,20 +65,20 @@ impl TailChunk {
         }
     }
 
-    pub(crate) fn end_offset(&self) -> Offset {
+    pub(in crate::storage) fn end_offset(&self) -> Offset {
         self.batches.last().map_or(self.base_offset, |batch| batch.end_offset)
     }
 
-    pub(crate) fn batches_end(&self) -> usize {
+    pub(in crate::storage) fn batches_end(&self) -> usize {
         self.batches.last().map_or(0, Batch::end)
     }
 
-    pub(crate) fn ends_with_batch(&self) -> bool {
+    pub(in crate::storage) fn ends_with_batch(&self) -> bool {
         self.batches.last().is_some_and(|batch| batch.end() == self.memory.filled())
     }
 
     /// Ends the batches since the last call, if any, with trailer and padding; gives the end.
-    pub(crate) fn end_group(&mut self, key: Option<Key>, block_bytes: usize) -> usize {
+    pub(in crate::storage) fn end_group(&mut self, key: Option<Key>, block_bytes: usize) -> usize {
         let start = self.group_start;
         if let Some(key) = key.filter(|_| start < self.memory.filled()) {
             let mut digest = Digest::new(key);
@@ -99,7 +99,7 @@ impl TailChunk {
 
     /// The batches from the one with offset `from` on. Searches from the end, which most readers
     /// want and which is in the CPU cache.
-    pub(crate) fn batches_from(&self, from: Offset) -> &[Batch] {
+    pub(in crate::storage) fn batches_from(&self, from: Offset) -> &[Batch] {
         let (batches, mut newest) = (&self.batches[..], 1);
         while newest < batches.len() && batches[batches.len() - newest].base_offset > from {
             newest *= 2;
@@ -109,23 +109,28 @@ impl TailChunk {
     }
 
     /// The batches that end after `byte`, newest first.
-    pub(crate) fn batches_after(&self, byte: usize) -> impl Iterator<Item = &Batch> {
+    pub(in crate::storage) fn batches_after(&self, byte: usize) -> impl Iterator<Item = &Batch> {
         self.batches.iter().rev().take_while(move |batch| batch.end() > byte)
     }
 
-    pub(crate) fn payload_bytes_after(&self, byte: usize) -> usize {
+    pub(in crate::storage) fn payload_bytes_after(&self, byte: usize) -> usize {
         self.batches_after(byte).map(|batch| batch.length as usize).sum()
     }
 
     /// Memory is there from the first byte on.
-    pub(crate) fn held_bytes(&self) -> usize {
+    pub(in crate::storage) fn held_bytes(&self) -> usize {
         let borrowed = self.memory.borrowed_bytes();
         let frames = borrowed + borrowed / FRAME_OVERHEAD_PARTS;
         if self.memory.filled() > 0 { self.memory.capacity() + frames } else { 0 }
     }
 
     /// Pushes the bytes of a run of batches, if there are any, and ends the run.
-    pub(crate) fn push_run(&self, run: &mut Range<usize>, runs: Runs, out: &mut Vec<Bytes>) {
+    pub(in crate::storage) fn push_run(
+        &self,
+        run: &mut Range<usize>,
+        runs: Runs,
+        out: &mut Vec<Bytes>,
+    ) {
         if run.start < run.end {
             match runs {
                 Runs::Whole => out.push(self.memory.joined(run.clone())),
@@ -138,31 +143,31 @@ impl TailChunk {
 
 /// One commit group: a contiguous range of one chunk, ready to be written.
 #[derive(Debug)]
-pub(crate) struct GroupBytes {
+pub(in crate::storage) struct GroupBytes {
     /// Base offset of the segment it belongs to.
-    pub(crate) segment: Offset,
+    pub(in crate::storage) segment: Offset,
     /// Where it goes in the segment.
-    pub(crate) position: u64,
+    pub(in crate::storage) position: u64,
     /// The batches and any trailer and padding.
-    pub(crate) data: Bytes,
+    pub(in crate::storage) data: Bytes,
     /// What follows `data` if the group is in pieces.
-    pub(crate) more: Vec<Bytes>,
+    pub(in crate::storage) more: Vec<Bytes>,
     /// Bytes of all pieces.
-    pub(crate) length: usize,
+    pub(in crate::storage) length: usize,
     /// Bytes of batches in them.
-    pub(crate) payload_bytes: usize,
-    pub(crate) records: u64,
+    pub(in crate::storage) payload_bytes: usize,
+    pub(in crate::storage) records: u64,
     /// Offset after the group's last batch.
-    pub(crate) end_offset: Offset,
+    pub(in crate::storage) end_offset: Offset,
 }
 
 /// A point of a log: an offset and where its batch starts on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LogPosition {
+pub(in crate::storage) struct LogPosition {
     /// Base offset of the segment.
-    pub(crate) segment: Offset,
+    pub(in crate::storage) segment: Offset,
     /// Byte in the segment.
-    pub(crate) position: u64,
+    pub(in crate::storage) position: u64,
     /// Base offset of the batch there, or the log end offset.
-    pub(crate) offset: Offset,
+    pub(in crate::storage) offset: Offset,
 }

@@ -13,7 +13,7 @@ use crate::types::Offset;
 
 /// Whether nothing was ever written to a prepared file (the usual case, seen without reading it
 /// all), or it is only a second name of a segment.
-pub(crate) fn is_unused(path: &Path) -> Result<bool, StorageError> {
+pub(in crate::storage) fn is_unused(path: &Path) -> Result<bool, StorageError> {
     let Some(file) = open_if_there(path)? else { return Ok(true) };
     let links = file.metadata().map_err(StorageError::io("read the file's links", path))?.nlink();
     let mut window = Window::new(&file, path)?;
@@ -30,7 +30,7 @@ fn open_if_there(path: &Path) -> Result<Option<File>, StorageError> {
 }
 
 /// Whether the file begins with a valid batch at `expected`.
-pub(crate) fn first_batch(path: &Path, expected: Offset) -> Result<bool, StorageError> {
+pub(in crate::storage) fn first_batch(path: &Path, expected: Offset) -> Result<bool, StorageError> {
     let Some(file) = open_if_there(path)? else { return Ok(false) };
     let mut window = Window::new(&file, path)?;
     let mut wanted = 0;

@@ -20,15 +20,15 @@ const CHECKED_SHARES: u64 = 2;
 
 /// What was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Rest {
+pub(in crate::storage) struct Rest {
     /// Byte after the last that is not zero; where the look began if all are.
-    pub(crate) nonzero_end: u64,
+    pub(in crate::storage) nonzero_end: u64,
     /// A whole batch with a good CRC and an offset at or past the expected one is among it.
-    pub(crate) has_batch: bool,
+    pub(in crate::storage) has_batch: bool,
 }
 
 /// Looks from byte `from` to the end of the file; `expected` is the offset that would come next.
-pub(crate) fn examine_rest(
+pub(in crate::storage) fn examine_rest(
     window: &mut Window<'_>,
     from: u64,
     expected: Offset,

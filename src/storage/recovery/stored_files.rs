@@ -28,7 +28,7 @@ const BEHIND_BYTES: u64 = 4 << 10;
 const SET_ASIDE_SUFFIX: &str = ".set-aside";
 
 /// The files of the log in `directory`; `ends` are the segments' appended bytes.
-pub(crate) fn take_down(
+pub(in crate::storage) fn take_down(
     directory: &Path,
     ends: &BTreeMap<Offset, u64>,
 ) -> Result<Vec<StoredFile>, StorageError> {

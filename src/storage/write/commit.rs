@@ -29,32 +29,32 @@ struct Group {
 /// Invariants: end offsets do not fall from front to back; the front group is not done, unless it
 /// waits for an overlapping sync. Operation ids rise.
 #[derive(Debug, Default)]
-pub(crate) struct Commits {
+pub(in crate::storage) struct Commits {
     groups: VecDeque<Group>,
     in_flight: usize,
     /// Whether operations are syncs of buffered writes.
-    pub(crate) shares_errors: bool,
+    pub(in crate::storage) shares_errors: bool,
     /// The sync of `flush.ms` in flight, which belongs to no group.
-    pub(crate) flush: Option<OperationId>,
+    pub(in crate::storage) flush: Option<OperationId>,
 }
 
 /// What became durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Progress {
+pub(in crate::storage) struct Progress {
     /// The new durable offset, if the prefix grew.
-    pub(crate) durable_offset: Option<Offset>,
+    pub(in crate::storage) durable_offset: Option<Offset>,
     /// Bytes of batches that are durable now and were not before.
-    pub(crate) payload_bytes: usize,
+    pub(in crate::storage) payload_bytes: usize,
 }
 
 impl Commits {
     /// Groups that wait for a completion.
-    pub(crate) fn in_flight(&self) -> usize {
+    pub(in crate::storage) fn in_flight(&self) -> usize {
         self.in_flight
     }
 
     /// Where the last group ends, unless all are done.
-    pub(crate) fn end_offset(&self) -> Option<Offset> {
+    pub(in crate::storage) fn end_offset(&self) -> Option<Offset> {
         self.groups.back().map(|group| group.end_offset)
     }
 
@@ -64,7 +64,7 @@ impl Commits {
     }
 
     /// Adds a group that is done when `waits_for` is, or at once.
-    pub(crate) fn push(
+    pub(in crate::storage) fn push(
         &mut self,
         waits_for: Option<OperationId>,
         end_offset: Offset,
@@ -79,7 +79,7 @@ impl Commits {
     }
 
     /// Marks `operation` done. `None` if it is not in flight.
-    pub(crate) fn complete(&mut self, operation: OperationId) -> Option<Progress> {
+    pub(in crate::storage) fn complete(&mut self, operation: OperationId) -> Option<Progress> {
         if self.flush.take_if(|flush| *flush == operation).is_some() {
             return Some(self.advance());
         }
@@ -91,21 +91,21 @@ impl Commits {
     }
 
     /// The log was cut: no group ends past `end_offset`.
-    pub(crate) fn clamp(&mut self, end_offset: Offset) {
+    pub(in crate::storage) fn clamp(&mut self, end_offset: Offset) {
         for group in &mut self.groups {
             group.end_offset = group.end_offset.min(end_offset);
         }
     }
 
     /// The log starts anew at `offset`: what is in flight no longer moves anything.
-    pub(crate) fn restart(&mut self, offset: Offset) {
+    pub(in crate::storage) fn restart(&mut self, offset: Offset) {
         for group in &mut self.groups {
             group.end_offset = offset;
         }
     }
 
     /// Bytes of batches issued and not durable.
-    pub(crate) fn payload_bytes(&self) -> usize {
+    pub(in crate::storage) fn payload_bytes(&self) -> usize {
         self.groups.iter().map(|group| group.payload_bytes).sum()
     }
 

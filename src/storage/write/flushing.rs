@@ -4,28 +4,28 @@ use crate::types::{MonotonicTime, Offset};
 
 /// Progress of the syncs of `page-cache-flush`.
 #[derive(Debug)]
-pub(crate) struct Flushing {
+pub(in crate::storage) struct Flushing {
     /// Everything below was covered by a sync that was issued.
-    pub(crate) sync_issued_offset: Offset,
+    pub(in crate::storage) sync_issued_offset: Offset,
     /// Segment that the data since then is in.
-    pub(crate) segment: Offset,
+    pub(in crate::storage) segment: Offset,
     /// When the oldest data since then was written.
-    pub(crate) unsynced_since: Option<MonotonicTime>,
+    pub(in crate::storage) unsynced_since: Option<MonotonicTime>,
 }
 
 impl Flushing {
-    pub(crate) fn new(segment: Offset, synced_offset: Offset) -> Flushing {
+    pub(in crate::storage) fn new(segment: Offset, synced_offset: Offset) -> Flushing {
         Flushing { sync_issued_offset: synced_offset, segment, unsynced_since: None }
     }
 
     /// The log was cut or restarted: what is left is synced.
-    pub(crate) fn cut(&mut self, segment: Offset, synced_offset: Offset) {
+    pub(in crate::storage) fn cut(&mut self, segment: Offset, synced_offset: Offset) {
         self.sync_issued_offset = synced_offset;
         self.segment = segment;
         self.unsynced_since = None;
     }
 
-    pub(crate) fn issued(&mut self, offset: Offset) {
+    pub(in crate::storage) fn issued(&mut self, offset: Offset) {
         self.sync_issued_offset = offset;
         self.unsynced_since = None;
     }

@@ -8,28 +8,28 @@ use crate::types::{CommitRoute, DurabilityMode, Sync};
 use crate::storage::StorageError;
 
 /// Kafka's `segment.bytes` is a 32-bit number; positions in the index are too.
-pub(crate) const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
+pub(in crate::storage) const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
 /// Room for the largest batch must be left when a segment's size is rounded down to the block.
 const BLOCK_BYTES_ASSUMED: u64 = 4096;
 
 /// How commit groups are written and synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Plan {
+pub(in crate::storage) struct Plan {
     pub(crate) mode: DurabilityMode,
     /// What a group that is to be synced needs.
-    pub(crate) sync: Sync,
+    pub(in crate::storage) sync: Sync,
     /// Who makes the calls, other than inline buffered writes.
-    pub(crate) route: Route,
+    pub(in crate::storage) route: Route,
 }
 
 impl Plan {
     /// Whether one sync can receive the write-back error of another. A direct write gets its own.
-    pub(crate) fn shares_errors(&self) -> bool {
+    pub(in crate::storage) fn shares_errors(&self) -> bool {
         self.sync != Sync::None && !self.mode.is_direct()
     }
 
-    pub(crate) fn new(config: &LogConfig) -> Plan {
+    pub(in crate::storage) fn new(config: &LogConfig) -> Plan {
         Plan {
             mode: config.durability,
             sync: sync_of(config.durability),

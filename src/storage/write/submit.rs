@@ -12,20 +12,20 @@ use crate::storage::disk::faults::DiskFaults;
 use crate::storage::segments::Segments;
 
 /// The event loop, and the number that the next operation of the log gets.
-pub(crate) struct Engine<'a> {
-    pub(crate) io: &'a mut dyn Io,
-    pub(crate) next: &'a mut u64,
+pub(in crate::storage) struct Engine<'a> {
+    pub(in crate::storage) io: &'a mut dyn Io,
+    pub(in crate::storage) next: &'a mut u64,
 }
 
 impl Engine<'_> {
-    pub(crate) fn next_operation(&mut self) -> OperationId {
+    pub(in crate::storage) fn next_operation(&mut self) -> OperationId {
         let operation = OperationId(*self.next);
         *self.next += 1;
         operation
     }
 
     /// [`submit`] for a write to one of `segments`.
-    pub(crate) fn submit(
+    pub(in crate::storage) fn submit(
         &mut self,
         segments: &Segments,
         write: Write,
@@ -38,7 +38,7 @@ impl Engine<'_> {
 }
 
 /// Gives the operation to wait for; `None` if it was done inline. `more` follows the write's data.
-pub(crate) fn submit(
+pub(in crate::storage) fn submit(
     io: &mut dyn Io,
     faults: Option<&DiskFaults>,
     write: Write,

@@ -23,16 +23,16 @@ const RELEASED_AT: f64 = 0.9;
 
 /// How far a log is ahead of its seals.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Backlog {
-    pub(crate) segment_bytes: u64,
+pub(in crate::storage) struct Backlog {
+    pub(in crate::storage) segment_bytes: u64,
     /// Segments that may still be written before the log has to stop.
-    pub(crate) headroom: f64,
+    pub(in crate::storage) headroom: f64,
     /// The headroom just after a roll, when one seal is queued.
-    pub(crate) headroom_max: f64,
+    pub(in crate::storage) headroom_max: f64,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Throttle {
+pub(in crate::storage) struct Throttle {
     /// Since when the oldest queued seal has been the oldest.
     sealing_since: Option<MonotonicTime>,
     /// The number of seals that had finished by then.
@@ -40,17 +40,17 @@ pub(crate) struct Throttle {
     mean_seal: Option<Duration>,
     is_slowing: bool,
     /// The end of the pause after the last write.
-    pub(crate) resumes_at: Option<MonotonicTime>,
+    pub(in crate::storage) resumes_at: Option<MonotonicTime>,
 }
 
 impl Throttle {
     /// Whether it has seen no queued seal since the last one finished.
-    pub(crate) fn is_idle(&self) -> bool {
+    pub(in crate::storage) fn is_idle(&self) -> bool {
         self.sealing_since.is_none()
     }
 
     /// Takes in the time and the numbers of seals. A finished seal ends the pause early.
-    pub(crate) fn observe(&mut self, now: MonotonicTime, queued: usize, finished: u64) {
+    pub(in crate::storage) fn observe(&mut self, now: MonotonicTime, queued: usize, finished: u64) {
         let count = finished - std::mem::replace(&mut self.finished, finished);
         if let Some(since) = self.sealing_since.take_if(|_| count > 0) {
             let latest = now.since(since) / count as u32;
@@ -66,7 +66,7 @@ impl Throttle {
     }
 
     /// Starts the pause that a write of `bytes` has earned, if any.
-    pub(crate) fn wrote(&mut self, now: MonotonicTime, bytes: usize, backlog: Backlog) {
+    pub(in crate::storage) fn wrote(&mut self, now: MonotonicTime, bytes: usize, backlog: Backlog) {
         let Backlog { segment_bytes, headroom, headroom_max } = backlog;
         let share = if self.is_slowing { RELEASED_AT } else { SLOWED_BELOW };
         self.is_slowing = headroom < share * headroom_max;

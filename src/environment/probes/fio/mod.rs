@@ -196,7 +196,7 @@ pub fn sequential_buffered_bandwidth(directory: &Path) -> Result<f64, FioError> 
 }
 
 /// fio's engine for the direct modes.
-pub(crate) fn direct_engine() -> &'static str {
+pub(in crate::environment) fn direct_engine() -> &'static str {
     if crate::engine::uring::is_denied() { "psync" } else { "io_uring" }
 }
 
