@@ -73,22 +73,31 @@ pub(super) fn findings(survey: &Survey, findings: &Findings, dropped: usize) -> 
     ]
 }
 
+/// Says whose cost it is, and gives the drive's own beside that of the highest load.
 fn cost(survey: &Survey, findings: &Findings) -> Option<String> {
-    let added = |load: Load| {
-        let p50 = |mode| findings.latency(load, mode, Acks::All)?.p50;
+    let added = |load: Load, writer: Writer| {
+        let p50 = |mode| findings.latency(load, mode, writer)?.p50;
         let (synced, cached) = (p50(Fsync)?, p50(PageCache)?);
         let ms = synced.value() - cached.value();
-        let time = match (ms > 0.0, synced.too_noisy || cached.too_noisy) {
-            (true, false) => format!("{} ms", number(ms)),
-            (true, true) => format!("{}? ms", number(ms)),
-            (false, false) => "nothing".to_owned(),
-            (false, true) => return None,
-        };
-        Some(format!("{time} at {}", rate_text(survey, load.slices())))
+        match (ms > 0.0, synced.too_noisy || cached.too_noisy) {
+            (true, false) => Some(format!("{} ms", number(ms))),
+            (true, true) => Some(format!("{}? ms", number(ms))),
+            (false, false) => Some("nothing".to_owned()),
+            (false, true) => None,
+        }
     };
-    let added = Vec::from_iter(Load::MAIN.into_iter().filter_map(added));
-    (!added.is_empty())
-        .then(|| format!("To the p50 of acks=all, fsync adds {}.", added.join(" and ")))
+    let at_load = |load: Load| {
+        let time = added(load, Acks::All.into())?;
+        Some((load, format!("{time} at {}", rate_text(survey, load.slices()))))
+    };
+    let (loads, times): (Vec<_>, Vec<_>) = Load::MAIN.into_iter().filter_map(at_load).unzip();
+    let bare = added(*loads.last()?, Writer::Bare)
+        .map(|time| format!(", where it adds {time} to bare writes"));
+    Some(format!(
+        "To the p50 of acks=all on ackmark's brokers, fsync adds {}{}.",
+        times.join(" and "),
+        bare.unwrap_or_default()
+    ))
 }
 
 fn capacity(record: &Record, findings: &Findings) -> Option<String> {
