@@ -43,7 +43,7 @@ ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 WEED = target/seaweedfs/bin/weed
 MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" --chromium "$(CHROMIUM)" $(if $(QUICK),--quick)
-CALIBRATE = scripts/calibrate/calibrate.py --ackmark $(ACKMARK) --data "$(DATA)" --seed $(SEED) --parts
+CALIBRATE = scripts/calibrate/calibrate.py --ackmark $(ACKMARK) --data "$(DATA)" --seed $(SEED) $(if $(PUBLISH),--publish) --parts
 # Read by src/main.rs. Sources unpacked inside another repository must not take its commit.
 STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
 
@@ -151,9 +151,10 @@ results-plan:
 # generate the tables of the docs from the published results
 doc-tables: build
 	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
+	scripts/calibrate/published.py
 
 ## Component benchmarks
-.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-request bench-stream bench-instructions bench-engines soak-driver
+.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-clients bench-request bench-stream bench-instructions bench-engines soak-driver
 
 # time the hot code alone: batch and CRC, append, high watermark, fetch from memory
 bench:
@@ -183,6 +184,10 @@ bench-controller: build
 # measure the driver's CPU time per record against a sink that only acknowledges
 bench-driver: build
 	$(ACKMARK) bench-driver
+
+# compare the driver's CPU time with franz-go's and Java's; four minutes; needs Go
+bench-clients: build kafka
+	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" scripts/bench_clients.py
 
 # compare a request's CPU time and latency with a bare relay; under three minutes
 bench-request: build
@@ -223,7 +228,7 @@ check-sources:
 	done
 	@# Without Python 3.11, the suite reports this test as skipped.
 	if python3 -c 'import tomllib' 2>/dev/null; then cd scripts/results && python3 -m unittest \
-		test_results.Results.test_the_published_results_take_less_than_a_megabyte; fi
+		test_results.Results.test_the_published_results_take_less_than_a_megabyte && ../calibrate/published.py --check; fi
 
 # format, and apply what clippy can apply
 fix:

@@ -7,7 +7,8 @@ import re
 import shutil
 import subprocess
 import tempfile
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, field
 from pathlib import Path
 
 HERE = Path(__file__).parent
@@ -46,9 +47,12 @@ class Hardware:
     smp: str
     numa_nodes: int = 1
     kernel_options: str = ""
+    qemu_options: str = ""
+    # What the drives with these serial numbers write at most.
+    bytes_per_s: dict[str, int] = field(default_factory=dict)
 
     def arguments(self) -> list[str]:
-        arguments = ["-smp", self.smp, "-m", f"{self.numa_nodes}G"]
+        arguments = ["-smp", self.smp, "-m", f"{self.numa_nodes}G", *self.qemu_options.split()]
         for node in range(self.numa_nodes if self.numa_nodes > 1 else 0):
             arguments += ["-object", f"memory-backend-ram,id=ram{node},size=1G"]
             arguments += ["-numa", f"node,nodeid={node},memdev=ram{node}"]
@@ -122,7 +126,9 @@ def copy_modules(kernel: Path, target: Path, wanted: list[str]) -> None:
         (target / f"{index:02}.ko").write_bytes(code)
 
 
-def build_initrd(ackmark: Path, tools: Path, kernel: Path, initrd: Path, btrfs: bool) -> None:
+def build_initrd(
+    ackmark: Path, tools: Path, kernel: Path, initrd: Path, btrfs: bool, files: Iterable[Path] = ()
+) -> None:
     with tempfile.TemporaryDirectory(dir=initrd.parent) as name:
         root = Path(name)
         for folder in FOLDERS:
@@ -137,8 +143,8 @@ def build_initrd(ackmark: Path, tools: Path, kernel: Path, initrd: Path, btrfs: 
             shutil.copy(library, root / "lib")
         shutil.copy("/lib64/ld-linux-x86-64.so.2", root / "lib64")
         shutil.copy(HERE / "init.sh", root / "init")
-        for workload in HERE.glob("*.toml"):
-            shutil.copy(workload, root)
+        for file in [*HERE.glob("*.toml"), *files]:
+            shutil.copy(file, root)
         copy_modules(kernel, root / "modules", [*MODULES, "btrfs"] if btrfs else MODULES)
         names = "\n".join(str(path.relative_to(root)) for path in sorted(root.rglob("*")))
         pack = [busybox, "cpio", "-o", "-H", "newc", "-F", initrd]
@@ -180,6 +186,8 @@ def boot(
                 # An unpaced cell asks for gigabytes of free space.
                 image.truncate(DRIVE_BYTES * (4 if serial == "slowdown" else 1))
             limits = SLOWDOWN if serial == "slowdown" else ""
+            if serial in hardware.bytes_per_s:
+                limits = f",throttling.bps-write={hardware.bytes_per_s[serial]}"
             command += [
                 "-drive",
                 f"id=drive-{serial},file={serial},if=none,format=raw,cache=unsafe{limits}",

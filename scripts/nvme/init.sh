@@ -133,6 +133,9 @@ for layout in $(echo "${LAYOUTS:?}" | tr , ' '); do
     mkdir "/out/$layout"
     if [ "$layout" = machine ]; then
         run_machine
+    elif [ -f "/$layout.sh" ]; then
+        # shellcheck source=/dev/null
+        . "/$layout.sh"
     elif [ "$layout" = leaders ] || [ "$layout" = replicas ]; then
         run_sampled "$layout"
     elif [ "$layout" = fua ] || [ "$layout" = no-fua ]; then

@@ -28,7 +28,7 @@ mkdir -p target
 fetch make --no-print-directory kafka "KAFKA=${KAFKA:-target/kafka}" ||
     unavailable "Maven cannot fetch Apache Kafka: see $log"
 
-wanted="${python[*]} $javascript $(cksum scripts/peers/franz/*)"
+wanted="${python[*]} $javascript $(cksum scripts/peers/franz/*.*)"
 if [[ ! -e $place/installed ]] || [[ $(<"$place/installed") != "$wanted" ]]; then
     rm -rf "$place"
     python3 -m venv "$place" >> "$log" 2>&1 ||

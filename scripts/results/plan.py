@@ -133,6 +133,7 @@ def steps() -> list[Step]:
     return [
         Step(SURVEY, SURVEY_SECONDS + 10),
         Step("experiments/request", 150, command=("scripts/bench_request.py",)),
+        Step("experiments/clients", 240, command=("scripts/bench_clients.py",)),
         Step(
             "experiments/stream", 720, command=("scripts/bench_stream.py", "--only", "max", "p50")
         ),

@@ -1,0 +1,170 @@
+#!/usr/bin/env python3
+"""Compare the driver's CPU time with that of franz-go and Java's producer, and 500 producers with ten.
+
+All sides produce at the same rate to one ackmark broker in memory, with 30 partitions, batches of
+16 KiB, 5 ms of linger and idempotence, and time every record. The many producers send one record
+in each request. Sides run in turns, and a ratio is the median over the rounds.
+It needs Go, `make kafka` and 2 GB in /dev/shm. Use a release build on an idle machine.
+Exit status: 0 if every target is met, 1 if one is missed or a run fails, 2 for bad arguments.
+"""
+
+import argparse
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from bench_request import Row, execute, line, positive
+
+PARTITIONS = 30
+TOPIC = "peer"
+# The bytes of a record, the records per second, and the target over each peer.
+LOADS = [(100, 400_000, 0.5), (1024, 50_000, 0.75)]
+CROWD_RATE, CROWD_TARGET = 2_000, 1.5
+START_S_MAX = 60
+# A side that stores less than this share of its values has not kept the rate.
+STORED_SHARE_MIN = 0.97
+
+
+class Side(NamedTuple):
+    command: list[str]
+    warm_up_s: float = 2
+
+
+@contextmanager
+def running(command: list[str], log: Path) -> Iterator["subprocess.Popen[bytes]"]:
+    with (
+        log.open("w") as output,
+        subprocess.Popen(command, stdout=output, stderr=output, cwd=log.parent) as process,
+    ):
+        try:
+            yield process
+        finally:
+            process.terminate()
+
+
+def cpu_ns(pid: int) -> int:
+    threads = Path(f"/proc/{pid}/task").glob("*/schedstat")
+    return sum(int(thread.read_text().split()[0]) for thread in threads)
+
+
+def stored_bytes(cluster: Path) -> int:
+    return sum(segment.stat().st_size for segment in cluster.glob("broker-*/**/0*.log"))
+
+
+def check_starting(process: "subprocess.Popen[bytes]", log: Path, since: float) -> None:
+    if process.poll() is not None or time.monotonic() > since + START_S_MAX:
+        sys.exit(f"the {log.name} did not start:\n{log.read_text()}")
+    time.sleep(0.1)
+
+
+class Bench:
+    def __init__(self, options: argparse.Namespace, scratch: Path) -> None:
+        self.options, self.scratch = options, scratch
+        self.ackmark = str(Path(options.ackmark).resolve())
+        self.address = f"127.0.0.1:{options.port}"
+
+    def cost_ns(self, side: Side, size: int, rate: int) -> float:
+        """The CPU time per record, on a new broker."""
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as name:
+            cluster, broker_log, log = (Path(name, it) for it in ("data", "broker", "producer"))
+            start = [self.ackmark, "cluster", str(cluster), "--brokers=1"]
+            began = time.monotonic()
+            with running([*start, f"--port={self.options.port}"], broker_log) as broker:
+                while "ready" not in broker_log.read_text():
+                    check_starting(broker, broker_log, began)
+                topic = f"--bootstrap={self.address} --topic={TOPIC} --partitions={PARTITIONS}"
+                topic += " --replication-factor=1 --config=min.insync.replicas=1"
+                execute(self.ackmark, "topics", "--create", *topic.split())
+                with running(side.command, log) as producer:
+                    while stored_bytes(cluster) < size * rate / 10:
+                        check_starting(producer, log, began)
+                    readings = []
+                    for seconds in side.warm_up_s, self.options.milliseconds / 1e3:
+                        time.sleep(seconds)
+                        readings.append((cpu_ns(producer.pid), stored_bytes(cluster), time.monotonic()))
+        used_ns, stored, seconds = (after - before for before, after in zip(*readings, strict=True))
+        if stored < STORED_SHARE_MIN * size * rate * seconds:
+            sys.exit(f"{side.command[0]} did not keep {rate} records/s of {size} bytes")
+        return float(used_ns / (rate * seconds))
+
+    def in_turns(self, sides: list[Side], size: int, rate: int) -> list[list[float]]:
+        rounds = [[self.cost_ns(it, size, rate) for it in sides] for _ in range(self.options.rounds)]
+        return [list(costs) for costs in zip(*rounds, strict=True)]
+
+    def driver(self, size: int, rate: int) -> Side:
+        workload = self.scratch / "clients.toml"
+        workload.write_text(f"""
+            name = "clients"
+            cluster = {{ brokers = 1, replication_factor = 1, min_isr = 1 }}
+            matrix = {{ partitions = {PARTITIONS}, rate = {rate}, record_bytes = {size} }}
+            [load]
+            duration = "{self.options.milliseconds + 5_000}ms"
+            repeats = 1
+            subscriptions = 0
+            partitioner = "sticky"
+            batch_bytes = "16KiB"
+            linger = "5ms"
+            idempotent = true
+            in_flight_max = 5
+        """)
+        return Side([self.ackmark, "drive", str(workload), f"--bootstrap={self.address}"])
+
+    def franz(self, size: int, rate: int) -> Side:
+        program = self.scratch / "franz-go"
+        execute("go", "build", "-C", Path(__file__).parent / "peers/franz", "-o", program, "./paced")
+        flags = f"-bootstrap={self.address} -topic={TOPIC} -size={size} -rate={rate}"
+        return Side([str(program), *flags.split()])
+
+    def java(self, size: int, rate: int) -> Side:
+        # Without a file, most of its time would go into random values.
+        values = self.scratch / "values"
+        values.write_text("v" * size)
+        jars = Path(self.options.kafka).resolve() / "*"
+        flags = f"--bootstrap-server={self.address} --topic={TOPIC} --throughput={rate}"
+        flags += f" --num-records={600 * rate}"
+        tool = ["java", "-Xms1g", "-cp", str(jars), "org.apache.kafka.tools.ProducerPerformance"]
+        return Side([*tool, f"--payload-file={values}", *flags.split()], warm_up_s=12)
+
+    def crowd(self, producers: int) -> Side:
+        flags = f"--bootstrap={self.address} --need={CROWD_RATE}/s --record-size=1KiB --linger=0ms"
+        flags += f" --producers={producers} --partitions={PARTITIONS} --set=subscriptions=0"
+        return Side([self.ackmark, "drive", "--budget=30s", *flags.split()], warm_up_s=4)
+
+    def rows(self) -> Iterator[Row]:
+        for size, rate, target in LOADS if "peers" in self.options.only else []:
+            sides = [side(size, rate) for side in (self.driver, self.franz, self.java)]
+            ours, *peers = self.in_turns(sides, size, rate)
+            for name, theirs in zip(("franz-go", "Java"), peers, strict=True):
+                yield Row(f"{size} B at {rate:,}/s, against {name}", ours, theirs, target)
+        if "crowd" in self.options.only:
+            many, few = self.in_turns([self.crowd(500), self.crowd(10)], 1024, CROWD_RATE)
+            yield Row(f"500 producers at {CROWD_RATE:,}/s, against ten", many, few, CROWD_TARGET)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("--ackmark", default=os.environ.get("ACKMARK", "target/release/ackmark"))
+    add("--kafka", default=os.environ.get("KAFKA", "target/kafka"), help="holds Kafka's jars")
+    add("--only", nargs="+", choices=("peers", "crowd"), default=("peers", "crowd"))
+    add("--port", type=positive, default=19392, help="of the broker, on the loopback")
+    add("--rounds", type=positive, default=3)
+    add("--milliseconds", type=positive, default=3_000, help="of each measurement")
+    options = parser.parse_args()
+    print(line("CPU ns per record", "ours", "reference", "ratio", "target", ""), flush=True)
+    missed = 0
+    with tempfile.TemporaryDirectory() as scratch:
+        for row in Bench(options, Path(scratch)).rows():
+            print(row, flush=True)
+            missed += not row.is_met()
+    return int(missed > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
