@@ -10,6 +10,7 @@ import argparse
 import os
 import shutil
 import signal
+import subprocess
 import sys
 from pathlib import Path
 from random import Random
@@ -19,10 +20,12 @@ import capacities
 import culprits
 import drives
 import gate
+import guests
 import kafka
 import limits
 import margins
 import producers
+import published
 import stalls
 import verdicts
 from harness import Harness
@@ -34,6 +37,7 @@ PARTS = {
     "margins": margins.check,
     "cgroups": limits.check_groups,
     "stalls": stalls.check,
+    "guests": guests.check,
     "answers": answers.check,
     "kafka": kafka.check_survey,
     "cluster": kafka.check_drive,
@@ -59,7 +63,12 @@ def main() -> int:
     parser.add_argument(
         "--screens", action="store_true", help="copy each survey's output to stderr"
     )
+    parser.add_argument(
+        "--publish", action="store_true", help="store the rows, and show them in the manual"
+    )
     options = parser.parse_args()
+    if options.publish and options.trials:
+        parser.error("--publish stores whole parts: leave out --trials")
     parts = options.parts or list(PARTS)
     if os.geteuid() != 0:
         parser.error("loop devices and control groups need root")
@@ -67,6 +76,8 @@ def main() -> int:
         parts
     ) and not shutil.which("fio"):
         parser.error("the reference measurements need fio: apt-get install fio")
+    if "guests" in parts:
+        guests.guest.require_tools(parser)
     on_kafka = sorted(
         {
             "kafka",
@@ -80,6 +91,8 @@ def main() -> int:
     if on_kafka and not Path(kafka.JARS).is_dir():
         parser.error(f"the part {on_kafka[0]} needs Apache Kafka: make kafka")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    version = subprocess.check_output([options.ackmark, "--version"], text=True)
+    commit = version.partition("(")[2][:7] + "-dirty" * ("-dirty" in version)
     missed = 0
     for part in parts:
         # A part draws the same values whether it runs alone or not.
@@ -91,16 +104,16 @@ def main() -> int:
             stall_trials=options.trials or (),
             drops_root=options.seed % 2 == 0,
         )
-        print(
-            f"### {part}, seed {options.seed}\n\n| Condition | Truth | Reported | Target |\n|---|---|---|---|"
-        )
-        for condition, truth, reported, is_met in PARTS[part](harness):
-            print(
-                f"| {condition} | {truth} | {reported} | {'met' if is_met else 'MISSED'} |",
-                flush=True,
-            )
-            missed += not is_met
+        print(f"### {part}, seed {options.seed}\n\n{published.HEAD}")
+        rows = []
+        for row in PARTS[part](harness):
+            print(published.line(row), flush=True)
+            rows.append(row)
+            missed += not row.is_met
         print()
+        if options.publish:
+            published.store(part, published.Output(options.seed, commit, rows))
+            published.write()
     return int(missed > 0)
 
 
