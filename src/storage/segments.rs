@@ -29,8 +29,11 @@ const SEALS_QUEUED_MAX: usize = 32;
 /// The same limit in bytes. Deletions wait behind seals, so a log that outruns its drive exceeds its
 /// retention by this much.
 const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
-/// The lowest limit, with which a roll still does not wait for its own seal.
-const SEALS_QUEUED_MIN: usize = 2;
+/// The lowest limit. Derived: the throttle then leaves a log alone whose seals end before its next
+/// roll, and so any load that the drive keeps up with.
+const SEALS_QUEUED_MIN: usize = 3;
+/// The limit while the disk is running out, with which a roll still does not wait for its own seal.
+const SEALS_QUEUED_WITHOUT_SPACE: usize = 2;
 
 /// Paced write-back starts whenever this much of a segment has been written.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
@@ -192,7 +195,7 @@ impl Segments {
     fn awaits_space(&mut self) -> bool {
         let available = self.order.as_ref().and_then(|order| order.available_bytes());
         let is_low = available.is_some_and(|bytes| self.space.is_low(bytes));
-        is_low && self.has_expired && self.seals_queued >= SEALS_QUEUED_MIN
+        is_low && self.has_expired && self.seals_queued >= SEALS_QUEUED_WITHOUT_SPACE
     }
 
     /// Deferred seals run in bulk.

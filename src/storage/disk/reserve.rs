@@ -38,7 +38,7 @@ struct Reserve {
 
 /// Creates the reserve of a data directory, or takes over that of the last start. A file system
 /// without fallocate gets none, nor does one that is nearly full already.
-pub(in crate::storage) fn open(data_directory: &Path, segment_bytes: u64) -> io::Result<()> {
+pub(crate) fn open(data_directory: &Path, segment_bytes: u64) -> io::Result<()> {
     let path = data_directory.join(FILE);
     let is_new = !path.exists();
     let file = open_file(data_directory)?;
@@ -58,18 +58,18 @@ pub(in crate::storage) fn open(data_directory: &Path, segment_bytes: u64) -> io:
 }
 
 /// Whether some of the reserve is in use.
-pub(in crate::storage) fn is_short() -> bool {
+pub(crate) fn is_short() -> bool {
     RESERVE.get().is_some_and(|reserve| reserve.is_short.load(Ordering::Relaxed))
 }
 
 /// Makes the reserve whole if it is short. Returns `false` while the disk has no space for that.
-pub(in crate::storage) fn replenish() -> bool {
+pub(crate) fn replenish() -> bool {
     !is_short() || RESERVE.get().is_some_and(Reserve::replenish)
 }
 
 /// Runs `write`, which creates a small file at or below `path`. While it fails for lack of space,
 /// repeats it with more and more of the reserve.
-pub(in crate::storage) fn with_space<T, E>(
+pub(crate) fn with_space<T, E>(
     path: &Path,
     is_full: fn(&E) -> bool,
     mut write: impl FnMut() -> Result<T, E>,

@@ -10,11 +10,11 @@ use crate::types::{LeaderEpoch, Offset};
 
 /// The last batch of a recovered log, if it was scanned and no other batch has its epoch.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::storage) struct LoneEpoch {
-    pub(in crate::storage) epoch: LeaderEpoch,
-    pub(in crate::storage) offset: Offset,
+pub(crate) struct LoneEpoch {
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) offset: Offset,
     /// An intact batch followed, whose epoch is lower and fits those before.
-    pub(in crate::storage) is_contradicted: bool,
+    pub(crate) is_contradicted: bool,
 }
 
 impl PartitionLog {

@@ -9,7 +9,8 @@ use super::shard::EPOCH;
 use super::write_paths::about_to_roll;
 use crate::measure::clock;
 use crate::measure::storage::{Awaited, LogWait, StorageCounters};
-use crate::types::{DurabilityMode, LogLayout, Preparation};
+use crate::storage::write::throttle::Throttle;
+use crate::types::{DurabilityMode, LogLayout, MonotonicTime, Preparation};
 
 /// Runs `test` on a page-cache log, which must be able to finish its writes afterwards.
 fn with_log(free_gib: u64, test: impl FnOnce(&mut Rig, &LimitedDisk)) {
@@ -36,12 +37,27 @@ fn waits_at_roll(rig: &mut Rig) -> bool {
 
 #[test]
 fn appends_wait_once_the_seals_are_half_a_gibibyte_behind() {
-    for (segment_bytes, seals) in [(1 << 20, 32), (64 << 20, 8), (1 << 30, 2)] {
+    for (segment_bytes, seals) in [(1 << 20, 32), (64 << 20, 8), (1 << 30, 3)] {
         with_log(10, |rig, _| {
             rig.replicas[0].log.set_segment_bytes(segment_bytes);
             assert_eq!((1..=seals).find(|_| waits_at_roll(rig)), Some(seals));
         });
     }
+}
+
+#[test]
+fn a_log_with_large_segments_is_slowed_only_once_a_seal_outlasts_the_next_segment() {
+    with_log(10, |rig, _| {
+        rig.replicas[0].log.set_segment_bytes(256 << 20);
+        for seals in [1, 2] {
+            waits_at_roll(rig);
+            let mut throttle = Throttle::default();
+            throttle.observe(MonotonicTime::ZERO, seals, 0);
+            let backlog = rig.replicas[0].log.segments.backlog(255 << 20);
+            throttle.wrote(MonotonicTime(15_000_000_000), 16 << 10, backlog);
+            assert_eq!(throttle.resumes_at.is_some(), seals == 2);
+        }
+    });
 }
 
 #[test]
@@ -65,7 +81,7 @@ fn appends_wait_sooner_if_the_disk_runs_out_and_deletions_will_free_it() {
 fn a_wait_is_reported_from_its_roll_until_the_seals_have_run() {
     with_log(10, |rig, _| {
         rig.replicas[0].log.set_segment_bytes(1 << 30);
-        assert!(!waits_at_roll(rig));
+        assert!((0..2).all(|_| !waits_at_roll(rig)));
         let before = clock::now();
         assert!(waits_at_roll(rig));
         let waiting = clock::now();
