@@ -169,7 +169,7 @@ pub struct Preparer {
     tasks: Sender<Arc<dyn Job>>,
     urgent: Arc<AtomicUsize>,
     faults: Option<Arc<DiskFaults>>,
-    pub(crate) reclaimer: Reclaimer,
+    pub(in crate::storage) reclaimer: Reclaimer,
 }
 
 impl Preparer {
@@ -194,13 +194,13 @@ impl Preparer {
     }
 
     /// Without threads: the caller runs the jobs, in the order it likes.
-    pub(crate) fn manual() -> (Preparer, Receiver<Arc<dyn Job>>) {
+    pub(in crate::storage) fn manual() -> (Preparer, Receiver<Arc<dyn Job>>) {
         let (tasks, jobs) = unbounded();
         let (orders, reclaimer) = (tasks.clone(), Reclaimer::default());
         (Preparer { orders, tasks, reclaimer, urgent: Arc::default(), faults: None }, jobs)
     }
 
-    pub(crate) fn queue<E: Executor>(
+    pub(in crate::storage) fn queue<E: Executor>(
         &self,
         executor: E,
         notifier: Option<Notifier>,
@@ -208,7 +208,7 @@ impl Preparer {
         Queue::new(executor, self.tasks.clone(), notifier)
     }
 
-    pub(crate) fn order(
+    pub(in crate::storage) fn order(
         &self,
         spec: SegmentSpec,
         directory: &Path,
