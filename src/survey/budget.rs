@@ -18,6 +18,8 @@ const VERDICT_SHARE: f64 = 2.0 / 3.0;
 const VERDICT_BYTES_SHARE: f64 = 0.8;
 /// The time for the first probes and for storing the results. Fitted on a virtual disk.
 const FIXED_S: f64 = 4.0;
+/// The CPU time of a round of throughput outside its loads, which a quota stretches. Fitted likewise.
+const ROUND_CPU_S: f64 = 0.5;
 /// The time to start a cluster, create its topic and collect the evidence of one run. Fitted on a
 /// virtual disk.
 pub(super) const RUN_OVERHEAD_S: f64 = 0.5;
@@ -50,6 +52,8 @@ pub(super) struct Budget {
     run_tenths: u8,
     /// How long one sync takes on the slowest drive.
     pub(super) sync_s: f64,
+    /// The share of one CPU that a quota leaves to the survey, up to 1.
+    pub(super) cpu_share: f64,
     /// The cap on writes that would reach steady state, if the present one cannot.
     pub(super) cap_for_steady_state: Option<f64>,
 }
@@ -137,6 +141,7 @@ impl Budget {
             steady_extra_bytes: 0.0,
             run_tenths: 10,
             sync_s: 0.0,
+            cpu_share: 1.0,
             cap_for_steady_state: None,
         }
     }
@@ -213,8 +218,9 @@ impl Budget {
             Step::Throughput if self.has(Step::Need) => budget_s / 60.0,
             Step::Throughput if self.is_only(step) => {
                 // These runs fill the budget, so the last would be broken off if each took longer.
-                let slow_s =
-                    runs as f64 * (RUN_OVERHEAD_SYNCS * self.sync_s - RUN_OVERHEAD_S).max(0.0);
+                let slow_s = runs as f64
+                    * (RUN_OVERHEAD_SYNCS * self.sync_s - RUN_OVERHEAD_S).max(0.0)
+                    + ROUND_CPU_S * (1.0 / self.cpu_share - 1.0);
                 each(
                     0.75 / (budget_s / THROUGHPUT_ROUND_S).ceil().min(10.0)
                         - (FIXED_S + slow_s) / budget_s,

@@ -202,6 +202,7 @@ fn plan<'a>(
     let total = Cost { seconds: request.budget.as_secs_f64(), bytes: write_cap(options, devices)? };
     let mut budget = Budget::new(total, &request.steps);
     budget.sync_s = drive.sync_ms().unwrap_or(0.0) / 1e3;
+    budget.cpu_share = host.cpus.min(1.0);
     let earlier = request.earlier.as_ref().map(|(_, record)| record);
     let shards = earlier.map(|record| record.plan.shards).or(options.sizes.shards);
     let sizes = Sizes { shards, ..options.sizes };

@@ -45,6 +45,8 @@ const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
 
 /// Spreads the probes that confirm a slowdown beyond the stalls that follow a deletion.
 const PROBE_PAUSE: Duration = Duration::from_millis(500);
+/// With less of a CPU, a slow probe may be the quota's doing. Derived: one takes a tenth for each GB/s.
+const PROBE_CPU_SHARE_MIN: f64 = 0.25;
 /// A run at full speed is not cut off before it has passed its warm-up and measured two slices.
 const CUT_RUN_S_MIN: f64 = 0.3;
 /// Kafka's warm-up may write half of what the runs of a verdict leave of the cap on writes.
@@ -289,7 +291,9 @@ impl<'a> Steps<'a> {
     pub(super) fn watch_drive(&mut self) -> Result<(), SurveyError> {
         self.stop_clusters();
         for _ in 0..SLOW_SAMPLES {
-            if self.bytes_left() < self.probes.bytes_max {
+            if self.bytes_left() < self.probes.bytes_max
+                || self.budget.cpu_share < PROBE_CPU_SHARE_MIN
+            {
                 break;
             }
             let written_bytes = self.written_bytes();

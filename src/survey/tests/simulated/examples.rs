@@ -170,6 +170,15 @@ fn a_small_cap_on_writes_shortens_the_unbroken_runs() {
     assert!(capped < full, "{capped:?} {full:?}");
 }
 
+#[test]
+fn probes_that_a_cpu_quota_would_slow_are_left_out() {
+    let [free, starved] = [2.0, 0.2].map(|cpus| {
+        let case = Case::new(World { cpus, ..World::default() }, None).with("--budget 30s");
+        case.run().unwrap().survey.record.drive.probes
+    });
+    assert!(starved.len() < free.len(), "{starved:?} {free:?}");
+}
+
 /// One of the real verdicts that the calibration's part `margins` stored.
 #[derive(serde::Deserialize)]
 struct RealVerdict {
