@@ -65,6 +65,8 @@ while read -r name volume conditions; do
     touch /tmp/imposed
     for condition in $conditions; do impose "$condition"; done
     sleep 3
+    # Once the limit is lifted, dirty pages wait for the drive itself. The load must have ended by then.
+    case $conditions in *full*) sleep 1 ;; esac
     rm /tmp/imposed
     echo max | tee "$group/cpu.max" >"$group/memory.high"
     echo "$device wbps=max" >"$group/io.max"

@@ -84,7 +84,11 @@ impl Suspect<'_> {
         let usual_bytes = cell.per_ns(cell.bytes) * (lead.time_ns + window.length_ns) as f64;
         let after = (window.last_before(window.wait.end) + 1).min(window.all.len() - 1);
         let around = self.work(window.last_before(window.wait.start), after)?;
-        Some(if self.is_hard(&during) {
+        // A capped volume serves a light load in no time, which overstates its best speed. But a drive
+        // that writes more than usual for a neighbour has not slowed down.
+        let serves_others = during.per_ns(during.bytes) >= cell.per_ns(cell.bytes)
+            && self.owner(&during) == Cause::OtherWriter;
+        Some(if self.is_hard(&during) || serves_others {
             self.owner(&during)
         } else if lead.bytes >= usual_bytes as u64 + BURST_BYTES_MIN {
             self.owner(&lead)

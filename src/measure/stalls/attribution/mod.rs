@@ -37,6 +37,8 @@ const RECLAIM_LEAD_NS: u64 = 1_000_000_000;
 /// Derived: the kernel throttles reclaim for 100 ms when it meets pages under write-back, and
 /// [`PRESSURE_SHARE`] of that is counted.
 const RECLAIM_WAIT_NS_MIN: u64 = 25_000_000;
+/// Throttling lasts if it takes this share of the time around a wait. The value is a convention.
+const LASTING_SHARE: f64 = 2.0 / 3.0;
 /// Derived: the kernel reports stolen time in ticks of twice this length.
 const STEAL_ROUNDING_NS: u64 = 5_000_000;
 
@@ -355,10 +357,20 @@ impl Suspect<'_> {
         is(wait, MEMORY_WAITS) || self.is_memory_full() && (reclaims || lacks_allowance)
     }
 
-    /// Nothing usual is deducted, because all throttling comes in stalls.
-    fn throttled_ns(&self) -> Option<u64> {
+    /// Nothing usual is deducted, because all throttling comes in stalls. A sampler under the same
+    /// quota reads the counter too late, so lasting throttling is judged by one more sample on each side.
+    fn was_throttled(&self) -> bool {
+        let Window { all, wait, base, after, .. } = self.window;
         let total_ns = |sample: &Sample| sample.processes[self.index].throttled_ns;
-        total_ns(self.window.after?)?.checked_sub(total_ns(self.window.base?)?)
+        let between =
+            |then: &Sample, now: &Sample| Some(total_ns(now)?.saturating_sub(total_ns(then)?));
+        let earlier = &all[self.window.last_before(wait.start).saturating_sub(1)];
+        let later = &all[(self.window.last_before(wait.end) + 2).min(all.len() - 1)];
+        let lasting_ns = LASTING_SHARE * (later.at_ns - earlier.at_ns) as f64;
+        base.zip(*after)
+            .and_then(|(then, now)| between(then, now))
+            .is_some_and(|ns| self.window.is_most(ns))
+            || between(earlier, later).is_some_and(|ns| ns as f64 > lasting_ns)
     }
 
     /// A lack of CPU time often stops the sampler too. Time without samples therefore counts as
@@ -388,10 +400,12 @@ impl Suspect<'_> {
             >= (window.length_ns - window.paused_ns) / 2;
         let ignored_ns =
             STEAL_ROUNDING_NS + if is_accounted_for { usual_ns.max(window.paused_ns) } else { 0 };
+        // A throttled thread counts as queued.
+        let was_queued = is_accounted_for && queued_ns > ran_ns;
         let cause = Cause::first(&[
-            (Cause::CpuQuota, was_held && window.is_most(self.throttled_ns().unwrap_or(0))),
+            (Cause::CpuQuota, (was_held || was_queued) && self.was_throttled()),
             (Cause::CpuStolen, was_held && window.is_most(stolen_ns.saturating_sub(ignored_ns))),
-            (Cause::CpuContention, is_accounted_for && queued_ns > ran_ns),
+            (Cause::CpuContention, was_queued),
             (Cause::BrokerBusy, is_accounted_for && self.broker.is_some()),
             (Cause::Driver, is_accounted_for),
         ]);

@@ -310,6 +310,29 @@ fn counters_are_not_compared_with_a_sample_that_was_itself_held_up() {
 }
 
 #[test]
+fn a_lasting_quota_is_named_although_the_sampler_read_its_counter_too_late() {
+    let mut evidence = evidence(&[Fact::Queued(LEADER)]);
+    for sample in &mut evidence.samples {
+        let read_ns = if sample.at_ns > 0 { sample.at_ns.max(1100 * MS) } else { 0 };
+        sample.processes.iter_mut().for_each(|it| it.throttled_ns = Some(read_ns / 10 * 9));
+    }
+    let found = attribute(&episode(Some(Stage::Send), 98), Acks::All, &evidence);
+    assert_eq!(found.cause, Cause::CpuQuota);
+}
+
+#[test]
+fn a_neighbour_is_named_on_a_capped_volume_that_is_otherwise_never_busy() {
+    let mut evidence = evidence(&[SYNC, Fact::DriveBusy, Fact::Neighbour]);
+    evidence.samples.last_mut().unwrap().at_ns *= 2;
+    for process in evidence.samples.iter_mut().flat_map(|sample| &mut sample.processes) {
+        let drives = process.drives.as_mut().unwrap();
+        drives.busy_ns = drives.busy_ns.clamp(1000 * MS, 1100 * MS);
+    }
+    let found = attribute(&episode(Some(Stage::FollowerSync), 98), Acks::All, &evidence);
+    assert_eq!(found.cause, Cause::OtherWriter);
+}
+
+#[test]
 fn followers_do_not_delay_acks_1() {
     let evidence = evidence(&[Fact::Stopped(FOLLOWER)]);
     let cause = |acks| attribute(&episode(None, 98), acks, &evidence).cause;
