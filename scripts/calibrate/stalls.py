@@ -36,6 +36,7 @@ RIGHT_MIN, WRONG_MAX = 0.8, 0.1
 INJECTED_S = 1.5
 # A host that pauses less often cannot show whether its pauses are named.
 PAUSED_STALLS_MIN = 20
+SAMPLED_MS = 10
 NOBODY = 65534
 ONLY_IF_INJECTED = {
     "broker_stopped",
@@ -294,6 +295,10 @@ def row(condition: str, truths: list[str], stalls: list[Stall]) -> Row:
     named, words = shares(stalls)
     right = sum(named.get(truth, 0) for truth in truths)
     wrong = 1 - right - named.get("unknown", 0)
+    sampled, _ = shares([stall for stall in stalls if len(stall.span_ms) > SAMPLED_MS])
+    if right < RIGHT_MIN and sampled:
+        share = sum(sampled.get(truth, 0) for truth in truths)
+        words += f"; {100 * share:.0f} % right in stalls of {SAMPLED_MS} ms or more"
     return Row(
         condition, " or ".join(truths), words, right >= RIGHT_MIN and wrong <= WRONG_MAX
     )

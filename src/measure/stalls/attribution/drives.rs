@@ -85,10 +85,10 @@ impl Suspect<'_> {
         let after = (window.last_before(window.wait.end) + 1).min(window.all.len() - 1);
         let around = self.work(window.last_before(window.wait.start), after)?;
         // A capped volume serves a light load in no time, which overstates its best speed. But a drive
-        // that writes more than usual for a neighbour has not slowed down.
-        let serves_others = during.per_ns(during.bytes) >= cell.per_ns(cell.bytes)
-            && self.owner(&during) == Cause::OtherWriter;
-        Some(if self.is_hard(&during) || serves_others {
+        // that writes more than usual has not slowed down.
+        let writes_more = during.per_ns(during.bytes) >= cell.per_ns(cell.bytes)
+            && self.owner(&during) != Cause::Unknown;
+        Some(if self.is_hard(&during) || writes_more {
             self.owner(&during)
         } else if lead.bytes >= usual_bytes as u64 + BURST_BYTES_MIN {
             self.owner(&lead)
