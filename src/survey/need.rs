@@ -12,6 +12,10 @@ use crate::config::setup::producers::{
     BATCH_HEADER_BYTES, FRAMING_BYTES, JAVA_BATCH_BYTES, JAVA_LINGER,
 };
 use crate::scenario::session::Overload;
+use crate::types::DurabilityMode::PageCache;
+
+/// Derived: after 30 s, Kafka's requests time out and its followers leave the ISR.
+const ROLL_STALL_MAX: Duration = Duration::from_secs(25);
 
 /// The lowest rate that `--need` takes. Below it, a slice has too few records for a percentile.
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
@@ -104,6 +108,14 @@ impl Need {
     /// Ends a run of a search once it has clearly failed.
     pub(super) fn overload(&self) -> Overload {
         Overload::new(self.p99_ms.map(|ms| Duration::from_secs_f64(ms / 1e3)))
+            .allowing(self.roll_stall_max())
+    }
+
+    /// How long a roll may hold the load up without ending its run. A file system can block appends to
+    /// the page cache while it writes a segment back, and only a limit on latency makes that a failure.
+    pub(super) fn roll_stall_max(&self) -> Duration {
+        let is_cached = self.is_decided_by(PageCache.name()) && self.system.profile().shows_machine;
+        if is_cached && self.p99_ms.is_none() { ROLL_STALL_MAX } else { Duration::ZERO }
     }
 
     pub(super) fn allows(&self, p99_ms: f64) -> bool {

@@ -136,7 +136,7 @@ impl Part {
     }
 
     /// Whether it is an unbroken run that the judge looks at.
-    fn is_judged(self) -> bool {
+    pub(super) fn is_judged(self) -> bool {
         matches!(self, Part::Need | Part::Control | Part::Fast | Part::Lowered | Part::OtherModes)
     }
 
@@ -155,7 +155,7 @@ impl Part {
         Method {
             keeps_clusters,
             warms_topics: keeps_clusters || is_unbroken || self == Part::Partitions,
-            cutoff: is_unbroken.then_some(Cutoff { records_max }),
+            cutoff: is_unbroken.then_some(Cutoff { records_max, stall_max: Duration::ZERO }),
             keeps_partial: matches!(self, Part::Need | Part::Control),
             samples_threads: is_peak,
             writes_back: self == Part::PeakCached,

@@ -29,6 +29,7 @@ pub(crate) struct Reading {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Overload {
     pub(crate) limit: Option<Duration>,
+    stall_max: Duration,
     last: Reading,
     short_seconds: u32,
     late_seconds: u32,
@@ -40,6 +41,11 @@ impl Overload {
         Overload { limit, ..Overload::default() }
     }
 
+    /// The same, but a backlog of up to `stall_max` is no failure.
+    pub(crate) fn allowing(self, stall_max: Duration) -> Overload {
+        Overload { stall_max, ..self }
+    }
+
     /// Takes a reading once a second, and returns whether a run of `planned_s` has clearly failed.
     pub(crate) fn read(&mut self, now: Reading, planned_s: f64) -> bool {
         let last = std::mem::replace(&mut self.last, now);
@@ -48,7 +54,8 @@ impl Overload {
         let is_late = now.late_s - last.late_s > LATE_SECOND_SHARE * due_s;
         self.short_seconds = if is_short { self.short_seconds + 1 } else { 0 };
         self.late_seconds = if is_late { self.late_seconds + 1 } else { 0 };
-        let is_behind = now.due_s - now.acknowledged_s > BACKLOG_S_MIN;
+        let is_behind =
+            now.due_s - now.acknowledged_s > BACKLOG_S_MIN.max(self.stall_max.as_secs_f64());
         // However the rest of the run went, twice the allowed share would be late.
         let is_lost = now.late_s > 2.0 * LATE_SHARE_MAX * planned_s;
         self.is_clear |= (is_behind && self.short_seconds >= SECONDS_IN_A_ROW)

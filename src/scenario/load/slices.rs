@@ -72,14 +72,21 @@ pub(crate) struct Method {
 pub(crate) struct Cutoff {
     /// The most records that a cell may send, including its warm-up.
     pub(crate) records_max: f64,
+    /// A backlog of up to this length ends no run.
+    pub(crate) stall_max: Duration,
 }
 
 impl Cutoff {
+    /// The backlog that ends a run of `duration`.
+    pub(crate) fn backlog_max(self, duration: Duration) -> Duration {
+        BACKLOG_MAX.max(duration / 20).max(self.stall_max)
+    }
+
     pub(crate) fn is_reached(self, spec: &CellSpec, now: &Progress<'_>) -> bool {
         let measured = now.elapsed.saturating_sub(spec.warmup);
         let is_behind = match spec.load {
             LoadMode::OpenLoop { rate, .. } => {
-                let allowed = BACKLOG_MAX.max(spec.duration / 20);
+                let allowed = self.backlog_max(spec.duration);
                 let due = rate.records_per_s() * measured.saturating_sub(allowed).as_secs_f64();
                 due > now.records_acknowledged as f64
             }

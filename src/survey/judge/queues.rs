@@ -99,9 +99,18 @@ impl Run<'_> {
         // A search also ends a run for its latency alone.
         let was_abandoned = repeat.measured_s < self.planned_s
             && (waiting_s > BACKLOG_S_MIN || self.need.p99_ms.is_none());
+        // The run may end during a roll. That backlog is no worse than one which the run worked off, or
+        // it drained afterwards, and the write-back shows that the drive has room for it.
+        let caught_up = backlog.iter().rposition(|it| *it <= BACKLOG_S_MIN).unwrap_or(0);
+        let is_passing = !self.need.roll_stall_max().is_zero()
+            && (backlog[..caught_up].iter().any(|earlier_s| *earlier_s >= waiting_s)
+                || repeat.counts.acknowledged_records >= repeat.counts.due_records)
+            && self.write_back().is_some()
+            && self.drive() == Queue::Level;
+        let ends_behind = is_growing || (!keeps_up(share) && waiting_s > tolerated_s);
         if was_abandoned || (has_grown && !keeps_up(share)) {
             Queue::Grew(Lag::Acknowledged(share))
-        } else if has_grown || is_growing || (!keeps_up(share) && waiting_s > tolerated_s) {
+        } else if has_grown || (ends_behind && !is_passing) {
             Queue::Unclear(Lag::Producers(waiting_s))
         } else {
             Queue::Level

@@ -477,10 +477,15 @@ impl<'a> Steps<'a> {
                 let workload = self.workload(part, &site)?;
                 let run_bytes =
                     self.throughput_bytes().min(self.bytes_left()) / self.size(step).0 as f64;
-                let method = part.method(match step {
+                let mut method = part.method(match step {
                     Step::Throughput => cost::records_within(run_bytes, self.record.record_bytes()),
                     _ => f64::INFINITY,
                 });
+                if let (Some(cutoff), Some(need), true) =
+                    (&mut method.cutoff, &self.record.need, part.is_judged())
+                {
+                    cutoff.stall_max = need.roll_stall_max();
+                }
                 let warm_up_bytes_max = Some(WARM_UP_BYTES_SHARE * self.budget.total.bytes);
                 let method = Method {
                     late_limit: part.late_limit(&self.record),

@@ -100,6 +100,14 @@ fn many_capacities() {
 }
 
 #[test]
+fn without_a_limit_on_latency_rolls_that_hold_appends_do_not_lower_a_capacity() {
+    let world = World { bytes_per_s: 40e6, roll_hold: 0.7, ..World::default() };
+    let (capacity, answer) = search(&max(&case(world, Ackmark, "page-cache", 0.0, None)));
+    let share = 3.0 * capacity.holds_bytes_per_s.unwrap_or(0.0) / world.bytes_per_s;
+    assert!((0.75..1.05).contains(&share), "{}", answer.screen);
+}
+
+#[test]
 fn burst_credit_does_not_raise_a_capacity() {
     let world = World { burst_bytes: 4e9, ..World::default() };
     for (system, mode) in [(Ackmark, "fsync"), (Ackmark, "page-cache"), (Kafka, "page-cache")] {

@@ -33,8 +33,7 @@ use crate::survey::run::machine::{Machine, Result, Work};
 use crate::survey::slices::Slice;
 use crate::types::{Acks, DurabilityMode, SystemKind};
 
-/// As the driver's: it abandons a load so far behind, and waits so long for the last responses.
-const BACKLOG_S_MAX: f64 = 8.0;
+/// The driver waits so long for the last responses.
 const DRAIN_S: f64 = 5.0;
 const KAFKA_WARM_UP_S: f64 = 90.0;
 
@@ -269,7 +268,7 @@ impl Session {
         let (mut load_s, mut backlog_s_max) =
             (warmup_s + timing.duration.as_secs_f64(), f64::INFINITY);
         if let Some(cutoff) = self.method.cutoff {
-            backlog_s_max = BACKLOG_S_MAX.max(timing.duration.as_secs_f64() / 20.0);
+            backlog_s_max = cutoff.backlog_max(timing.duration).as_secs_f64();
             load_s = load_s.min(cutoff.records_max / records_per_s).max(warmup_s + 0.05);
         }
         let mut state = self.machine.state.borrow_mut();
