@@ -125,13 +125,11 @@ fn a_search_rises_from_below_to_its_bound_and_leaves_no_topic() {
     let folder = tempfile::tempdir().unwrap();
     let drive = |words| drive(folder.path(), foreign.bootstrap, words);
     assert_ends(drive("--need max"), &[2], &["needs --up-to"]);
+    let dry_run = "--need max --up-to 1GB/s --dry-run";
+    assert_ends(drive(dry_run), &[0], &["30.0 MB over all replicas (half of the free"]);
     let order = ["left] 0.0102 MB/s", "left] 0.02 MB/s", "holds at least 0.02 MB/s", "by --up-to"];
     assert_ends(drive("--need max --up-to 20KB/s --budget 70s"), &[0], &order);
-    let (status, said) = drive("--need max --up-to 1GB/s --dry-run");
+    let (status, said) = drive(dry_run);
     assert!(!said.contains("Topics left"), "{said}");
-    assert_ends(
-        (status, said),
-        &[0],
-        &["up to 10m", "30.0 MB over all replicas (half of the free"],
-    );
+    assert_ends((status, said), &[0], &["up to 10m"]);
 }
