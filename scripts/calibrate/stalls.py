@@ -115,11 +115,12 @@ TRIALS = {
     "rolls": Trial(
         "rolls on a half-busy drive",
         {"roll_flush": nullcontext},
-        lasts_s=8,
+        lasts_s=12,
         drive="slow",
+        bytes_per_s=12e6,
         durability="page-cache",
-        records_per_s=8000,
-        cluster='segment_bytes = "16MiB"',
+        records_per_s=2000,
+        cluster='segment_bytes = "4MiB"',
     ),
     "reader": Trial(
         "a write limit beside a reader",
