@@ -12,6 +12,9 @@ use crate::types::cold::ColdSort;
 
 /// A thread or the CPUs count as saturated from this share on.
 const SATURATED: f64 = 0.8;
+/// The same for a thread whose control group is throttled all along. Its waits for a CPU are long,
+/// and the kernel counts each only when it ends.
+const SATURATED_UNDER_QUOTA: f64 = 0.5;
 /// Logs also sync and write metadata, so they fill a disk before they reach its sequential rate.
 const DISK_BOUND: f64 = 0.65;
 /// Followers wait for the disk if syncs take this share of their fetch cycle.
@@ -70,6 +73,8 @@ pub(super) struct Evidence {
     /// Share of the time that the busiest thread ran or waited for a CPU.
     pub(super) broker_thread: Option<f64>,
     pub(super) driver_thread: Option<f64>,
+    /// Whether a quota held the driver's control group back for most of the time, on every CPU.
+    pub(super) is_throttled: bool,
     /// Whether the nodes and the driver ran on several machines.
     pub(super) is_apart: bool,
     /// Shares of all CPUs; if apart, what the run used of the busiest machine of each.
@@ -111,6 +116,7 @@ impl Evidence {
         let others = [Stage::FetchTransfer, Stage::FollowerAppend, Stage::AcknowledgeTransfer];
         let others: f64 = others.into_iter().filter_map(stage).sum();
         let foreign = OTHER_CPU.amount(&repeat.contamination) / 100.0;
+        let throttled_us = repeat.contamination["cgroup_throttled_us"].as_f64();
         Evidence {
             is_synced: cell.factors.durability != DurabilityMode::PageCache.name(),
             is_memory: false,
@@ -119,6 +125,9 @@ impl Evidence {
             draining: 0.0,
             broker_thread: over("broker", |process| process.busiest_thread_runnable, f64::max),
             driver_thread: over("driver", |process| process.busiest_thread_runnable, f64::max),
+            is_throttled: throttled_us
+                .zip(cpus)
+                .is_some_and(|(us, cpus)| us / 1e6 > SATURATED * cpus * repeat.measured_s),
             is_apart: of_host("driver").is_some(),
             broker_cpus: share("broker"),
             driver_cpus: share("driver"),
@@ -132,11 +141,18 @@ impl Evidence {
 
     pub(super) fn limit(&self) -> Limit {
         let reaches = |share: Option<f64>, bound| share.is_some_and(|share| share >= bound);
+        let is_saturated = |thread, is_throttled| {
+            reaches(thread, if is_throttled { SATURATED_UNDER_QUOTA } else { SATURATED })
+        };
+        let is_driver_saturated = is_saturated(self.driver_thread, self.is_throttled);
+        let is_broker_saturated =
+            is_saturated(self.broker_thread, self.is_throttled && !self.is_apart);
         // The driver's threads do the write-back, so it also lags if they are starved.
         let lags_by = |share| {
             !self.is_memory
                 && reaches(self.writing_back, share)
-                && !reaches(self.driver_thread, SATURATED)
+                && !is_driver_saturated
+                && !self.is_throttled
         };
         // A backlog of the producers may be the CPUs' doing, so they are asked first.
         if lags_by(WRITE_BACK_BOUND + self.draining) {
@@ -146,7 +162,7 @@ impl Evidence {
         let all_cpus = both.map(|(a, b)| if self.is_apart { a.max(b) } else { a + b });
         let larger_user =
             if self.driver_cpus > self.broker_cpus { Limit::Driver } else { Limit::BrokerCpu };
-        match (reaches(self.broker_thread, SATURATED), reaches(self.driver_thread, SATURATED)) {
+        match (is_broker_saturated, is_driver_saturated) {
             _ if reaches(all_cpus, SATURATED) => larger_user,
             (true, true) => larger_user,
             (true, false) => Limit::BrokerCpu,

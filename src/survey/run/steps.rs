@@ -455,6 +455,9 @@ impl<'a> Steps<'a> {
         if self.sessions.contains_key(&Part::PeakCached) {
             disk_bytes_per_s.extend(drive.probes.last().map(|probe| probe.bytes_per_s));
         }
+        if self.budget.cpu_share < PROBE_CPU_SHARE_MIN {
+            return Ok(());
+        }
         for &mode in self.site.modes.iter().filter(|mode| mode.is_synced()) {
             let mut rate = self.probes.synced(mode, plan.partitions())?;
             // One pause of the drive can take up a whole probe, which the brokers would then beat.

@@ -314,6 +314,7 @@ fn the_limit_follows_the_evidence() {
             is_synced,
             is_memory: false,
             is_apart: false,
+            is_throttled: false,
             of_disk,
             writing_back: None,
             draining: 0.0,
@@ -337,6 +338,10 @@ fn the_limit_follows_the_evidence() {
     assert_eq!(Evidence { is_memory: true, ..behind }.limit(), Limit::BrokerCpu);
     let starved = Evidence { broker_thread: Some(0.1), driver_thread: Some(1.0), ..behind };
     assert_eq!(starved.limit(), Limit::Driver);
+    let under_quota = Evidence { driver_thread: Some(0.7), is_throttled: true, ..starved };
+    assert_eq!(under_quota.limit(), Limit::Driver);
+    assert_eq!(Evidence { is_throttled: false, ..under_quota }.limit(), Limit::WriteBack);
+    assert_eq!(Evidence { driver_thread: None, ..under_quota }.limit(), Limit::Unclear);
     assert_eq!(Evidence::default().limit(), Limit::Unclear);
     let halves = Evidence { broker_cpus: Some(0.5), driver_cpus: Some(0.4), ..Evidence::default() };
     assert_eq!(halves.limit(), Limit::BrokerCpu);
