@@ -185,7 +185,7 @@ impl BlockRun<'_, '_> {
         spec: &CellSpec,
         options: Options,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
-        let (cutoff, mut overload) = (self.method().cutoff, self.method().overload);
+        let (cutoff, mut overload) = (self.cutoff.or(self.method().cutoff), self.method().overload);
         let BlockRun { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
         let deadline = Instant::now() + REGISTER_TIMEOUT;
         let bootstrap = system.bootstrap();

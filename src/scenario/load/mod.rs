@@ -125,6 +125,8 @@ pub(crate) struct BlockRun<'a, 'b> {
     pub(crate) clock_history: ClockHistory,
     /// Set if the current cell reuses an existing topic.
     pub(crate) topic: Option<Arc<StandingTopic>>,
+    /// That of the current cell, once one has begun.
+    cutoff: Option<slices::Cutoff>,
 }
 
 impl<'a, 'b> BlockRun<'a, 'b> {
@@ -144,6 +146,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             between: Vec::new(),
             clock_history: ClockHistory::default(),
             topic: None,
+            cutoff: None,
         }
     }
 

@@ -72,11 +72,19 @@ pub(crate) struct Method {
 pub(crate) struct Cutoff {
     /// The most records that a cell may send, including its warm-up.
     pub(crate) records_max: f64,
-    /// A backlog of up to this length ends no run.
+    /// A backlog of up to this length ends no run in the page cache.
     pub(crate) stall_max: Duration,
 }
 
 impl Cutoff {
+    /// The cutoff for a cell in `mode`.
+    pub(crate) fn under(self, mode: DurabilityMode) -> Cutoff {
+        match mode {
+            DurabilityMode::PageCache => self,
+            _ => Cutoff { stall_max: Duration::ZERO, ..self },
+        }
+    }
+
     /// The backlog that ends a run of `duration`.
     pub(crate) fn backlog_max(self, duration: Duration) -> Duration {
         BACKLOG_MAX.max(duration / 20).max(self.stall_max)
@@ -156,6 +164,7 @@ impl BlockRun<'_, '_> {
     pub(crate) fn begin_cell(&mut self, cell: &Cell) -> Result<CellSpec, RunError> {
         let mut spec = cell::spec(&self.run.settings.workload, cell, self.repeat)?;
         self.topic = self.run.slices.as_ref().and_then(|it| it.topics.get(&cell.index).cloned());
+        self.cutoff = self.method().cutoff.map(|cutoff| cutoff.under(cell.durability));
         if self.topic.is_some() {
             spec.topic = standing_topic(cell);
         }

@@ -102,7 +102,8 @@ impl Run<'_> {
         // The run may end during a roll. That backlog is no worse than one which the run worked off, or
         // it drained afterwards, and the write-back shows that the drive has room for it.
         let caught_up = backlog.iter().rposition(|it| *it <= BACKLOG_S_MIN).unwrap_or(0);
-        let is_passing = !self.need.roll_stall_max().is_zero()
+        let is_passing = self.cell.factors.durability == PageCache.name()
+            && !self.need.roll_stall_max().is_zero()
             && (backlog[..caught_up].iter().any(|earlier_s| *earlier_s >= waiting_s)
                 || repeat.counts.acknowledged_records >= repeat.counts.due_records)
             && self.write_back().is_some()

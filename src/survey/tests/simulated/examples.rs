@@ -200,3 +200,16 @@ fn the_model_predicts_real_verdicts_near_the_limit() {
     eprintln!("the model predicts {agreeing} of {} real outcomes", outcomes.len());
     assert!(outcomes.len() == 12 && agreeing >= 10, "{outcomes:?}");
 }
+
+#[test]
+fn only_the_page_cache_may_fall_behind_for_as_long_as_a_roll_takes() {
+    let world = World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() };
+    let synced_s = |modes: &[&str]| {
+        let mut case = case(world, Ackmark, "fsync", 450.0, None).with("--max-write 2000GB");
+        case.need.as_mut().unwrap().durability = modes.iter().map(|it| it.to_string()).collect();
+        let survey = case.run().unwrap().survey;
+        let mut cells = survey.result(Part::Need).unwrap().cells.iter();
+        cells.find(|cell| cell.factors.durability == "fsync").unwrap().repeats[0].measured_s
+    };
+    assert_eq!(synced_s(&["fsync", "page-cache"]), synced_s(&["fsync", "direct-dsync"]));
+}

@@ -268,7 +268,8 @@ impl Session {
         let (mut load_s, mut backlog_s_max) =
             (warmup_s + timing.duration.as_secs_f64(), f64::INFINITY);
         if let Some(cutoff) = self.method.cutoff {
-            backlog_s_max = cutoff.backlog_max(timing.duration).as_secs_f64();
+            backlog_s_max =
+                cutoff.under(cell.durability).backlog_max(timing.duration).as_secs_f64();
             load_s = load_s.min(cutoff.records_max / records_per_s).max(warmup_s + 0.05);
         }
         let mut state = self.machine.state.borrow_mut();
