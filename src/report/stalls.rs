@@ -89,6 +89,8 @@ pub(crate) fn pauses_text(cost: PauseCost, whose: &str) -> String {
     };
     let p99 = cost.p99_ns.map(|both| {
         let [all, rest] = both.map(|ns| short(ns as f64 / 1e6));
+        // The second is from a sample, so it can come out higher.
+        let rest = if both[1] < both[0] { rest } else { "also".to_owned() };
         format!("; {whose}p99 {all} ms, {rest} without pauses")
     });
     format!("paused {} % of the time{}", short(100.0 * cost.time_share), p99.unwrap_or_default())

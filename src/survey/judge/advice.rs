@@ -9,7 +9,7 @@ use super::wait::Wait;
 use crate::results::stalls::Cause;
 use crate::survey::findings::brokers::culprit;
 use crate::survey::need::{Outcome, RECORDS_PER_S_MIN};
-use crate::survey::plan::two_digits;
+use crate::survey::plan::{REPLICAS, two_digits};
 use crate::survey::rolls::Rolls;
 use crate::survey::stored::Record;
 
@@ -174,8 +174,14 @@ fn remedy(record: &Record, evidence: &Evidence, cause: Bottleneck) -> Option<Str
     {
         return Some(culprit.advice());
     }
+    // At worst a record waits for every replica's sync in progress, and then for each one's next.
+    let syncs_ms = record.drive.sync_ms().map(|ms| f64::from(2 * REPLICAS) * ms);
+    let has_fast_syncs = syncs_ms
+        .zip(evidence.lateness.as_ref())
+        .is_some_and(|(ms, lateness)| MARGIN * ms <= lateness.limit_ms);
     let words = match cause {
         Bottleneck::Bandwidth => more_bandwidth(record),
+        Bottleneck::UsualLatency(Some(Wait::Disk)) if has_fast_syncs => more_bandwidth(record),
         Bottleneck::Producers => {
             return Some(format!(
                 "--producers {}, or a larger --batch-size and --linger",

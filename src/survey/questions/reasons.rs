@@ -90,7 +90,7 @@ pub(in crate::survey) fn cause(cause: Bottleneck) -> String {
         Bottleneck::Backlog(wait) => format!("a growing backlog{}", mostly(wait)),
         Bottleneck::Stalls(cause) => format!("long stalls: mostly {}", cause.label()),
         Bottleneck::UsualLatency(wait) => {
-            format!("no stalls, but the usual latency{}", mostly(wait))
+            format!("usual latency rather than stalls{}", mostly(wait))
         }
     }
 }

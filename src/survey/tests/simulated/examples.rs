@@ -213,3 +213,14 @@ fn only_the_page_cache_may_fall_behind_for_as_long_as_a_roll_takes() {
     };
     assert_eq!(synced_s(&["fsync", "page-cache"]), synced_s(&["fsync", "direct-dsync"]));
 }
+
+#[test]
+fn faster_syncs_are_advised_only_where_a_lone_sync_is_slow() {
+    let world = World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() };
+    let case = case(world, Ackmark, "fsync", 260.0, Some(5.0));
+    let mut survey = expect(&case, Fails, "a drive with faster syncs").survey;
+    survey.record.drive.devices.iter_mut().for_each(|device| device.sync_ms = 0.18);
+    let modes = crate::survey::questions::answer(&survey).verdict.unwrap().modes;
+    let advice = modes.into_iter().find(|mode| mode.durability == "fsync").unwrap().advice.unwrap();
+    assert!(advice.starts_with("a drive for each broker"), "{advice}");
+}
