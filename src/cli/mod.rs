@@ -123,8 +123,8 @@ Set up an editor or a shell:
 
 Exit status: 0 done; 1 a target was missed, or a regression; 2 bad arguments, workload or directory;
 3 invalid run (a node failed, records failed or nothing was measured); 4 different environment;
-5 inconclusive, where requested; 6 records were lost, duplicated or reordered; 130 interrupted, with
-partial results.";
+5 inconclusive (a gate: only if requested); 6 records were lost, duplicated or reordered;
+130 interrupted, with partial results.";
 
 #[derive(Debug, Subcommand)]
 enum Command {

@@ -27,8 +27,9 @@ keys! {
     /// The keys of `[cluster]` that are not fields of [`Cluster`].
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterSettings in "cluster" {
-        /// default behaves as Kafka does, except for metadata_append_linger. fast helps the synced modes
-        /// most and keeps the guarantees of each durability mode; keys that the workload sets override it.
+        /// default replicates as Kafka does, but groups commits and has smaller segments and no
+        /// metadata_append_linger. fast helps the synced modes most and keeps the guarantees of each
+        /// durability mode; keys that the workload sets override it.
         preset: Preset = key(Preset::Default, choice(&Preset::ALL));
         /// Round-trip time added between zones. Without zones, each broker is its own zone.
         zone_rtt: Duration = key(Duration::ZERO, RoundTrip);

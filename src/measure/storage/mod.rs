@@ -66,7 +66,7 @@ counters! {
     Checkpoints = "checkpoints",
     /// Segments deleted by retention.
     Deletions = "deletions",
-    /// Rolls at which the next segment's file was not ready.
+    /// Segments whose file was not ready, or whose writes were slowed to the drive's rate.
     SegmentWaits = "segment_waits",
     /// Times a full journal held appends back.
     JournalWaits = "journal_waits",
