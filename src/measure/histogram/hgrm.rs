@@ -18,9 +18,9 @@ impl LatencyHistogram {
         if self.is_empty() {
             return writeln!(out, "#[No samples]");
         }
-        self.write_hgrm_rows(out)?;
-        let mean_us = self.mean_ns().unwrap_or_default() / 1e3;
         let counts = self.counts.to_hdr();
+        self.write_hgrm_rows(&counts, out)?;
+        let mean_us = self.mean_ns().unwrap_or_default() / 1e3;
         let deviation_us = counts.stdev() / 1e3;
         writeln!(out, "#[Mean    = {mean_us:12.3}, StdDeviation   = {deviation_us:12.3}]")?;
         let max_us = self.max_ns as f64 / 1e3;
@@ -38,9 +38,13 @@ impl LatencyHistogram {
         Ok(())
     }
 
-    fn write_hgrm_rows(&self, out: &mut dyn io::Write) -> io::Result<()> {
+    fn write_hgrm_rows(
+        &self,
+        counts: &hdrhistogram::Histogram<u64>,
+        out: &mut dyn io::Write,
+    ) -> io::Result<()> {
         let mut total = 0;
-        for row in self.counts.to_hdr().iter_quantiles(HGRM_TICKS_PER_HALF_DISTANCE) {
+        for row in counts.iter_quantiles(HGRM_TICKS_PER_HALF_DISTANCE) {
             total += row.count_since_last_iteration();
             let value_us = row.value_iterated_to().min(self.max_ns) as f64 / 1e3;
             let quantile = row.quantile_iterated_to();
