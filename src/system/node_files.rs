@@ -142,4 +142,22 @@ mod tests {
         let written = "controllers = 3\ncontroller_election_timeout = \"250ms\"";
         assert_eq!(told(written), Duration::from_millis(250));
     }
+
+    #[test]
+    fn brokers_get_each_of_the_workload_s_times() {
+        let text = "name = 'n'\n[cluster]\nheartbeat_interval = '101ms'\nreplica_fetch_wait_max = '102ms'\n\
+                    replica_fetch_backoff = '103ms'\nreplica_lag_time_max = '1004ms'\n";
+        let workload = Workload::from_text(Path::new("n.toml"), text).unwrap();
+        let plan = Plan::plain(&workload, Path::new("ackmark"), PathBuf::new());
+        let doors =
+            Doors { listen: ([127, 0, 0, 1], 0).into(), controllers: Vec::new(), advertised: None };
+        let config = broker_config(&plan, BrokerId(1), &doors);
+        let times = [
+            config.heartbeat_interval,
+            config.replica_fetch_wait_max,
+            config.replica_fetch_backoff,
+            config.replica_lag_time_max,
+        ];
+        assert_eq!(times, [101, 102, 103, 1004].map(Duration::from_millis));
+    }
 }

@@ -238,4 +238,10 @@ pub(super) mod tests {
         };
         assert_eq!((wishes.acks, wishes.producers), (Some("1"), nearest));
     }
+
+    #[test]
+    fn idempotence_allows_up_to_five_requests_in_flight() {
+        let is_off = |text| read(text, Wishes::default()).0.producers.idempotent == Some(false);
+        assert_eq!(["max.in.flight=5", "max.in.flight=6"].map(is_off), [false, true]);
+    }
 }

@@ -51,3 +51,12 @@ fn a_verdict_needs_the_whole_interval_beyond_what_matters() {
     assert_eq!(of(2.5, 0.0005), Verdict::Same, "sure, but too small to matter");
     assert_eq!(of(0.0, 0.05), Verdict::TooNoisy, "no change seen is not no change");
 }
+
+#[test]
+fn a_p_value_counts_both_directions() {
+    // Student's t with ten degrees of freedom exceeds 2.228 in 2.5 % of its draws.
+    for log in [0.2228, -0.2228] {
+        let estimate = Estimate { log, standard_error: 0.1, freedom: 10.0 };
+        assert!((super::verdict::probability(&estimate, 0.0) - 0.05).abs() < 1e-4);
+    }
+}

@@ -129,3 +129,15 @@ fn an_extended_warmup_drops_what_was_measured_and_keeps_the_load_going() {
         assert_eq!(told(&outcome), 2_000);
     }
 }
+
+#[test]
+fn the_merged_service_time_leaves_out_the_wait_in_the_driver() {
+    let bootstrap = listen(false).lock().unwrap().fake.address(0);
+    let (options, stop) = (threads(2, false), AtomicBool::new(false));
+    let spec = CellSpec { linger: Duration::ZERO, ..brief() };
+    let (outcome, _) = observe_cell(bootstrap, &spec, &options, &stop, &mut |_| {}).unwrap();
+    let latency = &outcome.acknowledged_latency;
+    let [response, service, lag] = [&latency.response, &latency.service, &outcome.schedule_lag]
+        .map(|it| it.mean_ns().unwrap());
+    assert!((service + lag - response).abs() <= 0.002 * response, "{service} {lag} {response}");
+}

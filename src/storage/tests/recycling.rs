@@ -429,3 +429,14 @@ fn segments_of_a_topics_own_size_are_recycled() {
         assert_eq!(reused.ino(), expired.metadata().unwrap().ino());
     }
 }
+
+#[test]
+fn retention_keeps_the_epoch_of_the_first_batch() {
+    let (_root, _, mut rig) = start(DurabilityMode::PageCache).unwrap();
+    while rig.replicas[0].log.segments.list.len() < 3 {
+        commit(&mut rig, &[3000]);
+    }
+    let log = &mut rig.replicas[0].log;
+    log.advance_log_start(&mut rig.disk, log.segments.list[1].base_offset).unwrap();
+    assert_eq!(log.contents.epochs, [(LeaderEpoch(0), Offset::ZERO)]);
+}

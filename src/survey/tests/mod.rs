@@ -488,6 +488,18 @@ fn the_page_caches_throughput_includes_its_write_back() {
     );
 }
 
+#[test]
+fn the_write_back_is_shared_with_the_records_of_the_warm_up() {
+    let mut survey = peak(Part::PeakCached, 1, 1e6);
+    let cell = &mut survey.results[0].cells[0];
+    let measured_s = cell.repeats[0].measured_s;
+    let windows = &mut cell.steady_state.get_or_insert_default().windows;
+    windows.resize_with(1, Default::default);
+    windows[0].warmup_s = measured_s;
+    survey.record.write_back_s = vec![2.0 * measured_s; 2];
+    assert_says(&survey, &["page cache 512 (?)"]);
+}
+
 /// Twelve slices of each cell; `change` gets the number of each.
 fn sliced(change: impl Fn(usize, &mut Repeat)) -> Survey {
     sliced_into(12, change)
