@@ -126,7 +126,7 @@ pub(crate) struct BlockRun<'a, 'b> {
     /// Set if the current cell reuses an existing topic.
     pub(crate) topic: Option<Arc<StandingTopic>>,
     /// That of the current cell, once one has begun.
-    cutoff: Option<slices::Cutoff>,
+    pub(crate) cutoff: Option<slices::Cutoff>,
 }
 
 impl<'a, 'b> BlockRun<'a, 'b> {
