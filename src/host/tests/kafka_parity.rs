@@ -197,3 +197,20 @@ fn a_broker_does_not_pass_brokers_off_as_controllers() {
     };
     assert_eq!(response.error_code, ErrorCode::MismatchedEndpointType.code());
 }
+
+#[test]
+fn the_latest_offset_of_a_consumer_is_the_high_watermark() {
+    let leader = &mut Leader::of(1);
+    commit(leader, 0, 1);
+    leader.produce(0);
+    let latest = |replica: i32| {
+        let topic = ListOffsetsTopic::default()
+            .with_name(TopicName("t".into()))
+            .with_partitions(vec![ListOffsetsPartition::default().with_timestamp(-1)]);
+        let request = ListOffsetsRequest::default().with_replica_id(replica.into());
+        let request = Request::ListOffsets(request.with_topics(vec![topic]));
+        let Response::ListOffsets(response) = call(leader, 7, &request) else { panic!() };
+        response.topics[0].partitions[0].offset
+    };
+    assert_eq!([-1, FOLLOWER.0].map(latest), [1, 2]);
+}
