@@ -298,12 +298,12 @@ miri:
 
 # check emulated distance: precision, round trips per path and CPU cost (three minutes)
 zone-check: build
-	scripts/zone_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)"
+	$(CALIBRATE) zones --kafka "$(KAFKA)"
 
 .PHONY: event-check
 # check the cost of each ISR event: PARTS="frequency commit kafka" (ten minutes)
 event-check: build
-	scripts/event_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)" $(PARTS)
+	$(CALIBRATE) events --kafka "$(KAFKA)" --trials $(PARTS)
 
 .PHONY: calibrate stall-check
 # print reported figures beside the truth on drives of known behaviour; needs root; SEED=n, PARTS: docs/calibration.md
@@ -346,11 +346,16 @@ histogram-check: build
 
 # show how often gate --history is wrong on this machine (30 minutes)
 history-calibration: build
-	scripts/history_calibration.py --ackmark $(ACKMARK) --data "$(DATA)"
+	$(CALIBRATE) history
+
+.PHONY: history-replay
+# show how often gate --history and trend are wrong on recorded runs: HISTORIES=FILE; docs/calibration.md
+history-replay: build
+	$(CALIBRATE) replay $(if $(HISTORIES),--histories "$(HISTORIES)")
 
 # check that three surveys in a row keep their budget and agree
 survey-agreement: build
-	scripts/survey/agreement.py --ackmark $(ACKMARK) --data "$(DATA)" --out "$(OUT)" --budget "$(BUDGET)"
+	$(CALIBRATE) agreement --out "$(OUT)" --budget "$(BUDGET)"
 
 # check that a survey names a throttled disk, a starved broker and a starved driver; needs root
 survey-limits: build
@@ -363,11 +368,11 @@ survey-answers: build
 .PHONY: survey-hosts survey-long-run
 # check verdicts against ten-minute runs of the same load (32 minutes)
 survey-long-run: build
-	scripts/survey/long_run.py --ackmark $(ACKMARK) --data "$(DATA)"
+	$(CALIBRATE) long-run
 
 # survey three hosts in network namespaces, and check zone_rtt against delayed links; needs root
 survey-hosts: build
-	scripts/survey/hosts.py --ackmark $(ACKMARK) --data "$(DATA)"
+	$(CALIBRATE) hosts
 
 # show how often the gate is wrong: 40 pairs of equals, 20 with one side slowed down (20 minutes)
 gate-calibration: build

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Print what ackmark reports beside the truth, under conditions that are known because they are set.
 
-Needs root, /dev/fuse, loop devices, mkfs.ext4, fio and 12 GB of memory. It limits and freezes only
+The default parts need root, /dev/fuse, loop devices, mkfs.ext4, fio and 12 GB of memory.
+docs/calibration.md has the targets of all parts. This script limits and freezes only
 devices and control groups that it creates. Exit status: 0 if every row meets its target, 1 if one
 misses it, 2 for bad arguments.
 """
@@ -15,20 +16,27 @@ import sys
 from pathlib import Path
 from random import Random
 
+import agreement
 import answers
 import capacities
 import culprits
 import drives
+import events
 import gate
 import guests
+import history_jobs
+import hosts
 import kafka
 import limits
+import long_run
 import margins
 import producers
 import published
+import replay
 import stalls
 import verdicts
-from harness import Harness
+import zones
+from harness import Harness, measured
 
 PARTS = {
     "drives": drives.check,
@@ -47,13 +55,31 @@ PARTS = {
     "capacities": capacities.check,
     "gate": gate.check,
 }
+# These run only when named.
+FURTHER_PARTS = {
+    "zones": zones.check,
+    "events": events.check,
+    "hosts": hosts.check,
+    "agreement": agreement.check,
+    "long-run": long_run.check,
+    "history": history_jobs.check,
+    "replay": replay.check,
+}
+ALL_PARTS = PARTS | FURTHER_PARTS
+TRIALS = {
+    "stalls": list(stalls.TRIALS),
+    "zones": list(zones.TRIALS),
+    "events": list(events.TRIALS),
+    "hosts": hosts.TRIALS,
+    "long-run": long_run.TRIALS,
+}
 
 
-def main() -> int:
+def new_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--parts", nargs="*", choices=PARTS, help="default: all")
+    parser.add_argument("--parts", nargs="*", choices=ALL_PARTS, help="default: up to gate")
     parser.add_argument(
-        "--trials", nargs="*", choices=stalls.TRIALS, help="of stalls; default: all"
+        "--trials", nargs="*", default=[], help=f"of {', '.join(TRIALS)}; default: all"
     )
     parser.add_argument("--seed", type=int, default=1, help="draws the drives' values")
     parser.add_argument("--ackmark", default="target/release/ackmark")
@@ -66,12 +92,28 @@ def main() -> int:
     parser.add_argument(
         "--publish", action="store_true", help="store the rows, and show them in the manual"
     )
+    add = parser.add_argument_group("the parts from zones on").add_argument
+    add("--kafka", type=Path, default=kafka.JARS, help="holds Apache Kafka's jars")
+    add("--set", action="append", default=[], metavar="KEY=VALUE", help="for each workload")
+    add("--budget", help="of each survey")
+    add("--out", type=Path, default="target", help="keeps surveys and histories")
+    for module in events, hosts, agreement, long_run, history_jobs, replay:
+        module.add_arguments(parser.add_argument_group(module.__name__.replace("_", "-")))
+    return parser
+
+
+def main() -> int:
+    parser = new_parser()
     options = parser.parse_args()
     if options.publish and options.trials:
         parser.error("--publish stores whole parts: leave out --trials")
     parts = options.parts or list(PARTS)
-    if os.geteuid() != 0:
-        parser.error("loop devices and control groups need root")
+    known = [trial for part in parts for trial in TRIALS.get(part, [])]
+    for trial in options.trials:
+        if trial not in known:
+            parser.error(f"--trials {trial}: these parts have {', '.join(known) or 'none'}")
+    if {*PARTS, "hosts"}.intersection(parts) and os.geteuid() != 0:
+        parser.error("loop devices, control groups and network namespaces need root")
     if {"drives", "verdicts", "answers", "gate"}.intersection(
         parts
     ) and not shutil.which("fio"):
@@ -101,12 +143,13 @@ def main() -> int:
             options.data,
             Random(f"{part} {options.seed}"),
             options.screens,
-            stall_trials=options.trials or (),
+            trials=options.trials,
             drops_root=options.seed % 2 == 0,
+            options=options,
         )
         print(f"### {part}, seed {options.seed}\n\n{published.HEAD}")
         rows = []
-        for row in PARTS[part](harness):
+        for row in measured(part, ALL_PARTS[part](harness)):
             print(published.line(row), flush=True)
             rows.append(row)
             missed += not row.is_met

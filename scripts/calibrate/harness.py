@@ -1,4 +1,4 @@
-"""Runs surveys for the parts of the calibration, and reads what they reported."""
+"""Runs surveys and workloads for the parts of the calibration, and reads what they reported."""
 
 import json
 import re
@@ -6,11 +6,16 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from argparse import Namespace
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
+
+
+class NotMeasuredError(Exception):
+    """Ends a part or a trial, with a row that misses its target."""
 
 
 class Row(NamedTuple):
@@ -18,6 +23,13 @@ class Row(NamedTuple):
     truth: str
     reported: str
     is_met: bool
+
+
+def measured(name: str, rows: Iterator[Row]) -> Iterator[Row]:
+    try:
+        yield from rows
+    except (NotMeasuredError, OSError) as error:
+        yield Row(name, "measured", f"not measured: {' '.join(str(error).split())}", False)
 
 
 class Survey(NamedTuple):
@@ -57,9 +69,31 @@ class Harness:
     data: Path
     random: Random
     shows_screens: bool
-    # The part `stalls` runs these trials, or else all, and may run ackmark as nobody.
-    stall_trials: Sequence[str] = ()
+    # A part runs these of its trials, or else all.
+    trials: Sequence[str] = ()
+    # Whether the part `stalls` runs ackmark as nobody.
     drops_root: bool = False
+    # The command line, with the flags that single parts add.
+    options: Namespace = field(default_factory=Namespace)
+
+    def output(self, *arguments: str) -> str:
+        done = subprocess.run(
+            [self.ackmark, *arguments], capture_output=True, text=True, check=False
+        )
+        if done.returncode != 0:
+            raise NotMeasuredError(f"exit status {done.returncode}: {done.stderr[-600:]}")
+        return done.stdout
+
+    def result(self, workload: str, *settings: str, flags: Sequence[str] = ()) -> Any:
+        """Runs a workload with these keys set, and then those of --set."""
+        with tempfile.TemporaryDirectory(dir=self.data) as folder:
+            places = [f"--data={folder}", f"--out={folder}", f"--kafka={self.options.kafka}"]
+            keys = [f"--set={it}" for it in (*settings, *self.options.set)]
+            self.output("run", workload, "--no-floors", *places, *keys, *flags)
+            return json.loads(next(Path(folder).glob("*/*/result.json")).read_text())
+
+    def chosen(self, trials: Iterable[str]) -> list[str]:
+        return [name for name in trials if name in self.trials or not self.trials]
 
     def survey(
         self,

@@ -339,7 +339,7 @@ def judge(
 
 def check(harness: Harness) -> Iterator[Row]:
     seed = harness.random.random()
-    for name in harness.stall_trials or TRIALS:
+    for name in harness.chosen(TRIALS):
         trial = TRIALS[name]
         with ExitStack() as stack:
             # A trial draws the same values whether it runs alone or not.

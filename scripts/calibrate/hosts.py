@@ -1,13 +1,6 @@
-#!/usr/bin/env python3
-"""Check --hosts on three network namespaces, and zone_rtt against a delay that is not ackmark's.
+"""Checks --hosts on three network namespaces, and zone_rtt against a delay that is not ackmark's.
 
-`survey`: a survey over the hosts gives figures, and leaves nothing behind.
-`verdict`: they carry an easy load.
-`delay`: over delayed links, the median of acks=all is within 15 % of a local run's whose zone_rtt is
-the measured round trip. The delay is netem's or, on a kernel without it, wirefilter's.
-
-Needs root, sshd and iproute2; without netem also vde-switch and vde-wirefilter. Everything runs in
-namespaces that end with this script. Exit status: 0 if all checks hold, else 1.
+This file runs itself in new namespaces, which end with it, and passes its rows out as lines of JSON.
 """
 
 import argparse
@@ -19,9 +12,13 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from statistics import median
 
+from harness import Harness, NotMeasuredError, Row
+
+TRIALS = ["survey", "verdict", "delay"]
 HOSTS = (1, 2, 3)
 DRIVER = 9
 ECHO_PORT = 7007
@@ -51,12 +48,7 @@ def within(host: int) -> list[str]:
 
 def run(*commands: str) -> None:
     for command in commands:
-        subprocess.run(command.split(), check=True, stdin=subprocess.DEVNULL)
-
-
-def report(holds: bool, what: str) -> bool:
-    print("ok  " if holds else "FAIL", what, flush=True)
-    return holds
+        subprocess.run(command.split(), check=True, stdin=subprocess.DEVNULL, stdout=sys.stderr)
 
 
 def echo() -> None:
@@ -127,7 +119,8 @@ class Lab:
         self.daemons.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL))
 
     def drive(self, *arguments: str) -> int:
-        return subprocess.run([*within(DRIVER), self.ackmark, *arguments], check=False).returncode
+        command = [*within(DRIVER), str(self.ackmark), *arguments]
+        return subprocess.run(command, check=False, stdout=sys.stderr).returncode
 
     def delay(self, milliseconds: int) -> str:
         """Delays both directions of every link to the bridge, and returns the tool's name."""
@@ -164,32 +157,32 @@ class Lab:
         return float(result["cells"][0]["latency"]["acknowledged"]["percentiles_ns"]["p50"]) / 1e3
 
 
-def check_survey(lab: Lab, budget: str) -> bool:
+def check_survey(lab: Lab, budget: str) -> Iterator[Row]:
     status = lab.drive("survey", "--hosts", "hosts.toml", "--budget", budget, "--out", "full")
-    if not report(status == 0, f"the survey ends with status {status}"):
-        return False
+    yield Row("a survey", "status 0", f"status {status}", status == 0)
+    if status:
+        return
     summary = json.loads((max(Path("full/survey").iterdir()) / "survey.json").read_text())["summary"]
     answered = sum(bool(section["tables"]) for section in summary["sections"])
-    return all(
-        [
-            report(summary["host"].startswith("3 hosts of"), f"it describes {summary['host']}"),
-            report(answered >= 3, f"it answers {answered} questions"),
-            report(not any(Path().glob("disk*/*")), "nothing is left on the hosts"),
-        ]
-    )
+    yield Row("its machines", "3 hosts", summary["host"], summary["host"].startswith("3 hosts of"))
+    yield Row("its answers", "at least 3", str(answered), answered >= 3)
+    left = len(list(Path().glob("disk*/*")))
+    yield Row("files left on the hosts", "0", str(left), not left)
 
 
-def check_verdict(lab: Lab, budget: str) -> bool:
+def check_verdict(lab: Lab, budget: str) -> Iterator[Row]:
     need = ["--need", "1MB/s", "--p99", "2s", "--budget", budget]
     status = lab.drive("survey", "--hosts", "hosts.toml", *need, "--out", "need")
-    if not report(status == 0, f"the verdict on an easy load has status {status}"):
-        return False
+    yield Row("a verdict on an easy load", "status 0", f"status {status}", status == 0)
+    if status:
+        return
     summary = json.loads((max(Path("need/survey").iterdir()) / "survey.json").read_text())["summary"]
     fsync = next(mode for mode in summary["verdict"]["modes"] if mode["durability"] == "fsync")
-    return report(bool(fsync["during_rebuild"]), "it measures fsync while a replica is rebuilt")
+    has_rebuild = bool(fsync["during_rebuild"])
+    yield Row("its rebuild", "measured", "measured" if has_rebuild else "missing", has_rebuild)
 
 
-def check_delay(lab: Lab, milliseconds: int) -> bool:
+def check_delay(lab: Lab, milliseconds: int) -> Iterator[Row]:
     tool = lab.delay(milliseconds)
     pairs = [(DRIVER, 1), (1, 2), (2, 3), (3, 1)]
     round_trip = median(lab.round_trip_us(host, address(to)) for host, to in pairs)
@@ -197,47 +190,50 @@ def check_delay(lab: Lab, milliseconds: int) -> bool:
     added = round(round_trip - lab.round_trip_us(1, "127.0.0.1"))
     remote = lab.median_us("delayed", "", "--hosts", "hosts.toml")
     local = lab.median_us("emulated", f'zone_rtt = "{added}us"')
-    return report(
+    yield Row(
+        f"median of acks=all at a round trip of {round_trip:.0f} us",
+        f"{remote:.0f} us over {tool}",
+        f"{local:.0f} us with zone_rtt = {added}us",
         abs(local / remote - 1) <= TOLERANCE,
-        f"at a round trip of {round_trip:.0f} us, acks=all has a median of {remote:.0f} us over {tool} "
-        f"and {local:.0f} us with zone_rtt = {added}us: {local / remote - 1:+.1%}",
     )
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--ackmark", type=Path, default=Path("target/release/ackmark"))
-    parser.add_argument("--data", type=Path, default=Path())
-    parser.add_argument("--only", choices=["survey", "verdict", "delay"])
-    parser.add_argument("--budget", default="100s", help="of the survey, and again of the verdict")
-    parser.add_argument("--delay-ms", type=int, default=1, help="a round trip has four of them")
-    parser.add_argument("--echo", action="store_true", help=argparse.SUPPRESS)
-    parser.add_argument("--ping", help=argparse.SUPPRESS)
-    parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
-    options = parser.parse_args()
-    if options.echo:
-        echo()
-    if options.ping:
-        ping(options.ping)
-        return 0
-    if os.geteuid() != 0:
-        sys.exit("network namespaces need root")
-    if not options.isolated:
-        namespaces = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        with tempfile.TemporaryDirectory(prefix="ackmark-hosts-", dir=options.data.resolve()) as folder:
-            own = ["--isolated", "--ackmark", str(options.ackmark.resolve())]
-            command = [*namespaces, sys.executable, __file__, *sys.argv[1:], *own]
-            return subprocess.run(command, cwd=folder, check=False).returncode
-    lab = Lab(options.ackmark)
-    passed = True
-    if options.only in (None, "survey"):
-        passed &= check_survey(lab, options.budget)
-    if options.only in (None, "verdict"):
-        passed &= check_verdict(lab, options.budget)
-    if options.only in (None, "delay"):
-        passed &= check_delay(lab, options.delay_ms)
-    return 0 if passed else 1
+def add_arguments(group: argparse._ArgumentGroup) -> None:
+    group.add_argument("--delay-ms", type=int, default=1, help="a round trip has four of them")
+
+
+def check(harness: Harness) -> Iterator[Row]:
+    command = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    command += [sys.executable, __file__, str(Path(harness.ackmark).resolve())]
+    command += [harness.options.budget or "100s", str(harness.options.delay_ms)]
+    with (
+        tempfile.TemporaryDirectory(prefix="ackmark-hosts-", dir=harness.data.resolve()) as folder,
+        subprocess.Popen(command + harness.chosen(TRIALS), cwd=folder, stdout=subprocess.PIPE) as lab,
+    ):
+        yield from (Row(*json.loads(line)) for line in lab.stdout or [])
+    if lab.returncode:
+        raise NotMeasuredError(f"the lab ended with status {lab.returncode}")
+
+
+def main() -> None:
+    match sys.argv[1:]:
+        case ["--echo"]:
+            echo()
+        case ["--ping", to]:
+            ping(to)
+        case [ackmark, budget, delay_ms, *trials] if os.getpid() == 1:
+            lab = Lab(Path(ackmark))
+            rows = {
+                "survey": check_survey(lab, budget),
+                "verdict": check_verdict(lab, budget),
+                "delay": check_delay(lab, int(delay_ms)),
+            }
+            for trial in trials:
+                for row in rows[trial]:
+                    print(json.dumps(row), flush=True)
+        case _:
+            sys.exit("this runs only in its own namespaces: use make survey-hosts")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

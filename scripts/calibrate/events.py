@@ -1,32 +1,19 @@
-#!/usr/bin/env python3
-"""Check the figures of `ackmark run isr-events`, under KIP-966's rules and in the page cache.
-
-frequency: at half the frequency, the range of every figure overlaps its range before.
-commit: 20 ms more per commit add the predicted number of commits, within a quarter of one.
-kafka: clients are held up for as long as on Apache Kafka, within 25 %.
-Exit status: 0 if every target is met, 1 if one is missed or not measured, 2 for bad arguments.
-"""
+"""Checks the figures of `ackmark run isr-events`, under KIP-966's rules and in the page cache."""
 
 import argparse
-import subprocess
-import sys
-import tempfile
 import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from pathlib import Path
 from statistics import median
 from typing import Any
 
-import run_results
+from harness import Harness, NotMeasuredError, Row, measured
 
 Json = Any
 # The values of each figure, one per outage. Times are in ms.
 Figures = dict[str, list[float]]
 # By acks and event.
 Events = dict[str, Figures]
-# Whether a target is met, or None for a figure that has none, and the figures.
-Verdict = tuple[bool | None, str]
 
 RULES = ("durability=page-cache", "hwm_gate=kip966", "isr_wait=controller")
 DELAY_MS = 20
@@ -43,8 +30,8 @@ OUTAGES_MIN = 3
 KAFKA_TOLERANCE = 0.25
 
 
-class NotMeasuredError(Exception):
-    pass
+def add_arguments(group: argparse._ArgumentGroup) -> None:
+    group.add_argument("--workloads", nargs="+", choices=COMMITS, default=list(COMMITS))
 
 
 def figures(outage: Json) -> Iterator[tuple[str, float]]:
@@ -88,34 +75,14 @@ def spread(values: list[float]) -> str:
 
 @dataclass
 class Bench:
-    options: argparse.Namespace
-    measured: dict[tuple[str, ...], list[Json]] = field(default_factory=dict)
+    harness: Harness
+    known: dict[tuple[str, ...], list[Json]] = field(default_factory=dict)
 
-    def ackmark(self, *arguments: str) -> str:
-        command = [self.options.ackmark, *arguments]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            raise NotMeasuredError(
-                f"exit status {done.returncode}: {done.stderr[-600:]}"
-            )
-        return done.stdout
-
-    def cells(self, workload: str, *settings: str) -> list[Json]:
+    def cells(self, *arguments: str) -> list[Json]:
         """Runs a shipped workload with these keys set, unless that has been done."""
-        arguments = (
-            workload,
-            *(f"--set={it}" for it in (*settings, *self.options.set)),
-        )
-        if arguments not in self.measured:
-            with tempfile.TemporaryDirectory(dir=self.options.data) as folder:
-                places = (
-                    f"--data={folder}",
-                    f"--out={folder}",
-                    f"--kafka={self.options.kafka}",
-                )
-                self.ackmark("run", *arguments, "--no-floors", *places)
-                self.measured[arguments] = run_results.latest(folder)["cells"]
-        return self.measured[arguments]
+        if arguments not in self.known:
+            self.known[arguments] = self.harness.result(*arguments)["cells"]
+        return self.known[arguments]
 
     def changed(
         self, name: str, *settings: str
@@ -129,9 +96,9 @@ class Bench:
         return pairs(events(self.cells(*base)), events(self.cells(*base, *settings)))
 
 
-def frequency(bench: Bench) -> Iterator[Verdict]:
-    for name in bench.options.workloads:
-        tables = tomllib.loads(bench.ackmark("workloads", f"isr-events-{name}"))
+def frequency(bench: Bench) -> Iterator[Row]:
+    for name in bench.harness.options.workloads:
+        tables = tomllib.loads(bench.harness.output("workloads", f"isr-events-{name}"))
         times = {
             f"fault.{at}.every": it["every"] for at, it in enumerate(tables["fault"], 1)
         }
@@ -149,14 +116,16 @@ def frequency(bench: Bench) -> Iterator[Verdict]:
                 f"{it} {spread(often[it])}, then {spread(rarely[it])}"
                 for it in moved or ["reads held"]
             )
-            yield (
+            yield Row(
+                f"{name} half as often, {event}",
+                "no figure moves",
+                f"{len(moved)} of {len(both)} moved; {'; '.join(shown)}",
                 not moved,
-                f"{name}, {event}: {len(moved)} of {len(both)} moved; {'; '.join(shown)}",
             )
 
 
-def commit(bench: Bench) -> Iterator[Verdict]:
-    for name in bench.options.workloads:
+def commit(bench: Bench) -> Iterator[Row]:
+    for name in bench.harness.options.workloads:
         fewest, most = COMMITS[name]
         # An election varies by far more than the delay, and counts as queueing.
         figure = "commit" if name == "3-failover" else "controller"
@@ -167,13 +136,12 @@ def commit(bench: Bench) -> Iterator[Verdict]:
             predicted = fewest if fewest == most else f"{fewest} to {most}"
             text = f"{figure} {spread(plain[figure])}, then {spread(delayed[figure])}"
             is_met = fewest - 0.25 <= count <= most + 0.25
-            yield (
-                is_met,
-                f"{name}, {event}: {count:.2f} commits for {predicted}; {text}",
+            yield Row(
+                f"commits of {name}, {event}", str(predicted), f"{count:.2f}; {text}", is_met
             )
 
 
-def kafka(bench: Bench) -> Iterator[Verdict]:
+def kafka(bench: Bench) -> Iterator[Row]:
     cells = bench.cells("vs-kafka/followers")
     for event, ours, theirs in pairs(events(cells), events(cells, "kafka")):
         side = "writes" if event.startswith("acks=all") else "reads"
@@ -181,49 +149,22 @@ def kafka(bench: Bench) -> Iterator[Verdict]:
         is_met = abs(
             median(ours[held]) - median(theirs[held])
         ) <= KAFKA_TOLERANCE * median(theirs[held])
-        for figure, verdict in (
-            (held, is_met),
-            (after_return, None),
-            ("refused records", None),
-        ):
-            if figure == held or median(ours[figure]) or median(theirs[figure]):
-                text = f"{spread(ours[figure])}, Kafka {spread(theirs[figure])}"
-                yield verdict, f"{event}: {figure} {text}"
+        shown = [
+            figure
+            for figure in (held, after_return, "refused records")
+            if figure == held or median(ours[figure]) or median(theirs[figure])
+        ]
+        truth, reported = (
+            "; ".join(f"{figure} {spread(system[figure])}" for figure in shown)
+            for system in (theirs, ours)
+        )
+        yield Row(f"against Kafka, {event}", truth, reported, is_met)
 
 
-PARTS = {"frequency": frequency, "commit": commit, "kafka": kafka}
+TRIALS = {"frequency": frequency, "commit": commit, "kafka": kafka}
 
 
-def verdicts(bench: Bench, part: str) -> Iterator[Verdict]:
-    try:
-        yield from PARTS[part](bench)
-    except (NotMeasuredError, OSError) as error:
-        yield False, f"not measured: {error}"
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument(
-        "parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; default all"
-    )
-    parser.add_argument(
-        "--workloads", nargs="+", choices=COMMITS, default=list(COMMITS)
-    )
-    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE")
-    parser.add_argument("--ackmark", default="target/release/ackmark")
-    parser.add_argument("--data", type=Path, default=Path())
-    parser.add_argument("--kafka", type=Path, default=Path("target/kafka"))
-    options = parser.parse_args()
-    if unknown := [it for it in options.parts if it not in PARTS]:
-        parser.error(f"part {unknown[0]!r}: must be one of {', '.join(PARTS)}")
-    bench, status = Bench(options), 0
-    for part in options.parts or PARTS:
-        for is_met, text in verdicts(bench, part):
-            word = {True: "met", False: "MISSED", None: ""}[is_met]
-            print(f"{word:6} {part}: {text}", flush=True)
-            status |= is_met is False
-    return status
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+def check(harness: Harness) -> Iterator[Row]:
+    bench = Bench(harness)
+    for name in harness.chosen(TRIALS):
+        yield from measured(name, TRIALS[name](bench))
