@@ -7,14 +7,18 @@ import subprocess
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import NamedTuple
 
+import rig
 from harness import Harness, Row, Survey
+from medium import Behaviour
 
 JARS = "target/kafka"
 EASY = "--need 1MB/s --p99 2s"
-# A request of one small record at a time is far beyond any broker at this rate.
-EXCESSIVE = "--need 200k/s --record-size 100B --batch-size 128B --set in_flight_max=1 --p99 100ms"
+REPLICAS = 3
+# The factors of what a drive carries.
+LOADS = {"holds": 0.5, "fails": 2}
 QUOTA_BYTES_PER_S = 100_000
 PAUSE_S, PERIOD_S = 0.3, 3.0
 RATE, PAUSED_S = 1_000, 24
@@ -100,21 +104,26 @@ def judged(condition: str, survey: Survey, truth: str, named: str = "") -> Row:
 
 def check_survey(harness: Harness) -> Iterator[Row]:
     kafka = f"--system kafka --kafka {JARS} --budget 30s --set level_window=2s"
-    for load, truth in [(EASY, "holds"), (EXCESSIVE, "fails")]:
-        yield judged(
-            f"`{load}`", harness.survey([harness.data], f"{kafka} {load}"), truth
-        )
+    megabytes = harness.random.randint(12, 18)
+    for truth, factor in LOADS.items():
+        load = f"--need {factor * megabytes / REPLICAS:.1f}MB/s"
+        with rig.drive(Behaviour(1e6 * megabytes)) as mount:
+            survey = harness.survey([mount], f"{kafka} {load}")
+        yield judged(f"drive of {megabytes} MB/s, `{load}`", survey, truth)
 
 
 def check_drive(harness: Harness) -> Iterator[Row]:
-    with cluster(harness) as kafka:
+    megabytes = harness.random.randint(12, 18)
+    with (
+        rig.drive(Behaviour(1e6 * megabytes)) as mount,
+        cluster(replace(harness, data=mount)) as kafka,
+    ):
 
         def drive(load: str, budget_s: int = 16) -> Survey:
             options = f"--bootstrap {kafka.bootstrap} --budget {budget_s}s {load}"
             return harness.survey([], options, subcommand="drive")
 
-        yield judged(f"`{EXCESSIVE}`", drive(EXCESSIVE), "fails")
-        yield judged(f"`{EASY}`", drive(EASY), "holds")
+        yield judged(f"just started, `{EASY}`", drive(EASY), "holds")
 
         broker = harness.random.choice(sorted(kafka.pids))
         with pausing(kafka.pids[broker]):
@@ -129,6 +138,9 @@ def check_drive(harness: Harness) -> Iterator[Row]:
             f"{own_ms:.0f} ms",
             abs(java_ms - own_ms) <= TOLERANCE * own_ms,
         )
+
+        heavy = f"--need {LOADS['fails'] * megabytes / REPLICAS:.1f}MB/s --durability fsync"
+        yield judged(f"drive of {megabytes} MB/s, `{heavy}`", drive(heavy), "fails")
 
         set_quota(kafka, QUOTA_BYTES_PER_S)
         condition = f"quota of {QUOTA_BYTES_PER_S / 1e6} MB/s a broker, `{EASY}`"

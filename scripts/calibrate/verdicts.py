@@ -10,8 +10,12 @@ from medium import Behaviour
 from rig import drive
 
 REPLICAS = 3
-# Every load is so far on one side of what its drives allow.
+# A load is so far on one side of what its drives allow.
 MARGIN = 2
+# The same for a limit on a p99 that is known exactly.
+NEAR_MARGIN = 1.3
+# The slowest acks=all records also wait for the followers' fetches in flight.
+ROUND_TRIPS_MAX = 3
 UNDECIDED_MAX = 2
 # Advice has helped a load that still fails if its p99 fell to this share.
 HELPED_SHARE = 0.9
@@ -39,6 +43,7 @@ class Trial:
     drives: Drives
     options: str
     truth: str
+    follows_advice: bool = True
 
     def run(self, harness: Harness) -> Survey:
         words = f"--budget 16s {self.options}".split()
@@ -67,6 +72,12 @@ def by_limit(
         yield Trial(
             name, [behaviour], f"--need 200/s --partitions 1 --p99 {limit:.0f}ms", truth
         )
+
+
+def near_limit(name: str, behaviour: Behaviour, p99_ms: float, options: str) -> Iterator[Trial]:
+    for truth, limit in [("holds", p99_ms * NEAR_MARGIN), ("fails", p99_ms / NEAR_MARGIN)]:
+        load = f"--need 200/s --partitions 1 --p99 {limit:.0f}ms {options}"
+        yield Trial(f"{name}: a p99 of {p99_ms:.0f} ms", [behaviour], load, truth, False)
 
 
 def trials(harness: Harness) -> Iterator[Trial]:
@@ -103,6 +114,11 @@ def trials(harness: Harness) -> Iterator[Trial]:
     pausing = Behaviour(100e6, pause_s=pause_ms / 1e3, period_s=period_ms / 1e3)
     p99_ms = pause_ms - period_ms / 100
     yield from by_limit(f"pauses {pause_ms} of {period_ms} ms", pausing, p99_ms, p99_ms)
+    yield from near_limit("the same pauses", pausing, p99_ms, "--durability fsync")
+
+    round_trip_ms = draw(20, 40)
+    distance = f"--durability page-cache --set zone_rtt={round_trip_ms}ms"
+    yield from near_limit("distance", Behaviour(100e6), ROUND_TRIPS_MAX * round_trip_ms, distance)
 
 
 def pieces_of_advice(survey: Survey) -> list[str]:
@@ -154,6 +170,6 @@ def check(harness: Harness) -> Iterator[Row]:
         yield Row(f"{trial.name}, `{trial.options}`", trial.truth, outcome, is_met)
         for advice in pieces_of_advice(survey):
             kind = re.sub(r"[\d.]", "", advice)
-            if kind not in followed:
+            if trial.follows_advice and kind not in followed:
                 followed.add(kind)
                 yield follow(harness, trial, survey, advice)
