@@ -3,7 +3,7 @@
 import math
 import re
 import tomllib
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from stored import ROOT, Json
@@ -24,7 +24,8 @@ LATENCIES: dict[str, Json] = {
     },
     "experiments/remote-wal": {"acks": ["all"]},
     "experiments/s3": {},
-    "vs-kafka/latency": {},
+    # At the shipped rate, four JVMs are short of CPU time on two CPUs.
+    "vs-kafka/latency": {"rate": ["100/s"]},
     "vs-kafka/throughput": {},
 }
 # These repeat their events within one run. The gate does not close while one broker is away.
@@ -117,6 +118,13 @@ def workload_step(file: Path, matrix: Json | None = None, repeats_min: int = 1) 
     return Step(name, estimate(tables), file, overrides)
 
 
+def durability_step() -> Step:
+    """The default workload on the route that all other workloads take."""
+    step = workload_step(WORKLOADS / "default.toml", repeats_min=REPEATS_MIN)
+    overrides = step.overrides | {"cluster.commit_route": "by-mode"}
+    return replace(step, name="experiments/by-mode", overrides=overrides)
+
+
 def storage_steps(rows: dict[str, int]) -> list[Step]:
     return [
         Step(f"storage/{row}", 60 * minutes, command=("scripts/bench_storage.py", row))
@@ -144,6 +152,7 @@ def steps() -> list[Step]:
         ),
         *(workload_step(WORKLOADS / f"{name}.toml", matrix) for name, matrix in EVENTS.items()),
         *(workload_step(file, repeats_min=REPEATS_MIN) for file in files(*DISTANCES)),
+        durability_step(),
         *storage_steps(STORAGE_ROWS),
     ]
 
