@@ -54,7 +54,6 @@ const PREFIX_LENGTH_MAX: usize = 150;
 /// The topics are deleted when the run ends or is interrupted. A run takes at most half of the
 /// free space that the brokers report.
 #[derive(Debug, Args)]
-#[command(mut_args(with_kafkas_modes))]
 pub struct DriveArguments {
     /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
     #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
@@ -92,16 +91,6 @@ pub struct DriveArguments {
     /// Threads that the producers share; without --producers, each is one producer [default: by the cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
-}
-
-/// The other modes are still parsed, so that their refusal can say why.
-fn with_kafkas_modes(argument: clap::Arg) -> clap::Arg {
-    if argument.get_id() != "durability" {
-        return argument;
-    }
-    argument
-        .hide_possible_values(true)
-        .help("The mode that gets a verdict: page-cache or fsync [default: page-cache]")
 }
 
 fn topic_prefix(text: &str) -> Result<String, String> {

@@ -38,8 +38,8 @@ pub(in crate::cli) struct NeedFlags {
     /// The highest p99 latency at which the load counts as carried
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     p99: Option<Duration>,
-    /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync [default: fsync]
-    /// [default for Kafka: page-cache]
+    /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync. Kafka has only
+    /// page-cache and fsync, and drive takes one of them [default: fsync] [default for Kafka: page-cache]
     #[arg(long, value_name = "MODES", value_delimiter = ',')]
     #[arg(ignore_case = true, requires = "need")]
     #[arg(value_parser = mode_parser())]
