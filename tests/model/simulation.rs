@@ -43,15 +43,6 @@ fn groups_keep_their_promises_and_settle() {
     run(Profile::Groups);
 }
 
-/// The KIP's counterexample: without strict min ISR an acknowledged record is lost although fewer
-/// than min ISR replicas had an unclean shutdown.
-#[test]
-fn the_legacy_gate_loses_acknowledged_records() {
-    // The model finds it within seconds; here seed 6746 shows it.
-    let failure = sim::find(6746..8746, Profile::LegacyGate, "acknowledged_survives");
-    report(&failure.expect("no seed found the counterexample").to_string());
-}
-
 /// "Last replica standing": without ELR one unclean shutdown is enough.
 #[test]
 fn without_elr_one_unclean_shutdown_loses_acknowledged_records() {

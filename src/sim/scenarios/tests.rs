@@ -58,3 +58,28 @@ fn only_the_retry_of_an_expired_batch_may_be_refused() {
         options.clients.retention = Limits { bytes: Some(0), ms: None };
     });
 }
+
+/// The KIP's counterexample: without the min-ISR gate, a leader that is alone in the ISR commits with a
+/// follower that it has only proposed, and an eligible replica without that record succeeds it.
+#[test]
+fn the_legacy_gate_loses_acknowledged_records() {
+    const INVARIANT: &str = "acknowledged_survives";
+    // A slow network keeps proposals open, so that about one seed in twenty shows it.
+    let loses = |seed: u64| {
+        let mut random = Streams::of(seed);
+        let mut options = Options::draw(&mut random.options, Profile::LegacyGate);
+        quieten(&mut options);
+        restrict(&mut options, &[Fault::CutFromController, Fault::CutOneWay, Fault::CleanStop]);
+        options.faults.weigh(&[Fault::CutFromBrokers], 2);
+        (options.broker_count, options.min_isr, options.partition_count) = (3, 2, 3);
+        (options.faults.pause_max, options.faults.outage_max) = (MS(300), MS(500));
+        (options.network.delay_max, options.call_timeout) = (MS(80), MS(350));
+        (options.clients.acks_all_per_mille, options.clients.produce_pause_max) = (1000, MS(30));
+        (options.broker.replica_lag_time_max, options.duration) = (MS(200), MS(10_000));
+        options.derive_promises();
+        let mut trace = Trace::default();
+        let mut world = World::new(options, None, random, Some(INVARIANT), &mut trace);
+        world.run().is_err_and(|failure| failure.invariant == INVARIANT)
+    };
+    assert!((0..SEEDS_NEEDED).any(loses), "no seed found the counterexample");
+}
