@@ -62,6 +62,7 @@ class Trial:
     pulse_s: tuple[float, float] = (0.15, 0.35)
     durability: str = "fsync"
     records_per_s: int = 500
+    record_bytes: str = "1KiB"
     cluster: str = ""
 
     def workload(self) -> str:
@@ -73,7 +74,7 @@ class Trial:
             acks = "all"
             durability = "{self.durability}"
             rate = "{self.records_per_s}/s"
-            record_bytes = "1KiB"
+            record_bytes = "{self.record_bytes}"
         """
 
 
@@ -133,7 +134,8 @@ TRIALS = {
         lasts_s=6,
         drive="slow",
         durability="page-cache",
-        records_per_s=8000,
+        records_per_s=2000,
+        record_bytes="4KiB",
         cluster='segment_bytes = "256MiB", memory_bytes_max = "4MiB"',
     ),
     "flush": Trial("slow flushes", {"device": inject.hold_flushes}, drive="slow"),
