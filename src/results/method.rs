@@ -48,6 +48,11 @@ impl RunResult {
         }
     }
 
+    /// Keeps a run without a warm-up in the series of those that had the warm-up of `warmed`.
+    pub(crate) fn continue_warmed_series_of(&mut self, warmed: &Workload) {
+        self.match_by(warmed, &["warmup"]);
+    }
+
     /// Keeps a result with independent producers in the series of so many `threads` without them. Its
     /// observation of `producers` marks the change of method.
     pub(crate) fn continue_series_of_threads(&mut self, threads: u32) {

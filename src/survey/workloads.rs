@@ -404,6 +404,10 @@ impl<'a> File<'a> {
     ) {
         let plan = &record.plan;
         self.unbroken(site);
+        if cap_per_s.is_some() {
+            // Slower brokers would spend the measured time on the warm-up's backlog, which is not counted.
+            self.warmup_ms = 0;
+        }
         self.retains_segments(record, site.free_bytes / 4 / site.modes.len() as u64);
         let scale = RECORD_BYTES / f64::from(record.record_bytes());
         self.flat_out(plan, modes, cap_per_s.map(|rate| (f64::from(rate) * scale).ceil() as u64));

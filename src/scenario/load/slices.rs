@@ -37,6 +37,9 @@ const WARM_UP_MAX: Duration = Duration::from_secs(2);
 const WARM_UP_RECORDS: f64 = 2.0;
 /// A paced load is abandoned once it lags by this much and by 5 % of its duration.
 const BACKLOG_MAX: Duration = Duration::from_secs(8);
+/// A run that is written back all along is offered more than it can take, and only its rate counts.
+/// Its backlog gets this long to drain.
+pub(crate) const WRITTEN_BACK_DRAIN: Duration = Duration::from_millis(500);
 
 /// How a session measures.
 #[derive(Clone, Copy, Debug, Default)]
@@ -167,6 +170,9 @@ impl BlockRun<'_, '_> {
         self.cutoff = self.method().cutoff.map(|cutoff| cutoff.under(cell.durability));
         if self.topic.is_some() {
             spec.topic = standing_topic(cell);
+        }
+        if self.method().writes_back && cell.pacing.rate_per_s().is_some() {
+            spec.drain_timeout = WRITTEN_BACK_DRAIN;
         }
         Ok(self.fit(spec, cell.durability))
     }

@@ -548,6 +548,10 @@ impl<'a> Steps<'a> {
         self.record.written_bytes = Some(self.written_bytes() as u64);
         let narrow = Site { free_bytes: self.site.free_bytes, ..self.site_of(Step::Need) };
         let narrow = self.workloads(Step::Need, &narrow).pop();
+        let warmed = self
+            .sessions
+            .get(&Part::PeakCached)
+            .and_then(|cached| self.workload(Part::PeakSynced, &cached.site).ok());
         let (mut record, sessions) = (self.record.clone(), &mut self.sessions);
         if let Some(cached) = sessions.get(&Part::PeakCached) {
             let times = cached.session.write_backs();
@@ -567,6 +571,9 @@ impl<'a> Steps<'a> {
             producers::continue_series(&record, &mut result);
             if let (Part::Need, Some((_, narrow))) = (part, &narrow) {
                 result.continue_series_of(&described::workload(narrow));
+            }
+            if let (Part::PeakCached, Some(warmed)) = (part, &warmed) {
+                result.continue_warmed_series_of(&described::workload(warmed));
             }
             let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
             Some((result, (part.name_in(&record), part.toml(&record, site, repeats))))

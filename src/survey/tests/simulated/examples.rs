@@ -224,3 +224,13 @@ fn faster_syncs_are_advised_only_where_a_lone_sync_is_slow() {
     let advice = modes.into_iter().find(|mode| mode.durability == "fsync").unwrap().advice.unwrap();
     assert!(advice.starts_with("a drive for each broker"), "{advice}");
 }
+
+#[test]
+fn a_paced_run_at_full_speed_counts_all_its_records_and_keeps_its_series() {
+    let survey = Case::new(World::default(), None).run().unwrap().survey;
+    let cell = &survey.cells(Part::PeakCached)[0];
+    assert_eq!((cell.factors.rate_per_s.is_some(), cell.warmup_s()), (true, Some(0.0)));
+    let [cached, synced] =
+        [Part::PeakCached, Part::PeakSynced].map(|part| survey.result(part).unwrap());
+    assert_eq!(cached.series_setting("warmup"), synced.workload.load.get("warmup"));
+}

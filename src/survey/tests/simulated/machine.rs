@@ -27,7 +27,7 @@ use crate::results::schema::{self, RunResult, Status};
 use crate::results::{described, folder};
 use crate::scenario::remote::SharedHosts;
 use crate::scenario::run::RunError;
-use crate::scenario::session::{Method, Reading, Repeats};
+use crate::scenario::session::{Method, Reading, Repeats, WRITTEN_BACK_DRAIN};
 use crate::survey::drive::Device;
 use crate::survey::run::machine::{Machine, Result, Work};
 use crate::survey::slices::Slice;
@@ -297,7 +297,9 @@ impl Session {
         }
         let has_met_pause = seconds.iter().flatten().any(|piece| piece.is_paused);
         if cell.pacing.rate_per_s().is_some() {
-            seconds.push(pieces(&mut cluster, DRAIN_S, |it| it.at.consumed > it.load_s - 1e-6));
+            let drain_s =
+                if self.method.writes_back { WRITTEN_BACK_DRAIN.as_secs_f64() } else { DRAIN_S };
+            seconds.push(pieces(&mut cluster, drain_s, |it| it.at.consumed > it.load_s - 1e-6));
         }
         cluster.load_s = cluster.at.acknowledged;
         let mut write_back = Vec::new();
