@@ -18,6 +18,8 @@ use crate::survey::stored::Record;
 pub(in crate::survey) const MARGIN: f64 = 2.0;
 /// The same for a rate alone. Derived: verdicts are decided from 25 % below the limit on.
 const RATE_MARGIN: f64 = 1.0 / 0.75;
+/// Derived: below this share of a drive's speed, half the load shortens its stalls by under 3 %.
+const IDLE_SHARE: f64 = 0.05;
 /// The highest limit that `--p99` takes.
 const LIMIT_MS_MAX: f64 = 4_000.0;
 /// The multiples of a run's length that are tried in the search for one that would decide.
@@ -123,7 +125,14 @@ pub(in crate::survey) fn to_hold(
     if evidence.system.profile().has_own_brokers && !record.is_fast() && cause.is_eased_by_fast() {
         advice.push((Change::Fast, trials.fast.unwrap_or(Effect::Untested)));
     }
-    if !cause.ignores_load() {
+    let queues = [evidence.producers, evidence.followers, evidence.drive, evidence.consumers];
+    let keeps_up = queues.iter().all(|queue| queue.lag().is_none());
+    let stalls_while_idle = cause == Bottleneck::Stalls(Cause::Device)
+        && keeps_up
+        && record
+            .lasting_disk_speed()
+            .is_some_and(|speed| evidence.carried_bytes_per_s < IDLE_SHARE * speed);
+    if !cause.ignores_load() && !stalls_while_idle {
         // Only a run can tell the latency of a lighter load.
         let is_known = evidence.lateness.is_none()
             && matches!(cause, Bottleneck::Bandwidth | Bottleneck::Backlog(_))
@@ -138,11 +147,10 @@ pub(in crate::survey) fn to_hold(
             },
         );
     }
-    let queues = [evidence.producers, evidence.followers, evidence.drive, evidence.consumers];
     if let Some(p99_ms) = evidence.lateness.as_ref().and_then(|lateness| lateness.p99_ms)
         && MARGIN * p99_ms <= LIMIT_MS_MAX
         && !evidence.fills_drive
-        && queues.iter().all(|queue| queue.lag().is_none())
+        && keeps_up
         && !advice.iter().any(|(_, effect)| effect.is_enough())
     {
         advice.push((Change::Limit(MARGIN * p99_ms), Effect::Untested));

@@ -234,3 +234,13 @@ fn a_paced_run_at_full_speed_counts_all_its_records_and_keeps_its_series() {
         [Part::PeakCached, Part::PeakSynced].map(|part| survey.result(part).unwrap());
     assert_eq!(cached.series_setting("warmup"), synced.workload.load.get("warmup"));
 }
+
+#[test]
+fn a_lighter_load_is_not_advised_for_a_drive_that_pauses_while_nearly_idle() {
+    let world = World { pause_s: 0.4, period_s: 5.0, ..World::default() };
+    let advises_less = |megabytes| {
+        let case = case(world, Ackmark, "fsync", megabytes, Some(100.0));
+        expect(&case, Fails, "slow device").mode.advice.unwrap().contains("--need")
+    };
+    assert_eq!([0.5, 10.0].map(advises_less), [false, true]);
+}
