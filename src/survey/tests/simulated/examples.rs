@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::model::World;
 use super::{Answer, Case};
+use crate::survey::judge::advice::Change;
 use crate::survey::need::Need;
 use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
 use crate::survey::run::machine::Machine;
@@ -240,7 +241,8 @@ fn a_lighter_load_is_not_advised_for_a_drive_that_pauses_while_nearly_idle() {
     let world = World { pause_s: 0.4, period_s: 5.0, ..World::default() };
     let advises_less = |megabytes| {
         let case = case(world, Ackmark, "fsync", megabytes, Some(100.0));
-        expect(&case, Fails, "slow device").mode.advice.unwrap().contains("--need")
+        let changes = expect(&case, Fails, "slow device").mode.changes;
+        changes.iter().any(|(change, _)| matches!(change, Change::Need(_)))
     };
     assert_eq!([0.5, 10.0].map(advises_less), [false, true]);
 }
