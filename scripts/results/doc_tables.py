@@ -41,7 +41,7 @@ MISSING = "No result is published yet.\n"
 
 # The result folders of each table, and its rows.
 TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
-    "default": ("experiments/by-mode", rows.durability_modes),
+    "default": ("baselines/*/default baselines/default", rows.durability_modes),
     "engines": ("experiments/engines", rows.engines),
     "gate": ("experiments/isr-events-[134]-*", rows.gate),
     "zone-rtt": ("experiments/zone-rtt*", rows.distances),

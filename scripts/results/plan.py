@@ -3,7 +3,7 @@
 import math
 import re
 import tomllib
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from stored import ROOT, Json
@@ -24,8 +24,7 @@ LATENCIES: dict[str, Json] = {
     },
     "experiments/remote-wal": {"acks": ["all"]},
     "experiments/s3": {},
-    # At the shipped rate, four JVMs are short of CPU time on two CPUs.
-    "vs-kafka/latency": {"rate": ["100/s"]},
+    "vs-kafka/latency": {},
     "vs-kafka/throughput": {},
 }
 # These repeat their events within one run. The gate does not close while one broker is away.
@@ -114,15 +113,11 @@ def workload_step(file: Path, matrix: Json | None = None, repeats_min: int = 1) 
     if tables["load"]["repeats"] < repeats_min:
         tables["load"]["repeats"] = overrides["load.repeats"] = repeats_min
     section = "vs-kafka" if file.parent.name == "vs-kafka" else "experiments"
-    name = "baselines/default" if file.stem == "default" else f"{section}/{file.stem}"
+    name = f"{section}/{file.stem}"
+    if file.stem == "default":
+        # The cost of each mode is published for the route that other workloads take.
+        name, overrides["cluster.commit_route"] = "baselines/default", "by-mode"
     return Step(name, estimate(tables), file, overrides)
-
-
-def durability_step() -> Step:
-    """The default workload on the route that all other workloads take."""
-    step = workload_step(WORKLOADS / "default.toml", repeats_min=REPEATS_MIN)
-    overrides = step.overrides | {"cluster.commit_route": "by-mode"}
-    return replace(step, name="experiments/by-mode", overrides=overrides)
 
 
 def storage_steps(rows: dict[str, int]) -> list[Step]:
@@ -152,7 +147,6 @@ def steps() -> list[Step]:
         ),
         *(workload_step(WORKLOADS / f"{name}.toml", matrix) for name, matrix in EVENTS.items()),
         *(workload_step(file, repeats_min=REPEATS_MIN) for file in files(*DISTANCES)),
-        durability_step(),
         *storage_steps(STORAGE_ROWS),
     ]
 

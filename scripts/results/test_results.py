@@ -191,7 +191,7 @@ class Results(unittest.TestCase):
 
     def test_an_abridged_result_gives_the_same_table_and_says_what_it_lacks(self) -> None:
         for table, name in {
-            "default": "experiments/by-mode",
+            "default": "baselines/default",
             "leader-failover": "experiments/failover-elr",
             "group-policies": "experiments/group-policies",
             "s3": "experiments/s3",
@@ -200,7 +200,7 @@ class Results(unittest.TestCase):
             "throughput": "vs-kafka/throughput",
         }.items():
             folder = self.folder / name
-            whole = ROOT / "fixtures/releases/be93aa37/results" / folder.name.replace("by-mode", "default")
+            whole = ROOT / "fixtures/releases/be93aa37/results" / folder.name
             shutil.copytree(whole, folder)
             before = doc_tables.render(table, self.folder)
             abridge(folder)
