@@ -117,7 +117,7 @@ def check(harness: Harness) -> Iterator[Row]:
     if not windows:
         raise NotMeasuredError(f"{file} has no {RUNS} steady runs in a row")
     model = harness.result(
-        "default", "acks=1", "durability=page-cache", "duration=100ms", "repeats=5"
+        "default", "acks=1", "durability=page-cache", "duration=300ms", "repeats=5"
     )
     with ThreadPoolExecutor() as pool:
         outcomes = pool.map(lambda window: replay(harness, model, window), windows)
