@@ -61,23 +61,26 @@ fn a_cooperative_group_touches_only_what_has_to_move() {
     assert_eq!(report.matches(": 0 records skipped").count(), 3, "{report}");
 }
 
-#[test]
-fn deferring_policies_return_a_bounced_members_partitions_and_move_few_for_a_new_one() {
+fn assert_defers(policy: &str, rounds_min: u64) {
     // Neither a session nor the deferral runs out, however busy the machine is.
     let events = "host = \"process\"\nsession_timeout = \"30s\"\nmax_delay = \"60s\"\n\
                   [[group_event]]\nkind = \"bounce\"\nat = \"2s\"\nfor = \"1s\"\n\
                   [[group_event]]\nkind = \"join\"\nat = \"7s\"\n";
-    let run = |policy: &str, rounds_min: u64| {
-        let result = rebalance(&format!("policy = [\"{policy}\"]"), events);
-        let [bounce, join] = &group(&result.cells[0]).events[..] else { panic!("two events") };
-        assert_eq!((bounce.transfers, bounce.members), (0, 3), "{bounce:?}");
-        assert_eq!((join.transfers, join.members), (2, 4), "{join:?}");
-        assert!(join.rounds >= rounds_min, "{join:?}");
-    };
-    std::thread::scope(|scope| {
-        scope.spawn(|| run("coop-deferred", 2));
-        run("coop-incremental", 3);
-    });
+    let result = rebalance(&format!("policy = [\"{policy}\"]"), events);
+    let [bounce, join] = &group(&result.cells[0]).events[..] else { panic!("two events") };
+    assert_eq!((bounce.transfers, bounce.members), (0, 3), "{bounce:?}");
+    assert_eq!((join.transfers, join.members), (2, 4), "{join:?}");
+    assert!(join.rounds >= rounds_min, "{join:?}");
+}
+
+#[test]
+fn the_deferred_policy_returns_a_bounced_members_partitions_and_moves_few_for_a_new_one() {
+    assert_defers("coop-deferred", 2);
+}
+
+#[test]
+fn the_incremental_policy_returns_a_bounced_members_partitions_and_moves_few_for_a_new_one() {
+    assert_defers("coop-incremental", 3);
 }
 
 #[test]
