@@ -90,7 +90,10 @@ class Harness:
             places = [f"--data={folder}", f"--out={folder}", f"--kafka={self.options.kafka}"]
             keys = [f"--set={it}" for it in (*settings, *self.options.set)]
             self.output("run", workload, "--no-floors", *places, *keys, *flags)
-            return json.loads(next(Path(folder).glob("*/*/result.json")).read_text())
+            result = json.loads(next(Path(folder).glob("*/*/result.json")).read_text())
+        if result["tool"]["build"] != "release":
+            print("debug build: the figures are not valid", file=sys.stderr)
+        return result
 
     def chosen(self, trials: Iterable[str]) -> list[str]:
         return [name for name in trials if name in self.trials or not self.trials]

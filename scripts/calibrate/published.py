@@ -16,7 +16,7 @@ from harness import Row
 ROOT = Path(__file__).resolve().parents[2]
 STORED = ROOT / "results/calibration"
 PAGE = ROOT / "docs/calibration.md"
-BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^<!-- (\w+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 SUMMARY = "summary"
 HEAD = "| Condition | Truth | Reported | Target |\n|---|---|---|---|"
 
