@@ -103,7 +103,7 @@ impl LogManager {
         let opened = self
             .before_open(id, &directory, began)
             .and_then(|()| self.storage.open_log(id, &directory, &config, io));
-        let (log, recovery) = match opened {
+        let (mut log, recovery) = match opened {
             Ok(opened) => opened,
             Err(error) => {
                 self.pause(began, io.now());
@@ -114,6 +114,7 @@ impl LogManager {
             (self.warn)(format_args!("{}: opened, and served from now on", directory.display()));
         }
         self.report_truncation(&directory, &recovery);
+        log.set_compacted(name == OFFSETS_TOPIC);
         let mut log = Log::new(log, config, self.open.clone(), self.warn);
         if self.is_unverified {
             log.unverified_end = recovery.log_end_offset;

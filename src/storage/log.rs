@@ -58,6 +58,8 @@ pub struct PartitionLog {
     pub(super) topic_id: TopicId,
     pub(super) start_offset: Offset,
     pub(super) has_files: bool,
+    /// See [`PartitionLog::set_compacted`].
+    pub(super) is_compacted: bool,
     /// The shard's storage removes its directory.
     pub(super) is_deleted: bool,
     /// Truncations and restarts so far: a disk read from before one is stale.

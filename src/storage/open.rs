@@ -212,6 +212,8 @@ impl<'a> LogOptions<'a> {
             cuts: 0,
             confirmed: Confirmed { start_offset, cuts: 0 },
             has_files,
+            // Replaying a journal deletes records before the owner can say.
+            is_compacted: true,
             is_deleted: false,
             lone_epoch: recovered.lone_epoch,
         }

@@ -42,6 +42,13 @@ impl PartitionLog {
         spec.capacity_bytes = bytes - bytes % spec.block_bytes as u64;
     }
 
+    /// A compacted log has copied its live keys to its end, so all of it is synced before older
+    /// records go. Any other is synced only up to its new start, because a sync of the active
+    /// segment holds up appends.
+    pub(crate) fn set_compacted(&mut self, is_compacted: bool) {
+        self.is_compacted = is_compacted;
+    }
+
     /// Raises the log start offset to `to`, at most to the durable offset. It is stored, and the
     /// segments wholly below it are removed, in the background.
     ///
@@ -75,7 +82,8 @@ impl PartitionLog {
         let epochs = &mut self.contents.epochs;
         let started = epochs.partition_point(|(_, start)| *start <= first_segment);
         epochs.drain(..started.saturating_sub(1));
-        let unsealed = segments.unsealed();
+        let mut unsealed = segments.unsealed();
+        unsealed.retain(|&segment| self.is_compacted || segment == first_segment);
         let start = LogStart { offset: to, first_segment: Some(first_segment) };
         let capacity_bytes = segments.spec.capacity_bytes;
         segments.background.supersede_start();

@@ -436,8 +436,7 @@ impl LogFiles {
         Ok(Done::Located { segment, end_offset, end_position: kept.end_position })
     }
 
-    /// Newer records are synced before older ones go: a compacted topic has copied its live keys
-    /// there. The seals before this task have stored the producer state.
+    /// The seals before this task have stored the producer state.
     fn store_start(&mut self, start: LogStart, unsealed: &[Offset]) -> Result<(), StorageError> {
         self.seal_deferred()?;
         self.sync_segments(unsealed)?;

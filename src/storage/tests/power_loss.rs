@@ -177,6 +177,7 @@ impl History {
             }
             74..77 => {
                 now.start = random.random_range(now.start..=now.durable);
+                log.set_compacted(index == 1);
                 log.advance_log_start(&mut rig.disk, Offset(now.start)).unwrap();
             }
             77 => log.roll(),

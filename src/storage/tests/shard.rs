@@ -274,6 +274,33 @@ fn rolls_of_the_direct_mode_do_not_flush_the_device() {
 }
 
 #[test]
+fn retention_syncs_the_active_segment_only_for_compaction_or_a_start_within_it() {
+    // Two segments are sealed, and the active one holds the offsets from 12 to 16.
+    for (is_compacted, start, kept_end) in [(false, 6, 12), (true, 6, 16), (false, 14, 16)] {
+        let root = directory(DurabilityMode::PageCache).unwrap();
+        let settings = Settings::small(DurabilityMode::PageCache, LogLayout::Segments);
+        let mut rig = Rig::start(root.path(), &settings);
+        let images = power::simulate(Some(root.path()), 0, || {
+            fill(&mut rig, 8);
+            let log = &mut rig.replicas[0].log;
+            log.set_compacted(is_compacted);
+            log.advance_log_start(&mut rig.disk, Offset(start)).unwrap();
+            rig.settle();
+            power::take_images();
+            Vec::from_iter((0..20).flat_map(|_| power::take_images()))
+        });
+        let ends = images.iter().map(|image| {
+            let root = directory(DurabilityMode::PageCache).unwrap();
+            image.write_to(root.path());
+            let rig = power::simulate(None, 0, || Rig::start(root.path(), &settings));
+            assert_eq!(rig.replicas[0].log.log_start_offset(), Offset(start));
+            rig.replicas[0].log.log_end_offset()
+        });
+        assert_eq!(ends.min(), Some(Offset(kept_end)), "{is_compacted} {start}");
+    }
+}
+
+#[test]
 fn retention_of_the_direct_mode_does_not_flush_the_device_and_leaves_no_hole() {
     let Some(root) = directory(DurabilityMode::Direct) else { return };
     let settings = Settings::small(DurabilityMode::Direct, LogLayout::Segments);
