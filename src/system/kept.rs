@@ -22,7 +22,7 @@ use crate::config::node::{BrokerConfig, ControllerConfig};
 use crate::config::node_file::NewNode;
 use crate::types::{BrokerId, DurabilityMode};
 
-use super::child::{Child, ChildError, Launch, START_TIMEOUT, free_addresses, stop_all};
+use super::child::{Child, ChildError, Launch, START_TIMEOUT, reserve_addresses, stop_all};
 
 /// The timeout of a metadata request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -330,7 +330,7 @@ fn cluster_id(folder: &Path) -> String {
 fn addresses(plan: &Plan) -> io::Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
     let local = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let all: Vec<SocketAddr> = if plan.port == 0 {
-        free_addresses(Ipv4Addr::LOCALHOST, plan.brokers + plan.controllers)?
+        reserve_addresses(Ipv4Addr::LOCALHOST, plan.brokers + plan.controllers)?
     } else {
         let brokers = (plan.port..).take(plan.brokers);
         let controllers = (plan.port + CONTROLLER_PORTS_AFTER..).take(plan.controllers);

@@ -22,7 +22,7 @@ use crate::config::node::ControllerConfig;
 use crate::environment::scratch::{Scratch, ScratchError};
 use crate::node::controller::{SeedError, seed};
 use crate::statistics::median::median_of_rounds;
-use crate::system::child::{Child, ChildError, Launch, free_addresses};
+use crate::system::child::{Child, ChildError, Launch, reserve_addresses};
 use crate::system::node_files::CONTROLLER_ADDRESS;
 use crate::types::{BrokerId, ErrorCode};
 
@@ -283,7 +283,8 @@ impl Nodes<'_> {
     }
 
     fn start_three(&self) -> Result<(Vec<Child>, Vec<SocketAddr>)> {
-        let addresses = free_addresses(CONTROLLER_ADDRESS, 3).map_err(floor("find a free port"))?;
+        let addresses =
+            reserve_addresses(CONTROLLER_ADDRESS, 3).map_err(floor("find a free port"))?;
         let voters: Vec<_> = (101..).map(BrokerId).zip(addresses.iter().copied()).collect();
         let start = |&(id, _): &(BrokerId, SocketAddr)| {
             self.start(&format!("voter-{id}"), id.0, voters.clone())

@@ -12,7 +12,7 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child as Process, Command, ExitStatus, Stdio};
@@ -26,6 +26,8 @@ use self::keep::Line;
 use self::stdout::Stdout;
 use self::words::LastWords;
 
+pub use self::ports::free_addresses;
+pub(crate) use self::ports::reserve_addresses;
 #[doc(hidden)]
 pub use self::{START_TIMEOUT as START_PATIENCE, STOP_TIMEOUT as STOP_PATIENCE};
 
@@ -365,16 +367,6 @@ pub fn stop_all(children: impl IntoIterator<Item = Child>) -> Vec<String> {
     children.into_iter().filter_map(|child| child.stopped(deadline)).collect()
 }
 
-/// Finds `count` distinct free addresses, for nodes whose address must be known in advance and
-/// survive a restart. The ports are released on return.
-///
-/// # Errors
-/// No port is available.
-pub fn free_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {
-    let held: io::Result<Vec<_>> = (0..count).map(|_| TcpListener::bind((ip, 0))).collect();
-    held?.iter().map(TcpListener::local_addr).collect()
-}
-
 fn address(line: &str) -> Option<SocketAddr> {
     let announcement: serde_json::Value = serde_json::from_str(line).ok()?;
     announcement.get("listening")?.as_str()?.parse().ok()
@@ -419,6 +411,7 @@ mod end;
 pub mod keep;
 pub(super) mod lease;
 pub(super) mod nat;
+mod ports;
 mod stdout;
 #[cfg(test)]
 pub(in crate::system) mod tests;

@@ -156,10 +156,3 @@ fn a_child_is_told_to_stop_with_its_input_which_is_open_as_long_as_this_process_
     let status = child.process.wait().expect("this process's child");
     assert_eq!(status.code(), Some(7), "the input ended");
 }
-
-#[test]
-fn free_addresses_differ_and_can_be_had() {
-    let found = free_addresses(Ipv4Addr::LOCALHOST, 8).expect("free ports");
-    let distinct: std::collections::BTreeSet<_> = found.iter().collect();
-    assert_eq!(distinct.len(), 8, "{found:?}");
-}

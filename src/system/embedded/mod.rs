@@ -21,7 +21,7 @@ use crate::faults::loop_disk::{self, LoopDisk, LoopDiskError};
 use crate::faults::relay::{End, Relay};
 use crate::types::{BrokerId, DurabilityMode, SystemKind};
 
-use super::child::{ChildError, Launch, START_TIMEOUT, free_addresses, stop_all};
+use super::child::{ChildError, Launch, START_TIMEOUT, reserve_addresses, stop_all};
 use super::kafka::{self, Jars};
 use super::member::Member;
 use super::node_files::{
@@ -183,9 +183,9 @@ impl Cluster {
 
     /// Kafka's nodes, all at once: each takes seconds of CPU until it listens.
     fn start_kafka(&mut self, plan: &Plan<'_>, jars: &Jars) -> Result<(), ClusterError> {
-        let controller = free_addresses(CONTROLLER_ADDRESS, 1).map_err(ClusterError::Port)?[0];
+        let controller = reserve_addresses(CONTROLLER_ADDRESS, 1).map_err(ClusterError::Port)?[0];
         let seats =
-            free_addresses(BROKER_ADDRESS, plan.settings.brokers).map_err(ClusterError::Port)?;
+            reserve_addresses(BROKER_ADDRESS, plan.settings.brokers).map_err(ClusterError::Port)?;
         self.place_kafka(&seats)?;
         let controller_id = BrokerId(defaults::CONTROLLER_NODE_ID);
         let controller_door = self.shared_door(controller_id).map_err(ClusterError::Relay)?;

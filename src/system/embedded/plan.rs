@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::ClusterError;
 use crate::config::cells::ClusterVariant;
 use crate::config::workload::{Cluster as Settings, GroupExperiment, Workload};
-use crate::system::child::free_addresses;
+use crate::system::child::reserve_addresses;
 use crate::system::hosts::Hosts;
 use crate::system::kafka::Jars;
 use crate::system::layout;
@@ -89,7 +89,7 @@ impl<'a> Plan<'a> {
         let count = self.settings.brokers;
         match self.hosts {
             Some(hosts) => Ok(hosts.broker_seats(count)),
-            None => free_addresses(BROKER_ADDRESS, count),
+            None => reserve_addresses(BROKER_ADDRESS, count),
         }
     }
 
@@ -98,7 +98,7 @@ impl<'a> Plan<'a> {
         let count = self.settings.controllers;
         match self.hosts {
             Some(hosts) => Ok(hosts.controller_seats(count)),
-            None => free_addresses(CONTROLLER_ADDRESS, count),
+            None => reserve_addresses(CONTROLLER_ADDRESS, count),
         }
     }
 

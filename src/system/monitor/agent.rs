@@ -286,11 +286,11 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use super::*;
-    use crate::system::child::free_addresses;
+    use crate::system::child::reserve_addresses;
 
     #[test]
     fn only_the_expected_listener_counts_as_reached() {
-        let address = free_addresses(Ipv4Addr::new(127, 0, 0, 102), 1).unwrap()[0];
+        let address = reserve_addresses(Ipv4Addr::new(127, 0, 0, 102), 1).unwrap()[0];
         let mut agent = Agent::new(Vec::new());
         assert!(!agent.listen(address, "broker-1".to_owned()).unwrap());
         assert_eq!(connect(address, "broker-1"), None);

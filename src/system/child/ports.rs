@@ -1,0 +1,59 @@
+//! Chooses ports for nodes whose address must be known in advance and survive a restart.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::time::Duration;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Finds `count` distinct free addresses. The ports are released on return.
+///
+/// # Errors
+/// No port is available.
+pub fn free_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {
+    listeners(ip, count)?.iter().map(TcpListener::local_addr).collect()
+}
+
+/// As [`free_addresses`], but for a minute the kernel gives these ports to nobody who asks for a
+/// free one, such as a run that starts at the same time. Binding them takes `SO_REUSEADDR`.
+pub(crate) fn reserve_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {
+    let reserve = |listener: &TcpListener| {
+        let address = listener.local_addr()?;
+        // The end that closes first keeps its port in TIME_WAIT. If this fails, the port is still
+        // free, and the node reports whatever is wrong with the network.
+        if let Ok(_client) = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
+            drop(listener.accept());
+        }
+        Ok(address)
+    };
+    listeners(ip, count)?.iter().map(reserve).collect()
+}
+
+fn listeners(ip: Ipv4Addr, count: usize) -> io::Result<Vec<TcpListener>> {
+    (0..count).map(|_| TcpListener::bind((ip, 0))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn free_addresses_differ() {
+        let found = free_addresses(Ipv4Addr::LOCALHOST, 8).unwrap();
+        assert_eq!(BTreeSet::from_iter(&found).len(), 8, "{found:?}");
+    }
+
+    #[test]
+    fn reserved_addresses_go_to_no_other_run_and_can_be_bound() {
+        let ip = Ipv4Addr::new(127, 0, 0, 109);
+        let reserved = reserve_addresses(ip, 100).unwrap();
+        for _ in 0..2_000 {
+            assert!(!reserved.contains(&free_addresses(ip, 1).unwrap()[0]));
+        }
+        for address in reserved {
+            TcpListener::bind(address).unwrap();
+        }
+    }
+}
