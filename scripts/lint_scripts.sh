@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 python=()
 shell=()
 while IFS= read -r file; do
-    [[ -f $file ]] || continue
+    [[ -f $file && ! -L $file ]] || continue
     case $file:$(head -c 64 "$file" | tr -d '\0' | sed -n 1p) in
     *.py:* | *:'#!'*python*) python+=("$file") ;;
     *.sh:* | *:'#!'*sh) shell+=("$file") ;;

@@ -11,9 +11,8 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from harness import Harness, Row, fio
+from harness import REPLICAS, Harness, Row, fio
 
-REPLICAS = 3
 REPEATS = 3
 HUGE_PAGES = Path("/proc/sys/vm/nr_hugepages")
 

@@ -92,6 +92,7 @@ def new_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--publish", action="store_true", help="store the rows, and show them in the manual"
     )
+    parser.add_argument("--keep", type=Path, metavar="DIR", help="copy the results there")
     add = parser.add_argument_group("the parts from zones on").add_argument
     add("--kafka", type=Path, default=kafka.JARS, help="holds Apache Kafka's jars")
     add("--set", action="append", default=[], metavar="KEY=VALUE", help="for each workload")
@@ -143,7 +144,7 @@ def main() -> int:
             options.data,
             Random(f"{part} {options.seed}"),
             options.screens,
-            trials=options.trials,
+            trials=[it for it in options.trials if it in TRIALS.get(part, [])],
             drops_root=options.seed % 2 == 0,
             options=options,
         )

@@ -3,11 +3,10 @@
 from collections.abc import Iterator
 
 import kafka
-from harness import Harness, Row, Survey
+from harness import REPLICAS, Harness, Row, Survey
 from medium import Behaviour
 from rig import drive
 
-REPLICAS = 3
 SHARE_MIN, SHARE_MAX = 0.75, 1.05
 # Large batches keep the rig's own CPU time and the padding of each sync small.
 ON_RIG = "--need max --set linger=40ms"

@@ -7,7 +7,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness import Harness, Row, fio_sync_ms
+from harness import Harness, NotMeasuredError, Row, fio_sync_ms
 from medium import Behaviour
 from rig import drive
 
@@ -24,18 +24,12 @@ def job(harness: Harness, mount: Path, history: Path, name: str) -> set[str]:
     subprocess.run(
         [*run, "--data", mount, "--out", out], capture_output=True, check=True
     )
-    gate = [harness.ackmark, "gate", "--record", "--commit", name]
-    done = subprocess.run(
-        [*gate, "--history", history, *out.glob("*/*")],
-        capture_output=True,
-        check=False,
-        text=True,
-    )
-    failed = set(re.findall(r"^REGRESSION +([^:]+):", done.stdout, re.MULTILINE))
-    if done.returncode != bool(failed):
-        sys.exit(f"gate ended with status {done.returncode}:\n{done.stderr}")
+    has_failed, screen = harness.gate(next(out.glob("*/*")), history, name)
+    failed = set(re.findall(r"^REGRESSION +([^:]+):", screen, re.MULTILINE))
+    if has_failed != bool(failed):
+        raise NotMeasuredError(f"the gate's exit status contradicts its output: {screen}")
     if harness.shows_screens:
-        print(f"$ gate {name}\n{done.stdout}", file=sys.stderr)
+        print(f"$ gate {name}\n{screen}", file=sys.stderr)
     return failed
 
 

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -12,6 +13,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
+
+REPLICAS = 3
 
 
 class NotMeasuredError(Exception):
@@ -84,16 +87,31 @@ class Harness:
             raise NotMeasuredError(f"exit status {done.returncode}: {done.stderr[-600:]}")
         return done.stdout
 
+    def gate(self, result: Path, history: Path, commit: str, *flags: str) -> tuple[bool, str]:
+        """Judges and records a result. Returns whether it failed, and the output."""
+        command = [self.ackmark, "gate", str(result), f"--history={history}", "--record"]
+        command += [f"--commit={commit}", *flags]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        if done.returncode not in (0, 1):
+            raise NotMeasuredError(done.stdout + done.stderr)
+        return done.returncode == 1, done.stdout
+
     def result(self, workload: str, *settings: str, flags: Sequence[str] = ()) -> Any:
         """Runs a workload with these keys set, and then those of --set."""
         with tempfile.TemporaryDirectory(dir=self.data) as folder:
             places = [f"--data={folder}", f"--out={folder}", f"--kafka={self.options.kafka}"]
             keys = [f"--set={it}" for it in (*settings, *self.options.set)]
             self.output("run", workload, "--no-floors", *places, *keys, *flags)
-            result = json.loads(next(Path(folder).glob("*/*/result.json")).read_text())
+            file = next(Path(folder).glob("*/*/result.json"))
+            result = json.loads(file.read_text())
+            self.keep(file.parent.parent)
         if result["tool"]["build"] != "release":
             print("debug build: the figures are not valid", file=sys.stderr)
         return result
+
+    def keep(self, *folders: Path) -> None:
+        for folder in folders if self.options.keep else ():
+            shutil.copytree(folder, self.options.keep / folder.name, dirs_exist_ok=True)
 
     def chosen(self, trials: Iterable[str]) -> list[str]:
         return [name for name in trials if name in self.trials or not self.trials]
@@ -141,6 +159,7 @@ class Harness:
                 )
             if self.shows_screens:
                 print(f"$ {subcommand} {options}\n{screen}", file=sys.stderr)
+            self.keep(*Path(out).glob("*/"))
             stored = next(Path(out).glob("survey/*/survey.json"))
             return Survey(screen, json.loads(stored.read_text()), took_s)
 

@@ -10,7 +10,6 @@ import json
 import math
 import shutil
 import statistics
-import subprocess
 import sys
 import tempfile
 from collections import Counter, defaultdict
@@ -18,7 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from harness import Harness, NotMeasuredError, Row
+from harness import Harness, Row
 
 
 def disguise(result: Any, model: Any) -> None:
@@ -42,12 +41,8 @@ def job(harness: Harness, history: Path, commit: str, slowed: bool) -> tuple[str
     else:
         unchanged.write_text(json.dumps(result))
     file.write_text(json.dumps(result))
-    gate = [harness.ackmark, "gate", str(file), "--history", str(history), "--record", "--json"]
-    gate += ["--commit", commit, *(f"--allow={kind}" for kind in options.allow)]
-    done = subprocess.run(gate, capture_output=True, text=True, check=False)
-    if done.returncode not in (0, 1):
-        raise NotMeasuredError(done.stdout + done.stderr)
-    judgement = json.loads(done.stdout)
+    allowed = [f"--allow={kind}" for kind in options.allow]
+    judgement = json.loads(harness.gate(file, history, commit, "--json", *allowed)[1])
     rows = [row for row in judgement["figures"] if "new" in row]
     decision = judgement["decision"]
     counts = Counter(row["decision"] for row in judgement["figures"])

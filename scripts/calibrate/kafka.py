@@ -11,12 +11,11 @@ from dataclasses import replace
 from typing import NamedTuple
 
 import rig
-from harness import Harness, Row, Survey
+from harness import REPLICAS, Harness, Row, Survey
 from medium import Behaviour
 
 JARS = "target/kafka"
 EASY = "--need 1MB/s --p99 2s"
-REPLICAS = 3
 # The factors of what a drive carries.
 LOADS = {"holds": 0.5, "fails": 2}
 QUOTA_BYTES_PER_S = 100_000

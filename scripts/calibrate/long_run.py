@@ -2,6 +2,7 @@
 
 import argparse
 import math
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -62,6 +63,10 @@ def windows(harness: Harness, mode: str) -> list[float]:
     starts = range(0, len(periods) - WINDOW_PERIODS + 1, WINDOW_PERIODS)
     if not starts:
         raise NotMeasuredError("the run was shorter than two minutes")
+    counted = cell["latency"]["acknowledged"]["percentiles_ns"]["p99"] / 1e6
+    stolen = cell["repeats"][0]["contamination"]["steal_percent"]
+    whole = f"{counted:.1f} ms counted, {p99_ms(periods):.1f} interpolated; {stolen} % stolen"
+    print(f"{mode}: p99 of the whole run: {whole}", file=sys.stderr)
     return [p99_ms(periods[start : start + WINDOW_PERIODS]) for start in starts]
 
 

@@ -6,11 +6,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from harness import Harness, Row
+from harness import REPLICAS, Harness, Row
 from medium import Behaviour
 from rig import SIZE_BYTES, drive
 
-REPLICAS = 3
 FACTORS = {"holds": 0.8, "fails": 1.2}
 DECIDED_MIN = 9
 # Large batches keep the rig's own CPU time and the padding of each sync small.

@@ -3,7 +3,6 @@
 import argparse
 import json
 import shutil
-import subprocess
 import tempfile
 import uuid
 from collections.abc import Iterator
@@ -74,12 +73,7 @@ def fails(harness: Harness, model: Any, history: Path, run: int, time: float) ->
     }
     file = history.with_name("result.json")
     file.write_text(json.dumps(model | changes))
-    command = [harness.ackmark, "gate", str(file), f"--history={history}", "--record"]
-    command += [f"--commit=run-{run}", "--percentiles=p50"]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode not in (0, 1):
-        raise NotMeasuredError(done.stderr)
-    return done.returncode == 1
+    return harness.gate(file, history, f"run-{run}", "--percentiles=p50")[0]
 
 
 def replay(harness: Harness, model: Any, window: list[float]) -> list[Outcome]:

@@ -5,11 +5,10 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
-from harness import Harness, Row, Survey, fio_sync_ms
+from harness import REPLICAS, Harness, Row, Survey, fio_sync_ms
 from medium import Behaviour
 from rig import drive
 
-REPLICAS = 3
 # A load is so far on one side of what its drives allow.
 MARGIN = 2
 # The same for a limit on a p99 that is known exactly.

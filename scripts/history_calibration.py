@@ -1,0 +1,1 @@
+calibrate/deprecated.py
