@@ -42,10 +42,16 @@ impl FewProducers {
             return None;
         }
         let (count, rate) = (setting("producers")?, need.records_per_s() as f64);
+        let are_the_users = need.setup.producers.count.is_some();
+        let p99_ns = service.percentiles_ns.get("p99").copied();
         let least = if run.producers().has_grown() {
+            // No other choice of producers would meet a limit that single requests miss.
+            if !are_the_users && !need.allows(alone_ms(p99_ns.unwrap_or(0) as f64)) {
+                return None;
+            }
             count * rate / repeat.achieved_per_s
         } else {
-            let worst_ns = service.percentiles_ns.get("p99").copied().or(service.max_ns)?;
+            let worst_ns = p99_ns.or(service.max_ns)?;
             if !need.allows(alone_ms(worst_ns as f64) + 1e3 * need.linger().as_secs_f64()) {
                 return None;
             }
@@ -53,6 +59,6 @@ impl FewProducers {
             count.max(rate * fastest_ms / 1e3)
         };
         let enough = ((MARGIN * least).ceil() as u32).min(PRODUCERS_MAX);
-        Some(FewProducers { are_the_users: need.setup.producers.count.is_some(), enough })
+        Some(FewProducers { are_the_users, enough })
     }
 }

@@ -276,6 +276,24 @@ fn full_windows_are_the_producers_limit_if_the_load_did_not_slow_the_brokers() {
 }
 
 #[test]
+fn chosen_producers_do_not_excuse_brokers_whose_single_requests_miss_the_limit() {
+    // Five requests queue on a connection, and the limit is 30 ms.
+    for (p99_ms, outcome, words) in [
+        (140, Outcome::Inconclusive, "too few were chosen"),
+        (160, Outcome::Fails, "slow responses"),
+    ] {
+        let mut survey =
+            behind(ClientView { fastest_response_ms: Some(7.0), ..ClientView::default() });
+        let result = &mut survey.results[0];
+        result.workload.load.insert("producers".to_owned(), json!(2));
+        result.workload.load.insert("in_flight_max".to_owned(), json!(5));
+        let service = &mut result.cells[0].latency.acknowledged_service;
+        service.percentiles_ns.insert("p99".to_owned(), p99_ms * 1_000_000);
+        assert_is(&survey, outcome, &[words]);
+    }
+}
+
+#[test]
 fn a_long_linger_needs_a_long_run_only_if_batches_do_not_fill() {
     let mut need = Need {
         system: System::Existing,
