@@ -120,7 +120,8 @@ fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
             stall.stage.as_ref().map(|stage| stage.replace('_', " ")).into(),
             Entry { hint: hint.unwrap_or_default(), ..cause.label().into() },
         ]);
-        let line = format!("{}: {}", cause.label(), cause.advice());
+        let what = if is_planned(cell, stall) { "the workload paused it" } else { cause.advice() };
+        let line = format!("{}: {what}", cause.label());
         if cause != Cause::Unknown && !advice.contains(&line) {
             advice.push(line);
         }
@@ -128,6 +129,20 @@ fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
     let count = cells.iter().map(|(_, cell)| cell.stall_count()).fold(0, u64::saturating_add);
     let title = format!("The worst {} of {count} periods of late records", rows.len());
     Some(table.titled(title).with_note(advice.join("\n")))
+}
+
+/// Whether a fault of the workload stopped the broker.
+fn is_planned(cell: &Cell, stall: &Stall) -> bool {
+    let Some(repeat) = cell.repeats.iter().find(|it| it.repeat == stall.repeat) else {
+        return false;
+    };
+    let end_us = stall.at_us.saturating_add(stall.duration_ns / 1_000);
+    stall.cause() == Cause::BrokerStopped
+        && repeat.events.iter().any(|event| {
+            event.kind == "pause"
+                && event.at_us <= end_us
+                && stall.at_us <= event.until_us.unwrap_or(u64::MAX)
+        })
 }
 
 /// Latency by the second, with the flags of [`table`]; `None` below two seconds. The charts of
@@ -141,4 +156,30 @@ pub(crate) fn chart(cell: &Cell, compared: &[&Cell], limit_ns: Option<u64>) -> O
         legend.push((format!("point storage {class}"), kind.to_owned()));
     }
     Some(Picture { title: "Latency over time".to_owned(), chart: view.chart, legend })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::terminal::render;
+    use crate::results::folder;
+    use crate::results::schema::Event;
+    use crate::results::steady::SteadyWindow;
+
+    #[test]
+    fn nobody_is_told_to_find_the_workloads_own_pause() {
+        let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        let (kind, what) = ("pause".to_owned(), String::new());
+        let pause = Event { at_us: 1_000, kind, what, until_us: Some(2_000), back_us: None };
+        result.cells[0].repeats[0].events.push(pause);
+        for (at_us, words) in [(900, "the workload paused it"), (2_100, "find what sends")] {
+            let cause = Cause::BrokerStopped.name().to_owned();
+            let stall =
+                Stall { at_us, duration_ns: 500_000, records: 1, cause, ..Stall::default() };
+            result.cells[0].steady_state.get_or_insert_default().windows =
+                vec![SteadyWindow { stalls: vec![stall], ..SteadyWindow::default() }];
+            let report = render(&result);
+            assert!(report.contains(words), "{report}");
+        }
+    }
 }
