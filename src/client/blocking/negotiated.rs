@@ -104,10 +104,14 @@ impl Client {
     fn call_here(&mut self, newest: i16, request: &Request) -> Result<Response, ClientError> {
         let api = request.api();
         let Some(version) = self.version(api, newest)? else {
+            let message = match api {
+                ApiKey::Metadata => "this may be a controller's port: give a broker's".to_owned(),
+                _ => format!("needs version {} to {newest}", api.codec_range().min),
+            };
             return self.emulate(request)?.ok_or_else(|| ClientError::Refused {
                 what: format!("{api} at {}", self.address),
                 error: ErrorCode::UnsupportedVersion,
-                message: Some(format!("needs version {} to {newest}", api.codec_range().min)),
+                message: Some(message),
             });
         };
         let older = super::emulated::downgrade(request, version);

@@ -54,3 +54,13 @@ fn a_listener_with_tls_is_told_apart() {
     assert!(matches!(said, Err(ClientError::Encrypted { .. })), "{said:?}");
     drop(server.join());
 }
+
+#[test]
+fn a_node_that_serves_no_metadata_is_taken_for_a_controller() {
+    let (_listener, address) = one_of_two("127.0.0.1");
+    let mut client = Client::connect(&address, TIMEOUT).expect("it listens");
+    client.versions = Some(ApiVersionsResponse::default());
+    let request = kafka_protocol::messages::MetadataRequest::default();
+    let said = client.request(12, request).expect_err("it serves nothing").to_string();
+    assert!(said.contains("a controller's port"), "{said}");
+}
