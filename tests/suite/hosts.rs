@@ -404,10 +404,11 @@ fn a_survey_measures_the_hosts_and_not_the_driver_s_machine() {
         "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
     fs::write(lab.path("survey.json"), earlier.to_string()).unwrap();
     let mut survey = lab.ackmark(&["survey", "--only", "throughput,light", "--rates-from", "."]);
+    survey.args(crate::survey::AMPLE_TIME);
     let mut survey = survey.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut said = Vec::new();
     for line in BufReader::new(survey.stderr.take().unwrap()).lines().map_while(Result::ok) {
-        if line.contains("round 2:") {
+        if crate::survey::is_after_first_round(&line) {
             kill_process(Pid::from_child(&survey), Signal::INT).unwrap();
         }
         said.push(line);

@@ -12,6 +12,15 @@ use serde_json::json;
 
 use crate::client::ackmark;
 
+/// The first round takes a twentieth of this budget, and the cap keeps its runs short. How far a
+/// tight budget gets is tested on simulated machines.
+pub const AMPLE_TIME: [&str; 4] = ["--budget", "10m", "--max-write", "4GB"];
+
+/// A step that overruns its share skips rounds, so the next need not be the second.
+pub fn is_after_first_round(progress: &str) -> bool {
+    progress.contains(" left] ") && !progress.contains("round 1:")
+}
+
 #[test]
 fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     let root = tempfile::tempdir().unwrap();
@@ -25,7 +34,7 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     directories.iter().for_each(|directory| fs::create_dir(directory).unwrap());
     let mut process = Command::new(env!("CARGO_BIN_EXE_ackmark"))
         .args(["survey", "a", "b", "--only", "throughput,half", "--rates-from", "."])
-        .args(["--budget", "1m"])
+        .args(AMPLE_TIME)
         .current_dir(root)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -33,15 +42,14 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
         .unwrap();
     let mut said = Vec::new();
     for line in BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok) {
-        // On a busy machine the budget has no room for a second round.
-        if line.contains("round 2:") || line.contains("unbroken runs") {
+        if is_after_first_round(&line) {
             kill_process(Pid::from_child(&process), Signal::INT).unwrap();
         }
         said.push(line);
     }
     let output = process.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(130), "{said:?}");
-    assert!(said[0].starts_with("This takes 1m and writes"), "{said:?}");
+    assert!(said[0].starts_with("This takes 10m and writes"), "{said:?}");
     assert!(directories.iter().all(|directory| fs::read_dir(directory).unwrap().count() == 0));
 
     let stored = |name: &str| {

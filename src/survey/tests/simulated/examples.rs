@@ -163,6 +163,16 @@ fn a_plain_survey_keeps_its_budget_on_an_nvme_server_and_on_a_slow_volume() {
 }
 
 #[test]
+fn an_interrupted_survey_keeps_its_first_round_and_starts_no_unbroken_run() {
+    for sync_s in [30e-6, 5e-3] {
+        let case = Case::new(World { sync_s, ..World::default() }, None);
+        let answer = Case { interrupted_at: Some("round 2:"), ..case }.run().unwrap();
+        assert!(!answer.survey.cells(Part::Half).is_empty(), "{}", answer.screen);
+        assert!(answer.survey.cells(Part::HalfTails).is_empty(), "{}", answer.screen);
+    }
+}
+
+#[test]
 fn a_small_cap_on_writes_shortens_the_unbroken_runs() {
     let case = Case::new(World::default(), None).with("--budget 100s");
     let [full, capped] = [case.clone(), case.with("--max-write 3GB")].map(|case| {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::LazyLock;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
@@ -98,7 +98,8 @@ impl Machine for Simulated {
     fn within(&self, time: Duration, interrupt: &AtomicBool, work: Work) -> Result<Option<bool>> {
         let deadline = self.elapsed() + time;
         let has_measured = work(interrupt)?;
-        Ok((self.elapsed() < deadline).then_some(has_measured))
+        let is_whole = self.elapsed() < deadline && !interrupt.load(Ordering::Relaxed);
+        Ok(is_whole.then_some(has_measured))
     }
 
     fn hosts(&self) -> Option<&SharedHosts> {

@@ -9,7 +9,7 @@ mod observers;
 mod worlds;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use self::machine::Simulated;
@@ -35,6 +35,8 @@ struct Case {
     settings: BTreeMap<String, String>,
     /// Whether the steps that follow a verdict run too.
     is_whole: bool,
+    /// The user presses Ctrl-C at the first line of progress that has these words.
+    interrupted_at: Option<&'static str>,
 }
 
 struct Answer {
@@ -59,6 +61,7 @@ impl Case {
             max_write: None,
             settings,
             is_whole: true,
+            interrupted_at: None,
         }
     }
 
@@ -109,7 +112,12 @@ impl Case {
             },
         };
         let machine = Simulated::new(self.world, self.seed);
-        let outcome = run_on(&machine, &request, &AtomicBool::new(false), &|_| {})?;
+        let interrupt = AtomicBool::new(false);
+        let outcome = run_on(&machine, &request, &interrupt, &|line| {
+            if self.interrupted_at.is_some_and(|words| line.contains(words)) {
+                interrupt.store(true, Ordering::Relaxed);
+            }
+        })?;
         assert!(outcome.error.is_none(), "{:?}", outcome.error);
         let mut survey = outcome.survey;
         survey.record.kafka_version = (system == Some(System::Kafka)).then(|| "4.4.0".to_owned());
