@@ -5,7 +5,8 @@ All sides produce at the same rate to one ackmark broker in memory, with 30 part
 16 KiB, 5 ms of linger and idempotence, and time every record. The many producers send one record
 in each request. Sides run in turns, and a ratio is the median over the rounds.
 It needs Go, `make kafka` and 2 GB in /dev/shm. Use a release build on an idle machine.
-Exit status: 0 if every target is met, 1 if one is missed or a run fails, 2 for bad arguments.
+Exit status: 0 if every target is met, 1 if one is missed or not judged or a run fails, 2 for bad
+arguments.
 """
 
 import argparse
@@ -19,6 +20,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+import steal
 from bench_request import Row, execute, line, positive
 
 PARTITIONS = 30
@@ -139,12 +141,17 @@ class Bench:
     def rows(self) -> Iterator[Row]:
         for size, rate, target in LOADS if "peers" in self.options.only else []:
             sides = [side(size, rate) for side in (self.driver, self.franz, self.java)]
+            before = steal.cpu_ticks()
             ours, *peers = self.in_turns(sides, size, rate)
+            stolen = steal.percent_since(before)
             for name, theirs in zip(("franz-go", "Java"), peers, strict=True):
-                yield Row(f"{size} B at {rate:,}/s, against {name}", ours, theirs, target)
+                label = f"{size} B at {rate:,}/s, against {name}"
+                yield Row(label, ours, theirs, target, stolen_percent=stolen)
         if "crowd" in self.options.only:
+            before = steal.cpu_ticks()
             many, few = self.in_turns([self.crowd(500), self.crowd(10)], 1024, CROWD_RATE)
-            yield Row(f"500 producers at {CROWD_RATE:,}/s, against ten", many, few, CROWD_TARGET)
+            label = f"500 producers at {CROWD_RATE:,}/s, against ten"
+            yield Row(label, many, few, CROWD_TARGET, stolen_percent=steal.percent_since(before))
 
 
 def main() -> int:

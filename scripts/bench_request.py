@@ -4,7 +4,8 @@
 The load is acks=all on the page cache, one record per request. Both sides run in turns, and each
 figure is the median over the rounds. Use a release build on an idle machine.
 The variables ACKMARK and DATA set the defaults of those options.
-Exit status: 0 if every target is met, 1 if one is missed or a run fails, 2 for bad arguments.
+Exit status: 0 if every target is met, 1 if one is missed or not judged or a run fails, 2 for bad
+arguments.
 """
 
 import argparse
@@ -22,6 +23,7 @@ from pathlib import Path
 from typing import Any
 
 import run_results
+import steal
 
 # What a batch adds to the value of its only record.
 BATCH_OVERHEAD_BYTES = 70
@@ -52,22 +54,33 @@ class Row:
     reference: list[float] | None
     target: float
     at_least: bool = False
+    stolen_percent: float = 0.0
 
     def value(self) -> float:
         if self.reference is None:
             return statistics.median(self.ours)
         return statistics.median(a / b for a, b in zip(self.ours, self.reference, strict=True))
 
-    def is_met(self) -> bool:
+    def is_within_target(self) -> bool:
         return self.value() >= self.target if self.at_least else self.value() <= self.target
+
+    def is_met(self) -> bool:
+        return self.stolen_percent <= steal.JUDGED_PERCENT_MAX and self.is_within_target()
+
+    def outcome(self) -> str:
+        stolen = f"{self.stolen_percent:.0f} % stolen"
+        if self.stolen_percent > steal.JUDGED_PERCENT_MAX:
+            return f"not judged: {stolen}"
+        outcome = "met" if self.is_met() else "MISSED"
+        return f"{outcome:7}{stolen}" if self.stolen_percent >= steal.NOTED_PERCENT else outcome
 
     def __str__(self) -> str:
         ours = number(statistics.median(self.ours))
         against = ["", ""]
         if self.reference is not None:
-            ratio = rounded(self.value(), self.target, self.is_met())
+            ratio = rounded(self.value(), self.target, self.is_within_target())
             against = [number(statistics.median(self.reference)), ratio]
-        return line(self.name, ours, *against, self.bound(), "met" if self.is_met() else "MISSED")
+        return line(self.name, ours, *against, self.bound(), self.outcome())
 
     def bound(self) -> str:
         return f"{'>=' if self.at_least else '<='} {self.target}"
@@ -76,7 +89,7 @@ class Row:
 class Likeness(Row):
     """A figure in which both sides must agree within the factor `target`."""
 
-    def is_met(self) -> bool:
+    def is_within_target(self) -> bool:
         return 1 / self.target <= self.value() <= self.target
 
     def bound(self) -> str:
@@ -165,9 +178,11 @@ class Bench:
         return self.cell(self.options.milliseconds, load, matrix)
 
     def rows(self, table: str) -> Iterator[Row]:
+        before = steal.cpu_ticks()
+
         def row(name: str, field: str, target: float, at_least: bool = False) -> Row:
             ours, reference = ([getattr(cost, field) for cost in side] for side in sides)
-            return Row(name, ours, reference, target, at_least)
+            return Row(name, ours, reference, target, at_least, steal.percent_since(before))
 
         def batching(load: str) -> Iterator[Row]:
             found = row(f"{load}: requests per append", "requests_per_append", BATCHING_RATIO_MAX)
@@ -193,7 +208,8 @@ class Bench:
         else:
             sides = self.in_turns(lambda: self.keyed(2), lambda: self.keyed(1))
             cores = [cost.cores for cost in sides[1]]
-            yield Row("keyed: cores of brokers and driver", cores, None, 0.5)
+            stolen = steal.percent_since(before)
+            yield Row("keyed: cores of brokers and driver", cores, None, 0.5, stolen_percent=stolen)
             yield row("keyed: the same with two shards, against one", "cores", 1.15)
 
 

@@ -29,6 +29,7 @@ from typing import Any
 
 import run_results
 from bench_request import rounded
+from steal import JUDGED_PERCENT_MAX, cpu_ticks
 
 ROOT = Path(__file__).resolve().parent.parent
 WORKLOADS = ROOT / "fixtures" / "workloads"
@@ -55,6 +56,8 @@ class Figure:
     target: float
     detail: str = ""
     at_least: bool = False
+    # Stolen CPU time distorts times and rates, but not counts and sizes.
+    is_timed: bool = False
 
     def is_met(self) -> bool:
         if isinstance(self.value, str):
@@ -194,7 +197,7 @@ def latency_ms(cells: list[Json], percentile: str) -> float | None:
 def ratio(name: str, ours: float | None, control: float | None, target: float) -> Figure:
     if ours is None or control is None:
         return Figure(name, "too few samples for the percentile", target)
-    return Figure(name, ours / control, target, f"{ours:.3f} ms / {control:.3f} ms")
+    return Figure(name, ours / control, target, f"{ours:.3f} ms / {control:.3f} ms", is_timed=True)
 
 
 def provided(figure: Figure, holds: bool, otherwise: str) -> Figure:
@@ -306,6 +309,7 @@ def flat_out(bench: Bench) -> Iterator[Figure]:
         0.8,
         detail,
         at_least=True,
+        is_timed=True,
     )
 
 
@@ -428,12 +432,6 @@ def torture(bench: Bench) -> Iterator[Figure]:
         yield from threads.map(partial(torture_in, bench), layouts, folders)
 
 
-def cpu_ticks() -> tuple[int, int]:
-    """Stolen and total CPU time since boot."""
-    ticks = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
-    return ticks[-1], sum(ticks)
-
-
 def with_steal(figures: Iterator[Figure]) -> Iterator[Figure]:
     """Add the hypervisor's share of the CPU time: a throttled machine has tails of its own."""
     stolen_before, total_before = cpu_ticks()
@@ -446,7 +444,8 @@ def with_steal(figures: Iterator[Figure]) -> Iterator[Figure]:
             stolen_before, total_before = stolen, total
         if percent >= STEAL_PERCENT_MIN:
             figure.detail = "; ".join(filter(None, [figure.detail, f"{percent:.1f} % stolen"]))
-        yield figure
+        is_disturbed = figure.is_timed and percent > JUDGED_PERCENT_MAX
+        yield provided(figure, not is_disturbed, "the host took too much CPU time")
 
 
 ROWS = {

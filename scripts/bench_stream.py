@@ -12,8 +12,8 @@ their backlog is full, and runs are five times as long. Only the first variant i
 targets, and flat out it must not be slower than another in every round. Each run is also printed
 on standard error.
 Use a release build on an idle machine. ACKMARK and DATA set the defaults of those options.
-Exit status: 0 if the first variant meets every target, 1 if it misses one, 2 for bad arguments,
-3 if a run fails.
+Exit status: 0 if the first variant meets every target, 1 if one is missed or not judged, 2 for bad
+arguments, 3 if a run fails.
 """
 
 import argparse
@@ -28,6 +28,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import run_results
+import steal
 from bench_request import Row, execute, line, number, positive
 
 MODES = ("page-cache", "fsync", "direct", "direct-fsync", "direct-dsync")
@@ -40,7 +41,6 @@ LINGERED_MS = {"p50": LINGER_MS / 2, "p90": LINGER_MS, "p99": LINGER_MS}
 SEGMENTS_BEFORE_RECYCLING = 3
 # The warm-up of a flat-out run assumes at least this rate.
 UNPACED_MB_PER_S = 150
-STOLEN_PERCENT_NOTED = 5
 BARE = "bare"
 CPU = "CPU s/GB"
 # A page-cache log runs at most 32 segments or this far ahead of its seals.
@@ -85,12 +85,7 @@ class Run:
 
     figures: dict[str, float]
     notes: list[str]
-
-
-def cpu_ticks() -> tuple[int, int]:
-    """The stolen and the total CPU time since boot."""
-    ticks = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
-    return ticks[7], sum(ticks)
+    stolen_percent: float = 0.0
 
 
 def device_bytes(directory: str) -> int | None:
@@ -207,17 +202,12 @@ class Bench:
         # The previous run's files are written back and discarded before this one begins.
         execute("sync", "--file-system", self.options.data)
         time.sleep(self.options.rest_ms / 1e3)
-        before = cpu_ticks()
+        before = steal.cpu_ticks()
         run = self.bare() if side == BARE else self.brokers(side)
-        stolen, total = (
-            now - then for now, then in zip(cpu_ticks(), before, strict=True)
-        )
-        percent = 100 * stolen / max(total, 1)
+        run.stolen_percent = steal.percent_since(before)
         figures = [f"{name} {number(value)}" for name, value in run.figures.items()]
-        details = ", ".join([*figures, f"{percent:.0f} % stolen", *run.notes])
+        details = ", ".join([*figures, f"{run.stolen_percent:.0f} % stolen", *run.notes])
         print(f"# {self.load}, {side}: {details}", file=sys.stderr, flush=True)
-        if percent > STOLEN_PERCENT_NOTED:
-            run.notes.append(f"over {STOLEN_PERCENT_NOTED} % of the CPU time stolen")
         if missing := sorted(self.part.targets.keys() - run.figures.keys()):
             sys.exit(
                 f"{self.load}, {side}: too few samples for {missing[0]}; raise --seconds"
@@ -237,6 +227,7 @@ class Bench:
         """Print the rows, and return whether the first variant met its targets."""
         is_met = True
         first, *others = self.options.variant
+        stolen = max(statistics.mean(it.stolen_percent for it in own) for own in runs.values())
         for name, target in self.part.targets.items():
             is_latency = name in LINGERED_MS
             print(f"{self.load}, {name}{' ms less the linger' if is_latency else ''}")
@@ -246,14 +237,15 @@ class Bench:
                     max(it.figures[name] - LINGERED_MS.get(name, 0), 0)
                     for it in runs[variant]
                 ]
-                row = Row(f"  {variant}", ours, bare, target, at_least=name == "MB/s")
+                row = Row(f"  {variant}", ours, bare, target, name == "MB/s", stolen)
                 if variant == first:
                     print(row)
                     is_met &= row.is_met()
                 else:
                     medians = [number(statistics.median(side)) for side in (ours, bare)]
                     print(line(row.name, *medians, f"{row.value():.2f}", "", ""))
-        for other in [] if self.part.mb_per_s else others:
+        is_ranked = not self.part.mb_per_s and stolen <= steal.JUDGED_PERCENT_MAX
+        for other in others if is_ranked else []:
             pairs = zip(runs[first], runs[other], strict=True)
             if all(own.figures["MB/s"] < rival.figures["MB/s"] for own, rival in pairs):
                 print(f"  MISSED: {first} was slower than {other} in every round")

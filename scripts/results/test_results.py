@@ -97,6 +97,22 @@ class Results(unittest.TestCase):
         figure = script("bench_storage.py")["Figure"]
         self.assertRegex(str(figure("", 1.502, 1.5)), r" 1\.5020 .*MISSED")
 
+    def test_a_row_is_not_judged_if_the_host_took_much_of_the_cpu_time(self) -> None:
+        row = script("bench_request.py")["Row"]
+        noted, disturbed = (row("", [1], [9], 1.5, stolen_percent=it) for it in (12, 50))
+        self.assertRegex(str(noted), r"met +12 % stolen$")
+        self.assertRegex(str(disturbed), r" 0\.11 .*not judged: 50 % stolen$")
+        self.assertEqual([noted.is_met(), disturbed.is_met()], [True, False])
+
+    def test_stolen_cpu_time_voids_a_latency_but_not_a_lost_record(self) -> None:
+        bench = script("bench_storage.py")
+        ticks = iter([(0, 0), (500, 1000), (500, 1000)])
+        bench["with_steal"].__globals__["cpu_ticks"] = lambda: next(ticks)
+        figures = [bench["ratio"]("p99", 1, 9, 1.5), bench["Figure"]("lost", 3, 0)]
+        latency, lost = bench["with_steal"](iter(figures))
+        self.assertRegex(str(latency), r"not measured: .*50\.0 % stolen")
+        self.assertIn("MISSED", str(lost))
+
     def test_every_step_has_a_result_of_a_clean_release_build(self) -> None:
         latest = max(int(it.name[1:]) for it in ROOT.glob("fixtures/results/v*"))
         for step in plan.steps():

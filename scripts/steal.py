@@ -1,0 +1,20 @@
+"""Measures the share of the CPU time that the hypervisor takes during a benchmark."""
+
+from pathlib import Path
+
+# From here on a row shows the share.
+NOTED_PERCENT = 5
+# Beyond this a ratio says more about the host than about either side, which it slows unequally.
+# The value is chosen: synced loads alone make some hosts take up to a fifth.
+JUDGED_PERCENT_MAX = 25
+
+
+def cpu_ticks() -> tuple[int, int]:
+    """The stolen and the total CPU time since boot."""
+    ticks = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
+    return ticks[7], sum(ticks)
+
+
+def percent_since(before: tuple[int, int]) -> float:
+    stolen, total = cpu_ticks()
+    return 100 * (stolen - before[0]) / max(total - before[1], 1)
