@@ -2,7 +2,7 @@
 //! the built binary, on loopback, in a temporary directory. Killed, by pid, when dropped.
 
 use std::io::{BufRead, BufReader, Write as _};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::atomic::AtomicBool;
@@ -24,6 +24,7 @@ use ackmark::measure::clocks::Clocks;
 use ackmark::measure::isr::IsrEvent;
 use ackmark::record;
 use ackmark::storage::default_route;
+use ackmark::system::child::free_addresses;
 use ackmark::types::{
     Acks, BrokerId, DurabilityMode, EngineKind, Offset, PartitionId, Replication, StorePlace,
 };
@@ -164,7 +165,10 @@ impl Cluster {
     pub fn start(shape: Shape) -> Cluster {
         // Not in /tmp: that may be a tmpfs, which has no disk for the direct modes.
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let mut addresses = free_addresses(shape.controllers + 1);
+        // Voters must know each other's ports before any listens. Connections on this host start
+        // from 127.0.0.1, so none takes a port of this address while its node is down.
+        let mut addresses =
+            free_addresses(Ipv4Addr::new(127, 0, 0, 100), shape.controllers + 1).unwrap();
         let metrics = addresses.remove(0);
         let controllers = (0..shape.controllers).map(|index| {
             let config = directory.path().join(format!("controller-{index}.toml"));
@@ -481,13 +485,6 @@ fn live_brokers(address: SocketAddr) -> usize {
 
 fn any_port() -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 0))
-}
-
-/// Voters must know each other's ports before any listens; these were free a moment ago.
-/// Connections on this host start from 127.0.0.1: none takes a port here while its node is down.
-fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let held: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.100:0").unwrap()).collect();
-    held.iter().map(|listener| listener.local_addr().unwrap()).collect()
 }
 
 fn controller_config(
