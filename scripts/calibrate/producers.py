@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import socket
 import statistics
 import subprocess
@@ -356,3 +357,6 @@ def check_crowds(harness: Harness) -> Iterator[Row]:
                 [], f"--bootstrap {kafka.near} --budget 16s {load}", subcommand="drive"
             )
             yield judged(f"drive of {megabytes} MB/s, `{load}`", survey, truth, named)
+            if truth == "fails":
+                reported = "a pause" if re.search(r"broker \d+ paused", survey.screen) else "no pause"
+                yield Row("the same broker", "no pause", reported, reported == "no pause")

@@ -1,7 +1,7 @@
 //! Finds the broker that explains what a client saw, if one does.
 //!
-//! The first rule that applies decides: a broker went down, was silent for seconds, paused often
-//! enough for the late records, alone left an ISR, or alone explains which leaders were late.
+//! The first rule that applies decides: a broker went down, was silent for seconds, delayed probes
+//! often enough for the late records, alone left an ISR, or alone explains which leaders were late.
 
 use super::client_view::{BrokerView, ClientView, LeaderRecords};
 use crate::types::cold::ColdSort;
@@ -13,6 +13,9 @@ pub(crate) const GAP: f64 = 4.0;
 pub(crate) const LATE_SHARE_MAX: f64 = 0.01;
 /// Derived: a longer silence exceeds every limit that `--p99` takes.
 const LONG_SILENCE_MS: f64 = 4_000.0;
+/// Between pauses a broker responds at once. If probes waited for this share of a run, they queued
+/// behind its other requests instead. The value is a convention.
+const OVERLOADED_SHARE: f64 = 0.9;
 /// A stall of the whole cluster delays only the partition that a sticky producer was filling, so a
 /// leader must have been late in so many different seconds. The value is a convention.
 const LATE_SECONDS_MIN: u64 = 4;
@@ -33,6 +36,9 @@ enum Fault {
         second: u64,
     },
     Paused {
+        longest_ms: f64,
+    },
+    Overloaded {
         longest_ms: f64,
     },
     LeftIsr {
@@ -62,6 +68,9 @@ impl Culprit {
             Fault::Paused { longest_ms } => {
                 format!("{names} paused: no response for up to {longest_ms:.0} ms")
             }
+            Fault::Overloaded { longest_ms } => {
+                format!("{names} was slow throughout: probes took up to {longest_ms:.0} ms")
+            }
             Fault::LeftIsr { second } => format!("{names} left an ISR at {second} s"),
             Fault::Slow { role, late, others_late } => {
                 let relation = match role {
@@ -84,8 +93,9 @@ impl Culprit {
                 format!("read the log of {names}, which stopped or died, and start it")
             }
             Fault::Paused { .. } => {
-                format!("check the garbage collection, host and network of {names}")
+                format!("check the garbage collection, drive, host and network of {names}")
             }
+            Fault::Overloaded { .. } => format!("check the drive, CPUs and other load of {names}"),
             Fault::LeftIsr { .. } | Fault::Slow { role: Role::Follower, .. } => {
                 format!("check the network, drive and replica fetchers of {names}")
             }
@@ -130,7 +140,12 @@ fn pausing(view: &ClientView) -> Option<Culprit> {
         || view.brokers.iter().any(|leader| leader.awaited_followers.contains(&worst.broker));
     let late = late_share(&view.leaders);
     let explains = is_used && late > LATE_SHARE_MAX && GAP * worst.silent_share >= late;
-    let fault = Fault::Paused { longest_ms: worst.longest_silence_ms };
+    let longest_ms = worst.longest_silence_ms;
+    let fault = if worst.silent_share >= OVERLOADED_SHARE {
+        Fault::Overloaded { longest_ms }
+    } else {
+        Fault::Paused { longest_ms }
+    };
     (explains && others.all(|other| GAP * other.silent_share < worst.silent_share))
         .then(|| Culprit { brokers: vec![worst.broker], fault })
 }
@@ -281,6 +296,17 @@ mod tests {
                 (broker.longest_silence_ms, broker.silent_share) = (ms, ms / 1e4);
             }
             assert_eq!(named(&view), expected, "{late:?} {silent_ms:?}");
+        }
+    }
+
+    #[test]
+    fn a_broker_that_always_responds_late_has_not_paused() {
+        for mut view in [ring(&[100], 0), ring(&[100, 100, 100], 2)] {
+            (view.brokers[0].longest_silence_ms, view.brokers[0].silent_share) = (1_780.0, 1.0);
+            assert_eq!(named(&view), "broker 1 was slow throughout");
+            assert!(culprit(&view).unwrap().advice().starts_with("check the drive"));
+            view.brokers[0].silent_share = 0.5;
+            assert_eq!(named(&view), "broker 1 paused");
         }
     }
 
