@@ -1,6 +1,7 @@
 //! Puts the judge's decision, cause and advice into words. Nothing reads them back.
 
 use super::preset;
+use crate::results::stalls::Cause;
 use crate::survey::judge::advice::{Change, Effect};
 use crate::survey::judge::cause::Bottleneck;
 use crate::survey::judge::evidence::{Evidence, Flaw};
@@ -86,9 +87,10 @@ pub(in crate::survey) fn cause(cause: Bottleneck) -> String {
         Bottleneck::FetchQuota => "a fetch quota".to_owned(),
         Bottleneck::Consumers => "fetches that deliver less than the producers write".to_owned(),
         Bottleneck::Network => "the network between this machine and the brokers".to_owned(),
-        Bottleneck::Failover => "a backlog while partitions changed their leader".to_owned(),
+        Bottleneck::Failover => "partitions changed their leader".to_owned(),
         Bottleneck::Backlog(wait) => format!("a growing backlog{}", mostly(wait)),
-        Bottleneck::Stalls(cause) => format!("long stalls: mostly {}", cause.label()),
+        Bottleneck::Stalls(Cause::Unknown) => "stalls of unknown cause".to_owned(),
+        Bottleneck::Stalls(cause) => format!("stalls: mostly {}", cause.label()),
         Bottleneck::UsualLatency(wait) => {
             format!("usual latency rather than stalls{}", mostly(wait))
         }
