@@ -118,10 +118,15 @@ impl Evidence {
             None => Wait::of(survey, &Slice::of_repeat(cell, repeat)),
         };
         let producers = run.producers();
-        let sustained = run.write_back().map(|write_back| write_back.sustained);
-        let sustained = sustained.or_else(|| {
-            Sustained::under_load(cell, record.drive.sync_ms()?, producers.has_grown())
-        });
+        let after_load = run.write_back().map(|write_back| write_back.sustained);
+        let under_load = match (after_load, record.drive.sync_ms()) {
+            (None, Some(sync_ms)) => Sustained::under_load(cell, sync_ms, producers.has_grown()),
+            _ => None,
+        };
+        let sustained = after_load.or(under_load);
+        // While a backlog grows, leaders write ahead of their followers and take more than their
+        // share of a drive. The acknowledgements then understate what it carries.
+        let stored = under_load.and_then(|limit| limit.value_bytes_per_s(cell)).unwrap_or(0.0);
         // Padding does not count, because it shrinks as commit groups grow.
         let writes_per_byte = 1 + u8::from(has_journal(cell)) + u8::from(is_zero_filled(cell));
         let counted = sustained.and_then(Sustained::bandwidth);
@@ -141,7 +146,7 @@ impl Evidence {
             lateness: Lateness::of(need, tail, rolls.as_ref()),
             carried_bytes_per_s: delivered.min(mean).min(drive_bytes_per_s),
             final_bytes_per_s: if counted.is_some() {
-                delivered.min(drive_bytes_per_s)
+                delivered.max(stored).min(drive_bytes_per_s)
             } else {
                 delivered
             },

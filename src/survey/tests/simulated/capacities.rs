@@ -124,6 +124,25 @@ fn burst_credit_does_not_raise_a_capacity() {
 }
 
 #[test]
+fn leaders_that_write_ahead_of_their_followers_do_not_lower_the_limit_of_a_drive() {
+    let world = World::default();
+    let mut survey = case(world, Ackmark, "fsync", 50.0, None).run().unwrap().survey;
+    let cells = survey.results.iter_mut().flat_map(|result| &mut result.cells);
+    for second in cells.flat_map(|cell| &mut cell.repeats).flat_map(|it| &mut it.intervals) {
+        second.records = second.records * 7 / 10;
+    }
+    for (amplification, expected) in [(None, 0.7), (Some(1.02), 0.98), (Some(1.2), 0.83)] {
+        for cell in survey.results.iter_mut().flat_map(|result| &mut result.cells) {
+            cell.storage.get_or_insert_default().device_bytes_per_replicated_byte = amplification;
+        }
+        let modes = questions::answer(&survey).verdict.unwrap().modes;
+        let run = modes.into_iter().find(|mode| mode.durability == "fsync").unwrap().run.unwrap();
+        let share = 3.0 * run.evidence.final_bytes_per_s / world.bytes_per_s;
+        assert!((share - expected).abs() < 0.03, "{amplification:?}: {share}");
+    }
+}
+
+#[test]
 fn whatever_ends_a_search_early_is_named_beside_at_least() {
     let free = synced(World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() }, 500.0);
     let goal = Some(Goal { up_to_bytes_per_s: Some(77.77e6) });
