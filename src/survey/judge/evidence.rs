@@ -115,7 +115,7 @@ impl Evidence {
         let rolls = Rolls::of(record, result, cell);
         let wait = match cell.client_view() {
             Some(_) => Wait::seen_by_client(record, need, cell),
-            None => Wait::of(survey, &Slice::of_repeat(cell, repeat)),
+            None => Wait::of(survey, cell, &Slice::of_repeat(cell, repeat)),
         };
         let producers = run.producers();
         let after_load = run.write_back().map(|write_back| write_back.sustained);

@@ -1,7 +1,10 @@
 //! What the records around the p99 mostly waited for.
 
+use std::time::Duration;
+
 use crate::measure::stage::Stage;
 use crate::results::schema::Cell;
+use crate::results::stalls::Cause;
 use crate::survey::need::Need;
 use crate::survey::settings;
 use crate::survey::slices::Slice;
@@ -27,8 +30,8 @@ pub(in crate::survey) enum Wait {
 }
 
 impl Wait {
-    /// Names the wait of the records around the p99 of `slice`.
-    pub(in crate::survey) fn of(survey: &Survey, slice: &Slice) -> Option<Wait> {
+    /// Names the wait of the records around the p99 of `slice`, which is a repeat of `cell`.
+    pub(in crate::survey) fn of(survey: &Survey, cell: &Cell, slice: &Slice) -> Option<Wait> {
         let name = slice.slowest_stage.as_deref()?;
         let stage = Stage::ALL.into_iter().find(|stage| stage.name() == name)?;
         let latency = &slice.latency;
@@ -36,7 +39,7 @@ impl Wait {
         let is_distant =
             ROUND_TRIPS_PER_WRITE * round_trip_ns(survey) as f64 >= p99_ns as f64 / 2.0;
         let is_synced = slice.durability != DurabilityMode::PageCache.name();
-        Some(match stage {
+        let wait = match stage {
             Stage::LeaderSync | Stage::FollowerSync => Wait::Disk,
             Stage::Linger => Wait::Linger,
             Stage::EventLoopStall => Wait::EventLoop,
@@ -49,6 +52,29 @@ impl Wait {
             }
             _ if survey.is_on_hosts() => Wait::Transfer,
             _ => Wait::Cpu,
+        };
+        // A broker that is blocked in an append neither reads nor fetches, and so lengthens the same
+        // stages as one that waits for a CPU. Only the samples of the stalls tell them apart.
+        let is_blocked = matches!(
+            cell.cause_of_late(Duration::from_nanos(p99_ns / 2)),
+            Some(
+                Cause::BrokerStopped
+                    | Cause::FileSystemFrozen
+                    | Cause::DiskLimit
+                    | Cause::Memory
+                    | Cause::Discard
+                    | Cause::OtherWriter
+                    | Cause::SegmentWait
+                    | Cause::Checkpoint
+                    | Cause::RollFlush
+                    | Cause::WriteBack
+                    | Cause::Device
+                    | Cause::FileSystem
+            )
+        );
+        Some(match wait {
+            Wait::Cpu | Wait::Transfer if is_blocked => Wait::EventLoop,
+            _ => wait,
         })
     }
 

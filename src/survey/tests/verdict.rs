@@ -434,6 +434,22 @@ fn distance_is_blamed_only_where_its_round_trips_explain_the_latency() {
 }
 
 #[test]
+fn a_follower_that_a_roll_blocks_does_not_wait_for_a_cpu() {
+    let mut survey = verdict("page-cache", 59, 1);
+    let stages = json!({"follower_fetch_wait": 1});
+    let band =
+        json!({"percentile": "p99", "from_ns": 0, "to_ns": 0, "count": 1, "mean_ns": stages});
+    survey.results[0].cells[0].stage_bands = vec![serde_json::from_value(band).expect("a band")];
+    for (cause, words) in
+        [(Cause::RollFlush, "a busy or blocked broker"), (Cause::CpuContention, "waits for a CPU")]
+    {
+        blame(&mut survey, cause);
+        let run = answer(&survey).verdict.expect("a verdict").modes.remove(0).run.expect("a run");
+        assert_eq!(run.slowest_stage.as_deref(), Some(words));
+    }
+}
+
+#[test]
 fn records_without_a_response_get_no_invented_latency() {
     let mut survey = verdict("fsync", 20, 1);
     survey.results[0].cells[0].repeats[0].counts.unanswered_records = 1_200_000;
