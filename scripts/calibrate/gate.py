@@ -24,6 +24,7 @@ def job(harness: Harness, mount: Path, history: Path, name: str) -> set[str]:
     subprocess.run(
         [*run, "--data", mount, "--out", out], capture_output=True, check=True
     )
+    harness.keep(out)
     has_failed, screen = harness.gate(next(out.glob("*/*")), history, name)
     failed = set(re.findall(r"^REGRESSION +([^:]+):", screen, re.MULTILINE))
     if has_failed != bool(failed):
