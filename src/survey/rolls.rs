@@ -87,6 +87,11 @@ impl Rolls {
         })
     }
 
+    /// Whether any log rolled during the run, however late.
+    pub(super) fn has_begun(&self) -> bool {
+        !self.affected.is_empty()
+    }
+
     pub(super) fn is_shrunken(&self) -> bool {
         self.scale < 1.0
     }

@@ -106,6 +106,7 @@ fn untested(survey: &Survey) -> Option<String> {
 fn unmeasured_rolls(rolls: &Rolls) -> Option<String> {
     let why = match rolls.is_shrunken() {
         true => format!("segments scaled down to {}", show_size(rolls.segment_bytes)),
+        false if rolls.has_begun() => "partly met".to_owned(),
         false => "not met".to_owned(),
     };
     let [hold_ms, period_s] = [1e3 * rolls.unmeasured_hold_s()?, rolls.period_s].map(number);

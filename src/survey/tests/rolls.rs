@@ -77,3 +77,10 @@ fn a_run_that_ends_just_before_a_roll_counts_that_roll_too() {
     // The roll makes 0.3 s of records late in every 65.5 s, and the run counted that once in 120 s.
     assert!((unseen - (30.0 / 65.5 - 30.0 / 120.0)).abs() < 0.01, "{unseen}");
 }
+
+#[test]
+fn rolls_that_began_too_late_to_show_their_cost_were_partly_met() {
+    let mut survey = sized(verdict("page-cache", 0, 1), 30, 64, 100.0);
+    roll_every(&mut survey, 119);
+    assert_is(&survey, Outcome::Inconclusive, &["partly met; may hold writes up to 3584 ms"]);
+}
