@@ -137,9 +137,11 @@ fn is_planned(cell: &Cell, stall: &Stall) -> bool {
         return false;
     };
     let end_us = stall.at_us.saturating_add(stall.duration_ns / 1_000);
+    let broker = stall.broker.map(|id| format!("broker-{id} ")).unwrap_or_default();
     stall.cause() == Cause::BrokerStopped
         && repeat.events.iter().any(|event| {
             event.kind == "pause"
+                && event.what.starts_with(&broker)
                 && event.at_us <= end_us
                 && stall.at_us <= event.until_us.unwrap_or(u64::MAX)
         })
@@ -169,13 +171,24 @@ mod tests {
     #[test]
     fn nobody_is_told_to_find_the_workloads_own_pause() {
         let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
-        let (kind, what) = ("pause".to_owned(), String::new());
+        let (kind, what) = ("pause".to_owned(), "broker-12 (leader) paused".to_owned());
         let pause = Event { at_us: 1_000, kind, what, until_us: Some(2_000), back_us: None };
         result.cells[0].repeats[0].events.push(pause);
-        for (at_us, words) in [(900, "the workload paused it"), (2_100, "find what sends")] {
+        for (at_us, broker, words) in [
+            (900, None, "the workload paused it"),
+            (900, Some(12), "the workload paused it"),
+            (900, Some(1), "find what sends"),
+            (2_100, Some(12), "find what sends"),
+        ] {
             let cause = Cause::BrokerStopped.name().to_owned();
-            let stall =
-                Stall { at_us, duration_ns: 500_000, records: 1, cause, ..Stall::default() };
+            let stall = Stall {
+                at_us,
+                duration_ns: 500_000,
+                records: 1,
+                broker,
+                cause,
+                ..Stall::default()
+            };
             result.cells[0].steady_state.get_or_insert_default().windows =
                 vec![SteadyWindow { stalls: vec![stall], ..SteadyWindow::default() }];
             let report = render(&result);
