@@ -38,7 +38,7 @@ keys! {
         seed: u64 = key(1, count(0..=UNBOUNDED));
         /// Producer connections per leader and driver thread.
         connections: usize = key(1, count(1..=1024));
-        /// Produce requests in flight per connection. Defaults to 5 with Kafka.
+        /// Produce requests in flight per connection. Defaults to 5 if `matrix.system` has `kafka`.
         // Kafka's 5 would turn an open loop into a closed one.
         in_flight_max: usize = key(256, count(1..=65_536));
         /// Largest record batch; at most cluster.message_bytes_max.
