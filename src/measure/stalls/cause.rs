@@ -65,6 +65,25 @@ causes! {
 }
 
 impl Cause {
+    /// Whether a broker is stopped or waits in the kernel, so that more CPUs would not help it.
+    pub(crate) fn blocks_broker(self) -> bool {
+        matches!(
+            self,
+            Cause::BrokerStopped
+                | Cause::FileSystemFrozen
+                | Cause::DiskLimit
+                | Cause::Memory
+                | Cause::Discard
+                | Cause::OtherWriter
+                | Cause::SegmentWait
+                | Cause::Checkpoint
+                | Cause::RollFlush
+                | Cause::WriteBack
+                | Cause::Device
+                | Cause::FileSystem
+        )
+    }
+
     /// The first in the table of those that are shown.
     pub(super) fn first(shown: &[(Cause, bool)]) -> Cause {
         let causes = shown.iter().filter(|(_, is_shown)| *is_shown).map(|(cause, _)| *cause);

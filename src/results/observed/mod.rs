@@ -99,14 +99,16 @@ impl Cell {
         self.observation(factor).is_some_and(|it| it.verdict >= Verdict::Differs)
     }
 
-    /// The bytes of the values over those of their batches; 1 if the producers did not compress.
-    pub(crate) fn compression_ratio(&self) -> f64 {
+    /// The bytes of the values over those of their batches; `None` if nothing was sent.
+    pub(crate) fn value_bytes_per_batch_byte(&self) -> Option<f64> {
         let counts = &self.counts;
-        if self.observation("compression").is_none() || counts.sent_batch_bytes == 0 {
-            return 1.0;
-        }
-        counts.sent_records as f64 * self.factors.record_bytes as f64
-            / counts.sent_batch_bytes as f64
+        let value_bytes = counts.sent_records as f64 * self.factors.record_bytes as f64;
+        (counts.sent_batch_bytes > 0).then(|| value_bytes / counts.sent_batch_bytes as f64)
+    }
+
+    /// As [`Cell::value_bytes_per_batch_byte`], but 1 if the producers did not compress.
+    pub(crate) fn compression_ratio(&self) -> f64 {
+        self.observation("compression").and(self.value_bytes_per_batch_byte()).unwrap_or(1.0)
     }
 
     /// The settings that the cluster reported otherwise than asked, with their actual values.

@@ -78,9 +78,7 @@ impl Sustained {
     /// The load that this bandwidth stores at the run's own write amplification, if that was counted.
     pub(super) fn value_bytes_per_s(self, cell: &Cell) -> Option<f64> {
         let amplification = cell.storage.as_ref()?.device_bytes_per_replicated_byte?.max(1.0);
-        let value_bytes = cell.counts.sent_records as f64 * cell.factors.record_bytes as f64;
-        let value_share = value_bytes / cell.counts.sent_batch_bytes.max(1) as f64;
-        Some(value_share * self.bandwidth()? / amplification)
+        Some(cell.value_bytes_per_batch_byte()? * self.bandwidth()? / amplification)
     }
 
     pub(super) fn per_replica(self) -> f64 {

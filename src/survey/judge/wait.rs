@@ -55,25 +55,11 @@ impl Wait {
         };
         // A broker that is blocked in an append neither reads nor fetches, and so lengthens the same
         // stages as one that waits for a CPU. Only the samples of the stalls tell them apart.
-        let is_blocked = matches!(
-            cell.cause_of_late(Duration::from_nanos(p99_ns / 2)),
-            Some(
-                Cause::BrokerStopped
-                    | Cause::FileSystemFrozen
-                    | Cause::DiskLimit
-                    | Cause::Memory
-                    | Cause::Discard
-                    | Cause::OtherWriter
-                    | Cause::SegmentWait
-                    | Cause::Checkpoint
-                    | Cause::RollFlush
-                    | Cause::WriteBack
-                    | Cause::Device
-                    | Cause::FileSystem
-            )
-        );
+        let is_blocked = || {
+            cell.cause_of_late(Duration::from_nanos(p99_ns / 2)).is_some_and(Cause::blocks_broker)
+        };
         Some(match wait {
-            Wait::Cpu | Wait::Transfer if is_blocked => Wait::EventLoop,
+            Wait::Cpu | Wait::Transfer if is_blocked() => Wait::EventLoop,
             _ => wait,
         })
     }
