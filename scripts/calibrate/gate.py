@@ -1,5 +1,6 @@
 """Checks that a CI job passes on an unchanged drive, and fails once its syncs take twice as long."""
 
+import json
 import re
 import subprocess
 import sys
@@ -34,6 +35,13 @@ def job(harness: Harness, mount: Path, history: Path, name: str) -> set[str]:
     return failed
 
 
+def stolen(history: Path, jobs: slice) -> str:
+    """Describes the most CPU time that the hypervisor took from a cell of these jobs."""
+    lines = (history / "ci-replication.jsonl").read_text().splitlines()[jobs]
+    percents = (it or 0 for line in lines for it in json.loads(line).get("steal_percents", []))
+    return f"up to {max(percents, default=0):.0f} % stolen"
+
+
 def check(harness: Harness) -> Iterator[Row]:
     flush_ms = harness.random.uniform(0.2, 0.5)
     with tempfile.TemporaryDirectory() as folder:
@@ -43,7 +51,8 @@ def check(harness: Harness) -> Iterator[Row]:
                 bool(job(harness, mount, Path(folder), f"same-{number}"))
                 for number in range(UNCHANGED_JOBS)
             )
-        condition = f"{UNCHANGED_JOBS} jobs, sync {sync_ms:.2f} ms"
+        steal = stolen(Path(folder), slice(UNCHANGED_JOBS))
+        condition = f"{UNCHANGED_JOBS} jobs, sync {sync_ms:.2f} ms, {steal}"
         yield Row(condition, "0 fail", f"{failures} fail", failures == 0)
 
         flush_ms += sync_ms / FLUSHES_PER_SYNC
@@ -51,7 +60,7 @@ def check(harness: Harness) -> Iterator[Row]:
             sync_ms = fio_sync_ms(mount)
             failed = job(harness, mount, Path(folder), "slower")
         yield Row(
-            f"then sync {sync_ms:.2f} ms",
+            f"then sync {sync_ms:.2f} ms, {stolen(Path(folder), slice(UNCHANGED_JOBS, None))}",
             "a synced cell fails",
             ", ".join(sorted(failed)) or "none",
             any("sync" in cell for cell in failed),

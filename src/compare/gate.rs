@@ -133,7 +133,7 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
                 Some(format!("{ONE_SEARCH}; try --against or --history")),
             );
         }
-        return (Decision::Regression, None);
+        return (Decision::Regression, row.doubt().map(str::to_owned));
     }
     if high <= allowed {
         return (Decision::Pass, None);

@@ -22,6 +22,7 @@ pub(crate) mod outages;
 pub mod replication;
 pub mod report;
 pub mod row;
+pub(crate) mod steal;
 pub mod systems;
 pub mod text;
 pub mod verdict;

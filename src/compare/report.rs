@@ -10,7 +10,8 @@ use super::comparable::{Obstacle, are_twins};
 use super::interval::{CONFIDENCE, Estimate};
 use super::outages;
 use super::row::{CellBlocks, Pair, RateSource, Row, rows};
-use super::verdict::{self, Correction};
+use super::steal::{self, Rise};
+use super::verdict::{self, Correction, Verdict};
 
 /// Version of what `--json` prints.
 const REPORT_VERSION: u32 = 1;
@@ -106,9 +107,10 @@ pub struct CellReport {
 /// # Errors
 /// [`BlockError`]
 pub fn compare(base: &RunResult, new: &RunResult, options: &Options) -> Result<Report, BlockError> {
-    let mut pairs = Vec::new();
+    let (mut pairs, mut rises) = (Vec::new(), Vec::new());
     for cell in &new.cells {
         let Some(other) = twin(base, cell) else { continue };
+        rises.push(Rise::between(steal::percent(other), steal::percent(cell)));
         pairs.push(Pair {
             name: cell.name.clone(),
             rate: rate_source(cell),
@@ -116,7 +118,14 @@ pub fn compare(base: &RunResult, new: &RunResult, options: &Options) -> Result<R
             new: repeats_of(cell)?,
         });
     }
-    Ok(report(&[(base, new)], pairs, false, options))
+    let mut report = report(&[(base, new)], pairs, false, options);
+    for (cell, rise) in report.cells.iter_mut().zip(rises) {
+        let Some(rise) = rise else { continue };
+        for row in cell.rows.iter_mut().filter(|row| row.verdict == Verdict::Worse) {
+            row.reason.get_or_insert_with(|| format!("{rise}; run again"));
+        }
+    }
+    Ok(report)
 }
 
 /// Compares the two sides of alternating runs. Each round is a pair of blocks.

@@ -188,6 +188,12 @@ fn rate_row(pair: &Pair, paired: bool, options: &Options) -> Row {
 }
 
 impl Row {
+    /// What the host did that may explain a worse figure.
+    pub(super) fn doubt(&self) -> Option<&str> {
+        let is_worse = self.verdict == Verdict::Worse && !self.is_too_wide();
+        self.reason.as_deref().filter(|reason| is_worse && *reason != ONE_SEARCH)
+    }
+
     pub(super) fn new(metric: Metric, blocks: (usize, usize)) -> Row {
         let is_rate = metric == Metric::Rate;
         Row {

@@ -109,6 +109,8 @@ fn legend(report: &Report) -> Block {
         for Row { name, reason, .. } in cell.rows.iter().filter(is_shown).filter(is_wide) {
             lines.extend(reason.iter().map(|why| format!("{}: {name}:\n  {why}", cell.name)));
         }
+        let doubt = cell.rows.iter().find_map(Row::doubt);
+        lines.extend(doubt.map(|doubt| format!("{}: {doubt}", cell.name)));
     }
     for (label, verdict) in [("worse", Verdict::Worse), ("better", Verdict::Better)] {
         lines.extend(changes(report, verdict).iter().map(|line| format!("{label}: {line}")));

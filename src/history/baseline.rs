@@ -4,6 +4,7 @@
 //! [`level`](super::level) says what the fitted thresholds were fitted on.
 
 use crate::compare::interval::{CONFIDENCE, Estimate};
+use crate::statistics;
 
 use super::changes::median;
 use super::noise::NORMAL_PER_MEDIAN_DEVIATION;
@@ -49,6 +50,8 @@ pub(super) struct Sample<'a> {
     pub(super) cost: f64,
     /// Standard error of `cost` from the run's repeats.
     pub(super) error: Option<f64>,
+    /// The share of the CPU time that the hypervisor took meanwhile.
+    pub(super) steal_percent: Option<f64>,
     pub(super) commit: &'a str,
 }
 
@@ -111,6 +114,17 @@ impl<'a> Baseline<'a> {
         self.runs.clear();
         let accepted = runs.iter().map(|run| Recorded { has_failed: false, ..*run });
         self.extend(&Vec::from_iter(accepted), rules);
+    }
+
+    /// Forgets the runs of the current level, so that they add nothing to the noise of the next.
+    pub(super) fn discard_level(&mut self) {
+        self.ranked.truncate(self.ranked.len().saturating_sub(self.runs.len()));
+        self.runs.clear();
+    }
+
+    /// The median stolen share of those runs of the level that recorded one.
+    pub(super) fn steal_percent(&self) -> Option<f64> {
+        statistics::median::median(self.runs.iter().filter_map(|run| run.steal_percent))
     }
 
     fn residuals(&self) -> impl DoubleEndedIterator<Item = f64> {

@@ -100,8 +100,7 @@ impl Entry {
         if result.workload.load.contains_key(comparable::SLOWDOWN_KEY) {
             return Err(EntryError::SlowedDown);
         }
-        let complete = result.cells.iter().filter(|cell| cell.status == Status::Complete);
-        let cells = complete.map(|cell| entry_cell(result, cell));
+        let cells = recorded_cells(result).map(|cell| entry_cell(result, cell));
         let cells: Vec<EntryCell> = cells.collect::<Result<_, _>>()?;
         if cells.is_empty() {
             return Err(EntryError::Empty);
@@ -122,6 +121,11 @@ impl Entry {
             cells,
         })
     }
+}
+
+/// The cells that have a place in the entry of `result`.
+pub(super) fn recorded_cells(result: &RunResult) -> impl Iterator<Item = &Cell> {
+    result.cells.iter().filter(|cell| cell.status == Status::Complete)
 }
 
 fn entry_cell(result: &RunResult, cell: &Cell) -> Result<EntryCell, BlockError> {

@@ -7,6 +7,7 @@ use crate::compare::comparable::Kind;
 use crate::compare::gate::{Decision, Judged, Limits};
 use crate::compare::interval::Estimate;
 use crate::compare::row::Metric;
+use crate::compare::steal::Rise;
 use crate::compare::{method, outages, text as gate_text};
 use crate::measure::histogram::Percentile;
 use crate::report::document::{self, Block, Table, UNLIMITED};
@@ -26,6 +27,8 @@ const SIGNIFICANCE: f64 = 0.01;
 const ASSUMED_NOISE: (f64, f64) = (0.05, 0.15);
 /// The repeats assumed for lines that do not record theirs. It is a plain choice.
 const ASSUMED_REPEATS: usize = 5;
+/// A larger detectable regression is printed as a bound, since its digits help nobody. A plain choice.
+const DETECTABLE_SHOWN_MAX: f64 = 10.0;
 
 pub(crate) struct Options<'a> {
     pub(crate) limits: Limits,
@@ -86,6 +89,9 @@ struct Change {
     /// Whether the run was accepted as this figure's new level.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     accepted: bool,
+    /// The stolen CPU time of the level and of this run, if it may explain that the run is slow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    steal: Option<Rise>,
 }
 
 /// A figure to judge.
@@ -220,14 +226,15 @@ fn row(
     });
     for (run, cell) in earlier {
         if let Some(figure) = find(cell, &name) {
-            level.add(sample(run, figure), run.accepted);
+            level.add(sample(run, cell, figure), run.accepted);
         }
     }
     let figure = find(cell, &name);
-    let assessed = figure.and_then(|figure| Some((figure, level.assess(&sample(run, figure))?)));
+    let assessed =
+        figure.and_then(|figure| Some((figure, level.assess(&sample(run, cell, figure))?)));
     let (decision, reason) = match &assessed {
         Some((figure, assessment)) => {
-            let is_beyond = sample(run, figure).cost - assessment.level > limit.ln_1p();
+            let is_beyond = sample(run, cell, figure).cost - assessment.level > limit.ln_1p();
             (assessment.decision, reason(assessment, is_beyond))
         }
         None => {
@@ -243,8 +250,9 @@ fn row(
         new: figure.value,
         runs: assessment.runs,
         noise: assessment.noise,
-        detectable: level.detectable(&sample(run, figure)).exp_m1(),
-        accepted: run.accepted && level.is_change(&sample(run, figure)),
+        steal: assessment.steal,
+        detectable: level.detectable(&sample(run, cell, figure)).exp_m1(),
+        accepted: run.accepted && level.is_change(&sample(run, cell, figure)),
     });
     Row {
         judged: Judged { cell: cell.name.clone(), figure: name, limit, decision, reason },
@@ -260,7 +268,7 @@ fn sign(figure: &Figure) -> f64 {
     if figure.bigger_is_better { -1.0 } else { 1.0 }
 }
 
-fn sample<'a>(run: &'a Run, figure: &Figure) -> Sample<'a> {
+fn sample<'a>(run: &'a Run, cell: &EntryCell, figure: &Figure) -> Sample<'a> {
     let freedom = (run.repeats.unwrap_or(ASSUMED_REPEATS).max(2) - 1) as f64;
     let error = figure.interval.map(|(_, high)| {
         let (_, quantile) = Estimate { log: 0.0, standard_error: 1.0, freedom }.interval();
@@ -270,11 +278,20 @@ fn sample<'a>(run: &'a Run, figure: &Figure) -> Sample<'a> {
         // Figures have three decimals.
         cost: sign(figure) * figure.value.max(1e-3).ln(),
         error: error.filter(|error| error.is_finite()),
+        steal_percent: run.steal_percent(&cell.name),
         commit: &run.entry.commit,
     }
 }
 
 fn reason(assessment: &Assessment<'_>, is_beyond_limit: bool) -> Option<String> {
+    let steal = assessment.steal.map(|steal| format!("{steal}; run again"));
+    match (assessment.decision, reason_by_level(assessment, is_beyond_limit), steal) {
+        (Decision::Regression, Some(since), Some(steal)) => Some(format!("{since}, but {steal}")),
+        (_, reason, steal) => steal.or(reason),
+    }
+}
+
+fn reason_by_level(assessment: &Assessment<'_>, is_beyond_limit: bool) -> Option<String> {
     Some(match assessment.decision {
         Decision::Regression if assessment.has_crept => {
             format!("worsened gradually since the level at {}", text::commit(assessment.since?))
@@ -302,6 +319,7 @@ impl Judgement {
         };
         text.extend(lines(Decision::Pass));
         text.extend(self.noisy_figures());
+        text.extend(self.disturbed_figures());
         text.extend(lines(Decision::NotJudged).chain(lines(Decision::Regression)));
         if self.decision == Outcome::Accepted && self.runs > 0 {
             text.push_str(&self.accepted_figures());
@@ -326,21 +344,40 @@ impl Judgement {
         String::from_iter(lines) + "Figures that stayed within their own noise keep their levels.\n"
     }
 
-    /// A table of the inconclusive figures, if there are any.
+    fn inconclusive(&self) -> impl Iterator<Item = (&Judged, &Change)> + Clone {
+        let rows = self.figures.iter().filter(|row| row.judged.decision == Decision::Inconclusive);
+        rows.filter_map(|row| Some((&row.judged, row.change.as_ref()?)))
+    }
+
+    /// A table of the figures that stolen CPU time left inconclusive, if there are any.
+    fn disturbed_figures(&self) -> Option<String> {
+        let rows = self.inconclusive().filter_map(|(judged, it)| Some((judged, it, it.steal?)));
+        rows.clone().next()?;
+        let mut table = Table::new(&["slow while CPU time was stolen", "this run"])
+            .numbers(&["stolen", "usually"]);
+        for (Judged { cell, figure, .. }, change, steal) in rows {
+            let [stolen, usually] =
+                [steal.to_percent, steal.from_percent].map(|it| format!("{it:.0} %"));
+            table.push([format!("{cell}: {figure}"), change.text(), stolen, usually]);
+        }
+        let legend =
+            "The hypervisor may have slowed these figures. Run again, or use dedicated CPUs.";
+        Some(document::text(&[table.into(), Block::Paragraph(legend.to_owned())], UNLIMITED))
+    }
+
+    /// A table of the other inconclusive figures, if there are any.
     fn noisy_figures(&self) -> Option<String> {
-        let noisy = self.figures.iter().filter(|row| row.judged.decision == Decision::Inconclusive);
+        let noisy = self.inconclusive().filter(|(_, change)| change.steal.is_none());
         noisy.clone().next()?;
         let mut table = Table::new(&["too noisy to guard at the limit", "this run"])
             .numbers(&["limit", "detects"]);
-        for (judged, change) in noisy.filter_map(|row| Some((&row.judged, row.change.as_ref()?))) {
-            let [limit, detects] =
-                [judged.limit, change.detectable].map(|it| format!("{:.0} %", 100.0 * it));
-            table.push([
-                format!("{}: {}", judged.cell, judged.figure),
-                change.text(),
-                limit,
-                detects,
-            ]);
+        let percent = |share: f64| format!("{:.0} %", 100.0 * share);
+        for (Judged { cell, figure, limit, .. }, change) in noisy {
+            let detects = match change.detectable > DETECTABLE_SHOWN_MAX {
+                true => format!("over {}", percent(DETECTABLE_SHOWN_MAX)),
+                false => percent(change.detectable),
+            };
+            table.push([format!("{cell}: {figure}"), change.text(), percent(*limit), detects]);
         }
         let legend = "detects: the smallest regression that fails at once. A smaller one may fail if it lasts.";
         Some(document::text(&[table.into(), Block::Paragraph(legend.to_owned())], UNLIMITED))

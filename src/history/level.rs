@@ -8,6 +8,9 @@
 //! 2. The slowdown lasts, whatever the noise. This is also measured from the best level since the
 //!    last accepted change, which catches a creep.
 //!
+//! A slow run that lost more CPU time to the hypervisor than the level's runs did is *disturbed*. It
+//! counts only towards the second case and adds nothing to the noise, unless the figure is failing.
+//!
 //! An accepted run begins a new level only if this figure changed. A level of one run is as uncertain
 //! as that run, so it would hide the next regression of every other figure.
 //!
@@ -15,6 +18,7 @@
 //! them, and on public benchmark histories of hyper, congee and Mozilla's Talos.
 
 use crate::compare::gate::Decision;
+use crate::compare::steal::Rise;
 
 use super::baseline::{Baseline, ERROR_MIN, Recorded, Rules, Sample, WINDOW};
 use super::changes::SEGMENT_MIN;
@@ -53,6 +57,8 @@ pub(super) struct Assessment<'a> {
     pub(super) since: Option<&'a str>,
     /// Whether it fails only against the best level, which `level` then describes.
     pub(super) has_crept: bool,
+    /// The stolen CPU time, if the run is disturbed.
+    pub(super) steal: Option<Rise>,
 }
 
 /// Where a run lies, relative to the level plus and minus the limit.
@@ -100,8 +106,13 @@ impl<'a> Level<'a> {
     pub(super) fn assess(&self, sample: &Sample<'_>) -> Option<Assessment<'a>> {
         let Level { baseline, rules, .. } = self;
         baseline.runs.first()?;
-        let has_stepped = self.side(sample) == Side::Slow
-            && (self.evidence + self.evidence_of(sample) > self.threshold()
+        let is_slow = self.side(sample) == Side::Slow;
+        let steal =
+            Rise::between(baseline.steal_percent(), sample.steal_percent).filter(|_| is_slow);
+        let is_failing = self.pending.last().is_some_and(|run| run.has_failed);
+        let is_significant = || self.evidence + self.evidence_of(sample) > self.threshold();
+        let has_stepped = is_slow
+            && ((steal.is_none() || is_failing) && is_significant()
                 || self.lasts(sample, baseline.level));
         let crept_from = self.best.filter(|best| !has_stepped && self.lasts(sample, best.bound));
         let decision = if has_stepped || crept_from.is_some() {
@@ -116,7 +127,7 @@ impl<'a> Level<'a> {
             None => (baseline.level, baseline.runs.len(), self.slow_since(sample)),
         };
         let (noise, has_crept) = (baseline.noise(), crept_from.is_some());
-        Some(Assessment { decision, level, runs, noise, since, has_crept })
+        Some(Assessment { decision, level, runs, noise, since, has_crept, steal })
     }
 
     /// The smallest excess that would fail a single run as precise as `sample`.
@@ -142,6 +153,14 @@ impl<'a> Level<'a> {
         let Some(assessment) = self.assess(&sample) else { return self.accept(sample) };
         if is_accepted && self.is_change(&sample) {
             return self.accept(sample);
+        }
+        if assessment.steal.is_some() && assessment.decision != Decision::Regression {
+            return self.costs.push(sample.cost);
+        }
+        if self.has_begun_disturbed(&sample) {
+            self.baseline.discard_level();
+            self.pending = vec![Recorded { sample, has_failed: false }];
+            return self.begin_level();
         }
         let side = self.side(&sample);
         if side != Side::Slow && self.evidence > 0.0 {
@@ -171,6 +190,13 @@ impl<'a> Level<'a> {
     /// A level of very few runs may have been luck, so one return to it makes the slow runs noise.
     fn is_established(&self) -> bool {
         self.baseline.runs.len() >= SEGMENT_MIN
+    }
+
+    /// Whether `sample` shows that the few runs of the level were slow for stolen CPU time.
+    fn has_begun_disturbed(&self, sample: &Sample<'_>) -> bool {
+        !self.is_established()
+            && self.side(sample) == Side::Fast
+            && Rise::between(sample.steal_percent, self.baseline.steal_percent()).is_some()
     }
 
     fn side(&self, sample: &Sample<'_>) -> Side {

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::compare::blocks::complete_repeats;
 use crate::compare::cluster::Cluster;
-use crate::compare::comparable;
 use crate::compare::row::Metric;
+use crate::compare::{comparable, steal};
 use crate::measure::machine::{self, Facts};
 use crate::results::capacity::CapacityFigure;
 use crate::results::schema::RunResult;
 
-use super::entry::{Entry, EntryCell, EntryError, Figure};
+use super::entry::{Entry, EntryCell, EntryError, Figure, recorded_cells};
 use super::machines::digest;
 
 const CAPACITY_WORKLOAD: &str = "capacity";
@@ -32,6 +32,9 @@ pub(crate) struct Run {
     /// The settings behind the cells' digests. They serve only to name a difference.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) workload_settings: BTreeMap<String, String>,
+    /// The share of the CPU time that was stolen from each of the entry's cells, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) steal_percents: Vec<Option<f64>>,
     /// Whether the user accepted the changes of its figures.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) accepted: bool,
@@ -45,6 +48,7 @@ impl From<Entry> for Run {
             cluster: None,
             repeats: None,
             workload_settings: BTreeMap::new(),
+            steal_percents: Vec::new(),
             accepted: false,
         }
     }
@@ -58,6 +62,7 @@ impl Run {
             cluster: Some(Cluster::of(result)),
             repeats: repeats.filter(|count| *count > 1).min(),
             workload_settings: workload_settings(result),
+            steal_percents: recorded_cells(result).map(steal::percent).collect(),
             ..Entry::new(result, commit)?.into()
         })
     }
@@ -66,6 +71,7 @@ impl Run {
     pub(crate) fn joined(workload: &str, runs: Vec<Run>) -> Option<Run> {
         let mut joined = runs.first()?.clone();
         joined.repeats = runs.iter().filter_map(|run| run.repeats).min();
+        joined.steal_percents = runs.iter().flat_map(|run| run.steal_percents.clone()).collect();
         workload.clone_into(&mut joined.entry.workload);
         joined.entry.cells.clear();
         for Run { entry, workload_settings, .. } in runs {
@@ -91,8 +97,13 @@ impl Run {
         };
         let (name, settings) = (capacity.name.clone(), digest(&capacity.settings));
         self.entry.cells = vec![EntryCell { name, settings, figures: vec![figure], method: None }];
+        self.steal_percents.clear();
         CAPACITY_WORKLOAD.clone_into(&mut self.entry.workload);
         Run { workload_settings: publishable(capacity.settings.clone()), ..self }
+    }
+
+    pub(super) fn steal_percent(&self, cell: &str) -> Option<f64> {
+        *self.steal_percents.get(self.entry.cells.iter().position(|it| it.name == cell)?)?
     }
 
     /// The machine and, if it is external, the cluster.

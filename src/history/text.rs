@@ -87,11 +87,12 @@ pub fn described(series: &Series, step: &Step) -> String {
 
 /// As [`described`], over all commits that may have caused the step.
 pub(super) fn ranged(series: &Series, step: &Step, range: &StepRange) -> String {
+    let steal = range.steal.map(|steal| format!(", but {steal}")).unwrap_or_default();
     if range.earliest == range.latest {
-        return described(series, step);
+        return described(series, step) + &steal;
     }
     format!(
-        "{}, between {} and {} ({} candidate runs, most likely {})",
+        "{}, between {} and {} ({} candidate runs, most likely {}){steal}",
         size(series, step.is_worse, step.before, step.after),
         commit(&range.last_before),
         commit(&range.first_after),

@@ -2,7 +2,10 @@
 
 use serde::Serialize;
 
-use super::changes::{self, Change, Stretch};
+use crate::compare::steal::Rise;
+use crate::statistics::median::median;
+
+use super::changes::{self, Change, SEGMENT_MIN, Stretch};
 use super::environment;
 use super::run::Run;
 use super::series::{self, Series, Step};
@@ -30,6 +33,9 @@ pub(super) struct StepRange {
     pub(super) last_before: String,
     /// The first commit that is clearly at the new level.
     pub(super) first_after: String,
+    /// The stolen CPU time before and after a step for the worse, if it may explain the step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) steal: Option<Rise>,
 }
 
 /// A gradual change, for which no commit is named.
@@ -73,6 +79,7 @@ pub(crate) fn of(runs: &[Run], same_within: f64) -> Vec<Trend> {
         trend.environment_changes =
             marks.map(|(at, what)| EnvironmentChange { at, what, step: None }).collect();
         trend.analyse(same_within);
+        trend.mark_steal(&runs);
         trend
     };
     series::collect(runs).into_iter().map(analysed).collect()
@@ -111,6 +118,16 @@ impl Trend {
         }
     }
 
+    /// Compares the stolen CPU time of the runs next to each step. `runs` are those of the points.
+    fn mark_steal(&mut self, runs: &[&Run]) {
+        let stolen = |run: &&Run| run.steal_percent(&self.series.cell);
+        for (step, range) in self.series.steps.iter().zip(&mut self.step_ranges) {
+            let before = median(runs[..step.at].iter().rev().take(SEGMENT_MIN).filter_map(stolen));
+            let after = median(runs[step.at..].iter().take(SEGMENT_MIN).filter_map(stolen));
+            range.steal = Rise::between(before, after).filter(|_| step.is_worse);
+        }
+    }
+
     fn add_step(&mut self, change: Change, (earliest, latest): (usize, usize)) {
         let series = &self.series;
         let step = |at: usize| Step {
@@ -138,5 +155,5 @@ impl Trend {
 fn range(series: &Series, (earliest, latest): (usize, usize)) -> StepRange {
     let commit = |at: usize| series.points.get(at).map(|it| it.commit.clone()).unwrap_or_default();
     let (last_before, first_after) = (commit(earliest.saturating_sub(1)), commit(latest));
-    StepRange { earliest, latest, last_before, first_after }
+    StepRange { earliest, latest, last_before, first_after, steal: None }
 }

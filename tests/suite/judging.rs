@@ -227,6 +227,30 @@ fn the_gate_judges_against_a_history_and_records_into_it() {
 }
 
 #[test]
+fn stolen_cpu_time_is_named_beside_a_slower_result_and_excuses_it_only_against_a_history() {
+    let files = Files::new();
+    let history = files.path("history");
+    let store = |name: &str, factor: f64, stolen: f64| {
+        let mut result = RunResult { run_id: name.to_owned(), ..scaled(factor, 0.002) };
+        for repeat in &mut result.cells[0].repeats {
+            repeat.contamination = json!({ "steal_percent": stolen });
+        }
+        files.store(name, &result)
+    };
+    let (quiet, disturbed) = (store("quiet", 1.0, 1.0), store("disturbed", 2.0, 30.0));
+    status(&["gate", "--history", &history, &quiet, "--record"], 0);
+    for (command, expected) in [
+        (&["gate", "--history", &history, "--json"][..], 0),
+        (&["gate", "--history", &history, "--json", "--fail-on-inconclusive"], 5),
+        (&["gate", "--baseline", &quiet], 1),
+        (&["compare", &quiet], 0),
+    ] {
+        let (text, _) = status(&[command, &[&disturbed]].concat(), expected);
+        assert!(text.contains("stole 30 % of the CPU time, up from 1 %"), "{text}");
+    }
+}
+
+#[test]
 fn a_trend_exports_the_named_run_although_a_later_one_is_recorded() {
     let files = Files::new();
     let (history, export) = (files.path("history"), files.path("export"));

@@ -211,7 +211,7 @@ fn failures(costs: &[f64]) -> Vec<bool> {
     let mut level = Level::new(rules);
     let mut failed = Vec::new();
     for (&cost, commit) in costs.iter().zip(&commits) {
-        let sample = Sample { cost, error: None, commit };
+        let sample = Sample { cost, error: None, steal_percent: None, commit };
         failed.push(level.assess(&sample).is_some_and(|it| it.decision == Decision::Regression));
         level.add(sample, false);
     }

@@ -11,13 +11,13 @@ use crate::history::level::Level;
 use crate::history::run::Run;
 use crate::measure::histogram::PERCENTILES;
 
-fn judged(history: &[Run], run: &Run) -> Judgement {
+pub(super) fn judged(history: &[Run], run: &Run) -> Judgement {
     let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
     let percentiles = &[&PERCENTILES[0], &PERCENTILES[3]];
     judge(history, run, &Options { limits, same_within: 0.03, percentiles, allow: &[] })
 }
 
-fn run(index: usize, p50_us: f64) -> Run {
+pub(super) fn run(index: usize, p50_us: f64) -> Run {
     let mut entry = entry(index, p50_us);
     entry.cells[0].figures.iter_mut().for_each(|figure| figure.interval = None);
     entry.into()
@@ -111,7 +111,8 @@ fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
             let mut level = Level::new(rules);
             let failed = Vec::from_iter(commits.iter().enumerate().map(|(job, commit)| {
                 let cost = noise() + if job < 30 { 0.0 } else { 1.25_f64.ln() };
-                let sample = Sample { cost, error: Some(deviation / 3.0), commit };
+                let sample =
+                    Sample { cost, error: Some(deviation / 3.0), steal_percent: None, commit };
                 let decision = level.assess(&sample).map(|it| it.decision);
                 level.add(sample, false);
                 decision == Some(Regression)

@@ -5,6 +5,7 @@ mod files;
 mod gate;
 mod machines;
 mod properties;
+mod steal;
 mod trends;
 
 use crate::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION};

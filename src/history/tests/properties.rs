@@ -11,7 +11,7 @@ const HISTORIES: u64 = 300;
 
 fn sample(cost: f64, random: &mut ChaCha8Rng) -> Sample<'static> {
     let error = random.random_bool(0.3).then(|| random.random_range(0.0..0.1));
-    Sample { cost, error, commit: "" }
+    Sample { cost, error, steal_percent: None, commit: "" }
 }
 
 /// Replays periods that differ in level, drift, noise and second mode, with a few accepted runs.
@@ -73,7 +73,8 @@ fn better_runs_replace_a_short_and_noisy_level() {
     let mut level =
         Level::new(Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.0033 });
     let failed = [477, 650, 449, 350, 374, 313, 311, 321, 308, 310, 620].into_iter().filter(|us| {
-        let sample = Sample { cost: f64::from(*us).ln(), error: None, commit: "" };
+        let sample =
+            Sample { cost: f64::from(*us).ln(), error: None, steal_percent: None, commit: "" };
         let decision = level.assess(&sample).map(|assessment| assessment.decision);
         level.add(sample, false);
         decision == Some(Regression)
