@@ -135,7 +135,7 @@ def check_drive(harness: Harness) -> Iterator[Row]:
             "the same, against `ProducerPerformance`",
             f"p99 {java_ms:.0f} ms",
             f"{own_ms:.0f} ms",
-            abs(java_ms - own_ms) <= TOLERANCE * java_ms,
+            abs(java_ms - own_ms) <= TOLERANCE * min(java_ms, own_ms),
         )
 
         heavy = f"--need {LOADS['fails'] * megabytes / REPLICAS:.1f}MB/s --durability fsync"
