@@ -46,13 +46,16 @@ run_one() {
 }
 export -f run_one
 
-selected=.
-if [[ -n ${TEST_LIST:-} ]]; then
-    selected=$(patterns "$TEST_LIST") known=$("$suite" --list)
+known=$("$suite" --list)
+for list in tests/suite/{quick,alone}.txt ${TEST_LIST:+"$TEST_LIST"}; do
+    listed=$(patterns "$list")
     while IFS= read -r pattern; do
-        grep -Eq -e "$pattern" <<<"$known" || { echo "$TEST_LIST: $pattern matches no test" >&2 && exit 1; }
-    done <<<"$selected"
-fi
+        grep -Eq -e "$pattern" <<<"$known" || { echo "$list: $pattern matches no test" >&2 && exit 1; }
+    done <<<"$listed"
+done
+
+selected=.
+[[ -z ${TEST_LIST:-} ]] || selected=$(patterns "$TEST_LIST")
 "$@" --list | sed -n 's/: test$//p' >"$logs/listed"
 grep -E -e "$selected" "$logs/listed" >"$logs/all" || (($? == 1))
 alone=$(patterns tests/suite/alone.txt)

@@ -3,29 +3,29 @@
 //! This module is outside the import table: an old path may lead to a module that its old parent
 //! must not use. Nothing in the crate calls it. `docs/upgrading.md` lists the successors.
 
+use crate::analysis::results::schema::Latency;
+use crate::cluster::sim::Options;
 use crate::config::workload::{Arrival, CommitRouteChoice, Retry};
-use crate::protocol::controller::Quirks;
-use crate::protocol::metadata::{BrokerRegistration, Endpoint};
-use crate::results::schema::Latency;
-use crate::sim::Options;
-use crate::types::UncleanRecovery;
-use crate::wire::ApiKey;
+use crate::kafka::protocol::controller::Quirks;
+use crate::kafka::protocol::metadata::{BrokerRegistration, Endpoint};
+use crate::kafka::types::UncleanRecovery;
+use crate::kafka::wire::ApiKey;
 
-pub use crate::client::workbench::{Workbench, WorkbenchError};
+pub use crate::load::client::workbench::{Workbench, WorkbenchError};
 
-/// Re-exported by [`crate::node`].
+/// Re-exported by [`crate::cluster::node`].
 pub(crate) mod node {
     /// The blocking client.
     #[deprecated(note = "use `client::blocking`")]
     pub mod client {
-        pub use crate::client::blocking::{Client, ClientError};
+        pub use crate::load::client::blocking::{Client, ClientError};
     }
 
     /// Metrics over HTTP.
     #[deprecated(note = "use `measure::exporter` and `measure::threads`")]
     pub mod exporter {
-        pub use crate::measure::exporter::spawn;
-        pub use crate::measure::threads::stand_back;
+        pub use crate::runtime::measure::exporter::spawn;
+        pub use crate::runtime::measure::threads::stand_back;
     }
 
     /// Leader changes from the metadata log.
@@ -34,8 +34,8 @@ pub(crate) mod node {
         use std::net::SocketAddr;
         use std::sync::atomic::AtomicBool;
 
-        use crate::client::leadership::{self, Heard};
-        use crate::measure::failover::Decision;
+        use crate::load::client::leadership::{self, Heard};
+        use crate::runtime::measure::failover::Decision;
 
         /// Reports every decision about the first partition of `topic` until `stop` is set. If the
         /// metadata log is unreadable, prints the reason to standard error and returns.

@@ -47,72 +47,50 @@
 //! The modules behind the `ackmark` command (storage, engines, brokers, load generator, simulator)
 //! are public but hidden here. `ARCHITECTURE.md` describes them.
 
+mod analysis;
 mod api;
-mod bench;
+#[cfg_attr(doc, doc(hidden))]
+pub mod cli;
+mod cluster;
+pub mod config;
 mod deprecated;
-mod log_manager;
-mod statistics;
+mod harness;
+mod kafka;
+mod load;
+mod runtime;
 mod survey;
 
+#[doc(inline)]
+pub use self::analysis::results::schema::RunResult;
 pub use self::api::{
     Error, ErrorKind, Runner, SurveyResult, compare_results, load_result, load_workload,
     save_result,
 };
 #[doc(inline)]
 pub use self::config::workload::Workload;
+
+// The rest of this file gives the modules their released paths, which the crate itself never uses.
+
 #[doc(inline)]
-pub use self::results::schema::RunResult;
-
-pub mod compare;
-pub mod config;
-pub mod protocol;
-pub mod report;
-pub mod results;
-pub mod types;
-
-// Hidden from rustdoc only, so that `missing_docs` still applies to them.
-#[cfg_attr(doc, doc(hidden))]
-pub mod checker;
-#[cfg_attr(doc, doc(hidden))]
-pub mod cli;
-#[cfg_attr(doc, doc(hidden))]
-pub mod client;
-#[cfg_attr(doc, doc(hidden))]
-pub mod driver;
-#[cfg_attr(doc, doc(hidden))]
-pub mod engine;
-#[cfg_attr(doc, doc(hidden))]
-pub mod environment;
-#[cfg_attr(doc, doc(hidden))]
-pub mod experiment;
-#[cfg_attr(doc, doc(hidden))]
-pub mod faults;
-#[cfg_attr(doc, doc(hidden))]
-pub mod history;
-#[cfg_attr(doc, doc(hidden))]
-pub mod host;
-#[cfg_attr(doc, doc(hidden))]
-pub mod live;
-#[cfg_attr(doc, doc(hidden))]
-pub mod measure;
-#[cfg_attr(doc, doc(hidden))]
-pub mod model;
-#[cfg_attr(doc, doc(hidden))]
-pub mod node;
-#[cfg_attr(doc, doc(hidden))]
-pub mod object_storage;
-#[cfg_attr(doc, doc(hidden))]
-pub mod record;
-#[cfg_attr(doc, doc(hidden))]
-pub mod scenario;
-#[cfg_attr(doc, doc(hidden))]
-pub mod sim;
-#[cfg_attr(doc, doc(hidden))]
-pub mod storage;
-#[cfg_attr(doc, doc(hidden))]
-pub mod system;
-#[cfg_attr(doc, doc(hidden))]
-pub mod wire;
+pub use self::{
+    analysis::{compare, report, results},
+    kafka::{protocol, types},
+};
 
 #[doc(hidden)]
-pub use self::object_storage as store;
+pub use self::{
+    analysis::{cpu_model as model, history},
+    cluster::{node, object_storage, object_storage as store, shard as host, sim, storage},
+    harness::{deployment as system, faults, live, machine as environment, runner as scenario},
+    kafka::{record, wire},
+    load::{checker, client, driver},
+    runtime::{engine, measure},
+};
+
+#[doc(hidden)]
+pub mod experiment {
+    pub use crate::config::keys::{
+        Kind, TableRows, defaults, factor, factors, hosts, rebalance, reference, replication,
+        table as keys, tables, units, values,
+    };
+}

@@ -73,6 +73,8 @@ fn root() -> &'static Path {
 #[test]
 fn kept_inputs_are_understood_or_refused_as_recorded() {
     for (name, entry) in ENTRIES {
+        assert!(root().join(format!(".fuzz/fuzz_targets/{name}.rs")).is_file(), "{name}");
+        assert!(!inputs(root(), name).is_empty(), "{name} has no inputs");
         let file = root().join(format!("fixtures/strangers/{name}.json"));
         let mut recorded: Value =
             serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();

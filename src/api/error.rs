@@ -5,7 +5,7 @@ use std::fmt;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use crate::scenario::reason::with_sources;
+use crate::harness::runner::reason::with_sources;
 
 /// Why an entry point failed. The message includes its causes; [`source`](StdError::source) gives
 /// them as values.

@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::{Error, ErrorKind};
-use crate::compare::comparable::{self, Kind};
-use crate::compare::method;
-use crate::compare::report::{self, Options, Report};
+use crate::analysis::compare::comparable::{self, Kind};
+use crate::analysis::compare::method;
+use crate::analysis::compare::report::{self, Options, Report};
+use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::{folder, time};
 use crate::config::workload::Workload;
 use crate::config::workload::input::Input;
 use crate::config::workload::overrides::Override;
-use crate::results::schema::RunResult;
-use crate::results::{folder, time};
 
 /// The defaults of `ackmark compare`.
 const SAME_WITHIN: f64 = 0.03;
@@ -54,7 +54,7 @@ pub fn save_result(result: &RunResult, out: impl AsRef<Path>) -> Result<PathBuf,
 /// Compares two results as `ackmark compare` does: the ratio of each percentile of each cell, with
 /// its 95 % confidence interval and a verdict. Changes within 3 % count as no change.
 ///
-/// [`compare::report::compare`](crate::compare::report::compare) takes other thresholds.
+/// [`compare::report::compare`](crate::analysis::compare::report::compare) takes other thresholds.
 ///
 /// # Errors
 /// If the results differ in a way that `allow` does not list, such as the machine or the workload,

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use super::{Error, ErrorKind};
+use crate::analysis::results::schema::RunResult;
 use crate::config::workload::Workload;
-use crate::results::schema::RunResult;
-use crate::scenario::progress::Progress;
-use crate::scenario::run::{self, Settings};
-use crate::scenario::subject::{LaunchOptions, Subject};
-use crate::system::kafka::Jars;
-use crate::types::SystemKind;
+use crate::harness::deployment::kafka::Jars;
+use crate::harness::runner::progress::Progress;
+use crate::harness::runner::run::{self, Settings};
+use crate::harness::runner::subject::{LaunchOptions, Subject};
+use crate::kafka::types::SystemKind;
 
 /// Runs workloads and surveys on a cluster that it starts on this machine.
 ///

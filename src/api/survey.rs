@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use super::{Error, ErrorKind, Runner};
+use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::time;
 use crate::config::units::show_duration;
-use crate::results::schema::RunResult;
-use crate::results::time;
 use crate::survey::run::{self, Request};
 use crate::survey::schedule::Step;
 use crate::survey::stored::Survey;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::bench::controller;
+use crate::harness::components::controller;
 
 use super::exit::{Exit, Failure};
 

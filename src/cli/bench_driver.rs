@@ -3,8 +3,8 @@
 use clap::{Args, value_parser};
 
 use super::exit::{Exit, Failure};
-use crate::bench::driver::{Cost, RECORD_BYTES, Trial};
-use crate::statistics::median::median;
+use crate::analysis::statistics::median::median;
+use crate::harness::components::driver::{Cost, RECORD_BYTES, Trial};
 
 const THREADS: [u64; 2] = [1, 4];
 /// The targets: payload per CPU second on one thread, and CPU per record of four against one.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::bench::floor;
+use crate::harness::components::floor;
 
 use super::exit::{Exit, Failure};
 

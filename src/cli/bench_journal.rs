@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, value_parser};
 
 use super::exit::{Exit, Failure};
-use crate::bench::journal;
+use crate::harness::components::journal;
 
 /// Print the journal's synced 1 KiB appends per second over 1,000 logs
 #[derive(Debug, Args)]

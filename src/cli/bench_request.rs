@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::{Args, value_parser};
 
 use super::exit::{Exit, Failure};
-use crate::environment::bare::relay::{self, Load};
-use crate::environment::scratch::Scratch;
-use crate::node::broker::bench;
+use crate::cluster::node::broker::bench;
+use crate::harness::machine::bare::relay::{self, Load};
+use crate::harness::machine::scratch::Scratch;
 
 /// Print as JSON what a request costs a leader and two followers that only append and forward
 #[derive(Debug, Args)]

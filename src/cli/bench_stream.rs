@@ -7,9 +7,9 @@ use clap::{Args, value_parser};
 
 use super::exit::{Exit, Failure};
 use crate::config::units::{self, Scalar};
-use crate::environment::bare::stream::Load;
+use crate::harness::machine::bare::stream::Load;
+use crate::kafka::types::DurabilityMode;
 use crate::survey::workloads::ALL_MODES;
-use crate::types::DurabilityMode;
 
 /// What a broker's log holds with segments and a retention limit of 32 MiB.
 const LAP_BYTES: u64 = 64 << 20;

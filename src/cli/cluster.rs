@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::system::kept::{LocalCluster, LocalClusterError, Node, Plan};
+use crate::harness::deployment::kept::{LocalCluster, LocalClusterError, Node, Plan};
 
 use super::exit::{Exit, Failure};
 use super::signals;
@@ -52,7 +52,7 @@ pub fn run(arguments: &ClusterArguments) -> Result<Exit, Failure> {
     };
     let mut cluster = LocalCluster::start(&plan).map_err(failed)?;
     super::print(&list(cluster.nodes()))?;
-    if crate::engine::uring::is_denied() {
+    if crate::runtime::engine::uring::is_denied() {
         super::say("io_uring is denied here, so the brokers run on engine epoll");
     }
     cluster.await_served_reporting(&stop, &mut super::say).map_err(failed)?;

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-use crate::compare::comparable::{self, Kind, Obstacle};
-use crate::compare::report::{self, Options};
-use crate::compare::text;
-use crate::results::folder;
-use crate::results::schema::RunResult;
+use crate::analysis::compare::comparable::{self, Kind, Obstacle};
+use crate::analysis::compare::report::{self, Options};
+use crate::analysis::compare::text;
+use crate::analysis::results::folder;
+use crate::analysis::results::schema::RunResult;
 use crate::survey;
 use crate::survey::stored::{Survey, is_survey};
 
@@ -119,7 +119,7 @@ pub fn allowed(
     allow: &[Kind],
 ) -> Result<Vec<Obstacle>, Failure> {
     let mut allowed = overridden(comparable::obstacles(base, new), allow)?;
-    allowed.extend(crate::compare::method::changes(base, new));
+    allowed.extend(crate::analysis::compare::method::changes(base, new));
     Ok(allowed)
 }
 

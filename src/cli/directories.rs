@@ -4,12 +4,12 @@ use std::path::Path;
 
 use super::exit::Failure;
 use super::say;
-use crate::environment::owned_folder::Leftover;
-use crate::environment::scratch::require_writable;
-use crate::environment::write_back;
-use crate::report::numbers::megabytes;
-use crate::results::folder::{self, WriteError};
-use crate::scenario::reason::with_sources;
+use crate::analysis::report::numbers::megabytes;
+use crate::analysis::results::folder::{self, WriteError};
+use crate::harness::machine::owned_folder::Leftover;
+use crate::harness::machine::scratch::require_writable;
+use crate::harness::machine::write_back;
+use crate::harness::runner::reason::with_sources;
 
 /// Removes what killed runs left in `directory`, and says so.
 pub(super) fn remove_leftovers(directory: impl AsRef<Path>) {

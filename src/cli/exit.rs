@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::process::ExitCode;
 
-use crate::scenario::reason::with_sources;
+use crate::harness::runner::reason::with_sources;
 
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use std::{fs, io};
 
 use clap::Args;
 
-use crate::system::kafka::Jars;
-use crate::types::cold::ColdSort;
+use crate::harness::deployment::kafka::Jars;
+use crate::kafka::types::cold::ColdSort;
 
 use super::exit::{Exit, Failure};
 

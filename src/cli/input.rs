@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::compare::comparable::Kind;
-use crate::history::run::Run;
-use crate::results::capacity::CapacityFigure;
-use crate::results::schema::RunResult;
+use crate::analysis::compare::comparable::Kind;
+use crate::analysis::history::run::Run;
+use crate::analysis::results::capacity::CapacityFigure;
+use crate::analysis::results::schema::RunResult;
 use crate::survey::{self, stored};
 
 use super::compare;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::config::units;
-use crate::system::child::keep::{Keeper, SILENCE_MAX};
-use crate::system::embedded::Placement;
+use crate::harness::deployment::child::keep::{Keeper, SILENCE_MAX};
+use crate::harness::deployment::embedded::Placement;
 
 use super::exit::{Exit, Failure};
 

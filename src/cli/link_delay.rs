@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::measure::delay::{Installed, Route};
+use crate::runtime::measure::delay::{Installed, Route};
 
 #[derive(Debug, Args)]
 pub(super) struct LinkDelays {

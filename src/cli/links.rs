@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use clap::Args;
 
-use crate::scenario::links::from_here;
+use crate::harness::runner::links::from_here;
 
 use super::exit::{Exit, Failure};
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use clap::Args;
 
 use crate::config::workload::Workload;
-use crate::live::{Live, Settings, terminal};
+use crate::harness::live::{Live, Settings, terminal};
 
 use super::exit::Failure;
 use super::signals;

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use clap::Args;
 use crossbeam::channel::unbounded;
 
+use crate::cluster::node;
 use crate::config::member_file::MemberConfig;
 use crate::config::workload::Offers;
-use crate::driver::group::run::{self, Order};
-use crate::driver::group::spec::GroupSpec;
-use crate::engine::Waker;
-use crate::measure::threads;
-use crate::node;
+use crate::load::driver::group::run::{self, Order};
+use crate::load::driver::group::spec::GroupSpec;
+use crate::runtime::engine::Waker;
+use crate::runtime::measure::threads;
 
 use super::exit::{Exit, Failure};
 use super::link_delay::LinkDelays;

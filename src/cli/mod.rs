@@ -58,7 +58,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::exit::Failure;
 use crate::config::files::expand_home;
-use crate::types::commit::version;
+use crate::kafka::types::commit::version;
 
 /// Measures what durability costs an acknowledged write: page cache, fsync and O_DIRECT under
 /// Kafka's replication rules.

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::model::costs::Costs;
-use crate::model::load::{KEYS, setting};
-use crate::model::observed::groups;
-use crate::model::{text, trial};
-use crate::results::folder;
-use crate::results::schema::RunResult;
+use crate::analysis::cpu_model::costs::Costs;
+use crate::analysis::cpu_model::load::{KEYS, setting};
+use crate::analysis::cpu_model::observed::groups;
+use crate::analysis::cpu_model::{text, trial};
+use crate::analysis::results::folder;
+use crate::analysis::results::schema::RunResult;
 
 use super::exit::{Exit, Failure};
 

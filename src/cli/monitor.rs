@@ -24,6 +24,7 @@ pub fn run(arguments: &MonitorArguments) -> Result<Exit, Failure> {
         let problem = format!("{}: must be a run's folder, ackmark-run-ID", folder.display());
         return Err(Failure::usage(&std::io::Error::other(problem)));
     }
-    crate::system::monitor::serve(&arguments.folders).map_err(|error| Failure::failed(&error))?;
+    crate::harness::deployment::monitor::serve(&arguments.folders)
+        .map_err(|error| Failure::failed(&error))?;
     Ok(Exit::Done)
 }

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::cluster::node;
 use crate::config::node::{BrokerConfig, ControllerConfig};
-use crate::node;
 
 use super::exit::{Exit, Failure};
 use super::link_delay::LinkDelays;

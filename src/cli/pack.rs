@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::results::packed;
+use crate::analysis::results::packed;
 
 use super::exit::{Exit, Failure};
 

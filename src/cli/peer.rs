@@ -8,10 +8,10 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::config::workload::Workload;
-use crate::scenario::subject::RunFolder;
-use crate::system::embedded::{Cluster, Plan};
-use crate::system::kafka::Jars;
-use crate::system::member::Member;
+use crate::harness::deployment::embedded::{Cluster, Plan};
+use crate::harness::deployment::kafka::Jars;
+use crate::harness::deployment::member::Member;
+use crate::harness::runner::subject::RunFolder;
 
 use super::exit::{Exit, Failure};
 use super::signals;

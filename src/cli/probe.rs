@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::environment;
+use crate::harness::machine;
 
 use super::exit::{Exit, Failure};
 
@@ -25,7 +25,7 @@ pub struct ProbeArguments {
 /// `ackmark probe`
 pub fn run(arguments: &ProbeArguments) -> Result<Exit, Failure> {
     super::directories::remove_leftovers(&arguments.directory);
-    let probe = environment::probe(&arguments.directory, arguments.with_fio)
+    let probe = machine::probe(&arguments.directory, arguments.with_fio)
         .map_err(|error| Failure::usage(&error))?;
     let text = if arguments.json { format!("{:#}\n", probe.to_json()) } else { probe.to_text() };
     super::print(&text)?;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::scenario::replica_log;
+use crate::harness::runner::replica_log;
 
 use super::exit::{Exit, Failure};
 

@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::compare::{replication, systems, within};
-use crate::measure::atomic_file;
-use crate::model::trial;
-use crate::report::bars::{self, Bar};
-use crate::report::html::{self, Source};
-use crate::report::{rebalance, scale, terminal};
-use crate::results::folder::{self, WriteError};
-use crate::results::schema::RunResult;
-use crate::results::{omb, percentiles};
+use crate::analysis::compare::{replication, systems, within};
+use crate::analysis::cpu_model::trial;
+use crate::analysis::report::bars::{self, Bar};
+use crate::analysis::report::html::{self, Source};
+use crate::analysis::report::{rebalance, scale, terminal};
+use crate::analysis::results::folder::{self, WriteError};
+use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::{omb, percentiles};
+use crate::runtime::measure::atomic_file;
 use crate::survey::stored::{Survey, is_survey};
 use crate::survey::{page, questions, screen};
 

@@ -8,18 +8,18 @@ use std::time::SystemTime;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
+use crate::analysis::report::terminal;
+use crate::analysis::results::schema::{RunResult, Status};
+use crate::analysis::results::{folder, time};
 use crate::config::hosts::HostFile;
 use crate::config::units::{Scalar, URING_ALIASES, size_in};
 use crate::config::workload::Workload;
 use crate::config::workload::input::Input;
 use crate::config::workload::shipped::Shipped;
-use crate::report::terminal;
-use crate::results::schema::{RunResult, Status};
-use crate::results::{folder, time};
-use crate::scenario::reason::with_sources;
-use crate::scenario::run::{self, RunError, Settings};
-use crate::scenario::subject::{LaunchOptions, Subject};
-use crate::types::{Engine, SystemKind};
+use crate::harness::runner::reason::with_sources;
+use crate::harness::runner::run::{self, RunError, Settings};
+use crate::harness::runner::subject::{LaunchOptions, Subject};
+use crate::kafka::types::{Engine, SystemKind};
 
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;

@@ -2,8 +2,8 @@
 
 use clap::{Args, ValueEnum};
 
+use crate::analysis::results::schema;
 use crate::config::workload;
-use crate::results::schema;
 
 use super::exit::{Exit, Failure};
 

@@ -12,8 +12,8 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
 
-use crate::live::terminal;
-use crate::measure::threads;
+use crate::harness::live::terminal;
+use crate::runtime::measure::threads;
 
 use super::exit::Failure;
 

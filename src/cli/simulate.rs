@@ -5,7 +5,7 @@ use std::time::Instant;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
-use crate::sim::{self, Profile, Simulation, invariants};
+use crate::cluster::sim::{self, Profile, Simulation, invariants};
 
 use super::exit::{Exit, Failure};
 
@@ -86,7 +86,7 @@ fn run_many(first: u64, count: u64, profile: Simulation) -> Result<Exit, Failure
     }
     Err(Failure::invalid(format!(
         "none of {count} seeds reached these scenarios, so they are untested: {}; a change has \
-         probably made them rarer, so adjust the options that lead to them in src/sim",
+         probably made them rarer, so adjust the options that lead to them in src/cluster/sim",
         unreached.join(", ")
     )))
 }

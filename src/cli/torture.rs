@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use crossbeam::channel::unbounded;
 
+use crate::analysis::results::schema::{Check, RunResult, Status};
 use crate::config::workload::{PRESET, Preset, Workload};
 use crate::config::{defaults, units};
-use crate::faults::loop_disk;
-use crate::faults::torture::Round;
-use crate::results::schema::{Check, RunResult, Status};
-use crate::scenario::progress::Progress;
-use crate::scenario::reason::with_sources;
-use crate::scenario::run::{self, Settings};
-use crate::scenario::subject::{LaunchOptions, Subject};
-use crate::types::LogLayout;
+use crate::harness::faults::loop_disk;
+use crate::harness::faults::torture::Round;
+use crate::harness::runner::progress::Progress;
+use crate::harness::runner::reason::with_sources;
+use crate::harness::runner::run::{self, Settings};
+use crate::harness::runner::subject::{LaunchOptions, Subject};
+use crate::kafka::types::LogLayout;
 
 use super::exit::{Exit, Failure};
 use super::signals;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use crate::analysis::history::entry::Entry;
+use crate::analysis::history::export::Format;
+use crate::analysis::history::{file, page, text, trend};
 use crate::config::files::expand_home;
-use crate::history::entry::Entry;
-use crate::history::export::Format;
-use crate::history::{file, page, text, trend};
 
 use super::compare::{self, Common};
 use super::exit::{Exit, Failure};

@@ -4,9 +4,9 @@
 //! and each repeat starts at another block, so that a drift of the machine does not always hit the
 //! same durability mode.
 
-pub use crate::experiment::replication::matrix::{Cell, ClusterVariant};
+pub use crate::config::keys::replication::matrix::{Cell, ClusterVariant};
 
-use crate::types::{DurabilityMode, EngineKind, SystemKind};
+use crate::kafka::types::{DurabilityMode, EngineKind, SystemKind};
 
 use super::workload::{GroupExperiment, Workload};
 

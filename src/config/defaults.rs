@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::node::ElectionConfig;
-pub use crate::experiment::defaults::*;
-use crate::types::{Compat, EngineKind, FetchPipeline, Flush, ServeFollowers};
+pub use crate::config::keys::defaults::*;
+use crate::kafka::types::{Compat, EngineKind, FetchPipeline, Flush, ServeFollowers};
 
 macro_rules! released {
     ($($name:ident: $type:ty = $value:expr;)*) => {$(

@@ -5,8 +5,8 @@ use super::node::ElectionConfig;
 use super::read::ConfigError;
 use super::typed::{Known, Reader};
 use super::units::{self, Scalar};
-use crate::experiment::keys::Read;
-use crate::types::Compat;
+use crate::config::keys::table::Read;
+use crate::kafka::types::Compat;
 
 /// # Errors
 /// [`ConfigError`] for a value that is not allowed, by itself or under `compat`.

@@ -10,10 +10,10 @@ use super::files::expand_home;
 use super::read::{ConfigError, Field, Source, text_of};
 use super::typed::{Known, Raw, Reader};
 use super::units::{self, Scalar};
-use crate::experiment::keys::Table;
-use crate::experiment::replication::zones::Zones;
+use crate::config::keys::replication::zones::Zones;
+use crate::config::keys::table::Table;
 
-pub use crate::experiment::hosts::Host;
+pub use crate::config::keys::hosts::Host;
 
 /// Those keys of a host that must be there.
 const HOST_HEAD: [&str; 2] = ["ssh", "address"];
@@ -146,7 +146,7 @@ fn named(value: &Scalar) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::BrokerId;
+    use crate::kafka::types::BrokerId;
 
     fn read(text: &str) -> Result<HostFile, String> {
         HostFile::from_text(Path::new("lab/hosts.toml"), text).map_err(|error| error.to_string())

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use super::read::{ConfigError, Source, text_of};
 use super::typed::{Known, Lines, Raw, Reader};
 use super::units::{self, Scalar};
-use crate::experiment::keys::Table;
-use crate::experiment::rebalance::group::Group;
+use crate::config::keys::rebalance::group::Group;
+use crate::config::keys::table::Table;
 
 const HEAD: [&str; 6] = ["bootstrap", "group_id", "topic", "partitions", "number", "notes"];
 

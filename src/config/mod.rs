@@ -2,7 +2,7 @@
 //!
 //! `read` and `typed` read values and report errors with their position, [`units`] parses
 //! quantities, and [`workload`] and [`node_file`] check keys against each other. Keys, defaults and
-//! bounds are declared in [`crate::experiment`] and [`node`].
+//! bounds are declared in `keys` and [`node`]. Begin with [`workload`].
 
 pub mod cells;
 pub mod defaults;
@@ -10,6 +10,7 @@ mod election;
 pub(crate) mod files;
 pub(crate) mod host_limits;
 pub mod hosts;
+pub(crate) mod keys;
 pub mod member_file;
 pub mod node;
 pub mod node_file;
@@ -20,5 +21,5 @@ pub mod storage;
 mod typed;
 pub mod workload;
 
-pub use crate::experiment::units;
+pub use crate::config::keys::units;
 pub use read::ConfigError;

@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use crate::experiment::replication::election::ElectionConfig;
+pub use crate::config::keys::replication::election::ElectionConfig;
 
 use super::storage::StorageConfig;
-use crate::experiment::defaults;
-use crate::experiment::keys::{key, keys};
-use crate::experiment::rebalance::group::OffsetsTopic;
-use crate::experiment::replication::cluster::Cluster;
-use crate::experiment::values::{Flag, bytes, count, time, time_above_zero};
-use crate::types::{
+use crate::config::keys::defaults;
+use crate::config::keys::rebalance::group::OffsetsTopic;
+use crate::config::keys::replication::cluster::Cluster;
+use crate::config::keys::table::{key, keys};
+use crate::config::keys::values::{Flag, bytes, count, time, time_above_zero};
+use crate::kafka::types::{
     AlterPartitionPolicy, BrokerId, CommitRoute, DurabilityMode, Engine, EngineKind, FetchPipeline,
     Idle, Replication, ServeFollowers, StorePlace, StoreProfile,
 };

@@ -3,7 +3,7 @@
 use super::cells::{Block, Cell, UNPACED_BYTES_PER_S};
 use super::storage::StorageConfig;
 use super::workload::{Cluster, Pacing, Workload};
-use crate::types::{LogLayout, Preparation, SystemKind};
+use crate::kafka::types::{LogLayout, Preparation, SystemKind};
 
 /// Batch header and framing, if every record is a batch.
 const RECORD_OVERHEAD_BYTES: u64 = 80;

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::experiment::keys::Read;
-use crate::experiment::replication::cluster::Cluster;
-use crate::experiment::replication::later_settings::LaterSettings;
-use crate::experiment::units::Scalar;
-use crate::experiment::values::Values;
-use crate::types::{DurabilityMode, Engine, GroupCommit, LogLayout, Preparation, WriteBack};
+use crate::config::keys::replication::cluster::Cluster;
+use crate::config::keys::replication::later_settings::LaterSettings;
+use crate::config::keys::table::Read;
+use crate::config::keys::units::Scalar;
+use crate::config::keys::values::Values;
+use crate::kafka::types::{DurabilityMode, Engine, GroupCommit, LogLayout, Preparation, WriteBack};
 
 /// Layout, segment preparation and journal of a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]

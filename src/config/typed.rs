@@ -1,4 +1,4 @@
-//! Tables as typed, by the keys of [`crate::experiment::keys::Table`], and the reader of their
+//! Tables as typed, by the keys of [`crate::config::keys::table::Table`], and the reader of their
 //! values.
 
 use std::collections::BTreeMap;
@@ -11,9 +11,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::Spanned;
 
 use super::read::{ConfigError, List, Source};
-use crate::experiment::keys::{Key, Read, ReadLists, Table};
-use crate::experiment::units::Scalar;
-use crate::experiment::values::Values;
+use crate::config::keys::table::{Key, Read, ReadLists, Table};
+use crate::config::keys::units::Scalar;
+use crate::config::keys::values::Values;
 
 /// Which keys a table may have. `a.b` is the key `b` of the table `a` in it.
 pub(super) trait Known {

@@ -7,8 +7,8 @@ use super::questions::{counted, mode_label};
 use super::stored::Survey;
 use super::summary::number;
 use super::workloads::Part;
-use crate::results::client_view::{BrokerEvent, ClientView};
-use crate::results::culprit::broker_names;
+use crate::analysis::results::client_view::{BrokerEvent, ClientView};
+use crate::analysis::results::culprit::broker_names;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

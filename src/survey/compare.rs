@@ -13,8 +13,8 @@ use super::stored::Survey;
 use super::summary::{Column, Entry, Metric, Summary, Table, number};
 use super::system::System;
 use super::workloads::Part;
+use crate::analysis::report::document::{self, Block};
 use crate::config::units::show_size;
-use crate::report::document::{self, Block};
 
 const UNEQUAL_LOADS: &str = "unequal loads";
 const ONE_SYNC: &str = "one sync";

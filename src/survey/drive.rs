@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::plan::REPLICAS;
-use crate::statistics::chance_difference;
-use crate::statistics::median::{lower_median, median};
+use crate::analysis::statistics::chance_difference;
+use crate::analysis::statistics::median::{lower_median, median};
 
 /// A short probe may be off by this factor, either way. The value is a convention.
 pub(super) const PROBE_ERROR: f64 = 3.0;

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-pub(super) use crate::statistics::biweight::ROUNDS_MIN;
-use crate::statistics::biweight::biweight;
-use crate::statistics::{in_quadrature, repeat_factor};
+pub(super) use crate::analysis::statistics::biweight::ROUNDS_MIN;
+use crate::analysis::statistics::biweight::biweight;
+use crate::analysis::statistics::{in_quadrature, repeat_factor};
 
 /// A figure whose range is wider than this factor is marked as uncertain. It is a convention
 /// that `too_noisy` in `survey.json` follows.

@@ -5,10 +5,10 @@
 use serde::Deserialize;
 
 use super::slices::OTHER_CPU;
-use crate::measure::stage::Stage;
-use crate::results::schema::{Cell, Repeat};
-use crate::types::DurabilityMode;
-use crate::types::cold::ColdSort;
+use crate::analysis::results::schema::{Cell, Repeat};
+use crate::kafka::types::DurabilityMode;
+use crate::kafka::types::cold::ColdSort;
+use crate::runtime::measure::stage::Stage;
 
 /// A thread or the CPUs count as saturated from this share on.
 const SATURATED: f64 = 0.8;

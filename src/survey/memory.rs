@@ -8,7 +8,7 @@ use super::segments::{MIB, rounded_down};
 use super::stored::Record;
 use super::workloads::Part;
 use crate::config::workload::Workload;
-use crate::types::SystemKind;
+use crate::kafka::types::SystemKind;
 
 /// Fitted: the driver with its results, the requests in flight and the program's code.
 const SHARED_BYTES: u64 = 160 * MIB;

@@ -11,8 +11,8 @@ use crate::config::setup::Setup;
 use crate::config::setup::producers::{
     BATCH_HEADER_BYTES, FRAMING_BYTES, JAVA_BATCH_BYTES, JAVA_LINGER,
 };
-use crate::scenario::session::Overload;
-use crate::types::DurabilityMode::PageCache;
+use crate::harness::runner::session::Overload;
+use crate::kafka::types::DurabilityMode::PageCache;
 
 /// Derived: after 30 s, Kafka's requests time out and its followers leave the ISR.
 const ROLL_STALL_MAX: Duration = Duration::from_secs(25);

@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{Plan, REPLICAS};
-use crate::measure::around::Span;
-use crate::measure::isr::{IsrEventKind, IsrOutcome};
-use crate::results::measured::Measured;
+use crate::analysis::results::measured::Measured;
+use crate::runtime::measure::around::Span;
+use crate::runtime::measure::isr::{IsrEventKind, IsrOutcome};
 
 /// The shortest pause. A leader drops a follower within 1.5 times the lag limit.
 pub(crate) const AWAY_MIN: Duration = Duration::from_millis(200);

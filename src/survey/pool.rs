@@ -5,8 +5,8 @@
 
 use super::estimate::{Estimate, ROUNDS_MIN};
 use super::slices::Slice;
-use crate::measure::histogram::LatencyHistogram;
-use crate::statistics::bootstrap;
+use crate::analysis::statistics::bootstrap;
+use crate::runtime::measure::histogram::LatencyHistogram;
 
 /// A percentile needs so many batches beyond it. Derived from `Percentile::samples_min`.
 const BEYOND_MIN: f64 = 10.0;

@@ -6,9 +6,9 @@ use super::questions::counted;
 use super::settings;
 use super::stored::Record;
 use super::summary::number;
+use crate::analysis::results::schema::{Cell, RunResult, Workload};
 use crate::config::setup::producers::Demand;
 use crate::config::units::show_size;
-use crate::results::schema::{Cell, RunResult, Workload};
 
 /// The driver's threads if they divide the partitions.
 fn threads(record: &Record) -> u32 {

@@ -9,9 +9,9 @@ use super::segments::{self, MIB};
 use super::stored::Record;
 use super::tail::{SECONDS_MAX, late_share};
 use super::workloads::Part;
-use crate::results::schema::{Cell, Interval, RunResult};
-use crate::results::storage::{Counter, StorageMark};
-use crate::types::{DurabilityMode, LogLayout, Preparation, SystemKind};
+use crate::analysis::results::schema::{Cell, Interval, RunResult};
+use crate::analysis::results::storage::{Counter, StorageMark};
+use crate::kafka::types::{DurabilityMode, LogLayout, Preparation, SystemKind};
 
 /// Cited: by default Linux writes a file back once it has been dirty for 30 s, and checks that
 /// every 5 s (`vm.dirty_expire_centisecs`, `vm.dirty_writeback_centisecs`).

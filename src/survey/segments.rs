@@ -6,8 +6,8 @@
 use super::settings;
 use super::stored::Record;
 use super::system::System;
+use crate::analysis::results::schema::RunResult;
 use crate::config::setup::brokers::{PROPERTIES_KEY, SEGMENT_PROPERTY, property};
-use crate::results::schema::RunResult;
 
 pub(super) const MIB: u64 = 1 << 20;
 /// A workload may start on a volume that is half full, so its paced runs take a third of the space.

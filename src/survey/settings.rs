@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use crate::config::keys::tables;
 use crate::config::units::{self, Scalar, duration_from_str};
-use crate::experiment::tables;
 
 /// The keys that a survey's sizes or sentences depend on, or that have no effect in it.
 const RESERVED: [&str; 19] = [

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::results::schema::{Cell, Counts, Latency, Repeat, Status};
+use crate::analysis::results::schema::{Cell, Counts, Latency, Repeat, Status};
 
 /// One slice in so many is kept even if all were disturbed, and at least so many slices.
 const KEPT_MIN: usize = 3;

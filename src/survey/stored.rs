@@ -21,10 +21,10 @@ use super::slices::Slice;
 use super::summary::Summary;
 use super::system::{Profile, System};
 use super::workloads::Part;
+use crate::analysis::results::folder::{self, LoadError, WriteError};
+use crate::analysis::results::schema::{Cell, RunResult};
+use crate::analysis::statistics::median::median;
 use crate::config::workload::{PRESET, Preset};
-use crate::results::folder::{self, LoadError, WriteError};
-use crate::results::schema::{Cell, RunResult};
-use crate::statistics::median::median;
 
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";
@@ -328,8 +328,10 @@ impl Survey {
         let own = folder::claim(&out.join(NAME), time)?;
         let write = |name: &str, text: io::Result<String>| {
             let path = own.join(name);
-            text.and_then(|text| crate::measure::atomic_file::replace(&path, text.as_bytes()))
-                .map_err(|source| WriteError { operation: "write", path, source })
+            text.and_then(|text| {
+                crate::runtime::measure::atomic_file::replace(&path, text.as_bytes())
+            })
+            .map_err(|source| WriteError { operation: "write", path, source })
         };
         for (name, text) in workloads {
             write(&format!("{name}.toml"), Ok(text.clone()))?;

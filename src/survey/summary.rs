@@ -7,7 +7,7 @@ use super::figure::Figure;
 use super::findings::Findings;
 use super::findings::verdict::Verdict;
 use super::workloads::Part;
-use crate::report::document::{self, Bar, Block};
+use crate::analysis::report::document::{self, Bar, Block};
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Summary {

@@ -8,8 +8,8 @@ use super::estimate::Estimate;
 use super::pool::Pool;
 use super::slices::Slice;
 use super::stored::Record;
-use crate::results::schema::{Cell, Interval, Repeat};
-use crate::statistics::poisson_sum;
+use crate::analysis::results::schema::{Cell, Interval, Repeat};
+use crate::analysis::statistics::poisson_sum;
 
 /// The lower bound is also tried without up to so many of the largest stalls.
 const DROPPED_MAX: usize = 3;

@@ -1,7 +1,7 @@
 //! The kinds of warning that a survey treats apart. Results store warnings as sentences, and only this
 //! module reads them.
 
-use crate::results::steady::{NOT_LEVEL, STILL_COMPILING};
+use crate::analysis::results::steady::{NOT_LEVEL, STILL_COMPILING};
 
 /// Begins the note on the error that ended a survey.
 pub(super) const ENDED_EARLY: &str = "ended early";
@@ -74,8 +74,8 @@ impl Warning {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::Warning as Fact;
-    use crate::environment::cpu::examples::{isolated, laptop};
+    use crate::harness::machine::Warning as Fact;
+    use crate::harness::machine::cpu::examples::{isolated, laptop};
 
     #[test]
     fn the_machines_warnings_are_recognised_as_they_are_worded_today() {

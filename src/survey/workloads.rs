@@ -18,8 +18,10 @@ use crate::config::setup::brokers::{Flushing, fit_control};
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT};
 use crate::config::units::{self, Scalar};
 use crate::config::workload::Cluster;
-use crate::scenario::session::{Cutoff, Method};
-use crate::types::DurabilityMode::{self, Direct, DirectDsync, DirectFsync, Fsync, PageCache};
+use crate::harness::runner::session::{Cutoff, Method};
+use crate::kafka::types::DurabilityMode::{
+    self, Direct, DirectDsync, DirectFsync, Fsync, PageCache,
+};
 
 /// The modes that every survey compares.
 pub(super) const MODES: [DurabilityMode; 3] = [PageCache, Fsync, DirectDsync];

@@ -2,81 +2,96 @@
 
 use std::path::{Path, PathBuf};
 
-/// A room and the rooms it may import. Think hard before adding a word here.
-const IMPORTS: [(&str, &str); 32] = [
-    ("types", ""),
-    // Every module may import it.
-    ("statistics", "types"),
-    ("record", "types"),
-    ("protocol", "types"),
-    ("wire", "types record protocol"),
-    ("measure", "types"),
-    ("engine", "types measure"),
-    ("storage", "types record engine measure config"),
-    ("object_storage", "types measure"),
-    ("experiment", "types"),
-    ("config", "types experiment"),
-    // Here and in `scenario`, `report` is for the document model.
-    ("environment", "types measure storage engine config report"),
+/// Each folder of `src`, and the folders that it may use.
+const FOLDERS: [(&str, &str); 10] = [
+    ("kafka", ""),
+    ("runtime", "kafka"),
+    ("config", "kafka"),
+    ("cluster", "kafka runtime config"),
+    ("load", "kafka runtime config"),
+    ("analysis", "kafka runtime config"),
+    ("harness", "kafka runtime config cluster load analysis"),
+    ("survey", "kafka runtime config load analysis harness"),
+    ("api", "kafka config analysis harness survey"),
+    ("cli", "kafka runtime config cluster load analysis harness survey"),
+];
+
+/// Every module may import these, if its folder may use theirs.
+const COMMON: [&str; 2] = ["types", "statistics"];
+
+/// Each module's path, and the names of the other modules that it may import.
+const MODULES: [(&str, &str); 32] = [
+    ("kafka/types", ""),
+    ("kafka/record", ""),
+    ("kafka/protocol", ""),
+    ("kafka/wire", "record protocol"),
+    ("runtime/measure", ""),
+    ("runtime/engine", "measure"),
+    ("config/keys", ""),
+    ("config", "keys"),
+    ("cluster/storage", "record engine measure config"),
+    ("cluster/object_storage", "measure"),
     // Of `engine` and `storage` it knows what an event loop is asked for, and how logs fail.
-    ("host", "types record protocol wire measure engine storage object_storage config"),
-    ("log_manager", "types protocol engine storage config host"),
-    // What the host is given on virtual time; the machines of `protocol` are what it watches.
+    ("cluster/shard", "record protocol wire measure engine storage object_storage config"),
+    ("cluster/log_manager", "protocol engine storage config shard"),
     (
-        "sim",
-        "types record protocol wire measure engine storage object_storage config host log_manager",
+        "cluster/sim",
+        "record protocol wire measure engine storage object_storage config shard log_manager",
     ),
     (
-        "node",
-        "types protocol record wire storage object_storage engine measure config host log_manager",
+        "cluster/node",
+        "record protocol wire measure engine storage object_storage config shard log_manager",
     ),
-    // `engine` is what its links dial with.
-    ("client", "types protocol record wire engine measure"),
-    ("checker", "types"),
-    ("driver", "types protocol record wire engine measure config checker client"),
-    ("faults", "types measure config"),
-    // `environment` for what a process used and how it ended.
-    ("system", "types measure config environment client faults"),
-    ("results", "types measure experiment config"),
-    ("report", "types experiment results"),
-    // `report` for how numbers are shown.
-    ("compare", "types measure results report"),
-    // `compare` for what makes two machines differ.
-    ("model", "experiment results report compare"),
-    ("history", "types measure results report compare"),
-    // `record` and `storage` are for reading replicas back.
-    // `wire` is for asking a cluster about itself.
+    ("load/client", "protocol record wire engine measure"),
+    ("load/checker", ""),
+    ("load/driver", "protocol record wire engine measure config checker client"),
+    ("analysis/statistics", ""),
+    ("analysis/results", "measure keys config"),
+    ("analysis/report", "keys results"),
+    // `report` formats the numbers.
+    ("analysis/compare", "measure results report"),
+    // `compare` says what makes two machines differ.
+    ("analysis/cpu_model", "keys results report compare"),
+    ("analysis/history", "measure results report compare"),
+    // Here and in `runner`, `report` is for the document model.
+    ("harness/machine", "measure storage engine config report"),
+    ("harness/faults", "measure config"),
+    ("harness/deployment", "measure config machine client faults"),
+    // `record` and `storage` read the replicas back, and `wire` asks a cluster about itself.
     (
-        "scenario",
-        "types record wire engine storage object_storage config environment client driver checker \
-         faults system measure results report",
+        "harness/runner",
+        "record wire engine storage object_storage config machine client driver checker faults \
+         deployment measure results report",
     ),
     (
-        "bench",
-        "types record engine storage config environment node client driver system measure report \
-         scenario",
+        "harness/components",
+        "record engine storage config machine node client driver deployment measure report runner",
     ),
-    ("survey", "types measure experiment config environment results report scenario"),
-    ("api", "types config results compare scenario system survey"),
-    ("live", "types measure driver scenario"),
+    ("harness/live", "measure driver runner"),
+    ("survey", "measure keys config machine results report runner"),
+    ("api", "config results compare runner deployment survey"),
     (
         "cli",
-        "types record protocol wire measure engine storage config environment node client driver \
-         checker faults system results report compare model history scenario live sim survey bench",
+        "record protocol wire measure engine storage config machine node client driver checker \
+         faults deployment results report compare cpu_model history runner live sim survey \
+         components",
     ),
 ];
 
 /// Files and folders under `src` that may say `unsafe`; each is small and says why it is sound.
 const UNSAFE: [&str; 7] = [
-    "engine/",
-    "storage/memory/aligned.rs",
-    "environment/",
-    "measure/clock.rs",
-    "measure/pages.rs",
-    "system/child/mod.rs",
+    "runtime/engine/",
+    ALIGNED_MEMORY,
+    "harness/machine/",
+    "runtime/measure/clock.rs",
+    "runtime/measure/pages.rs",
+    "harness/deployment/child/mod.rs",
     // unshare(2) and the file system's shutdown ioctl.
-    "faults/loop_disk/mod.rs",
+    "harness/faults/loop_disk/mod.rs",
 ];
+const ALIGNED_MEMORY: &str = "cluster/storage/memory/aligned.rs";
+/// Two benchmarks of `components` were released as modules of the runner.
+const RELEASED_BENCHMARKS: &str = "harness/runner/deprecated.rs";
 
 fn source_files(folder: &Path, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).expect("a readable folder") {
@@ -114,43 +129,79 @@ fn code_lines() -> Vec<(String, usize, String)> {
     sources().into_iter().flat_map(lines).collect()
 }
 
-fn room_of(file: &str) -> Option<&str> {
-    file.split_once('/').map(|(room, _)| room)
+fn folder_of(path: &str) -> &str {
+    path.split('/').next().unwrap_or_default()
 }
 
-/// The rooms named after each `crate::` in `code`, with the byte position of the `crate::`. Groups
-/// may span lines; only their outermost names count.
-fn imported_rooms(code: &str) -> Vec<(usize, String)> {
-    let mut rooms = Vec::new();
+fn name_of(module: &str) -> &str {
+    module.rsplit('/').next().unwrap_or_default()
+}
+
+/// The row of [`MODULES`] for a file or an import.
+fn module_of(path: &str) -> Option<(&'static str, &'static str)> {
+    MODULES.into_iter().find(|(module, _)| Path::new(path).starts_with(module))
+}
+
+/// Every path after a `crate::` in `code`, with slashes, and the line on which it begins.
+fn imports(code: &str) -> Vec<(usize, String)> {
+    let mut imports = Vec::new();
     for (position, prefix) in code.match_indices("crate::") {
-        let rest = &code[position + prefix.len()..];
-        let names = match rest.strip_prefix('{') {
-            Some(group) => outermost_names(group),
-            None => vec![leading_name(rest)],
-        };
-        let known = |name: &String| IMPORTS.iter().any(|(room, _)| room == name);
-        rooms.extend(names.into_iter().filter(known).map(|name| (position, name)));
+        let line = code[..position].matches('\n').count() + 1;
+        imports
+            .extend(paths(&code[position + prefix.len()..]).into_iter().map(|path| (line, path)));
     }
-    rooms
+    imports
 }
 
-fn leading_name(text: &str) -> String {
-    text.trim_start().chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
+/// Expands the path or the group of paths with which `text` begins.
+fn paths(text: &str) -> Vec<String> {
+    let text = text.trim_start();
+    if let Some(group) = text.strip_prefix('{') {
+        return paths_of_group(group);
+    }
+    let name: String = text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
+    if name.is_empty() {
+        return Vec::new();
+    }
+    let tails = text[name.len()..].strip_prefix("::").map(paths).unwrap_or_default();
+    if tails.is_empty() {
+        return vec![name];
+    }
+    tails.iter().map(|tail| format!("{name}/{tail}")).collect()
 }
 
-fn outermost_names(group: &str) -> Vec<String> {
+fn paths_of_group(group: &str) -> Vec<String> {
     let mut depth = 0;
-    let mut names = vec![leading_name(group)];
+    let mut found = paths(group);
     for (position, c) in group.char_indices() {
         match c {
             '{' => depth += 1,
             '}' if depth == 0 => break,
             '}' => depth -= 1,
-            ',' if depth == 0 => names.push(leading_name(&group[position + 1..])),
+            ',' if depth == 0 => found.extend(paths(&group[position + 1..])),
             _ => {}
         }
     }
-    names
+    found
+}
+
+/// Why `file` may not import `path`, if it may not.
+fn objection(file: &str, path: &str) -> Option<String> {
+    let Some((imported, _)) = module_of(path) else {
+        let is_at_root = folder_of(path) == "deprecated" || path.starts_with(char::is_uppercase);
+        return (!is_at_root).then(|| format!("name {path} by its folder and module"));
+    };
+    let (module, allowed_modules) = module_of(file)?;
+    let (folder, allowed_folders) = FOLDERS.into_iter().find(|row| row.0 == folder_of(file))?;
+    let lists = |list: &str, name| list.split_whitespace().any(|listed| listed == name);
+    if folder_of(imported) != folder && !lists(allowed_folders, folder_of(imported)) {
+        return Some(format!("{folder} may not use {}", folder_of(imported)));
+    }
+    let is_allowed = imported == module
+        || COMMON.contains(&name_of(imported))
+        || lists(allowed_modules, name_of(imported))
+        || (file == RELEASED_BENCHMARKS && imported == "harness/components");
+    (!is_allowed).then(|| format!("{module} may not import {imported}"))
 }
 
 fn none(violations: Vec<String>) {
@@ -158,26 +209,44 @@ fn none(violations: Vec<String>) {
 }
 
 #[test]
-fn rooms_import_only_what_the_table_allows() {
+fn modules_import_only_what_the_tables_allow() {
     let mut violations = Vec::new();
     for (file, code) in sources() {
-        let Some(room) = room_of(&file) else { continue };
-        let Some((_, allowed)) = IMPORTS.iter().find(|(name, _)| *name == room) else {
-            violations.push(format!("src/{file}:1: {room} is not in the import table"));
-            continue;
-        };
-        for (position, import) in imported_rooms(&code) {
-            // Two benchmarks were released as modules of `scenario`.
-            if (file.as_str(), import.as_str()) == ("scenario/deprecated.rs", "bench") {
-                continue;
-            }
-            if !allowed.split_whitespace().chain([room, "statistics"]).any(|name| name == import) {
-                let line = code[..position].matches('\n').count() + 1;
-                violations.push(format!("src/{file}:{line}: {room} may not import {import}"));
-            }
+        let is_parent = FOLDERS.iter().any(|(folder, _)| file == format!("{folder}/mod.rs"));
+        if file.contains('/') && !is_parent && module_of(&file).is_none() {
+            violations.push(format!("src/{file}:1: its module is not in the table"));
+        }
+        for (line, path) in imports(&code) {
+            violations
+                .extend(objection(&file, &path).map(|why| format!("src/{file}:{line}: {why}")));
         }
     }
     none(violations);
+}
+
+#[test]
+fn every_name_in_the_tables_exists_and_is_described() {
+    let description = std::fs::read_to_string("ARCHITECTURE.md").expect("a readable file");
+    for (path, imported) in FOLDERS.into_iter().chain(MODULES) {
+        assert!(Path::new("src").join(path).is_dir(), "{path}");
+        assert!(FOLDERS.iter().any(|row| row.0 == folder_of(path)), "{path}");
+        assert!(description.contains(&format!("| `{}` |", name_of(path))), "{path}");
+        for name in imported.split_whitespace() {
+            assert!(FOLDERS.iter().chain(&MODULES).any(|row| name_of(row.0) == name), "{name}");
+        }
+    }
+    for path in UNSAFE.into_iter().chain([RELEASED_BENCHMARKS]) {
+        assert!(Path::new("src").join(path).exists(), "{path}");
+    }
+}
+
+#[test]
+fn a_released_path_and_an_import_from_a_higher_layer_are_refused() {
+    let file = "load/client/mod.rs";
+    assert_eq!(objection(file, "kafka/wire/ApiKey"), None);
+    for path in ["wire/ApiKey", "load/driver", "analysis/statistics", "cluster"] {
+        assert!(objection(file, path).is_some(), "{path}");
+    }
 }
 
 #[test]
@@ -213,7 +282,7 @@ fn only_the_command_line_ends_the_process() {
 #[test]
 fn a_thread_that_cannot_start_is_an_error_and_no_panic() {
     // Tests may panic; one stands in a file of the product.
-    let is_test = |file: &str| file.contains("tests") || file == "storage/memory/aligned.rs";
+    let is_test = |file: &str| file.contains("tests") || file == ALIGNED_MEMORY;
     let panics = ["thread::spawn(", "scope.spawn(", "spawn_blocking(", "new_multi_thread("];
     none(
         code_lines()
@@ -226,10 +295,9 @@ fn a_thread_that_cannot_start_is_an_error_and_no_panic() {
 
 #[test]
 fn the_scan_sees_grouped_and_nested_imports() {
-    let rooms =
-        |code| -> Vec<String> { imported_rooms(code).into_iter().map(|(_, room)| room).collect() };
-    let group = "use crate::{\n    node::{shard, types},\n    wire,\n};";
-    assert_eq!(rooms(group), ["node", "wire"]);
-    assert_eq!(rooms("crate::wire::parse(crate::record::Batch)"), ["wire", "record"]);
-    assert!(rooms("use std::process;").is_empty());
+    let found = |code| Vec::from_iter(imports(code).into_iter().map(|(_, path)| path));
+    let group = "use crate::{\n    cluster::{shard, sim::*},\n    config,\n};";
+    assert_eq!(found(group), ["cluster/shard", "cluster/sim", "config"]);
+    assert_eq!(found("crate::cli::parse(crate::api::Error)"), ["cli/parse", "api/Error"]);
+    assert!(found("use std::process;").is_empty());
 }

@@ -116,7 +116,9 @@ fn vectors() -> String {
 fn every_cited_rule_stands_in_the_specification() {
     let mut paths = vec![PathBuf::from("README.md"), PathBuf::from("ARCHITECTURE.md")];
     for folder in ["src", "tests", "benches", "docs"] {
+        let before = paths.len();
         files(Path::new(folder), &mut paths);
+        assert!(paths.len() > before, "{folder} has no sources");
     }
     let vectors = vectors();
     let (mut seen, mut dead) = (0, Vec::new());

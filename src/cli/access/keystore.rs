@@ -8,7 +8,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::jks;
-use crate::measure::threads;
+use crate::runtime::measure::threads;
 
 /// The first byte of a PKCS #12 file.
 const DER_SEQUENCE: u8 = 0x30;

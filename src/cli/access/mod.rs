@@ -21,7 +21,7 @@ use self::properties::Properties;
 pub(super) use self::properties::{Setting, read_properties, unused};
 use self::sasl::SaslArguments;
 use self::tls::TlsArguments;
-use crate::client::access::Access;
+use crate::load::client::access::Access;
 
 /// Values of `security.protocol`, with whether they use TLS and SASL.
 const PROTOCOLS: [(&str, (bool, bool)); 4] = [

@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use super::properties::{JAAS, Properties, Setting};
 use super::tls::TlsArguments;
-use crate::client::oauth::{self, Endpoint, Source, Timing};
-use crate::client::sasl::Login;
-use crate::engine::tls::Tls;
+use crate::load::client::oauth::{self, Endpoint, Source, Timing};
+use crate::load::client::sasl::Login;
+use crate::runtime::engine::tls::Tls;
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const ALTERNATIVE: &str =

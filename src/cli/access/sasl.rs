@@ -6,9 +6,9 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use super::properties::{Properties, Setting};
-use crate::client::sasl::{Login, Mechanism};
 use crate::config::files;
-use crate::engine::tls::Tls;
+use crate::load::client::sasl::{Login, Mechanism};
+use crate::runtime::engine::tls::Tls;
 
 /// Holds the password where no file does.
 const PASSWORD: &str = "ACKMARK_PASSWORD";

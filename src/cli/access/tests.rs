@@ -8,8 +8,8 @@ use kafka_protocol::messages::SaslAuthenticateResponse;
 
 use super::keystore::{Keystore, Passwords};
 use super::*;
-use crate::client::sasl::{Login, Mechanism, Talk};
-use crate::wire::{Request, Response};
+use crate::kafka::wire::{Request, Response};
+use crate::load::client::sasl::{Login, Mechanism, Talk};
 
 #[derive(Parser)]
 struct Command {
@@ -92,7 +92,8 @@ fn keystores_written_by_keytool_hold_a_usable_identity() {
         let store = open(bytes, "changeit").unwrap();
         assert_eq!(store.certificates, open(&jks, "changeit").unwrap().certificates);
         let identity = Some((store.certificates, store.key.unwrap()));
-        crate::engine::tls::Tls::new(rustls::RootCertStore::empty(), identity, true).unwrap();
+        crate::runtime::engine::tls::Tls::new(rustls::RootCertStore::empty(), identity, true)
+            .unwrap();
         assert!(open(bytes, "wrong").err().unwrap().contains("wrong password"));
     }
     let unchecked = Passwords { store: None, key: None };

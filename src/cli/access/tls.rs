@@ -8,7 +8,7 @@ use rustls::RootCertStore;
 use super::keystore::{Keystore, Passwords};
 use super::properties::Properties;
 use crate::config::files;
-use crate::engine::tls::{ALGORITHM_HINT, Identity, Tls, Trust};
+use crate::runtime::engine::tls::{ALGORITHM_HINT, Identity, Tls, Trust};
 
 // Java's keys, then librdkafka's. A `location` is a file; the others hold PEM text.
 const AUTHORITIES: &[&str] =

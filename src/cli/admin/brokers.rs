@@ -8,8 +8,8 @@ use serde::Serialize;
 use super::settings::SettingsArguments;
 use super::{AdminError, ClusterArguments, table};
 use crate::cli::exit::{Exit, Failure};
-use crate::client::describe::{Broker, Partition};
-use crate::client::settings::Whose;
+use crate::load::client::describe::{Broker, Partition};
+use crate::load::client::settings::Whose;
 
 /// Show the brokers, and show or change the cluster's default settings
 #[derive(Debug, Args)]

@@ -9,10 +9,10 @@ use serde::Serialize;
 
 use super::{AdminError, ClusterArguments, table};
 use crate::cli::exit::{Exit, Failure};
-use crate::client::blocking::{Client, ClientError, accepted};
-use crate::client::describe::Partition;
-use crate::types::{BrokerId, ErrorCode, PartitionId};
-use crate::wire::{ApiKey, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopic};
+use crate::kafka::types::{BrokerId, ErrorCode, PartitionId};
+use crate::kafka::wire::{ApiKey, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopic};
+use crate::load::client::blocking::{Client, ClientError, accepted};
+use crate::load::client::describe::Partition;
 
 /// The ElectLeaders version that KIP-966 defines.
 const VERSION: i16 = 3;

@@ -7,10 +7,10 @@ use serde::Serialize;
 
 use super::{AdminError, ClusterArguments, strategy, table};
 use crate::cli::exit::{Exit, Failure};
-use crate::client::blocking::{Client, accepted};
-use crate::client::versions;
-use crate::protocol::metadata::ELR_FEATURE;
-use crate::wire::{ApiKey, Response};
+use crate::kafka::protocol::metadata::ELR_FEATURE;
+use crate::kafka::wire::{ApiKey, Response};
+use crate::load::client::blocking::{Client, accepted};
+use crate::load::client::versions;
 
 /// The first version that lists features whose range begins at level 0.
 const API_VERSIONS_VERSION: i16 = 4;

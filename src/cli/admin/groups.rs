@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::{AdminError, ClusterArguments, table};
 use crate::cli::exit::{Exit, Failure};
-use crate::client::groups::{Brokers, Group, ListedGroup};
+use crate::load::client::groups::{Brokers, Group, ListedGroup};
 
 /// List, describe or delete consumer groups
 #[derive(Debug, Args)]

@@ -29,7 +29,7 @@ pub use self::reassign_partitions::{ReassignPartitionsArguments, run as run_reas
 pub use self::topics::{TopicsArguments, run as run_topics};
 use super::access::AccessArguments;
 use super::exit::Failure;
-use crate::client::blocking::{Client, ClientError};
+use crate::load::client::blocking::{Client, ClientError};
 
 /// Wait for a connection, and for each answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);

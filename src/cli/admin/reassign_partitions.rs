@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use super::{AdminError, ClusterArguments, table};
 use crate::cli::exit::{Exit, Failure};
-use crate::client::blocking::{Client, accepted};
-use crate::wire::ApiKey;
+use crate::kafka::wire::ApiKey;
+use crate::load::client::blocking::{Client, accepted};
 
 const VERSION: i16 = 0;
 

@@ -3,8 +3,8 @@
 use clap::Args;
 
 use super::{AdminError, strategy};
-use crate::client::blocking::Client;
-use crate::client::settings::Whose;
+use crate::load::client::blocking::Client;
+use crate::load::client::settings::Whose;
 
 /// Settings to change.
 #[derive(Debug, Args)]

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use super::{AdminError, features};
 use crate::cli::say;
-use crate::client::blocking::{Client, ClientError};
-use crate::client::settings::Whose;
-use crate::protocol::metadata::topic_config::{self, COMPAT, UNCLEAN_RECOVERY};
-use crate::types::{Compat, ErrorCode, UncleanRecovery};
+use crate::kafka::protocol::metadata::topic_config::{self, COMPAT, UNCLEAN_RECOVERY};
+use crate::kafka::types::{Compat, ErrorCode, UncleanRecovery};
+use crate::load::client::blocking::{Client, ClientError};
+use crate::load::client::settings::Whose;
 
 type Values = BTreeMap<String, String>;
 

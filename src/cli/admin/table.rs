@@ -1,6 +1,6 @@
 //! Formats the admin commands' tables and the lists in their cells.
 
-use crate::report::table::laid_out;
+use crate::analysis::report::table::laid_out;
 
 /// The placeholder for an empty value.
 pub(super) const NONE: &str = "-";

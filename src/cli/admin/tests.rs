@@ -29,8 +29,8 @@ use super::elect_leaders::{self, ElectLeadersArguments};
 use super::groups::{self, GroupsArguments};
 use super::topics::{self, TopicsArguments};
 use crate::cli::exit::Exit;
-use crate::types::{BrokerId, ErrorCode, PartitionId};
-use crate::wire::{
+use crate::kafka::types::{BrokerId, ErrorCode, PartitionId};
+use crate::kafka::wire::{
     ElectLeadersOutcome, ElectLeadersResponse, ElectLeadersTopicResponse, Listener, Request,
     Response, api_versions_response, encode_response, parse_request,
 };

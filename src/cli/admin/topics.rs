@@ -10,9 +10,9 @@ use serde::Serialize;
 use super::settings::SettingsArguments;
 use super::{AdminError, ClusterArguments, strategy, table};
 use crate::cli::exit::{Exit, Failure};
-use crate::client::blocking::{Client, accepted};
-use crate::client::describe::Topic;
-use crate::client::settings::Whose;
+use crate::load::client::blocking::{Client, accepted};
+use crate::load::client::describe::Topic;
+use crate::load::client::settings::Whose;
 
 /// The cluster decides.
 const UNSET: i16 = -1;

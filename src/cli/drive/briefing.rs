@@ -5,10 +5,10 @@ use uuid::fmt::Hyphenated;
 
 use super::space::size;
 use super::target::Plan;
-use crate::client::inspection::Inspection;
-use crate::report::numbers::latency;
-use crate::results::culprit::broker_names;
-use crate::scenario::subject;
+use crate::analysis::report::numbers::latency;
+use crate::analysis::results::culprit::broker_names;
+use crate::harness::runner::subject;
+use crate::load::client::inspection::Inspection;
 use crate::survey::cluster::Cluster;
 
 /// Further topics of other runs are only counted.

@@ -9,12 +9,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use super::space::{Volume, size};
-use crate::client::access::Access;
-use crate::client::blocking::{Client, ClientError};
-use crate::client::endpoint::LogDir;
-use crate::client::inspection::LiveBroker;
-use crate::client::write_limit::WriteLimit;
-use crate::measure::threads::Periodic;
+use crate::load::client::access::Access;
+use crate::load::client::blocking::{Client, ClientError};
+use crate::load::client::endpoint::LogDir;
+use crate::load::client::inspection::LiveBroker;
+use crate::load::client::write_limit::WriteLimit;
+use crate::runtime::measure::threads::Periodic;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -18,14 +18,14 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 
-use crate::client::access::Access;
-use crate::client::run_topics::RunTopics;
-use crate::client::write_limit::WriteLimit;
+use crate::analysis::results::schema::{INTERRUPTED, RunResult};
+use crate::analysis::results::time;
 use crate::config::workload::Preset;
-use crate::results::schema::{INTERRUPTED, RunResult};
-use crate::results::time;
-use crate::scenario::run::{self, RunError, Settings};
-use crate::scenario::subject::{self, Subject};
+use crate::harness::runner::run::{self, RunError, Settings};
+use crate::harness::runner::subject::{self, Subject};
+use crate::load::client::access::Access;
+use crate::load::client::run_topics::RunTopics;
+use crate::load::client::write_limit::WriteLimit;
 use crate::survey::plan::Sizes;
 use crate::survey::run::Options;
 use crate::survey::system::System;

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::client::endpoint::LogDir;
-use crate::client::inspection::{Defaults, LiveBroker};
+use crate::analysis::report::numbers::{megabytes, significant};
+use crate::analysis::results::culprit::broker_names;
 use crate::config::setup::producers::FRAMING_BYTES;
 use crate::config::workload::Workload;
-use crate::report::numbers::{megabytes, significant};
-use crate::results::culprit::broker_names;
+use crate::kafka::types::BrokerId;
+use crate::load::client::endpoint::LogDir;
+use crate::load::client::inspection::{Defaults, LiveBroker};
 use crate::survey::system::KAFKA_SEGMENT_BYTES;
-use crate::types::BrokerId;
 
 /// Kafka's defaults of `log.retention.check.interval.ms` and `log.segment.delete.delay.ms`.
 const KAFKA_RETENTION_CHECK_MS: u64 = 300_000;
@@ -212,7 +212,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::client::endpoint::Endpoint;
+    use crate::load::client::endpoint::Endpoint;
 
     const TOPIC: Placement<'_> = Placement::Topic { partitions: 3, assignment: &[] };
 

@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use super::space::{self, Placement, Retention, TopicLoad, Volume, size};
 use super::topic::{self, TopicFlags};
+use crate::analysis::results::culprit::broker_names;
 use crate::cli::exit::Failure;
 use crate::cli::{run, survey};
-use crate::client::access::Access;
-use crate::client::blocking::ClientError;
-use crate::client::inspection::{Defaults, Inspection};
-use crate::client::run_topics::RunTopics;
 use crate::config::workload::Workload;
-use crate::results::culprit::broker_names;
-use crate::scenario::cell::HWM_GATE;
-use crate::scenario::session::Method;
-use crate::scenario::subject::{self, TopicWishes};
+use crate::harness::deployment::external::External;
+use crate::harness::deployment::kafka::RETENTION_KEY;
+use crate::harness::runner::cell::HWM_GATE;
+use crate::harness::runner::session::Method;
+use crate::harness::runner::subject::{self, TopicWishes};
+use crate::kafka::types::ErrorCode;
+use crate::load::client::access::Access;
+use crate::load::client::blocking::ClientError;
+use crate::load::client::inspection::{Defaults, Inspection};
+use crate::load::client::run_topics::RunTopics;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::run::Options;
 use crate::survey::run::existing::PlannedVerdict;
-use crate::system::external::External;
-use crate::system::kafka::RETENTION_KEY;
-use crate::types::ErrorCode;
 
 pub(super) struct Target {
     pub(super) access: Access,

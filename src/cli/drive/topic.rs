@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 
-use crate::client::endpoint::Endpoint;
-use crate::client::inspection::Defaults;
-use crate::types::BrokerId;
-use crate::types::cold::ColdSort;
+use crate::kafka::types::BrokerId;
+use crate::kafka::types::cold::ColdSort;
+use crate::load::client::endpoint::Endpoint;
+use crate::load::client::inspection::Defaults;
 
 /// The replication factor that Kafka's documentation advises.
 const USUAL_REPLICAS: u32 = 3;

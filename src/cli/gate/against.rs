@@ -14,12 +14,12 @@ use clap::Args;
 use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::SIGTERM;
 
-use crate::compare::gate::Judgement;
-use crate::results::schema::RunResult;
-use crate::results::{folder, time};
-use crate::system::child::end_with_parent;
-use crate::types::Engine;
-use crate::types::cold::ColdSort;
+use crate::analysis::compare::gate::Judgement;
+use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::{folder, time};
+use crate::harness::deployment::child::end_with_parent;
+use crate::kafka::types::Engine;
+use crate::kafka::types::cold::ColdSort;
 
 use super::super::exit::{Exit, Failure};
 use super::super::workloads::Overrides;

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use clap::Args;
 
-use crate::compare::comparable::{Kind, SLOWDOWN_KEY};
-use crate::history::file;
-use crate::history::gate::{self, Options, Outcome};
+use crate::analysis::compare::comparable::{Kind, SLOWDOWN_KEY};
+use crate::analysis::history::file;
+use crate::analysis::history::gate::{self, Options, Outcome};
 
 use super::super::exit::{Exit, Failure};
 use super::super::input::Input;

@@ -9,16 +9,16 @@ use std::sync::atomic::Ordering;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-use crate::compare::blocks::BlockError;
-use crate::compare::comparable::{Kind, are_twins};
-use crate::compare::gate::{self, Decision, Judgement, Limits};
-use crate::compare::report::{self, Endpoints, Options, Report};
-use crate::compare::text;
-use crate::compare::verdict::Correction;
-use crate::compare::{capacity, comparable};
-use crate::measure::histogram::{PERCENTILES, Percentile};
-use crate::results::capacity::CapacityFigure;
-use crate::results::schema::RunResult;
+use crate::analysis::compare::blocks::BlockError;
+use crate::analysis::compare::comparable::{Kind, are_twins};
+use crate::analysis::compare::gate::{self, Decision, Judgement, Limits};
+use crate::analysis::compare::report::{self, Endpoints, Options, Report};
+use crate::analysis::compare::text;
+use crate::analysis::compare::verdict::Correction;
+use crate::analysis::compare::{capacity, comparable};
+use crate::analysis::results::capacity::CapacityFigure;
+use crate::analysis::results::schema::RunResult;
+use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
 use super::compare::{self, Common};
 use super::exit::{Exit, Failure};

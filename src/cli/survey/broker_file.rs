@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::broker_keys::BrokerKeys;
 use crate::cli::access::{self, Setting};
 use crate::config::setup::brokers::{DAY_MS, Flushing, PROPERTIES_KEY, SHARED, fit_control};
+use crate::kafka::types::DurabilityMode::Fsync;
 use crate::survey::need::Need;
-use crate::types::DurabilityMode::Fsync;
 
 /// Only these families are taken from a file. The others hold a deployment's addresses, plug-ins and
 /// secrets, which a local cluster must not use and a result must not store.

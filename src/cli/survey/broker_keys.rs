@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 
 use crate::cli::say;
-use crate::system::kafka::{Jars, TOOL_OPTIONS};
+use crate::harness::deployment::kafka::{Jars, TOOL_OPTIONS};
 
 /// A known key at most so many edits away is suggested.
 const EDITS_MAX: usize = 3;

@@ -10,6 +10,7 @@ use super::producers::{Described, Inherited, ProducerFlags};
 use crate::cli::exit::Failure;
 use crate::cli::say;
 use crate::config::units::{self, Scalar, duration_from_str};
+use crate::kafka::types::DurabilityMode;
 use crate::survey::capacity::Goal;
 use crate::survey::need::{Need, RECORDS_PER_S_MIN};
 use crate::survey::outage::AWAY_MIN;
@@ -18,7 +19,6 @@ use crate::survey::run::Options;
 use crate::survey::settings;
 use crate::survey::system::System;
 use crate::survey::workloads::ALL_MODES;
-use crate::types::DurabilityMode;
 
 /// Well within the brokers' session timeout.
 const AWAY_MAX: Duration = Duration::from_secs(5);

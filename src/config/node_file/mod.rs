@@ -14,14 +14,14 @@ use super::storage::StorageConfig;
 use super::typed::{Known, Lines, Raw, Reader};
 use super::units::{self, Scalar};
 use super::{defaults, election};
-use crate::experiment::keys::{Read, Table};
-use crate::experiment::replication::cluster::Cluster;
-use crate::experiment::replication::election::ElectionConfig;
-use crate::experiment::replication::later_settings::LaterSettings;
-use crate::experiment::replication::load::FlushTable;
-use crate::experiment::replication::matrix::Modes;
-use crate::experiment::values::Values;
-use crate::types::{
+use crate::config::keys::replication::cluster::Cluster;
+use crate::config::keys::replication::election::ElectionConfig;
+use crate::config::keys::replication::later_settings::LaterSettings;
+use crate::config::keys::replication::load::FlushTable;
+use crate::config::keys::replication::matrix::Modes;
+use crate::config::keys::table::{Read, Table};
+use crate::config::keys::values::Values;
+use crate::kafka::types::{
     AlterPartitionPolicy, BrokerId, BucketUrl, CommitRoute, DurabilityMode, Engine, StorePlace,
 };
 

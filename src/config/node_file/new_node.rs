@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use super::{ConfigError, File, joined, path, voters_text};
+use crate::config::keys::replication::load::FlushTable;
 use crate::config::node::OffsetsTopicConfig;
 use crate::config::units::Scalar;
-use crate::experiment::replication::load::FlushTable;
-use crate::types::{BrokerId, DurabilityMode};
+use crate::kafka::types::{BrokerId, DurabilityMode};
 
 /// What the file of a new node must say; all else has a default.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::types::{Flush, LogLayout, Preparation};
+use crate::kafka::types::{Flush, LogLayout, Preparation};
 
 fn broker() -> BrokerConfig {
     let text = r#"
@@ -42,7 +42,7 @@ fn a_broker_file_reads_back_as_it_was_written() {
     assert_eq!(broker.events_file.as_deref(), Some(Path::new("/run/events.jsonl")));
     let flush = Flush { messages: 7, interval: Duration::from_secs(90) };
     assert_eq!(broker.log.durability, DurabilityMode::PageCacheFlush(flush));
-    assert_eq!(broker.engine, crate::types::EngineKind::Uring);
+    assert_eq!(broker.engine, crate::kafka::types::EngineKind::Uring);
     let policy = AlterPartitionPolicy { single_flight: true, batched: false };
     assert_eq!(broker.alter_partition, policy);
     let storage = StorageConfig {
@@ -50,8 +50,8 @@ fn a_broker_file_reads_back_as_it_was_written() {
         preparation: Some(Preparation::ZeroFill),
         journal_directory: Some("/run/journal-1".into()),
         journal_bytes: 4 << 20,
-        group_commit: crate::types::GroupCommit::Whole,
-        write_back: crate::types::WriteBack::Paced,
+        group_commit: crate::kafka::types::GroupCommit::Whole,
+        write_back: crate::kafka::types::WriteBack::Paced,
         named_engine: None,
         stripe_brokers: 5,
         fetch_depth: 1,

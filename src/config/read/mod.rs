@@ -17,7 +17,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::files;
 use super::units::Scalar;
-use crate::experiment;
+use crate::config::keys;
 
 /// A key that may be left out.
 pub(super) type Field = Option<Spanned<Scalar>>;
@@ -331,7 +331,7 @@ fn key_in(table: &DeTable<'_>, position: usize) -> Option<String> {
 /// What the workload key at `path` takes, as the end of a message.
 fn allowed_values(path: &str) -> Option<String> {
     let (table, key) = path.split_once('.')?;
-    let tables = experiment::tables();
+    let tables = keys::tables();
     let row = |name: &str| {
         let table = tables.iter().find(|table| table.name == name)?;
         table.rows.iter().find(|row| row.name == key)

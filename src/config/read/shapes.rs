@@ -3,7 +3,7 @@
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::experiment::hosts::Host;
+use crate::config::keys::hosts::Host;
 
 /// Arrays of tables; a single `[fault]` means `[[fault]]`.
 const REPEATED_TABLES: [&str; 3] = ["fault", "group_event", "host"];

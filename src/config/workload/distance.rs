@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use super::{Cluster, Workload};
+use crate::config::keys::replication::later_settings::LaterSettings;
+use crate::config::keys::replication::zones::{OWN_ZONE, Site};
 use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
 use crate::config::units::show_duration;
-use crate::experiment::replication::later_settings::LaterSettings;
-use crate::experiment::replication::zones::{OWN_ZONE, Site};
-use crate::types::BrokerId;
+use crate::kafka::types::BrokerId;
 
 /// A leader's lease runs from sending one append, and must last until the response to the next.
 const ROUND_TRIPS_PER_ELECTION_TIMEOUT: u32 = 3;

@@ -3,7 +3,7 @@
 
 use super::Workload;
 use crate::config::cells::Cell;
-use crate::types::{Engine, EngineKind};
+use crate::kafka::types::{Engine, EngineKind};
 
 impl Workload {
     /// The same cells on one engine: `--engine`.

@@ -6,14 +6,14 @@ use std::time::Duration;
 use serde::Deserialize;
 use toml::Spanned;
 
+use crate::config::keys::rebalance::event::{GroupEvent, GroupEventKind, MemberRole};
+use crate::config::keys::rebalance::group::{Group, OffsetsTopic, Policy};
+use crate::config::keys::rebalance::upgrade;
+use crate::config::keys::rebalance::varied::Varied;
 use crate::config::read::{ConfigError, Field, Source};
 use crate::config::typed::{MatrixReader, Raw, RawLists, Reader};
 use crate::config::units;
-use crate::experiment::rebalance::event::{GroupEvent, GroupEventKind, MemberRole};
-use crate::experiment::rebalance::group::{Group, OffsetsTopic, Policy};
-use crate::experiment::rebalance::upgrade;
-use crate::experiment::rebalance::varied::Varied;
-use crate::types::cold::ColdSort;
+use crate::kafka::types::cold::ColdSort;
 
 use super::fault::RawFault;
 use super::{Cluster, Load};
@@ -53,7 +53,7 @@ impl GroupExperiment {
     /// When the last of its events is over; zero without any.
     pub fn events_end(&self) -> Duration {
         let most = self.varied.groups(self.group).iter().map(|one| one.members).max();
-        let steps = crate::experiment::rebalance::event::steps(&self.events, most.unwrap_or(0));
+        let steps = crate::config::keys::rebalance::event::steps(&self.events, most.unwrap_or(0));
         steps.last().map_or(Duration::ZERO, |step| step.at)
     }
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use crate::config::host_limits::memory_bytes;
+use crate::config::keys::factor::{Factor, Level};
+use crate::config::keys::replication::factors::Factors;
 use crate::config::units::{show_duration, show_size};
-use crate::experiment::factor::{Factor, Level};
-use crate::experiment::replication::factors::Factors;
-use crate::types::{DurabilityMode, SystemKind};
+use crate::kafka::types::{DurabilityMode, SystemKind};
 
 use super::{Cluster, FaultKind, Load, PRESET, Workload};
 
@@ -99,7 +99,7 @@ pub(super) fn problem(workload: &Workload) -> Option<String> {
     if let Some(mode) = matrix.durabilities.iter().find(|mode| !is_known(mode)) {
         return Some(format!("kafka has page-cache and fsync only, not durability {mode}"));
     }
-    let mut own = crate::experiment::factors().filter(|factor| is_own(factor));
+    let mut own = crate::config::keys::factors().filter(|factor| is_own(factor));
     if let Some(Factor { key, .. }) = own.find(|factor| workload.varies(factor.key)) {
         return Some(format!("kafka does not know matrix.{key}, which lists several values"));
     }

@@ -1,6 +1,6 @@
 //! A workload as meant: the cluster to start, the load to drive, the matrix of cells to measure.
 //!
-//! Its tables are those of [`crate::experiment::replication`]. Reading and checking is in `raw`,
+//! Its tables are those of [`crate::config::keys::replication`]. Reading and checking is in `raw`,
 //! the same for editors in `schema`; what a workload runs, in which order, is in [`super::cells`].
 
 mod backlog;
@@ -21,20 +21,20 @@ pub(crate) mod shipped;
 mod steady;
 mod target;
 
-pub use crate::experiment::rebalance::event::{self, GroupEvent, GroupEventKind, MemberRole};
-pub use crate::experiment::rebalance::group::{
+pub use crate::config::keys::rebalance::event::{self, GroupEvent, GroupEventKind, MemberRole};
+pub use crate::config::keys::rebalance::group::{
     Drain, Fencing, Group, MemberHost, OffsetsTopic, OnStateLoss, Policy, ReturnMode,
 };
-pub(crate) use crate::experiment::rebalance::upgrade::Offers;
-pub use crate::experiment::replication::cluster::{Cluster, CommitRouteChoice};
-pub(crate) use crate::experiment::replication::later_load::{Codec, LaterLoad, PRODUCERS_MAX};
-pub use crate::experiment::replication::load::{
+pub(crate) use crate::config::keys::rebalance::upgrade::Offers;
+pub use crate::config::keys::replication::cluster::{Cluster, CommitRouteChoice};
+pub(crate) use crate::config::keys::replication::later_load::{Codec, LaterLoad, PRODUCERS_MAX};
+pub use crate::config::keys::replication::load::{
     Arrival, ConsumerThread, LingerScope, Load, Mode, Pacing, Partitioner, Retry,
 };
-pub use crate::experiment::replication::matrix::Matrix;
-pub(crate) use crate::experiment::replication::preset::{PRESET, Preset};
-pub(crate) use crate::experiment::replication::samples::Samples;
-pub(crate) use crate::experiment::replication::zones::{Site, Zones};
+pub use crate::config::keys::replication::matrix::Matrix;
+pub(crate) use crate::config::keys::replication::preset::{PRESET, Preset};
+pub(crate) use crate::config::keys::replication::samples::Samples;
+pub(crate) use crate::config::keys::replication::zones::{Site, Zones};
 pub use fault::{Fault, FaultKind};
 pub use group::GroupExperiment;
 pub use schema::json_schema;

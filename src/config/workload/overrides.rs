@@ -6,9 +6,9 @@ use std::str::FromStr;
 use toml::{Table, Value};
 
 use super::{Matrix, PRESET};
-use crate::experiment;
-use crate::experiment::keys::Table as _;
-use crate::experiment::rebalance::varied::Varied;
+use crate::config::keys;
+use crate::config::keys::rebalance::varied::Varied;
+use crate::config::keys::table::Table as _;
 
 /// Arrays of tables, whose entries are addressed by a number from 1.
 const REPEATED: [&str; 2] = ["fault", "group_event"];
@@ -39,7 +39,7 @@ impl fmt::Display for Override {
 impl Override {
     /// Unknown keys within a table and invalid values are left to the workload's reader.
     pub(super) fn apply(&self, document: &mut Table) -> Result<(), String> {
-        let is_table = |name| experiment::tables().iter().any(|table| table.name == name);
+        let is_table = |name| keys::tables().iter().any(|table| table.name == name);
         let was_set = match Vec::from_iter(self.key.split('.'))[..] {
             ["name"] => {
                 let quoted = self.value.parse().ok().filter(Value::is_str);
@@ -100,7 +100,7 @@ fn tables_sharing(key: &str) -> &'static [&'static str] {
 
 /// The table of a key given without one. Keys of the offsets topic and of events need theirs.
 fn table_of(key: &str) -> Result<&'static str, String> {
-    let mut tables = experiment::tables();
+    let mut tables = keys::tables();
     tables.retain(|table| table.rows.iter().any(|row| row.name == key));
     let mut names = Vec::from_iter(tables.iter().map(|table| table.name));
     names.retain(|name| *name != "offsets_topic" && !REPEATED.contains(name));

@@ -3,7 +3,7 @@
 
 use super::{Cluster, Preset, Workload};
 use crate::config::cells::Cell;
-use crate::types::SystemKind;
+use crate::kafka::types::SystemKind;
 
 impl Workload {
     /// Kafka's cells have none but the default.
@@ -55,7 +55,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::types::FetchPipeline::{Classic, Pipelined};
+    use crate::kafka::types::FetchPipeline::{Classic, Pipelined};
 
     fn read(keys: &str) -> Result<Workload, String> {
         Workload::from_text(Path::new("w"), &format!("name = 'w'\n{keys}"))

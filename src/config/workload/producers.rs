@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use super::{LaterLoad, Pacing, Samples, Workload};
 use crate::config::files::expand_home;
+use crate::config::keys::replication::later_settings::LaterSettings;
 use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
-use crate::experiment::replication::later_settings::LaterSettings;
 
 /// Only so much of a payload file is used.
 const SAMPLE_BYTES_MAX: usize = 64 << 20;

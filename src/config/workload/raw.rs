@@ -6,19 +6,21 @@ use std::path::Path;
 use serde::Deserialize;
 use toml::Spanned;
 
+use crate::config::keys::rebalance::group::{Group, OffsetsTopic};
+use crate::config::keys::rebalance::varied::Varied;
+use crate::config::keys::replication::election::ElectionConfig;
+use crate::config::keys::replication::later_settings::{LaterMatrix, LaterSettings};
+use crate::config::keys::replication::load::FlushTable;
+use crate::config::keys::replication::matrix::RECORD_BYTES_MIN;
+use crate::config::keys::table::{ReadLists, Table, key};
+use crate::config::keys::values::choice;
 use crate::config::read::{ConfigError, Field, Source};
 use crate::config::typed::{Known, MatrixReader, Raw, RawLists, Reader};
 use crate::config::units::Scalar;
 use crate::config::{defaults, election, units};
-use crate::experiment::keys::{ReadLists, Table, key};
-use crate::experiment::rebalance::group::{Group, OffsetsTopic};
-use crate::experiment::rebalance::varied::Varied;
-use crate::experiment::replication::election::ElectionConfig;
-use crate::experiment::replication::later_settings::{LaterMatrix, LaterSettings};
-use crate::experiment::replication::load::FlushTable;
-use crate::experiment::replication::matrix::RECORD_BYTES_MIN;
-use crate::experiment::values::choice;
-use crate::types::{Acks, DurabilityMode, Engine, FetchPipeline, Replication, UncleanRecovery};
+use crate::kafka::types::{
+    Acks, DurabilityMode, Engine, FetchPipeline, Replication, UncleanRecovery,
+};
 
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
@@ -239,7 +241,8 @@ fn check_journal_directory(
 ) -> Result<(), ConfigError> {
     let is_set = workload.cluster.journal_directory.is_some();
     let Some(written) = raw.get("journal_directory").filter(|_| is_set) else { return Ok(()) };
-    let problem = if !workload.matrix.log_layouts.contains(&crate::types::LogLayout::Journal) {
+    let problem = if !workload.matrix.log_layouts.contains(&crate::kafka::types::LogLayout::Journal)
+    {
         "has no effect without log_layout = \"journal\""
     } else if workload.faults.iter().any(super::Fault::is_page_cache_loss) {
         "must be empty with a page-cache-loss fault, which affects the data directory only"

@@ -2,7 +2,7 @@
 
 use crate::config::defaults;
 use crate::config::units::{self, Scalar};
-use crate::types::BrokerId;
+use crate::kafka::types::BrokerId;
 
 use super::Cluster;
 

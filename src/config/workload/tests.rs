@@ -1,6 +1,6 @@
 use super::*;
 use crate::config::node::ElectionConfig;
-use crate::types::{AlterPartitionPolicy, CommitRoute, DurabilityMode, EngineKind};
+use crate::kafka::types::{AlterPartitionPolicy, CommitRoute, DurabilityMode, EngineKind};
 
 fn read(text: &str) -> Result<Workload, String> {
     Workload::from_text(Path::new("w.toml"), text).map_err(|error| error.to_string())

@@ -17,7 +17,7 @@ use self::bracket::Bracket;
 use self::trial::Trial;
 use super::need::{Need, Outcome};
 use super::stored::Record;
-use crate::results::capacity::CapacityFigure;
+use crate::analysis::results::capacity::CapacityFigure;
 
 /// `--need max`
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::results::observed::keeps_up;
+use crate::analysis::results::observed::keeps_up;
 use crate::survey::findings::verdict::ModeVerdict;
 use crate::survey::judge::LATE_SHARE_MAX;
 use crate::survey::judge::evidence::Flaw;

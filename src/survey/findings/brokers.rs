@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::results::client_view::LeaderRecords;
-pub(in crate::survey) use crate::results::culprit::{Culprit, culprit};
-use crate::results::culprit::{GAP, LATE_SHARE_MAX, late_share};
+use crate::analysis::results::client_view::LeaderRecords;
+pub(in crate::survey) use crate::analysis::results::culprit::{Culprit, culprit};
+use crate::analysis::results::culprit::{GAP, LATE_SHARE_MAX, late_share};
 
 /// The leaders that stand out. A slow follower may be at fault: see [`culprit`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

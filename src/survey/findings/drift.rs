@@ -4,8 +4,8 @@
 use statrs::statistics::Statistics;
 
 use super::rounds;
-use crate::results::schema::Cell;
-use crate::statistics::median::median;
+use crate::analysis::results::schema::Cell;
+use crate::analysis::statistics::median::median;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::Part;
 

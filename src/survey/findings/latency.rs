@@ -2,10 +2,11 @@
 
 use super::per_log;
 use super::{Rounds, find, has, is_marked};
+use crate::analysis::results::schema::Cell;
+use crate::analysis::results::storage::Counter;
 use crate::config::workload::Preset;
-use crate::measure::stage::Stage;
-use crate::results::schema::Cell;
-use crate::results::storage::Counter;
+use crate::kafka::types::{Acks, DurabilityMode};
+use crate::runtime::measure::stage::Stage;
 use crate::survey::figure::Figure;
 use crate::survey::pool::Pool;
 use crate::survey::rolls::Rolls;
@@ -13,7 +14,6 @@ use crate::survey::slices::{Slice, undisturbed};
 use crate::survey::stored::{Method, Survey};
 use crate::survey::tail::Tail;
 use crate::survey::workloads::{MODES, PRESET_SLICES, Part};
-use crate::types::{Acks, DurabilityMode};
 
 /// A percentile curve makes so many tenfold steps towards 100 %, with so many points in each.
 pub(in crate::survey) const CURVE_DECADES: u32 = 3;

@@ -18,9 +18,9 @@ use super::plan::REPLICAS;
 use super::slices::kept;
 use super::stored::Survey;
 use super::workloads::{ALL_MODES, Part};
-use crate::results::schema::{Cell, Factors, Repeat, Status};
-use crate::results::storage::Counter;
-use crate::types::{Acks, DurabilityMode};
+use crate::analysis::results::schema::{Cell, Factors, Repeat, Status};
+use crate::analysis::results::storage::Counter;
+use crate::kafka::types::{Acks, DurabilityMode};
 
 /// A figure in each round.
 type Rounds = Vec<Option<f64>>;

@@ -1,15 +1,15 @@
 //! What the min-ISR gate and the wait for the controller cost while followers leave and return.
 
 use super::{counted_repeats, find, has, rounds};
-use crate::measure::isr::{IsrEvent, IsrEventKind, IsrInterval, StallReason};
-use crate::results::outages::{self, ONE_FOLLOWER, TWO_FOLLOWERS};
-use crate::results::schema::{Cell, Factors, Repeat};
-use crate::statistics::median::median;
+use crate::analysis::results::outages::{self, ONE_FOLLOWER, TWO_FOLLOWERS};
+use crate::analysis::results::schema::{Cell, Factors, Repeat};
+use crate::analysis::statistics::median::median;
+use crate::kafka::types::cold::ColdSort;
+use crate::kafka::types::{Acks, DurabilityMode};
+use crate::runtime::measure::isr::{IsrEvent, IsrEventKind, IsrInterval, StallReason};
 use crate::survey::figure::Figure;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::{OUTAGE_MODES, Part};
-use crate::types::cold::ColdSort;
-use crate::types::{Acks, DurabilityMode};
 
 /// All times are in ms.
 #[derive(Debug)]

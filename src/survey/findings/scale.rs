@@ -2,12 +2,12 @@
 
 use super::latency::Series;
 use super::{Rounds, find};
-use crate::results::schema::Interval;
+use crate::analysis::results::schema::Interval;
+use crate::kafka::types::LogLayout;
 use crate::survey::figure::Figure;
 use crate::survey::plan::REPLICAS;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::{MANY_PARTITIONS, Part};
-use crate::types::LogLayout;
 
 /// The latency of fsync with so many partitions.
 #[derive(Debug)]

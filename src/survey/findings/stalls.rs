@@ -1,10 +1,10 @@
 //! The stalls of a survey's unbroken runs at a paced load.
 
-use crate::results::schema::Cell;
-use crate::results::stalls::{PauseCost, Shares};
+use crate::analysis::results::schema::Cell;
+use crate::analysis::results::stalls::{PauseCost, Shares};
+use crate::kafka::types::DurabilityMode;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::Part;
-use crate::types::DurabilityMode;
 
 #[derive(Debug)]
 pub(in crate::survey) struct Stalls {

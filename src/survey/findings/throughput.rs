@@ -1,8 +1,9 @@
 //! What each mode carries at full speed, against the disk alone, and what limits it.
 
 use super::{Rounds, counted_repeats, find, per_log, rounds};
-use crate::results::schema::{Cell, Repeat, Status};
-use crate::results::storage::Counter;
+use crate::analysis::results::schema::{Cell, Repeat, Status};
+use crate::analysis::results::storage::Counter;
+use crate::kafka::types::DurabilityMode::{self, PageCache};
 use crate::survey::estimate::{Estimate, paired};
 use crate::survey::figure::Figure;
 use crate::survey::judge::ON_DISK_SHARE_MIN;
@@ -12,7 +13,6 @@ use crate::survey::segments;
 use crate::survey::stored::Survey;
 use crate::survey::tail::records_by_second;
 use crate::survey::workloads::Part;
-use crate::types::DurabilityMode::{self, PageCache};
 
 /// A throughput's range comes from at most so many parts of its runs.
 const PARTS_MAX: usize = 10;

@@ -6,7 +6,7 @@ use super::evidence::Evidence;
 use super::outcome::{Decision, Doubt, Reason};
 use super::queues::Lag;
 use super::wait::Wait;
-use crate::results::stalls::Cause;
+use crate::analysis::results::stalls::Cause;
 use crate::survey::findings::brokers::culprit;
 use crate::survey::need::{Outcome, RECORDS_PER_S_MIN};
 use crate::survey::plan::{REPLICAS, two_digits};

@@ -4,7 +4,7 @@ use super::evidence::Evidence;
 use super::outcome::{Decision, Doubt, Reason};
 use super::queues::Lag;
 use super::wait::Wait;
-use crate::results::stalls::Cause;
+use crate::analysis::results::stalls::Cause;
 use crate::survey::need::Outcome;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

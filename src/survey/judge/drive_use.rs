@@ -5,10 +5,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::results::devices::{
+use crate::analysis::results::devices::{
     DeviceUse, UTILISATION, WRITE_BACK_WRITES, WRITE_BACK_WRITTEN, WRITES, WRITTEN,
 };
-use crate::results::schema::Cell;
+use crate::analysis::results::schema::Cell;
 
 /// A write-back ends with small files and metadata, which leave the drive idle. This share of its bytes
 /// is left out for them. The value is a convention.

@@ -7,9 +7,10 @@ use super::queues::{Lag, Queue, Run};
 use super::wait::{Wait, windows_were_full};
 use super::windows::FewProducers;
 use super::{BACKLOG_S_MIN, LATE_SHARE_MAX};
-use crate::results::client_view::ClientView;
-use crate::results::schema::Status;
-use crate::results::stalls::{Cause, PauseCost, Shares};
+use crate::analysis::results::client_view::ClientView;
+use crate::analysis::results::schema::Status;
+use crate::analysis::results::stalls::{Cause, PauseCost, Shares};
+use crate::kafka::types::DurabilityMode::PageCache;
 use crate::survey::budget::VERDICT_S_MIN;
 use crate::survey::need::Need;
 use crate::survey::rolls::{Rolls, has_journal, is_zero_filled};
@@ -17,7 +18,6 @@ use crate::survey::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES, Slice};
 use crate::survey::stored::Survey;
 use crate::survey::system::System;
 use crate::survey::tail::{Late, Tail, records_by_second};
-use crate::types::DurabilityMode::PageCache;
 
 /// A drive is full from this share of its speed on. Derived: that speed is known within 10 %.
 const FULL_SHARE: f64 = 0.9;

@@ -13,7 +13,7 @@ pub(super) mod queues;
 pub(super) mod wait;
 mod windows;
 
-pub(super) use crate::results::culprit::LATE_SHARE_MAX;
+pub(super) use crate::analysis::results::culprit::LATE_SHARE_MAX;
 
 /// A smaller backlog, in seconds of load, may be a passing stall. Fitted on a virtual disk.
 pub(super) const BACKLOG_S_MIN: f64 = 0.5;

@@ -5,7 +5,7 @@ use super::evidence::{Evidence, Flaw, Lateness};
 use super::queues::{Lag, Queue};
 use super::wait::Wait;
 use super::windows::FewProducers;
-use crate::results::stalls::Cause;
+use crate::analysis::results::stalls::Cause;
 use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
 
 #[derive(Clone, Debug, PartialEq)]

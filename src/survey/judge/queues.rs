@@ -2,9 +2,10 @@
 
 use super::drive_use::{Sustained, WriteBack};
 use super::{BACKLOG_S_MIN, ON_DISK_SHARE_MIN};
-use crate::results::observed::{Verdict, keeps_up};
-use crate::results::periods::Period;
-use crate::results::schema::{Cell, Repeat, RunResult};
+use crate::analysis::results::observed::{Verdict, keeps_up};
+use crate::analysis::results::periods::Period;
+use crate::analysis::results::schema::{Cell, Repeat, RunResult};
+use crate::kafka::types::DurabilityMode::PageCache;
 use crate::survey::drive::PROBE_ERROR;
 use crate::survey::need::{Need, asked_mode};
 use crate::survey::plan::REPLICAS;
@@ -12,7 +13,6 @@ use crate::survey::rolls::{DIRTY_S_MAX, stored_record_bytes};
 use crate::survey::segments;
 use crate::survey::stored::Record;
 use crate::survey::tail::records_by_second;
-use crate::types::DurabilityMode::PageCache;
 
 /// A load within this share of what its drive sustains is too close to tell. Derived: it is half of
 /// the 10 % beyond which a verdict must be right.

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crate::measure::stage::Stage;
-use crate::results::schema::Cell;
-use crate::results::stalls::Cause;
+use crate::analysis::results::schema::Cell;
+use crate::analysis::results::stalls::Cause;
+use crate::kafka::types::DurabilityMode;
+use crate::runtime::measure::stage::Stage;
 use crate::survey::need::Need;
 use crate::survey::settings;
 use crate::survey::slices::Slice;
 use crate::survey::stored::{Record, Survey};
-use crate::types::DurabilityMode;
 
 /// Derived: an `acks=all` record crosses to the leader and back, waits for the followers' fetches
 /// in flight, and is fetched and acknowledged.
@@ -110,7 +110,7 @@ impl Wait {
 fn round_trip_ns(survey: &Survey) -> u64 {
     let emulated = settings::duration(&survey.record.settings, "zone_rtt").unwrap_or_default();
     let cells = survey.results.iter().flat_map(|result| &result.cells);
-    let links = crate::results::clocks::merged(cells.flat_map(|cell| &cell.links));
+    let links = crate::analysis::results::clocks::merged(cells.flat_map(|cell| &cell.links));
     links.iter().map(|link| link.round_trip_ns).fold(emulated.as_nanos() as u64, u64::max)
 }
 

@@ -4,9 +4,9 @@ use super::advice::MARGIN;
 use super::queues::Run;
 use super::wait::windows_were_full;
 use crate::config::workload::PRODUCERS_MAX;
+use crate::kafka::types::SystemKind;
 use crate::survey::findings::brokers::culprit;
 use crate::survey::producers::round_trips_s;
-use crate::types::SystemKind;
 
 /// Brokers with room take up to so many times as long as for their fastest request. Derived: a commit
 /// may have to wait for the fetch in flight, which doubles it, and a half is added for noise.

@@ -6,8 +6,8 @@ use super::questions::{cautions, drive};
 use super::screen;
 use super::stored::Survey;
 use super::summary::Summary;
-use crate::report::document::{self, Block};
-use crate::report::html::{self, Source};
+use crate::analysis::report::document::{self, Block};
+use crate::analysis::report::html::{self, Source};
 
 const METHOD: [&str; 2] = [
     "The survey goes round its measurements, so each median samples its whole length. Medians \

@@ -1,10 +1,11 @@
 //! The charts of a survey's page.
 
-use crate::report::document::Picture;
-use crate::report::html::chart::{
+use crate::analysis::report::document::Picture;
+use crate::analysis::report::html::chart::{
     Chart, Line, LinearScale, LogScale, Mark, Tick, dots, path, round_latency,
 };
-use crate::report::stalls;
+use crate::analysis::report::stalls;
+use crate::kafka::types::{Acks, DurabilityMode};
 use crate::survey::figure::Figure;
 use crate::survey::findings::latency::{CURVE_DECADES, Load};
 use crate::survey::findings::{Findings, verdict};
@@ -13,7 +14,6 @@ use crate::survey::plan::REPLICAS;
 use crate::survey::questions::{labelled_runs, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::workloads::{ALL_MODES, MODES};
-use crate::types::{Acks, DurabilityMode};
 
 /// Charts under one heading.
 pub(super) struct Gallery {

@@ -1,7 +1,7 @@
 //! The sentences and the table of a search for the highest load.
 
 use super::verdict::subject;
-use crate::report::document::Table;
+use crate::analysis::report::document::Table;
 use crate::survey::capacity::bracket::Bracket;
 use crate::survey::capacity::trial::Trial;
 use crate::survey::capacity::{Capacity, End};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{counted, mode_label};
-use crate::results::schema::Cell;
+use crate::analysis::results::schema::Cell;
 use crate::survey::figure::Figure;
 use crate::survey::findings::{is_flat_out, is_marked};
 use crate::survey::slices::{CAUSES, Cause, STOLEN, THROTTLED, disturbance, kept};

@@ -2,11 +2,11 @@
 
 use super::durability::{SYNCED_MODES, ratios};
 use super::mode_label;
+use crate::kafka::types::Acks;
 use crate::survey::findings::Findings;
 use crate::survey::findings::latency::Load;
 use crate::survey::summary::{Column, Row, Table};
 use crate::survey::workloads::ZONE_RTT_MS;
-use crate::types::Acks;
 
 pub(super) const METHOD: &str = "Distance is emulated with zone_rtt: the driver, each broker and \
     the controller are in zones of their own.";

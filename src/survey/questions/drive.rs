@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 use super::{counted, system};
-use crate::statistics::median::median;
+use crate::analysis::statistics::median::median;
+use crate::kafka::types::DurabilityMode;
 use crate::survey::drive::Device;
 use crate::survey::plan::REPLICAS;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::number;
-use crate::types::DurabilityMode;
 
 pub(in crate::survey) fn environment(survey: &Survey) -> &Value {
     survey.results.first().map_or(&survey.record.drive.environment, |result| &result.environment)

@@ -1,14 +1,14 @@
 //! What fsync and O_DIRECT add to an acknowledgement, and how much of it a bare writer pays too.
 
 use super::{counted, mode_label, preset, rate_text};
+use crate::kafka::types::Acks;
+use crate::kafka::types::DurabilityMode::{self, DirectDsync, Fsync};
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::latency::{Latency, Load, Writer};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table};
 use crate::survey::workloads::{MODES, Part};
-use crate::types::Acks;
-use crate::types::DurabilityMode::{self, DirectDsync, Fsync};
 
 /// The modes that are set against the page cache.
 pub(super) const SYNCED_MODES: [DurabilityMode; 2] = [Fsync, DirectDsync];

@@ -1,12 +1,12 @@
 //! The sentences and tables on the min-ISR gate and the wait for the controller.
 
 use super::{mode_label, rate_text};
+use crate::kafka::types::DurabilityMode;
 use crate::survey::findings::outages::{BothStop, Held, Outages, Rule};
 use crate::survey::outage::Outage;
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Column, Metric, Row, Section, Table};
 use crate::survey::workloads::Part;
-use crate::types::DurabilityMode;
 
 const EVENTS: &str = "events_ms";
 

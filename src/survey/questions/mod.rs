@@ -19,9 +19,9 @@ use super::findings::{self, Findings};
 use super::stored::Survey;
 use super::summary::{Section, Summary, number};
 use super::workloads::Part;
+use crate::analysis::report::origin;
+use crate::analysis::results::schema::Cell;
 use crate::config::units::show_size;
-use crate::report::origin;
-use crate::results::schema::Cell;
 
 pub(crate) fn answer(survey: &Survey) -> Summary {
     let findings = Findings::of(survey);
@@ -78,7 +78,7 @@ fn without_empty_tables(mut section: Section) -> Section {
 /// The longest round trip between two brokers' hosts, as a clause.
 fn distance(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
-    let links = crate::results::clocks::merged(cells.flat_map(|cell| &cell.links));
+    let links = crate::analysis::results::clocks::merged(cells.flat_map(|cell| &cell.links));
     let between = links.iter().filter(|link| link.from_broker.is_some() && survey.is_on_hosts());
     let ns = between.map(|link| link.round_trip_ns).max()?;
     Some(format!(", round trips of up to {} ms between them", number(ns as f64 / 1e6)))

@@ -1,7 +1,7 @@
 //! Puts the judge's decision, cause and advice into words. Nothing reads them back.
 
 use super::preset;
-use crate::results::stalls::Cause;
+use crate::analysis::results::stalls::Cause;
 use crate::survey::judge::advice::{Change, Effect};
 use crate::survey::judge::cause::Bottleneck;
 use crate::survey::judge::evidence::{Evidence, Flaw};

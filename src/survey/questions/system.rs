@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{command, mode_label};
+use crate::kafka::types::DurabilityMode::{Fsync, PageCache};
 use crate::survey::findings::verdict::{ModeVerdict, Verdict};
 use crate::survey::need::{Need, Outcome};
 use crate::survey::producers::describe;
@@ -10,7 +11,6 @@ use crate::survey::stored::{Record, Survey};
 use crate::survey::system::System;
 use crate::survey::warning::Warning;
 use crate::survey::workloads::{Part, mode_named};
-use crate::types::DurabilityMode::{Fsync, PageCache};
 
 pub(in crate::survey) fn name(record: &Record) -> String {
     match (&record.cluster, &record.kafka_version) {

@@ -2,6 +2,7 @@
 
 use super::{counted, drive, mode_label};
 use crate::config::units::show_size;
+use crate::kafka::types::DurabilityMode;
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::throughput::Peak;
@@ -10,7 +11,6 @@ use crate::survey::plan::RECORD_BYTES;
 use crate::survey::stored::Record;
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number};
 use crate::survey::workloads::{ALL_MODES, Part};
-use crate::types::DurabilityMode;
 
 /// The page cache's intake is worth a sentence from this multiple of its throughput on. The value
 /// is a convention.

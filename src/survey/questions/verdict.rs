@@ -1,13 +1,13 @@
 //! The sentences and the table of a verdict.
 
 use super::{mode_label, system};
+use crate::kafka::types::DurabilityMode::PageCache;
 use crate::survey::findings::verdict::{ModeVerdict, Rebuilt, Verdict};
 use crate::survey::need::{Need, Outcome};
 use crate::survey::stored::{Method, Record, Survey};
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number};
 use crate::survey::system::System;
 use crate::survey::workloads::Part;
-use crate::types::DurabilityMode::PageCache;
 
 const METHOD: &str = "Each mode named by --durability runs the load once, without a break, with \
     retention and segments of full size. Its p99 is within the limit if at most 1 % of the records \

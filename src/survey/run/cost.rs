@@ -1,16 +1,16 @@
 //! The time and the bytes that one repeat of a workload takes: guessed before, counted afterwards.
 
+use crate::analysis::results::measured::Measured;
 use crate::config::cells::Cell;
 use crate::config::setup::brokers::SEGMENT_PROPERTY;
 use crate::config::setup::producers::FRAMING_BYTES;
 use crate::config::workload::Workload;
-use crate::results::measured::Measured;
-use crate::scenario::session::Method;
+use crate::harness::runner::session::Method;
+use crate::kafka::types::{DurabilityMode, Preparation};
 use crate::survey::budget::RUN_OVERHEAD_S;
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Cost;
 use crate::survey::workloads::BLOCK_BYTES;
-use crate::types::{DurabilityMode, Preparation};
 
 /// The time to create a topic, drain it and collect evidence, and the time to start a cluster. Both
 /// are fitted on a virtual disk.

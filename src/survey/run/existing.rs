@@ -4,13 +4,13 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use super::{Options, Outcome, SurveyError, feasible, sizing};
+use crate::analysis::results::described;
+use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::time;
 use crate::config::setup::producers::{BATCH_HEADER_BYTES, FRAMING_BYTES};
 use crate::config::workload::Workload;
-use crate::environment::host_facts::HostFacts;
-use crate::results::described;
-use crate::results::schema::RunResult;
-use crate::results::time;
-use crate::scenario::session::{Method, Overload};
+use crate::harness::machine::host_facts::HostFacts;
+use crate::harness::runner::session::{Method, Overload};
 use crate::survey::budget::{Budget, VERDICT_S_MIN, WriteCap};
 use crate::survey::cluster::Cluster;
 use crate::survey::drive::Drive;

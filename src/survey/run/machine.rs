@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use super::SurveyError;
 use crate::config::workload::Workload;
-use crate::environment::bare::writer::BareLoad;
-use crate::environment::host_facts::HostFacts;
-use crate::environment::probes::sequential::{Sequential, Written};
-use crate::scenario::remote::SharedHosts;
-use crate::scenario::session::{Method, Repeats};
+use crate::harness::machine::bare::writer::BareLoad;
+use crate::harness::machine::host_facts::HostFacts;
+use crate::harness::machine::probes::sequential::{Sequential, Written};
+use crate::harness::runner::remote::SharedHosts;
+use crate::harness::runner::session::{Method, Repeats};
 use crate::survey::drive::Device;
 use crate::survey::slices::Slice;
 

@@ -34,15 +34,15 @@ use super::stored::{Record, Survey};
 use super::summary::number;
 use super::warning::ENDED_EARLY;
 use super::workloads::{ALL_MODES, MODES, Site};
+use crate::analysis::results::time;
 use crate::config::ConfigError;
 use crate::config::hosts::HostFile;
 use crate::config::units::show_duration;
-use crate::environment::scratch::ScratchError;
-use crate::results::time;
-use crate::scenario::reason::with_sources;
-use crate::scenario::run::RunError;
-use crate::scenario::session::Jars;
-use crate::types::DurabilityMode;
+use crate::harness::machine::scratch::ScratchError;
+use crate::harness::runner::reason::with_sources;
+use crate::harness::runner::run::RunError;
+use crate::harness::runner::session::Jars;
+use crate::kafka::types::DurabilityMode;
 
 /// The budgets that are allowed.
 pub(crate) const BUDGETS: RangeInclusive<Duration> =

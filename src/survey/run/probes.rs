@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::machine::{Machine, Result};
-use crate::environment::probes::sequential::Sequential;
+use crate::harness::machine::probes::sequential::Sequential;
+use crate::kafka::types::DurabilityMode;
 use crate::survey::plan::REPLICAS;
-use crate::types::DurabilityMode;
 
 pub(super) const ALL_REPLICAS: [usize; REPLICAS as usize] = [0, 1, 2];
 pub(super) const PROBE_LENGTH: Duration = Duration::from_millis(400);

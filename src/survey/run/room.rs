@@ -10,13 +10,13 @@ use super::steps::Steps;
 use super::{DELETION_REST, SurveyError};
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
+use crate::kafka::types::SystemKind;
 use crate::survey::memory;
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Step;
 use crate::survey::segments::{self, MIB, SPARE_SEGMENTS};
 use crate::survey::summary::number;
 use crate::survey::workloads::{Part, Site};
-use crate::types::SystemKind;
 
 /// Derived: with less, the runs at full speed get segments that a single fetch fills.
 const FULL_SPEED_BYTES_MIN: u64 = 800_000_000;
@@ -202,8 +202,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::environment::cpu::examples::server;
-    use crate::environment::host_facts::HostFacts;
+    use crate::harness::machine::cpu::examples::server;
+    use crate::harness::machine::host_facts::HostFacts;
     use crate::survey::drive::{Drive, Sample};
     use crate::survey::run::probes::Probes;
     use crate::survey::run::real::RealMachine;

@@ -7,7 +7,8 @@ use std::time::Duration;
 use super::steps::Steps;
 use super::{DELETION_REST, Outcome, Runner, SurveyError};
 use crate::config::units::show_duration;
-use crate::scenario::reason::with_sources;
+use crate::harness::runner::reason::with_sources;
+use crate::kafka::types::cold::ColdSort;
 use crate::survey::budget::VERDICT_S_MIN;
 use crate::survey::capacity::search::{Attempt, SHORT_S_MIN, Search};
 use crate::survey::capacity::series::{Rig, Series};
@@ -20,7 +21,6 @@ use crate::survey::slices::Slice;
 use crate::survey::summary::number;
 use crate::survey::warning::ENDED_EARLY;
 use crate::survey::workloads::Part;
-use crate::types::cold::ColdSort;
 
 /// The first load is this share of the guessed throughput. The value is a convention.
 const FIRST_SHARE: f64 = 0.25;

@@ -5,7 +5,7 @@ use super::machine::Machine;
 use super::probes::{ALL_REPLICAS, Probes};
 use super::{Options, SurveyError};
 use crate::config::workload::Load;
-use crate::environment::host_facts::HostFacts;
+use crate::harness::machine::host_facts::HostFacts;
 use crate::survey::drive::{Device, Drive};
 use crate::survey::need::Need;
 use crate::survey::plan::{Host, Plan, Sizes};
@@ -119,7 +119,7 @@ pub(super) fn beside_driver(mut plan: Plan, sizes: Sizes, machine: &dyn Machine)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::cpu::examples::{graviton, isolated, laptop, server};
+    use crate::harness::machine::cpu::examples::{graviton, isolated, laptop, server};
     use crate::survey::budget::Budget;
     use crate::survey::drive::Sample;
     use crate::survey::schedule::{Cost, Step};

@@ -11,14 +11,16 @@ use super::machine::Machine;
 use super::probes::{PROBE_LENGTH, Probes};
 use super::sizing::AGREEMENT;
 use super::{Request, SurveyError, cost};
+use crate::analysis::results::described;
+use crate::analysis::results::measured::Measured;
+use crate::analysis::statistics::median::median;
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
-use crate::environment::bare::writer::BareLoad;
-use crate::results::described;
-use crate::results::measured::Measured;
-use crate::scenario::session::{Method, Repeats};
-use crate::scenario::subject::broker_rings;
-use crate::statistics::median::median;
+use crate::harness::machine::bare::writer::BareLoad;
+use crate::harness::runner::session::{Method, Repeats};
+use crate::harness::runner::subject::broker_rings;
+use crate::kafka::types::cold::ColdSort;
+use crate::kafka::types::{Acks, DurabilityMode};
 use crate::survey::budget::{Budget, RUN_OVERHEAD_S, warm_up_s};
 use crate::survey::capacity::search::SHORT_S_MIN;
 use crate::survey::drive::{self, SLOW_SAMPLES, Sample};
@@ -32,8 +34,6 @@ use crate::survey::schedule::{Cost, Step};
 use crate::survey::slices::disturbance;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{PRESET_SLICES, Part, Site};
-use crate::types::cold::ColdSort;
-use crate::types::{Acks, DurabilityMode};
 
 /// Until a deletion has been timed: how long it takes, as a share of the time spent writing. Fitted
 /// on a virtual disk.

@@ -2,7 +2,7 @@
 
 use super::verdict::{Rank, end_to_end, unseen};
 use super::{labelled, unmeasured_rolls};
-use crate::report::document::Block;
+use crate::analysis::report::document::Block;
 use crate::survey::capacity::Capacity;
 use crate::survey::capacity::bracket::Bracket;
 use crate::survey::cluster;

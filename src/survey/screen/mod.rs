@@ -9,9 +9,9 @@ use super::rolls::Rolls;
 use super::stored::Survey;
 use super::summary::{Section, Summary, Table, number};
 use super::warning::Warning;
+use crate::analysis::report::document::{self, Block};
+use crate::analysis::report::stalls;
 use crate::config::units::show_size;
-use crate::report::document::{self, Block};
-use crate::report::stalls;
 
 const WIDTH: usize = 80;
 /// The command adds a line that names the page.

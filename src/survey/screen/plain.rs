@@ -1,9 +1,11 @@
 //! The screen of a survey without a need.
 
 use super::{labelled, unmeasured_rolls, untested};
-use crate::report::document::{Block, Table};
-use crate::report::stalls::{LATE_RECORDS, SHARES_WIDTH, pauses_text, shares_text};
-use crate::statistics::median::median;
+use crate::analysis::report::document::{Block, Table};
+use crate::analysis::report::stalls::{LATE_RECORDS, SHARES_WIDTH, pauses_text, shares_text};
+use crate::analysis::statistics::median::median;
+use crate::kafka::types::Acks;
+use crate::kafka::types::DurabilityMode::{self, Fsync, PageCache};
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::latency::{Latency, Load, Writer};
@@ -17,8 +19,6 @@ use crate::survey::questions::{counted, drive, mode_label, preset, rate_text};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::number;
 use crate::survey::workloads::{MODES, ZONE_RTT_MS};
-use crate::types::Acks;
-use crate::types::DurabilityMode::{self, Fsync, PageCache};
 
 /// So many lines can give way on a full screen.
 const OPTIONAL_LINES: usize = 5;

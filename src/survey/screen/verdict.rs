@@ -1,10 +1,11 @@
 //! The screen of a survey with a need.
 
 use super::{WIDTH, labelled, unmeasured_rolls, untested};
+use crate::analysis::report::document::{Block, Entry, Table};
+use crate::analysis::report::stalls::{pauses_text, shares_text};
+use crate::analysis::results::stalls::Cause;
 use crate::config::units::show_size;
-use crate::report::document::{Block, Entry, Table};
-use crate::report::stalls::{pauses_text, shares_text};
-use crate::results::stalls::Cause;
+use crate::kafka::types::cold::ColdSort;
 use crate::survey::cluster;
 use crate::survey::figure::Figure;
 use crate::survey::findings::brokers::culprit;
@@ -18,7 +19,6 @@ use crate::survey::questions::{counted, drive, preset, reasons, system};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{Summary, number};
 use crate::survey::workloads::{Part, mode_named};
-use crate::types::cold::ColdSort;
 
 /// The order in which lines leave a full screen. The page has them all.
 #[derive(Clone, Copy)]

@@ -27,10 +27,10 @@ use super::slices::kept;
 use super::stored::{Method, Record, Survey};
 use super::workloads::{MODES, PRESET_SLICES, Part, Site};
 use super::{page, questions, screen};
+use crate::analysis::results::folder;
+use crate::analysis::results::schema::{Cell, ErrorCount, Repeat};
 use crate::config::workload::{Preset, Workload};
-use crate::results::folder;
-use crate::results::schema::{Cell, ErrorCount, Repeat};
-use crate::types::{Acks, DurabilityMode};
+use crate::kafka::types::{Acks, DurabilityMode};
 
 const BUDGET: Duration = Duration::from_secs(180);
 
@@ -709,8 +709,8 @@ fn the_gates_headline_does_not_depend_on_the_outage() {
 
 #[test]
 fn the_screen_gives_the_whole_outage_of_one_follower() {
-    use crate::results::outages::{Causes, HoldUp, ONE_FOLLOWER, Outage};
-    use crate::results::steady::{SteadyState, SteadyWindow};
+    use crate::analysis::results::outages::{Causes, HoldUp, ONE_FOLLOWER, Outage};
+    use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 
     let survey = survey(Part::OneFollower, |cells| {
         let writes = Some(HoldUp { held_ns: 115_000_000, ..HoldUp::default() });

@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::drive::probed;
 use super::verdict::{assert_is, verdict};
-use crate::results::storage::StorageMark;
+use crate::analysis::results::storage::StorageMark;
 use crate::survey::need::Outcome;
 use crate::survey::questions::answer;
 use crate::survey::stored::Survey;

@@ -8,11 +8,13 @@ use serde_json::json;
 use super::drive::probed;
 use super::verdict::{assert_is, blame, need, observe, verdict};
 use super::{assert_golden, screen_of};
+use crate::analysis::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
+use crate::analysis::results::stalls::Cause;
+use crate::analysis::results::steady::SteadyWindow;
 use crate::config::setup::brokers::Flushing;
 use crate::config::workload::{Partitioner, Workload};
-use crate::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
-use crate::results::stalls::Cause;
-use crate::results::steady::SteadyWindow;
+use crate::kafka::types::DurabilityMode::PageCacheFlush;
+use crate::kafka::types::SystemKind;
 use crate::survey::cluster::Cluster;
 use crate::survey::compare::compare;
 use crate::survey::drive::Drive;
@@ -22,8 +24,6 @@ use crate::survey::run::existing::PlannedVerdict;
 use crate::survey::stored::Survey;
 use crate::survey::system::System;
 use crate::survey::workloads::{MODES, Part, Site};
-use crate::types::DurabilityMode::PageCacheFlush;
-use crate::types::SystemKind;
 
 /// A run on `system` with a pause of `pause_ms` in each second.
 fn on(system: System, mode: &str, pause_ms: u64, view: ClientView) -> Survey {

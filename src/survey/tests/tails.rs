@@ -1,6 +1,6 @@
 use super::verdict::{fill, verdict};
 use super::{assert_says, screen_of, survey};
-use crate::results::method::UNBROKEN_RUN;
+use crate::analysis::results::method::UNBROKEN_RUN;
 use crate::survey::compare::compare;
 use crate::survey::page::pictures;
 use crate::survey::questions::answer;

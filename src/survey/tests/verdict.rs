@@ -4,12 +4,12 @@ use serde_json::json;
 
 use super::drive::probed;
 use super::{assert_says, screen_of, survey};
-use crate::measure::histogram::LatencyHistogram;
-use crate::report::stalls::shares_text;
-use crate::results::measured::latency;
-use crate::results::schema::{Cell, Counts, Interval, Status};
-use crate::results::stalls::{Cause, Pauses, Shares, Stall};
-use crate::results::steady::SteadyWindow;
+use crate::analysis::report::stalls::shares_text;
+use crate::analysis::results::measured::latency;
+use crate::analysis::results::schema::{Cell, Counts, Interval, Status};
+use crate::analysis::results::stalls::{Cause, Pauses, Shares, Stall};
+use crate::analysis::results::steady::SteadyWindow;
+use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::survey::budget::WriteCap;
 use crate::survey::drive::Drive;
 use crate::survey::need::{Need, Outcome};

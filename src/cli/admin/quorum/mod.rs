@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::{AdminError, ClusterArguments, table};
 use crate::cli::exit::{Exit, Failure};
-use crate::client::quorum::{Member, Quorum};
+use crate::load::client::quorum::{Member, Quorum};
 
 /// Show metadata quorum voters and their lag; connect to any broker or controller
 #[derive(Debug, Args)]

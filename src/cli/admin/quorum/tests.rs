@@ -4,8 +4,8 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::*;
 use crate::cli::admin::tests::broker;
-use crate::types::ErrorCode;
-use crate::wire::Response;
+use crate::kafka::types::ErrorCode;
+use crate::kafka::wire::Response;
 
 #[derive(Parser)]
 struct Typed {

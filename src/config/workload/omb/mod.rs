@@ -10,9 +10,9 @@ use self::driver::Driver;
 use self::yaml::Yaml;
 use super::{Cluster, Workload};
 use crate::config::files::expand_home;
+use crate::config::keys::replication::matrix::RECORD_BYTES_MIN;
 use crate::config::read::{ConfigError, text_of};
 use crate::config::units::{self, Scalar};
-use crate::experiment::replication::matrix::RECORD_BYTES_MIN;
 
 /// What stands before the name of such a file.
 pub(super) const PREFIX: &str = "omb:";
@@ -311,8 +311,8 @@ mod tests {
             (load.linger.as_millis(), load.batch_bytes, load.idempotent),
             (2, 2 << 20, false)
         );
-        assert_eq!(matrix.acks, [crate::types::Acks::Leader]);
-        assert_eq!(matrix.durabilities, [crate::types::DurabilityMode::Fsync]);
+        assert_eq!(matrix.acks, [crate::kafka::types::Acks::Leader]);
+        assert_eq!(matrix.durabilities, [crate::kafka::types::DurabilityMode::Fsync]);
         let ignored = "ignored in the driver file: compression.type, ssl.key.password";
         assert!(notes.iter().any(|note| note.ends_with(ignored)), "{notes:?}");
     }

@@ -6,8 +6,8 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::experiment::values::{Values, time, time_above_zero, with};
-use crate::experiment::{self, keys};
+use crate::config::keys::values::{Values, time, time_above_zero, with};
+use crate::config::keys::{self, table};
 
 use super::fault::WORDS;
 use super::{GroupEventKind, MemberRole};
@@ -26,8 +26,8 @@ pub fn json_schema() -> Value {
         ("fault".to_owned(), described(faults(), faults_about)),
         ("group_event".to_owned(), described(group_events(), group_events_about)),
     ]);
-    for table in experiment::tables() {
-        properties.insert(table.name.to_owned(), described(keys::schema(table.rows), table.about));
+    for table in keys::tables() {
+        properties.insert(table.name.to_owned(), described(table::schema(table.rows), table.about));
     }
     json!({
         "$schema": "http://json-schema.org/draft-07/schema#",

@@ -1,9 +1,9 @@
 use std::path::Path;
 
 use super::*;
+use crate::config::keys::rebalance::varied::Varied;
+use crate::config::keys::table::Table;
 use crate::config::workload::Workload;
-use crate::experiment::keys::Table;
-use crate::experiment::rebalance::varied::Varied;
 
 /// As much of one as there must be for its keys in a matrix.
 const A_GROUP: &str = "group.members = 4\n";

@@ -6,16 +6,18 @@ use std::sync::LazyLock;
 use serde_json::json;
 
 use super::model::{Piece, SPREAD};
-use crate::measure::histogram::LatencyHistogram;
-use crate::measure::stage::{Stage, StageHistograms};
-use crate::results::client_view::ClientView;
-use crate::results::devices::{self, DeviceUse, TimeSeries};
-use crate::results::measured::{Measured, latency};
-use crate::results::periods::{Period, PeriodLatency};
-use crate::results::schema::{Cell, Counts, Interval, Latency, Repeat, StageBand, Status};
-use crate::results::stalls::{Cause, Stall};
-use crate::results::steady::{SteadyState, SteadyWindow};
-use crate::results::storage::{Storage, StorageMark};
+use crate::analysis::results::client_view::ClientView;
+use crate::analysis::results::devices::{self, DeviceUse, TimeSeries};
+use crate::analysis::results::measured::{Measured, latency};
+use crate::analysis::results::periods::{Period, PeriodLatency};
+use crate::analysis::results::schema::{
+    Cell, Counts, Interval, Latency, Repeat, StageBand, Status,
+};
+use crate::analysis::results::stalls::{Cause, Stall};
+use crate::analysis::results::steady::{SteadyState, SteadyWindow};
+use crate::analysis::results::storage::{Storage, StorageMark};
+use crate::runtime::measure::histogram::LatencyHistogram;
+use crate::runtime::measure::stage::{Stage, StageHistograms};
 
 /// A record that waits longer behind a backlog is in a stall.
 const STALL_S: f64 = 0.01;

@@ -1,0 +1,97 @@
+//! The regression gate for two capacities. Each lies between a load that held and one that failed.
+
+use super::comparable::{Kind, Obstacle};
+use super::gate::{Decision, Judged, Judgement, Limits};
+use super::report::{CellReport, Report};
+use super::row::{Metric, Row};
+use super::verdict::Verdict;
+use crate::analysis::results::capacity::CapacityFigure;
+
+/// What the two searches were asked differently.
+pub(crate) fn obstacles(base: &CapacityFigure, new: &CapacityFigure) -> Vec<Obstacle> {
+    let mut values = vec![("the figure", Some(&base.name), Some(&new.name))];
+    let added = new.settings.keys().filter(|key| !base.settings.contains_key(*key));
+    let keys = base.settings.keys().chain(added);
+    values.extend(keys.map(|key| (key.as_str(), base.settings.get(key), new.settings.get(key))));
+    let differing = values.into_iter().filter(|(_, base, new)| base != new);
+    Vec::from_iter(differing.map(|(key, base, new)| {
+        let [base, new] = [base, new].map(|value| value.map_or("not set", String::as_str));
+        Obstacle { kind: Kind::Workload, what: format!("{key} is {base} in BASE and {new} in NEW") }
+    }))
+}
+
+/// `report` compares the two stored runs, whose loads differ. Only its heading is kept.
+pub(crate) fn judge(
+    [base, new]: [&CapacityFigure; 2],
+    report: Report,
+    limits: Limits,
+) -> Judgement {
+    let limit = limits.max_regression;
+    let (verdict, decision) = decide(base, new, limit);
+    let row = Row {
+        base: Some(base.holds_per_s),
+        new: Some(new.holds_per_s),
+        ratio: Some(new.holds_per_s / base.holds_per_s),
+        ratio_low: base.fails_per_s.map(|fails| new.holds_per_s / fails),
+        ratio_high: new.fails_per_s.map(|fails| fails / base.holds_per_s),
+        verdict,
+        ..Row::new(Metric::Rate, (1, 1))
+    };
+    let reason = (decision == Decision::Inconclusive)
+        .then(|| "NEW did not fail at a load that BASE held; give that load a verdict".to_owned());
+    let figures =
+        vec![Judged { cell: new.name.clone(), figure: row.name.clone(), limit, decision, reason }];
+    let cells = vec![CellReport { name: new.name.clone(), rows: vec![row] }];
+    let report = Report { cells, only_in_base: Vec::new(), only_in_new: Vec::new(), ..report };
+    Judgement { decision, limits, figures, report }
+}
+
+fn decide(base: &CapacityFigure, new: &CapacityFigure, limit: f64) -> (Verdict, Decision) {
+    let is_below = |one: &CapacityFigure, other: &CapacityFigure| {
+        one.holds_per_s < other.holds_per_s
+            && one.fails_per_s.is_some_and(|fails| fails <= other.holds_per_s)
+    };
+    let verdict = match (is_below(new, base), is_below(base, new)) {
+        (true, _) => Verdict::Worse,
+        (_, true) => Verdict::Better,
+        _ => Verdict::TooNoisy,
+    };
+    let decision = match verdict {
+        _ if base.holds_per_s <= (1.0 + limit) * new.holds_per_s => Decision::Pass,
+        Verdict::Worse => Decision::Regression,
+        _ => Decision::Inconclusive,
+    };
+    (verdict, decision)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn figure(holds_per_s: f64, fails_per_s: Option<f64>) -> CapacityFigure {
+        CapacityFigure { name: String::new(), settings: [].into(), holds_per_s, fails_per_s }
+    }
+
+    #[test]
+    fn a_capacity_regresses_only_if_it_fails_at_a_load_that_held() {
+        for (holds, fails, expected) in [
+            (150.0, None, Decision::Pass),
+            (95.0, Some(99.0), Decision::Pass),
+            (85.0, Some(105.0), Decision::Inconclusive),
+            (50.0, None, Decision::Inconclusive),
+            (80.0, Some(100.0), Decision::Regression),
+            (1.0, Some(1.0), Decision::Regression),
+        ] {
+            let (_, decision) = decide(&figure(100.0, Some(120.0)), &figure(holds, fails), 0.1);
+            assert_eq!(decision, expected, "{holds}");
+        }
+    }
+
+    #[test]
+    fn a_setting_that_only_one_search_has_is_an_obstacle() {
+        let (base, mut new) = (figure(1.0, None), figure(2.0, None));
+        assert_eq!(obstacles(&base, &new), []);
+        new.settings.insert("preset".to_owned(), "fast".to_owned());
+        assert_eq!(obstacles(&base, &new)[0].what, "preset is not set in BASE and fast in NEW");
+    }
+}

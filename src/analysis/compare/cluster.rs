@@ -1,0 +1,65 @@
+//! Which cluster a result measured.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::analysis::results::schema::RunResult;
+
+/// The `cluster` table of a result's environment; empty if the run started its own brokers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Cluster {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bootstrap: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<String>,
+    /// Advertised addresses, sorted; empty if unknown.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    brokers: Vec<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    tls: bool,
+}
+
+impl Cluster {
+    pub(crate) fn of(result: &RunResult) -> Cluster {
+        Cluster::deserialize(&result.environment["cluster"])
+            .unwrap_or_else(|_| Cluster::from_warnings(&result.warnings))
+    }
+
+    /// Earlier releases recorded the address and the encryption only in warnings.
+    fn from_warnings(warnings: &[String]) -> Cluster {
+        let bootstrap = warnings.iter().find_map(|warning| {
+            let rest = warning.strip_prefix("the cluster at ")?;
+            Some(rest.split_once(" was started elsewhere")?.0.to_owned())
+        });
+        let tls = warnings.iter().any(|warning| warning.contains(" are encrypted (TLS)"));
+        Cluster { bootstrap, tls, ..Cluster::default() }
+    }
+
+    pub(crate) fn is_external(&self) -> bool {
+        self.bootstrap.is_some()
+    }
+
+    /// The id or an address identifies a cluster, because one that CI creates for each job keeps its
+    /// address only. Its size and encryption must match too.
+    pub(crate) fn is_same(&self, other: &Cluster) -> bool {
+        let sizes = [self.brokers.len(), other.brokers.len()];
+        let is_same_place = self.bootstrap == other.bootstrap
+            || (self.id.is_some() && self.id == other.id)
+            || (!self.brokers.is_empty() && self.brokers == other.brokers);
+        is_same_place && self.tls == other.tls && (sizes[0] == sizes[1] || sizes.contains(&0))
+    }
+}
+
+impl fmt::Display for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(bootstrap) = &self.bootstrap else { return f.write_str("started by the run") };
+        write!(f, "{bootstrap} ({}", if self.tls { "TLS" } else { "plaintext" })?;
+        match self.brokers.len() {
+            0 => f.write_str(")"),
+            1 => f.write_str(", 1 broker)"),
+            count => write!(f, ", {count} brokers)"),
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! Decides whether two results are comparable, and lists the obstacles if not.
+//!
+//! The environment is compared by the facts of its fingerprint, except ackmark's version, since
+//! comparing versions is the purpose (spec/measurement.md M38).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::analysis::results::added_settings;
+use crate::analysis::results::schema::{Cell, Factors, RunResult, Samples};
+use crate::kafka::types::cold::ColdCollect;
+pub(crate) use crate::runtime::measure::machine::differences;
+
+use super::cluster::Cluster;
+
+/// Settings of a load that change how much was measured, not what.
+const LOAD_FREE: [&str; 2] = ["repeats", "seed"];
+
+/// The setting that marks a run as slowed down on purpose.
+pub const SLOWDOWN_KEY: &str = "injected_slowdown";
+
+/// A setting that is listed only if it is not `uring`, so that older series continue.
+const DRIVER_ENGINE: &str = "driver.engine";
+
+/// A kind of obstacle to a comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// Another machine, device, file system, kernel or external cluster.
+    Environment,
+    /// Another version of the result schema.
+    Schema,
+    /// Another cluster or load, or no cell in common.
+    Workload,
+    /// A build whose figures are not valid.
+    DebugBuild,
+    /// A run that was slowed down on purpose.
+    Slowdown,
+}
+
+impl Kind {
+    /// Every kind of obstacle.
+    pub const ALL: [Kind; 5] =
+        [Kind::Environment, Kind::Schema, Kind::Workload, Kind::DebugBuild, Kind::Slowdown];
+
+    /// The name used on the command line.
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::Environment => "environment",
+            Kind::Schema => "schema",
+            Kind::Workload => "workload",
+            Kind::DebugBuild => "debug-build",
+            Kind::Slowdown => "slowdown",
+        }
+    }
+}
+
+/// A reason why two results are not comparable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Obstacle {
+    /// The kind of obstacle.
+    pub kind: Kind,
+    /// The key, and both sides' values.
+    pub what: String,
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.kind.name(), self.what)
+    }
+}
+
+/// Returns every obstacle to comparing `new` with `base`.
+pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
+    let mut found = Vec::new();
+    let mut add = |kind, what| found.push(Obstacle { kind, what });
+    for (key, base, new) in differences(&machine(&base.environment), &machine(&new.environment)) {
+        add(Kind::Environment, format!("{key} is {base} in BASE and {new} in NEW"));
+    }
+    let clusters = [base, new].map(Cluster::of);
+    if !clusters[0].is_same(&clusters[1]) {
+        let [base, new] = clusters;
+        add(Kind::Environment, format!("the cluster is {base} in BASE and {new} in NEW"));
+    }
+    let further = directories(base).iter().zip(directories(new)).zip(1..).skip(1);
+    for ((base, new), number) in further {
+        for (key, base, new) in differences(&machine(base), &machine(new)) {
+            let what =
+                format!("{key} of data directory {number} is {base} in BASE and {new} in NEW");
+            add(Kind::Environment, what);
+        }
+    }
+    for (side, cells) in [("BASE", by_batch(base, new)), ("NEW", by_batch(new, base))] {
+        if cells > 0 {
+            let other = if side == "BASE" { "NEW" } else { "BASE" };
+            add(
+                Kind::Schema,
+                format!(
+                    "in {cells} cells a sample is a batch in {side} and a record in {other}: \
+                     {side} was written by version 1 of the schema"
+                ),
+            );
+        }
+    }
+    let mut differences = differing_settings(base, new);
+    differences.retain(|(key, ..)| !super::method::explains(key, base, new));
+    for (key, base, new) in differences {
+        add(Kind::Workload, format!("{key} is {base} in BASE and {new} in NEW"));
+    }
+    for cell in new.cells.iter().filter(|cell| !cell.observed.is_empty()) {
+        let twin =
+            base.cells.iter().find(|twin| are_twins(twin, cell) && !twin.observed.is_empty());
+        if twin.is_some_and(|twin| twin.other_settings() != cell.other_settings()) {
+            add(
+                Kind::Workload,
+                format!("{}: the brokers reported different settings in BASE and NEW", cell.name),
+            );
+        }
+    }
+    let known = |cell: &Cell| base.cells.iter().any(|other| are_twins(other, cell));
+    if !new.cells.iter().any(known) {
+        add(Kind::Workload, "BASE and NEW have no cell in common".to_owned());
+        for (key, base) in &base.workload.matrix {
+            if let Some(new) = new.workload.matrix.get(key).filter(|new| *new != base) {
+                add(Kind::Workload, format!("matrix.{key} is {base} in BASE and {new} in NEW"));
+            }
+        }
+    }
+    for (side, result) in [("BASE", base), ("NEW", new)] {
+        if result.tool.build != "release" {
+            add(Kind::DebugBuild, format!("{side} was measured by a {} build", result.tool.build));
+        }
+        if let Some(share) = result.workload.load.get(SLOWDOWN_KEY) {
+            add(Kind::Slowdown, format!("{side} was slowed down on purpose: {}", shown(share)));
+        }
+    }
+    found
+}
+
+/// The settings in which any twins differ or, without twins, the workloads.
+fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, String, String)> {
+    let implied = added_settings::implied();
+    let [of_base, of_new] = [base, new].map(|result| {
+        let mut all = settings(result);
+        all.entry(DRIVER_ENGINE.to_owned()).or_insert_with(|| "uring".to_owned());
+        for (key, value) in &implied {
+            all.entry(key.clone()).or_insert_with(|| shown(value));
+        }
+        all
+    });
+    let of_cell = |shared: &BTreeMap<String, String>, cell: &Cell| {
+        let mut all = shared.clone();
+        all.extend(cell.own_load());
+        all
+    };
+    let mut found = Vec::from_iter(new.cells.iter().filter_map(|cell| {
+        let twin = base.cells.iter().find(|twin| are_twins(twin, cell))?;
+        Some(differing(&of_cell(&of_base, twin), &of_cell(&of_new, cell)))
+    }));
+    if found.is_empty() {
+        found.push(differing(&of_base, &of_new));
+    }
+    found.into_iter().flatten().collect()
+}
+
+/// The factors that identify `cell` across runs. A rate that is a share of the saturation resolves
+/// to another number in each.
+pub(crate) fn identity(cell: &Cell) -> Factors {
+    let rate_per_s = cell.factors.rate_per_s.filter(|_| cell.factors.rate_percent.is_none());
+    Factors { rate_per_s, ..cell.factors.clone() }
+}
+
+/// Whether two cells of different runs measure the same thing.
+pub(crate) fn are_twins(one: &Cell, other: &Cell) -> bool {
+    identity(one) == identity(other)
+}
+
+fn directories(result: &RunResult) -> &[Value] {
+    result.environment["data_directories"].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Cells of `result` that count batches where their twins in `other` count records.
+fn by_batch(result: &RunResult, other: &RunResult) -> usize {
+    let counts = |cell: &Cell, samples| cell.samples == samples;
+    let differs = |cell: &&Cell| {
+        counts(cell, Samples::Batches)
+            && other
+                .cells
+                .iter()
+                .any(|twin| are_twins(twin, cell) && counts(twin, Samples::Records))
+    };
+    result.cells.iter().filter(differs).count()
+}
+
+/// The facts that describe the machine, by key and as recorded. [`obstacles`] ignores those that
+/// change from boot to boot.
+pub fn machine(environment: &Value) -> BTreeMap<String, String> {
+    crate::runtime::measure::machine::recorded(environment)
+}
+
+/// The cluster, load and flush settings that must be equal, by key.
+pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
+    let workload = &result.workload;
+    let tables =
+        [("cluster", &workload.cluster), ("load", &workload.load), ("flush", &workload.flush)];
+    let entries = tables.into_iter().flat_map(|(table, entries)| {
+        entries.iter().map(move |(key, value)| (table, key.as_str(), value))
+    });
+    entries
+        .filter(|(table, key, _)| *table != "load" || !LOAD_FREE.contains(key))
+        // Deprecated copies of factors: cells are matched by the factors themselves.
+        .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
+        .filter(|(_, key, _)| result.series_setting(key) != Some(&Value::Null))
+        .map(|(table, key, value)| {
+            (format!("{table}.{key}"), shown(result.series_setting(key).unwrap_or(value)))
+        })
+        .chain(result.has_epoll_driver().then(|| (DRIVER_ENGINE.to_owned(), "epoll".to_owned())))
+        .cold_collect()
+}
+
+/// Keys whose values differ. A key that one side does not have says nothing: another release may
+/// have added it, with a default that changes nothing.
+fn differing(
+    base: &BTreeMap<String, String>,
+    new: &BTreeMap<String, String>,
+) -> Vec<(String, String, String)> {
+    let differs = |(key, base): (&String, &String)| {
+        let new = new.get(key).filter(|new| *new != base)?;
+        Some((key.clone(), base.clone(), new.clone()))
+    };
+    base.iter().filter_map(differs).collect()
+}
+
+fn shown(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}

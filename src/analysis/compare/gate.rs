@@ -1,0 +1,172 @@
+//! The regression gate: a report against limits.
+//!
+//! A figure fails if it is significantly worse and its estimate exceeds the limit. It passes if its
+//! confidence interval excludes such a regression. Anything else is inconclusive, and so is the whole
+//! if a figure of the baseline was not judged.
+
+use serde::Serialize;
+
+use crate::analysis::results::schema::{RunResult, Status};
+
+use super::report::Report;
+use super::row::{Metric, ONE_SEARCH, Row};
+use super::verdict::Verdict;
+
+/// The assumed relative error of one saturation search. It is a plain choice.
+const SEARCH_ERROR: f64 = 0.15;
+
+/// The largest allowed regressions, as fractions: 0.1 is 10 %.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct Limits {
+    /// The limit for a median, a p90 or a rate.
+    pub max_regression: f64,
+    /// The limit for p95 and higher percentiles.
+    pub max_tail_regression: f64,
+}
+
+impl Limits {
+    pub(crate) fn of(&self, metric: Metric) -> f64 {
+        if metric.is_tail() { self.max_tail_regression } else { self.max_regression }
+    }
+}
+
+/// The gate's decision on one figure, or on all of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Decision {
+    /// No regression beyond the limit.
+    Pass,
+    /// A regression beyond the limit.
+    Regression,
+    /// The data are too noisy to rule out a regression.
+    Inconclusive,
+    /// The sample is too small to say anything.
+    NotJudged,
+}
+
+impl Decision {
+    pub(crate) fn overall(figures: impl Iterator<Item = Decision> + Clone) -> Decision {
+        let some = |decision| figures.clone().any(|figure| figure == decision);
+        if some(Decision::Regression) {
+            Decision::Regression
+        } else if !some(Decision::Pass) && !some(Decision::Inconclusive) {
+            Decision::NotJudged
+        } else if some(Decision::Inconclusive) || some(Decision::NotJudged) {
+            Decision::Inconclusive
+        } else {
+            Decision::Pass
+        }
+    }
+}
+
+/// One figure and its limit.
+#[derive(Clone, Debug, Serialize)]
+pub struct Judged {
+    /// The cell's name.
+    pub cell: String,
+    /// The figure's name.
+    pub figure: String,
+    /// The largest allowed regression, as a fraction.
+    pub limit: f64,
+    /// The decision on this figure.
+    pub decision: Decision,
+    /// Why it is not a plain pass or fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+impl Judged {
+    /// A cell that only the baseline has.
+    pub(crate) fn missing(cell: &str, limits: &Limits) -> Judged {
+        Judged {
+            cell: cell.to_owned(),
+            figure: "all figures".to_owned(),
+            limit: limits.max_regression,
+            decision: Decision::NotJudged,
+            reason: Some("the new result has no cell with the same settings".to_owned()),
+        }
+    }
+}
+
+/// The whole judgement.
+#[derive(Clone, Debug, Serialize)]
+pub struct Judgement {
+    /// The overall decision.
+    pub decision: Decision,
+    /// The limits that were applied.
+    pub limits: Limits,
+    /// The rows of the report, then the cells that only the baseline has.
+    pub figures: Vec<Judged>,
+    /// The comparison on which the decisions rest.
+    pub report: Report,
+}
+
+/// Judges `report` against `limits`.
+pub fn judge(report: Report, limits: Limits) -> Judgement {
+    let rows = report.cells.iter().flat_map(|cell| cell.rows.iter().map(move |row| (cell, row)));
+    let judged = rows.map(|(cell, row)| judge_row(&cell.name, row, &limits, report.paired));
+    let missing = report.only_in_base.iter().map(|cell| Judged::missing(cell, &limits));
+    let figures: Vec<Judged> = judged.chain(missing).collect();
+    let decision = Decision::overall(figures.iter().map(|figure| figure.decision));
+    Judgement { decision, limits, figures, report }
+}
+
+fn judge_row(cell: &str, row: &Row, limits: &Limits, paired: bool) -> Judged {
+    let limit = limits.of(row.metric);
+    let (decision, reason) = decide(row, limit, paired);
+    Judged { cell: cell.to_owned(), figure: row.name.clone(), limit, decision, reason }
+}
+
+fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
+    let Some(estimate) = row.estimate else {
+        let reason = row.reason.clone().unwrap_or_else(|| "no samples".to_owned());
+        return (Decision::NotJudged, Some(reason));
+    };
+    let allowed = limit.ln_1p();
+    let (_, high) = estimate.interval();
+    if row.verdict == Verdict::Worse && estimate.log > allowed {
+        if row.reason.as_deref() == Some(ONE_SEARCH)
+            && estimate.log <= allowed + SEARCH_ERROR.ln_1p()
+        {
+            return (
+                Decision::Inconclusive,
+                Some(format!("{ONE_SEARCH}; try --against or --history")),
+            );
+        }
+        return (Decision::Regression, row.doubt().map(str::to_owned));
+    }
+    if high <= allowed {
+        return (Decision::Pass, None);
+    }
+    if row.is_too_wide() {
+        return (Decision::Inconclusive, row.reason.clone());
+    }
+    let needed = estimate.blocks_needed(row.blocks.0.min(row.blocks.1), allowed);
+    let reason = format!(
+        "too noisy to exclude a regression of up to {:.0} %; try about {needed} {}",
+        100.0 * high.exp_m1(),
+        if paired { "rounds" } else { "repeats on each side" }
+    );
+    (Decision::Inconclusive, Some(reason))
+}
+
+/// Why nothing may be concluded from `result`; `None` if it is sound: complete, every cell with
+/// samples, no record failed. Injected outages may cause refusals below min ISR.
+pub fn unsound(result: &RunResult) -> Option<String> {
+    let reason = |text: &Option<String>| text.as_deref().unwrap_or("no reason given").to_owned();
+    if result.status == Status::Partial {
+        return Some(format!("it is partial ({})", reason(&result.status_reason)));
+    }
+    result.cells.iter().find_map(|cell| {
+        if cell.status == Status::Partial {
+            return Some(format!("{} is partial ({})", cell.name, reason(&cell.status_reason)));
+        }
+        let is_expected =
+            |name: &str| name.starts_with("NOT_ENOUGH_REPLICAS") && !cell.outages().is_empty();
+        if let Some((name, count)) = cell.errors.iter().find(|(name, _)| !is_expected(name)) {
+            return Some(format!("{}: {}", cell.name, count.describe(name)));
+        }
+        let is_empty = cell.factors.acks != "0" && cell.latency.acknowledged.count == 0;
+        is_empty.then(|| format!("{} has no samples", cell.name))
+    })
+}

@@ -1,0 +1,124 @@
+//! Changes of the way in which logs are stored, records are batched or a survey measures. They
+//! move figures without being regressions.
+
+use crate::analysis::results::schema::{Cell, RunResult};
+
+use super::comparable::{Kind, Obstacle};
+
+const BROKER_LINGER: &str = "linger per broker";
+
+/// Layout, preparation and batching of `cell`; `None` if they are not known or [`original`].
+pub(crate) fn of(cell: &Cell) -> Option<String> {
+    let mut method = match &cell.storage {
+        Some(storage) => format!("{}, {}", storage.log_layout, storage.segment_preparation),
+        None => original(&cell.name).to_owned(),
+    };
+    if batches_as_kafka(cell) {
+        method = format!("{method}, {BROKER_LINGER}");
+    }
+    if let Some(measured_by) = measured_by(cell) {
+        method = format!("{method}, {measured_by}");
+    }
+    (method != original(&cell.name)).then_some(method)
+}
+
+/// How a survey measured `cell`, and with how many independent producers.
+fn measured_by(cell: &Cell) -> Option<String> {
+    let producers =
+        cell.observation("producers").map(|it| format!(", independent producers: {}", it.asked));
+    Some(format!("{}{}", cell.method()?, producers.unwrap_or_default()))
+}
+
+/// Only cells that depend on `linger_scope` record it. Releases without it lingered per partition.
+fn batches_as_kafka(cell: &Cell) -> bool {
+    cell.observation("linger_scope").is_some_and(|scope| scope.asked == "broker")
+}
+
+/// Whether `key` differs only because one of the results comes from a survey's unbroken runs and
+/// the other from a method that these replaced.
+pub(super) fn explains(key: &str, base: &RunResult, new: &RunResult) -> bool {
+    const SIZES: [&str; 6] = [
+        "load.duration",
+        "load.warmup",
+        "cluster.segment_bytes",
+        "cluster.retention_bytes",
+        "cluster.memory_bytes_max",
+        "cluster.message_bytes_max",
+    ];
+    let [base_method, new_method] = [base, new]
+        .map(|result| result.cells.iter().find(|cell| cell.is_unbroken_run()).map(Cell::method));
+    SIZES.contains(&key) && base.workload.name == new.workload.name && base_method != new_method
+}
+
+/// What the cell called `name` ran with in the releases that did not record it.
+pub(crate) fn original(name: &str) -> &'static str {
+    if name.contains("page-cache") { "segments, fallocate" } else { "segments, zero-fill" }
+}
+
+/// A note for each cell whose method differs. They do not prevent a comparison: a release must be
+/// comparable with the one before it.
+pub(crate) fn changes(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
+    let method = |result: &RunResult, cell: &Cell| {
+        let is_older = !result.workload.cluster.contains_key("segment_preparation");
+        let is_known = is_older || cell.storage.is_some();
+        is_known.then(|| of(cell).unwrap_or_else(|| original(&cell.name).to_owned()))
+    };
+    let change = |cell: &Cell| {
+        let twin = base.cells.iter().find(|twin| super::comparable::are_twins(twin, cell))?;
+        let batching = |cell: &Cell| {
+            let linger =
+                if batches_as_kafka(cell) { BROKER_LINGER } else { "linger per partition" };
+            measured_by(cell)
+                .map_or(linger.to_owned(), |measured_by| format!("{linger}, {measured_by}"))
+        };
+        let known = method(base, twin).zip(method(new, cell));
+        let (before, after) = known.unwrap_or_else(|| (batching(twin), batching(cell)));
+        let what = format!("change of method in {}: {before} -> {after}", cell.name);
+        (before != after).then_some(Obstacle { kind: Kind::Workload, what })
+    };
+    new.cells.iter().filter_map(change).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::analysis::compare::comparable::obstacles;
+    use crate::analysis::results::folder;
+
+    #[test]
+    fn an_unbroken_run_is_comparable_with_the_slices_before_it_and_marked() {
+        let base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        let mut new = base.clone();
+        new.workload.load.insert("duration".to_owned(), json!("2m"));
+        assert_ne!(obstacles(&base, &new), obstacles(&base, &base));
+        new.cells[0].set_method(crate::analysis::results::method::UNBROKEN_RUN);
+        assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
+        assert!(changes(&base, &new)[0].what.ends_with("unbroken run"));
+
+        let mut shrunken = base.clone();
+        shrunken.workload.cluster.insert("segment_bytes".to_owned(), json!(1 << 20));
+        shrunken.cells[0].set_method(crate::analysis::results::method::SHRUNKEN_RUN);
+        assert_eq!(obstacles(&shrunken, &new), obstacles(&base, &base));
+        assert_eq!(changes(&shrunken, &new).len(), 1);
+    }
+
+    #[test]
+    fn lingering_per_broker_is_a_change_of_method_against_earlier_releases() {
+        let base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        for (scope, is_change) in [("broker", true), ("partition", false)] {
+            let mut new = base.clone();
+            new.workload.load.insert("linger_scope".to_owned(), json!(scope));
+            let observation = json!({ "factor": "linger_scope", "asked": scope, "verdict": "unobserved", "detail": "" });
+            new.cells[0].observed.push(serde_json::from_value(observation).unwrap());
+            assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
+            assert_eq!(of(&new.cells[0]) != of(&base.cells[0]), is_change);
+            let changes = changes(&base, &new);
+            assert_eq!(changes.len(), usize::from(is_change));
+            assert!(changes.iter().all(|change| change.what.ends_with(BROKER_LINGER)));
+        }
+    }
+}

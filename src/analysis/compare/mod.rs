@@ -1,0 +1,34 @@
+//! Compares measurements: ratios, confidence intervals and verdicts. No I/O.
+//!
+//! Reading order: [`comparable`] (differences that prevent a comparison), [`blocks`] (a cell's
+//! samples by repeat), [`interval`] (a ratio's confidence interval), [`verdict`], [`row`] (one
+//! cell), [`report`] (two results, or interleaved rounds), [`within`] (null results of one run),
+//! [`systems`] (two systems in one run), [`replication`] (remote WAL against fetching), [`gate`]
+//! (the regression gate), [`text`] (formatting).
+//!
+//! Samples within a repeat are correlated, so each repeat is one block and uncertainty is estimated
+//! only between blocks (spec/measurement.md M17, M21, M22).
+
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
+pub mod blocks;
+pub(crate) mod capacity;
+pub(crate) mod cluster;
+pub mod comparable;
+mod fairness;
+pub mod gate;
+pub(crate) mod method;
+pub(crate) mod outages;
+pub mod replication;
+pub mod report;
+pub mod row;
+pub(crate) mod steal;
+pub mod systems;
+pub mod text;
+pub mod verdict;
+pub mod within;
+
+pub use crate::analysis::statistics::bootstrap as interval;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,186 @@
+//! A report and a judgement as text. Each figure stays on one line, so that logs can be searched.
+
+use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
+use crate::analysis::report::numbers;
+
+use super::blocks::Endpoint;
+use super::gate::{Decision, Judged, Judgement};
+use super::report::{CellReport, Report, Side};
+use super::row::{Metric, Row};
+use super::verdict::Verdict;
+
+/// The percentiles with a column of their own; `--json` has all.
+const COLUMNS: [&str; 3] = ["p50", "p99", "p99.9"];
+
+/// The whole comparison, lines ended with `\n`.
+pub fn report(report: &Report) -> String {
+    document::text(&[heading(report), table(report), legend(report)], UNLIMITED)
+}
+
+fn heading(report: &Report) -> Block {
+    let side = |label: &str, side: &Side| {
+        let runs = match side.run_ids.len() {
+            1 => String::new(),
+            count => format!(", {count} runs"),
+        };
+        let (name, started, version) = (&side.workload, &side.started_at, &side.version);
+        Block::Paragraph(format!("{label} {name}, {started}{runs}, ackmark {version}"))
+    };
+    let allowed =
+        Block::Warnings(report.allowed.iter().map(|it| format!("allowed, {it}")).collect());
+    Block::group(vec![side("base", &report.base), side("new ", &report.new), allowed])
+}
+
+fn table(report: &Report) -> Block {
+    let mut table = Table::new(&["new / base", "latency"]);
+    for name in COLUMNS {
+        table = table.words(&[&format!("{name}  (95 %)")]);
+    }
+    for cell in &report.cells {
+        for row in Endpoint::ALL.into_iter().filter_map(|of| latency_row(cell, of)) {
+            table.push(row);
+        }
+        if let Some(rate) = cell.rows.iter().find(|row| row.metric == Metric::Rate) {
+            table.push([cell.name.clone(), "records/s".to_owned(), shown(rate)]);
+        }
+    }
+    table.into()
+}
+
+fn latency_row(cell: &CellReport, of: Endpoint) -> Option<Vec<String>> {
+    let label = match of {
+        Endpoint::Acknowledged => "ack",
+        Endpoint::Committed => "commit",
+        Endpoint::Consumed => "consume",
+        Endpoint::Paused => "pause",
+    };
+    let find = |name: &str| {
+        let is_it = |row: &&Row| {
+            matches!(row.metric, Metric::Latency(endpoint, percentile)
+                if endpoint == of && percentile.name == name)
+                && row.name == row.metric.name()
+        };
+        cell.rows.iter().find(is_it)
+    };
+    find(COLUMNS[0])?;
+    let figures = COLUMNS.map(|name| find(name).map_or(String::new(), shown));
+    Some([cell.name.clone(), label.to_owned()].into_iter().chain(figures).collect())
+}
+
+/// `1.07 (0.98-1.15) noisy`
+fn shown(row: &Row) -> String {
+    let Some(ratio) = row.ratio else { return "n/a".to_owned() };
+    match row.ratio_low.zip(row.ratio_high).filter(|_| row.estimate.is_some()) {
+        Some(_) if row.is_too_wide() => format!("{ratio:.2} (too few) {}", row.verdict.name()),
+        Some((low, high)) => {
+            format!("{ratio:.2} ({}-{}) {}", bound(low), bound(high), row.verdict.name())
+        }
+        None => format!("{ratio:.2} (?)"),
+    }
+}
+
+/// Formats an interval's bound. An extreme one shows only its order of magnitude.
+fn bound(value: f64) -> String {
+    match value {
+        0.0..0.01 => "0".to_owned(),
+        0.01..100.0 => format!("{value:.2}"),
+        _ => ">100".to_owned(),
+    }
+}
+
+fn legend(report: &Report) -> Block {
+    let percent = 100.0 * report.same_within;
+    let blocks = if report.paired { "rounds" } else { "repeats" };
+    let mut lines = vec![format!(
+        "Brackets: 95 % confidence interval of the ratio, from the variation between {blocks}.\n\
+         better, WORSE: the whole interval is beyond {percent:.0} %. same: it is within {percent:.0} %. \
+         noisy: neither.\n(?), (too few), n/a: too few samples or {blocks} for an interval."
+    )];
+    for (side, cells) in [("base", &report.only_in_base), ("new", &report.only_in_new)] {
+        if !cells.is_empty() {
+            lines.push(format!("only in {side}: {}", cells.join("; ")));
+        }
+    }
+    for cell in &report.cells {
+        let is_shown = |row: &&Row| {
+            row.metric == Metric::Rate || COLUMNS.iter().any(|name| row.name.ends_with(name))
+        };
+        let is_wide = |row: &&Row| row.estimate.is_some() && row.is_too_wide();
+        for Row { name, reason, .. } in cell.rows.iter().filter(is_shown).filter(is_wide) {
+            lines.extend(reason.iter().map(|why| format!("{}: {name}:\n  {why}", cell.name)));
+        }
+        let doubt = cell.rows.iter().find_map(Row::doubt);
+        lines.extend(doubt.map(|doubt| format!("{}: {doubt}", cell.name)));
+    }
+    for (label, verdict) in [("worse", Verdict::Worse), ("better", Verdict::Better)] {
+        lines.extend(changes(report, verdict).iter().map(|line| format!("{label}: {line}")));
+    }
+    Block::group(lines.into_iter().map(Block::Paragraph).collect())
+}
+
+fn changes(report: &Report, verdict: Verdict) -> Vec<String> {
+    let rows = report.cells.iter().flat_map(|cell| cell.rows.iter().map(move |row| (cell, row)));
+    rows.filter(|(_, row)| row.verdict == verdict)
+        .map(|(cell, row)| format!("{}: {} {}", cell.name, row.name, change(row)))
+        .collect()
+}
+
+/// `66.4 us -> 76.1 us, +15 % (+11 to +19 %)`
+fn change(row: &Row) -> String {
+    let value = |value: Option<f64>| match value {
+        None => "n/a".to_owned(),
+        Some(value) => numbers::rate_or_latency(value, row.bigger_is_better),
+    };
+    let percent = |ratio: f64| format!("{:+.0}", 100.0 * (ratio - 1.0));
+    let mut text = format!("{} -> {}", value(row.base), value(row.new));
+    if let Some(ratio) = row.ratio {
+        text.push_str(&format!(", {} %", percent(ratio)));
+    }
+    if let Some((low, high)) = row.ratio_low.zip(row.ratio_high).filter(|_| row.estimate.is_some())
+        && !row.is_too_wide()
+    {
+        text.push_str(&format!(" ({} to {} %)", percent(low), percent(high)));
+    }
+    text
+}
+
+/// The judgement: one line a figure, the outcome last.
+pub fn judgement(judgement: &Judgement) -> String {
+    let mut text = document::text(&[heading(&judgement.report)], UNLIMITED);
+    let mut rows = judgement.report.cells.iter().flat_map(|cell| &cell.rows);
+    text.extend(judgement.figures.iter().map(|judged| figure(judged, rows.next().map(change))));
+    for cell in &judgement.report.only_in_new {
+        text.push_str(&format!("{:<12} {cell}: not in the baseline\n", "new"));
+    }
+    text + &outcome(judgement.figures.iter().map(|judged| judged.decision))
+}
+
+/// The line of one figure, and its reason below it.
+pub(crate) fn figure(judged: &Judged, change: Option<String>) -> String {
+    let Judged { cell, figure, limit, decision, reason } = judged;
+    let label = match decision {
+        Decision::Pass => "pass",
+        Decision::Regression => "REGRESSION",
+        Decision::Inconclusive => "inconclusive",
+        Decision::NotJudged => "not judged",
+    };
+    let change = change.map(|change| format!(" {change}, limit {:.0} %", 100.0 * limit));
+    let reason = reason.as_ref().map(|reason| format!("             {reason}\n"));
+    let [change, reason] = [change, reason].map(Option::unwrap_or_default);
+    format!("{label:<12} {cell}: {figure}{change}\n{reason}")
+}
+
+/// The last line of a gate, from the decisions on its figures.
+pub(crate) fn outcome(figures: impl Iterator<Item = Decision> + Clone) -> String {
+    let count = figures.clone().count();
+    let passed = figures.clone().filter(|figure| *figure == Decision::Pass).count();
+    match Decision::overall(figures) {
+        Decision::Pass => "gate: PASS\n".to_owned(),
+        Decision::Regression => "gate: REGRESSION\n".to_owned(),
+        Decision::Inconclusive => format!(
+            "gate: INCONCLUSIVE for {} of {count} figures; {passed} passed, no regression found\n",
+            count - passed
+        ),
+        Decision::NotJudged => "gate: NOTHING could be judged\n".to_owned(),
+    }
+}

@@ -1,0 +1,133 @@
+//! Bounds the difference, within one run, between cells under the min-ISR gate and their legacy
+//! twins while every ISR is full.
+//!
+//! "Not significant" says nothing about a small sample; a bound does. The repeats are interleaved, so
+//! each is a pair of blocks, and the ratio's interval (see [`interval`]) is the bound.
+
+use crate::analysis::report::claims::is_informative;
+use crate::analysis::report::document::{self, Table, UNLIMITED};
+use crate::analysis::results::schema::{Cell, Factors, RunResult};
+use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
+
+use super::blocks::{Blocks, Endpoint, per_repeat};
+use super::interval::{self, Estimate};
+
+const ENDPOINTS: [(Endpoint, &str); 2] =
+    [(Endpoint::Acknowledged, "ack"), (Endpoint::Committed, "commit")];
+/// Percentiles that are bounded.
+const BOUNDED: [&str; 2] = ["p50", "p99"];
+
+/// One figure of a pair of cells.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Bound {
+    /// The cell that is set against its twin.
+    pub cell: String,
+    /// The figure's name, such as `ack p50`.
+    pub figure: String,
+    /// The cell's figure divided by its twin's.
+    pub ratio: f64,
+    /// The ratio's 95 % confidence interval.
+    pub interval: (f64, f64),
+    /// Pairs of repeats.
+    pub blocks: usize,
+}
+
+impl Bound {
+    /// The largest difference that the interval leaves, a share.
+    pub fn within(&self) -> f64 {
+        (self.interval.1 - 1.0).max(1.0 - self.interval.0).max(0.0)
+    }
+}
+
+/// Every cell under `kip966` that has a twin under `legacy`, if no fault was injected. Figures that
+/// the samples do not support, and cells of a single repeat, are left out.
+pub fn gate(result: &RunResult, seed: u64) -> Vec<Bound> {
+    gate_with_ratios(result, seed).into_iter().map(|(bound, _)| bound).collect()
+}
+
+fn gate_with_ratios(result: &RunResult, seed: u64) -> Vec<(Bound, Vec<f64>)> {
+    let gated = result.cells.iter().filter(|cell| cell.factors.hwm_gate == "kip966");
+    let mut bounds = Vec::new();
+    for cell in gated.filter(|cell| cell.is_steady()) {
+        let legacy = Factors { hwm_gate: "legacy".to_owned(), ..cell.factors.clone() };
+        let twin = result.cells.iter().find(|other| other.factors == legacy);
+        if let Some(twin) = twin.filter(|twin| twin.is_steady()) {
+            bounds.extend(with_ratios(twin, cell, seed));
+        }
+    }
+    bounds
+}
+
+/// How far `cell` is from its `twin`, in every figure that both have.
+pub fn apart(twin: &Cell, cell: &Cell, seed: u64) -> Vec<Bound> {
+    with_ratios(twin, cell, seed).into_iter().map(|(bound, _)| bound).collect()
+}
+
+/// As [`apart`], each bound with the ratio of each pair of repeats.
+pub(super) fn with_ratios(twin: &Cell, cell: &Cell, seed: u64) -> Vec<(Bound, Vec<f64>)> {
+    let mut bounds = Vec::new();
+    for (endpoint, name) in ENDPOINTS {
+        let sides = (per_repeat(twin, endpoint).ok(), per_repeat(cell, endpoint).ok());
+        let (Some(base), Some(new)) = sides else { continue };
+        let (base, new) = (Blocks::new(&base), Blocks::new(&new));
+        for percentile in PERCENTILES.iter().filter(|one| BOUNDED.contains(&one.name)) {
+            let Some(estimate) = estimate(&base, &new, percentile, seed) else { continue };
+            let (low, high) = estimate.interval();
+            let ratios = interval::singles(new.len(), &|picks| {
+                let of = |blocks: &Blocks| blocks.quantile(percentile.quantile, picks);
+                Some(of(&new)? as f64 / of(&base)? as f64)
+            });
+            let bound = Bound {
+                cell: cell.name.clone(),
+                figure: format!("{name} {}", percentile.name),
+                ratio: estimate.log.exp(),
+                interval: (low.exp(), high.exp()),
+                blocks: new.len(),
+            };
+            bounds.push((bound, ratios));
+        }
+    }
+    bounds
+}
+
+fn estimate(base: &Blocks, new: &Blocks, percentile: &Percentile, seed: u64) -> Option<Estimate> {
+    let enough = base.event_count().min(new.event_count()) >= percentile.samples_min;
+    if !enough || base.len() != new.len() {
+        return None;
+    }
+    let of = |blocks: &Blocks, picks: &[usize]| {
+        blocks.quantile(percentile.quantile, picks).map(|value_ns| value_ns as f64)
+    };
+    let (base_of, new_of) = (|picks: &[usize]| of(base, picks), |picks: &[usize]| of(new, picks));
+    interval::paired_ratio(base.len(), &base_of, &new_of, seed)
+}
+
+/// Formats a ratio as a change, such as `+1.2 %`.
+pub fn percent(ratio: f64) -> String {
+    format!("{:+.1} %", 100.0 * (ratio - 1.0))
+}
+
+/// The ratio with its interval, or with the single `ratios` where that is too wide to be of use.
+pub(super) fn range(bound: &Bound, ratios: &[f64]) -> String {
+    let [ratio, low, high] = [bound.ratio, bound.interval.0, bound.interval.1].map(percent);
+    if is_informative(bound.interval) {
+        return format!("{ratio}, between {low} and {high}");
+    }
+    let singles: Vec<String> = ratios.iter().copied().map(percent).collect();
+    format!("{ratio}, too few repeats for an interval: {}", singles.join(", "))
+}
+
+/// Renders the bounds as text; empty without a pair of cells.
+pub fn text(result: &RunResult, seed: u64) -> String {
+    let title = "what the gate costs while every ISR is whole: kip966 over legacy, 95 % sure";
+    let mut table = Table::new(&["", ""]).words(&[""]).titled(title);
+    for (bound, ratios) in gate_with_ratios(result, seed) {
+        let (within, range, pairs) = (100.0 * bound.within(), range(&bound, &ratios), bound.blocks);
+        let cost = match is_informative(bound.interval) {
+            true => format!("within {within:>4.1} %  ({range}, {pairs} pairs)"),
+            false => range,
+        };
+        table.push([bound.cell, bound.figure, cost]);
+    }
+    document::text(&[table.into()], UNLIMITED)
+}

@@ -1,0 +1,281 @@
+//! Fits CPU prices to a run, and predicts the cost of other loads.
+
+use super::least_squares::{Explained, Sums};
+use super::load::{Demand, KEYS, Load};
+use super::observed::Observed;
+use super::terms::{TERMS, Term};
+use crate::analysis::statistics::t_95;
+
+/// Cells required beyond the number of prices. Without them the fit is exact and its error unknown.
+const SPARE_CELLS: usize = 2;
+/// The tolerance within which collinear terms must keep their fitted relation in a prediction.
+const SAME_RELATION: f64 = 0.1;
+/// The number of bisection steps.
+const HALVINGS: usize = 60;
+
+/// Why there is no model, or no prediction.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub enum Refusal {
+    /// The cells do not separate per-request cost from idle cost.
+    #[error(
+        "cannot separate per-request CPU cost from idle cost: vary matrix.rate \
+         ({seen} cells were fitted)"
+    )]
+    OneRate {
+        /// The number of training cells.
+        seen: usize,
+    },
+    /// No cell has a request latency.
+    #[error("no cell has a p50 of latency.acknowledged_service; use acks 1 or all")]
+    NoWay,
+    /// There are too few cells for the number of terms.
+    #[error("{seen} cells are too few for {prices} cost terms: at least {} are needed", prices + SPARE_CELLS)]
+    TooFew {
+        /// The number of training cells.
+        seen: usize,
+        /// Terms to fit.
+        prices: usize,
+    },
+    /// The load differs in a key that the cells did not vary.
+    #[error("cannot separate the cost {what} from the others; vary {key}")]
+    NotVaried {
+        /// The term's name.
+        what: &'static str,
+        /// The workload key that must be varied.
+        key: &'static str,
+    },
+}
+
+/// How many CPUs are busy on average.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Busy {
+    /// CPUs used by the brokers.
+    pub brokers: f64,
+    /// CPUs used by all processes, including the driver.
+    pub all: f64,
+}
+
+/// A figure with its confidence interval.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Estimate {
+    /// The best guess.
+    pub value: f64,
+    /// The lower end.
+    pub low: f64,
+    /// The upper end.
+    pub high: f64,
+}
+
+/// Prices in CPU seconds, by term.
+#[derive(Clone, Debug)]
+struct Prices {
+    brokers: Vec<f64>,
+    others: Vec<f64>,
+}
+
+/// The parameters that determine how often requests overlap on an event loop.
+#[derive(Clone, Copy, Debug)]
+struct Way {
+    /// The time for which a request is in flight.
+    seconds: f64,
+    /// The number of brokers that share the requests.
+    brokers: f64,
+    /// Event loops per broker.
+    shards: f64,
+}
+
+impl Way {
+    /// The shortest median of `seen`: in other cells requests also wait in line.
+    fn of(seen: &[Observed]) -> Option<Way> {
+        let seconds = seen.iter().filter_map(|cell| cell.way_s).min_by(f64::total_cmp)?;
+        let first = seen.first()?;
+        Some(Way { seconds, brokers: first.brokers, shards: first.shards })
+    }
+
+    /// With an event loop for each of `cpus` CPUs, and one for each broker at least.
+    fn over(self, cpus: f64) -> Way {
+        Way { shards: (cpus / self.brokers).max(1.0), ..self }
+    }
+
+    /// The share of requests that find their event loop idle. By Little's law, rate times latency
+    /// is the mean number in flight, n. With Poisson arrivals, none is in flight with probability
+    /// exp(-n).
+    fn asleep(self, demand: &Demand) -> f64 {
+        (-demand.batches * self.seconds / self.shards).exp()
+    }
+}
+
+/// The cost model fitted to a run's cells.
+#[derive(Clone, Debug)]
+pub struct Costs {
+    way: Way,
+    prices: Prices,
+    /// The leave-one-out fits, whose spread gives the prices' uncertainty.
+    without: Vec<Prices>,
+    /// Terms that have a price of their own.
+    apart: Vec<usize>,
+    explained: Vec<Explained>,
+    /// The relative noise of a cell's broker CPU time.
+    noise: f64,
+    freedom: f64,
+}
+
+impl Costs {
+    /// Fits the model to the training cells.
+    ///
+    /// # Errors
+    /// [`Refusal`] if they are too few, or too much alike.
+    pub fn of(seen: &[Observed]) -> Result<Costs, Refusal> {
+        let way = Way::of(seen).ok_or(Refusal::NoWay)?;
+        let (apart, explained) = Sums::of(&rows(seen, way, |busy| busy.brokers)).apart();
+        // The second term is the request.
+        if !apart.contains(&1) {
+            return Err(Refusal::OneRate { seen: seen.len() });
+        }
+        if seen.len() < apart.len() + SPARE_CELLS {
+            return Err(Refusal::TooFew { seen: seen.len(), prices: apart.len() });
+        }
+        let prices = Prices::of(seen, way, &apart);
+        let without = (0..seen.len()).map(|left_out| {
+            let rest = seen.iter().enumerate().filter(|(index, _)| *index != left_out);
+            Prices::of(&rest.map(|(_, cell)| cell.clone()).collect::<Vec<_>>(), way, &apart)
+        });
+        let wrong = |cell: &Observed| {
+            let told = sum(&prices.brokers, &cell.demand, way.asleep(&cell.demand));
+            (told / cell.busy.brokers - 1.0).powi(2)
+        };
+        let freedom = (seen.len() - apart.len()) as f64;
+        let noise = (seen.iter().map(wrong).sum::<f64>() / freedom).sqrt();
+        Ok(Costs { way, without: without.collect(), prices, apart, explained, noise, freedom })
+    }
+
+    /// Every term that has a price of its own, with the brokers' price in CPU seconds.
+    pub fn prices(&self) -> Vec<(&'static Term, Estimate)> {
+        let price = |&term: &usize| (&TERMS[term], self.estimate(0.0, |one| one.brokers[term]));
+        self.apart.iter().map(price).collect()
+    }
+
+    /// The terms that have no price of their own.
+    pub fn untold(&self) -> impl Iterator<Item = &'static Term> {
+        self.explained.iter().map(|one| &TERMS[one.column])
+    }
+
+    /// How many of `cpus` CPUs brokers keep busy under `demand`.
+    ///
+    /// # Errors
+    /// [`Refusal::NotVaried`].
+    pub fn busy(&self, demand: &Demand, cpus: f64) -> Result<Estimate, Refusal> {
+        let asleep = self.way.asleep(demand);
+        self.check(demand, asleep)?;
+        Ok(self.estimate(self.noise, |one| one.busy(demand, asleep, cpus)))
+    }
+
+    /// The rate at which a load as `load` keeps `cpus` CPUs busy without a pause.
+    ///
+    /// # Errors
+    /// [`Refusal::NotVaried`].
+    pub fn saturation(&self, load: &Load, cpus: f64) -> Result<Estimate, Refusal> {
+        let rate = self.estimate(self.noise, |one| one.saturation(load, self.way, cpus));
+        let demand = Load { rate: rate.value, ..*load }.demand();
+        self.check(&demand, self.way.asleep(&demand))?;
+        Ok(rate)
+    }
+
+    /// The CPUs that the brokers need at utilisation `busy`, with one event loop per CPU.
+    ///
+    /// # Errors
+    /// [`Refusal::NotVaried`].
+    pub fn needed(&self, demand: &Demand, busy: f64) -> Result<Estimate, Refusal> {
+        let cpus = self.estimate(self.noise, |one| one.needed(demand, self.way, busy));
+        self.check(demand, self.way.over(cpus.value).asleep(demand))?;
+        Ok(cpus)
+    }
+
+    /// Checks that collinear terms have the same relation in `demand` as in the training cells.
+    fn check(&self, demand: &Demand, asleep: f64) -> Result<(), Refusal> {
+        for Explained { column, by } in &self.explained {
+            let Term { name, count, key } = &TERMS[*column];
+            let (is, expected) = (count(demand, asleep), sum(by, demand, asleep));
+            if (is - expected).abs() > SAME_RELATION * is.abs().max(expected.abs()) {
+                return Err(Refusal::NotVaried { what: name, key });
+            }
+        }
+        Ok(())
+    }
+
+    /// Estimates the positive `figure` from the prices. Its uncertainty is the jackknife's, plus
+    /// `noise`.
+    fn estimate(&self, noise: f64, figure: impl Fn(&Prices) -> f64) -> Estimate {
+        let value = figure(&self.prices);
+        let others: Vec<f64> = self.without.iter().map(&figure).collect();
+        let count = others.len() as f64;
+        let mean = others.iter().sum::<f64>() / count;
+        let spread: f64 = others.iter().map(|other| (other - mean).powi(2)).sum();
+        let variance = spread * (count - 1.0) / count + (noise * value).powi(2);
+        let reach = t_95(self.freedom).expect("there are spare cells") * variance.sqrt();
+        Estimate { value, low: (value - reach).max(0.0), high: value + reach }
+    }
+}
+
+impl Prices {
+    fn of(seen: &[Observed], way: Way, apart: &[usize]) -> Prices {
+        let prices = |part: fn(&Busy) -> f64| Sums::of(&rows(seen, way, part)).prices(apart);
+        Prices {
+            brokers: prices(|busy| busy.brokers),
+            others: prices(|busy| busy.all - busy.brokers),
+        }
+    }
+
+    /// What the brokers get of `cpus` CPUs.
+    fn busy(&self, demand: &Demand, asleep: f64, cpus: f64) -> f64 {
+        let [brokers, others] =
+            [&self.brokers, &self.others].map(|prices| sum(prices, demand, asleep));
+        brokers * (cpus / (brokers + others)).min(1.0)
+    }
+
+    fn saturation(&self, load: &Load, way: Way, cpus: f64) -> f64 {
+        crossing(|rate| {
+            let demand = Load { rate, ..*load }.demand();
+            let asleep = way.asleep(&demand);
+            sum(&self.brokers, &demand, asleep) + sum(&self.others, &demand, asleep) < cpus
+        })
+    }
+
+    fn needed(&self, demand: &Demand, way: Way, busy: f64) -> f64 {
+        crossing(|cpus| sum(&self.brokers, demand, way.over(cpus).asleep(demand)) > busy * cpus)
+    }
+}
+
+/// Finds the point at which `is_below` stops holding.
+fn crossing(is_below: impl Fn(f64) -> bool) -> f64 {
+    let (mut low, mut high) = (1e-6, 1e12);
+    for _ in 0..HALVINGS {
+        let middle = f64::sqrt(low * high);
+        *(if is_below(middle) { &mut low } else { &mut high }) = middle;
+    }
+    low
+}
+
+/// The CPU seconds per second that `demand` costs.
+fn sum(prices: &[f64], demand: &Demand, asleep: f64) -> f64 {
+    TERMS.iter().zip(prices).map(|(term, price)| (term.count)(demand, asleep) * price).sum()
+}
+
+fn rows(cells: &[Observed], way: Way, part: fn(&Busy) -> f64) -> Vec<(Vec<f64>, f64)> {
+    let row = |cell: &Observed| {
+        let asleep = way.asleep(&cell.demand);
+        let counts = TERMS.iter().map(|term| (term.count)(&cell.demand, asleep));
+        (counts.collect(), part(&cell.busy))
+    };
+    cells.iter().map(row).collect()
+}
+
+/// The keys in which `load` exceeds every cell of `seen`, each with its factor.
+pub fn beyond(load: &Load, seen: &[Observed]) -> Vec<(&'static str, f64)> {
+    let over = |key: &'static super::load::Key| {
+        let most = seen.iter().map(|cell| (key.of)(&cell.load)).fold(0.0, f64::max);
+        let times = (key.of)(load) / most;
+        (most > 0.0 && times > 1.0).then_some((key.name, times))
+    };
+    KEYS.iter().filter_map(over).collect()
+}

@@ -1,0 +1,85 @@
+//! Validates the model by comparing its predictions with held-out cells.
+
+use crate::analysis::report::bars::Bar;
+use crate::analysis::report::targets::{Measured, TARGETS};
+use crate::analysis::results::schema::RunResult;
+
+use super::costs::{Costs, Estimate, Refusal};
+use super::load::Load;
+use super::observed::{Group, groups};
+
+/// The largest error of a prediction that is of use.
+pub const ERROR_MAX: f64 = 0.25;
+
+/// The fewest predictions by which a model is judged.
+const PREDICTIONS_MIN: usize = 12;
+
+/// One prediction.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Prediction {
+    /// The load for which the prediction is made.
+    pub load: Load,
+    /// The predicted figure.
+    pub figure: Figure,
+    /// The estimate, or the reason for refusing one.
+    pub said: Result<Estimate, Refusal>,
+    /// The measured value.
+    pub measured: f64,
+}
+
+/// What is predicted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Figure {
+    /// How many CPUs the brokers keep busy.
+    Cpus,
+    /// The highest rate that is sustained.
+    Saturation,
+}
+
+impl Prediction {
+    /// The signed error relative to the measured value; `None` without an estimate.
+    pub fn error(&self) -> Option<f64> {
+        self.said.as_ref().ok().map(|said| said.value / self.measured - 1.0)
+    }
+
+    /// Whether it was of use.
+    pub fn is_right(&self) -> bool {
+        self.error().is_some_and(|error| error.abs() <= ERROR_MAX)
+    }
+}
+
+/// Predicts everything that `group` holds out.
+pub fn predictions(group: &Group, costs: &Costs) -> Vec<Prediction> {
+    let cells = group.held_out.iter().map(|cell| Prediction {
+        load: cell.load,
+        figure: Figure::Cpus,
+        said: costs.busy(&cell.load.demand(), cell.cpus),
+        measured: cell.busy.brokers,
+    });
+    let searched = group.searched.iter().map(|found| Prediction {
+        load: found.load,
+        figure: Figure::Saturation,
+        said: costs.saturation(&found.load, found.cpus),
+        measured: found.load.rate,
+    });
+    cells.chain(searched).collect()
+}
+
+/// Evaluates the accuracy target for each group of `result` that holds out enough cells.
+pub fn bars(result: &RunResult) -> Vec<Bar> {
+    let of_group = |group: Group| {
+        let predictions = predictions(&group, &Costs::of(&group.seen).ok()?);
+        let right = predictions.iter().filter(|one| one.is_right()).count();
+        let count = predictions.len();
+        let errors = predictions.iter().map(|one| one.error().map_or(f64::INFINITY, f64::abs));
+        let worst = Measured::Exact(errors.max_by(f64::total_cmp)?);
+        (count >= PREDICTIONS_MIN)
+            .then(|| TARGETS.model.judge(&group.name, worst, format!("{right} of {count}")))
+    };
+    // Most results are unsuitable for the model, and get no targets.
+    groups(std::slice::from_ref(result))
+        .unwrap_or_default()
+        .into_iter()
+        .filter_map(of_group)
+        .collect()
+}

@@ -1,0 +1,221 @@
+//! The runs that a new one is compared with: their level, their noise, and how likely a run is to
+//! lie a given distance from them by chance.
+//!
+//! [`level`](super::level) says what the fitted thresholds were fitted on.
+
+use crate::analysis::compare::interval::{CONFIDENCE, Estimate};
+use crate::analysis::statistics;
+
+use super::changes::median;
+use super::noise::NORMAL_PER_MEDIAN_DEVIATION;
+
+/// Level and noise come from this many runs. Derived: they give normal noise to within 13 %.
+pub(super) const WINDOW: usize = 30;
+/// A run is ranked among this many. Fitted: fewer forget that a figure has spikes.
+const RANKED_RUNS: usize = 90;
+/// An earlier run ties with a new one if it went this share of the way from the limit to the new one.
+/// Fitted: spikes differ in height.
+const TIE_SHARE: f64 = 0.4;
+/// A residual counts as at most this many standard deviations, so that a spike does not inflate the
+/// noise. Derived: normal noise exceeds it once in 16,000 runs.
+const RESIDUAL_DEVIATIONS_MAX: f64 = 4.0;
+/// The latest runs give the noise instead if their variance is [`NOISE_RISE`] times the window's.
+/// Both are fitted.
+const LATEST_RUNS: usize = 5;
+const NOISE_RISE: f64 = 3.0;
+/// The degrees of freedom of [`Rules::assumed_noise`] and of a run's own error. Derived from a run of
+/// five repeats.
+const ASSUMED_FREEDOM: f64 = 4.0;
+/// The noise between runs is assumed to be at least this multiple of the error within one. Fitted;
+/// `make history-calibration` checks it.
+const ASSUMED_NOISE_PER_ERROR: f64 = 2.0;
+/// The least standard error, derived from the histograms' resolution.
+pub(super) const ERROR_MIN: f64 = 0.0005;
+
+/// Sizes are logarithms of ratios.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rules {
+    /// The largest regression that passes.
+    pub(super) allowed: f64,
+    /// Weighs in before a run fails, so that a few runs that happen to agree do not fail the next.
+    pub(super) assumed_noise: f64,
+    /// A single slow run fails if it is less likely than this.
+    pub(super) significance: f64,
+}
+
+/// One run's figure.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sample<'a> {
+    /// Its logarithm, negated for a rate: more is worse.
+    pub(super) cost: f64,
+    /// Standard error of `cost` from the run's repeats.
+    pub(super) error: Option<f64>,
+    /// The share of the CPU time that the hypervisor took meanwhile.
+    pub(super) steal_percent: Option<f64>,
+    pub(super) commit: &'a str,
+}
+
+/// A run that was judged.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Recorded<'a> {
+    pub(super) sample: Sample<'a>,
+    pub(super) has_failed: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Baseline<'a> {
+    /// The latest runs of the current level that did not fail.
+    pub(super) runs: Vec<Sample<'a>>,
+    /// The median cost of `runs`.
+    pub(super) level: f64,
+    /// The distance of each run of earlier levels from its own level. They only add to the noise.
+    earlier_residuals: Vec<f64>,
+    /// The latest costs, also of failed runs. Those of earlier levels are shifted to this one.
+    ranked: Vec<f64>,
+    /// The variance between runs, and its degrees of freedom.
+    variance: f64,
+    freedom: f64,
+}
+
+impl<'a> Baseline<'a> {
+    pub(super) fn extend(&mut self, runs: &[Recorded<'a>], rules: &Rules) {
+        self.ranked.extend(runs.iter().map(|run| run.sample.cost));
+        self.runs.extend(runs.iter().filter(|run| !run.has_failed).map(|run| run.sample));
+        keep_latest(&mut self.ranked, RANKED_RUNS);
+        keep_latest(&mut self.runs, WINDOW);
+        keep_latest(&mut self.earlier_residuals, WINDOW - self.runs.len());
+        self.level = median(&Vec::from_iter(self.runs.iter().map(|run| run.cost)));
+
+        let residuals = self.residuals().chain(self.earlier_residuals.iter().copied());
+        let distances = Vec::from_iter(residuals.map(f64::abs));
+        let deviation = NORMAL_PER_MEDIAN_DEVIATION * median(&distances);
+        let cap = (RESIDUAL_DEVIATIONS_MAX * deviation).max(2.0 * rules.allowed);
+        let squares: f64 = distances.iter().map(|distance| distance.min(cap).powi(2)).sum();
+        self.freedom = distances.len() as f64 - 1.0;
+        self.variance = squares / self.freedom.max(1.0);
+        let latest = self.residuals().rev().take(LATEST_RUNS);
+        let squares: f64 = latest.map(|residual| residual.abs().min(cap).powi(2)).sum();
+        if squares / LATEST_RUNS as f64 > NOISE_RISE * self.variance {
+            self.variance = squares / LATEST_RUNS as f64;
+        }
+    }
+
+    /// Makes `runs`, which is not empty, the level and keeps what is known about the noise.
+    pub(super) fn restart(&mut self, runs: &[Recorded<'a>], rules: &Rules) {
+        let level = median(&Vec::from_iter(runs.iter().map(|run| run.sample.cost)));
+        self.ranked.iter_mut().for_each(|cost| *cost += level - self.level);
+        // The old level's median used up one degree of freedom.
+        let mut residuals = Vec::from_iter(self.residuals());
+        let distance = |at: &usize| residuals[*at].abs();
+        if let Some(at) = (0..residuals.len()).min_by(|a, b| distance(a).total_cmp(&distance(b))) {
+            residuals.remove(at);
+        }
+        self.earlier_residuals.append(&mut residuals);
+        self.runs.clear();
+        let accepted = runs.iter().map(|run| Recorded { has_failed: false, ..*run });
+        self.extend(&Vec::from_iter(accepted), rules);
+    }
+
+    /// Forgets the runs of the current level, so that they add nothing to the noise of the next.
+    pub(super) fn discard_level(&mut self) {
+        self.ranked.truncate(self.ranked.len().saturating_sub(self.runs.len()));
+        self.runs.clear();
+    }
+
+    /// The median stolen share of those runs of the level that recorded one.
+    pub(super) fn steal_percent(&self) -> Option<f64> {
+        statistics::median::median(self.runs.iter().filter_map(|run| run.steal_percent))
+    }
+
+    fn residuals(&self) -> impl DoubleEndedIterator<Item = f64> {
+        self.runs.iter().map(|run| run.cost - self.level)
+    }
+
+    /// The standard deviation between runs; `None` with one run.
+    pub(super) fn noise(&self) -> Option<f64> {
+        (self.freedom > 0.0).then(|| self.variance.sqrt())
+    }
+
+    /// Whether the runs say at least as much about the noise as [`Rules::assumed_noise`] does.
+    pub(super) fn knows_noise(&self) -> bool {
+        self.freedom >= ASSUMED_FREEDOM
+    }
+
+    /// The upper end of the level's 95 % confidence interval, from order statistics. `None` if there
+    /// are too few runs to have one.
+    pub(super) fn upper_bound(&self) -> Option<f64> {
+        let mut costs = Vec::from_iter(self.runs.iter().map(|run| run.cost));
+        costs.sort_unstable_by(f64::total_cmp);
+        let count = costs.len() as f64;
+        costs.get((count / 2.0 + count.sqrt()).round() as usize).copied()
+    }
+
+    /// The probability that an unchanged run lies as far from the level as `sample`, on its side: by
+    /// Student's t or by rank, whichever is higher. It never rises with the distance.
+    pub(super) fn chance(&self, sample: &Sample<'_>, rules: &Rules) -> f64 {
+        let excess = sample.cost - self.level;
+        let within = self.typical_error().max(sample.error.unwrap_or(0.0));
+        let assumed = rules.assumed_noise.max(ASSUMED_NOISE_PER_ERROR * within);
+        let freedom = self.freedom + ASSUMED_FREEDOM;
+        let variance = (self.freedom * self.variance + ASSUMED_FREEDOM * assumed.powi(2)) / freedom;
+        let standard_error = self.standard_error(variance, sample);
+        let estimate = Estimate { log: excess.abs(), standard_error, freedom };
+        estimate.probability_above(0.0).max(self.share_reaching(excess, rules))
+    }
+
+    /// The ranked costs, with the longest series of slow runs reduced to its first: what happened once
+    /// may have been a regression that was fixed.
+    fn ordinary_costs(&self, rules: &Rules) -> Vec<f64> {
+        let is_slow = |cost: &f64| cost - self.level > rules.allowed;
+        let mut series = Vec::from_iter(self.ranked.chunk_by(|a, b| is_slow(a) && is_slow(b)));
+        if let Some(longest) = series.iter_mut().max_by_key(|series| series.len()) {
+            *longest = &longest[..1];
+        }
+        series.concat()
+    }
+
+    /// The share of runs that came about as far as `excess`, with a continuity correction.
+    fn share_reaching(&self, excess: f64, rules: &Rules) -> f64 {
+        let reach = rules.allowed + TIE_SHARE * (excess.abs() - rules.allowed);
+        let costs = self.ordinary_costs(rules).into_iter();
+        let count = costs.filter(|cost| (cost - self.level) * excess.signum() >= reach).count();
+        (count as f64 - 0.5).max(0.0) / self.ranked.len() as f64
+    }
+
+    /// What a further run is worth, as a share of an independent one, given the correlation between
+    /// consecutive runs.
+    pub(super) fn independence(&self, rules: &Rules) -> f64 {
+        let costs = self.ordinary_costs(rules);
+        let count = costs.len() as f64;
+        let mean = costs.iter().sum::<f64>() / count;
+        let squares: f64 = costs.iter().map(|cost| (cost - mean).powi(2)).sum();
+        let products: f64 = costs.windows(2).map(|pair| (pair[0] - mean) * (pair[1] - mean)).sum();
+        let correlation = (products / squares).max(0.0);
+        (1.0 - correlation) / (1.0 + correlation)
+    }
+
+    /// Whether `sample` excludes a regression beyond the limit.
+    pub(super) fn rules_out_regression(&self, sample: &Sample<'_>, rules: &Rules) -> bool {
+        let freedom = self.freedom + sample.error.map_or(0.0, |_| ASSUMED_FREEDOM);
+        let standard_error = self.standard_error(self.variance, sample);
+        let estimate = Estimate { log: sample.cost - self.level, standard_error, freedom };
+        freedom > 0.0 && estimate.probability_above(rules.allowed) > CONFIDENCE
+    }
+
+    /// The standard error of the excess of `sample`, given the variance between runs.
+    fn standard_error(&self, variance: f64, sample: &Sample<'_>) -> f64 {
+        let runs = self.runs.len();
+        let of_median = if runs > 2 { std::f64::consts::FRAC_PI_2 } else { 1.0 };
+        let of_level = variance.max(self.typical_error().powi(2)) * of_median / runs as f64;
+        let of_run = variance.max(sample.error.unwrap_or(0.0).powi(2));
+        (of_run + of_level).sqrt().max(ERROR_MIN)
+    }
+
+    fn typical_error(&self) -> f64 {
+        median(&Vec::from_iter(self.runs.iter().map(|run| run.error.unwrap_or(0.0))))
+    }
+}
+
+fn keep_latest<T>(all: &mut Vec<T>, count: usize) {
+    all.drain(..all.len().saturating_sub(count));
+}

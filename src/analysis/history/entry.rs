@@ -1,0 +1,273 @@
+//! A run's history entry: one figure per percentile, with a confidence interval from its repeats.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::analysis::compare::blocks::{
+    BlockError, Blocks, Endpoint, complete_repeats, per_repeat,
+};
+use crate::analysis::compare::cluster::Cluster;
+use crate::analysis::compare::comparable;
+use crate::analysis::compare::{interval, method, outages};
+use crate::analysis::results::added_settings;
+use crate::analysis::results::schema::{Cell, RunResult, Samples, Status};
+use crate::runtime::measure::histogram::supported_percentiles;
+
+use super::machines::digest;
+
+/// The format version of each line. Readers skip other versions with a warning.
+pub const HISTORY_VERSION: u32 = 1;
+
+/// The bootstrap seed, fixed so that a result always gives the same line.
+const SEED: u64 = 1;
+
+/// One run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Entry {
+    /// [`HISTORY_VERSION`].
+    pub history_version: u32,
+    /// The result's UUID; no run is in a history twice.
+    pub run_id: String,
+    /// UTC, RFC 3339, to the second.
+    pub started_at: String,
+    /// The measured commit.
+    pub commit: String,
+    /// The version of ackmark.
+    pub version: String,
+    /// The result's environment fingerprint.
+    pub fingerprint: String,
+    /// Sixteen hex digits over the machine's facts; in a history, those of the first run on that
+    /// machine. Runs of different machines are different series.
+    pub machine: String,
+    /// The machine's display name.
+    pub machine_name: String,
+    /// The workload's name.
+    pub workload: String,
+    /// The cells that ran to their end.
+    pub cells: Vec<EntryCell>,
+}
+
+/// One cell of a run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct EntryCell {
+    /// Unique within the workload.
+    pub name: String,
+    /// Sixteen hex digits over cluster, load and factors: cells of different settings are different
+    /// series, whatever their names.
+    pub settings: String,
+    /// The figures, in the result's order.
+    pub figures: Vec<Figure>,
+    /// Log layout and segment preparation; absent if they are those of the releases that did not
+    /// record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
+}
+
+/// One figure of a cell.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Figure {
+    /// `acknowledged p99`, `rate`, `reads held when one follower stops`.
+    pub name: String,
+    /// `ns` or `records/s`.
+    pub unit: String,
+    /// Whether more is better.
+    pub bigger_is_better: bool,
+    /// The value over the pooled repeats.
+    pub value: f64,
+    /// Ends of the 95 % interval by the noise between repeats; absent with fewer than two.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<(f64, f64)>,
+}
+
+/// Why a result has no place in a history.
+#[derive(Debug, thiserror::Error)]
+pub enum EntryError {
+    /// The run had an injected slowdown.
+    #[error("it was slowed down on purpose (--inject-slowdown), so it cannot be recorded")]
+    SlowedDown,
+    /// No cell ran to completion.
+    #[error("no cell completed, so there is nothing to record")]
+    Empty,
+    /// A histogram is damaged.
+    #[error(transparent)]
+    Block(#[from] BlockError),
+}
+
+impl Entry {
+    /// What a history keeps of `result`, measured at `commit`.
+    ///
+    /// # Errors
+    /// [`EntryError`]
+    pub fn new(result: &RunResult, commit: &str) -> Result<Entry, EntryError> {
+        if result.workload.load.contains_key(comparable::SLOWDOWN_KEY) {
+            return Err(EntryError::SlowedDown);
+        }
+        let cells = recorded_cells(result).map(|cell| entry_cell(result, cell));
+        let cells: Vec<EntryCell> = cells.collect::<Result<_, _>>()?;
+        if cells.is_empty() {
+            return Err(EntryError::Empty);
+        }
+        let mut machine = comparable::machine(&result.environment);
+        let cluster = Some(Cluster::of(result)).filter(Cluster::is_external);
+        machine.extend(cluster.map(|cluster| ("cluster".to_owned(), cluster.to_string())));
+        Ok(Entry {
+            history_version: HISTORY_VERSION,
+            run_id: result.run_id.clone(),
+            started_at: result.started_at.clone(),
+            commit: commit.to_owned(),
+            version: result.tool.version.clone(),
+            fingerprint: text(&result.environment["fingerprint"]),
+            machine: digest(&machine),
+            machine_name: machine_name(&result.environment),
+            workload: result.workload.name.clone(),
+            cells,
+        })
+    }
+}
+
+/// The cells that have a place in the entry of `result`.
+pub(super) fn recorded_cells(result: &RunResult) -> impl Iterator<Item = &Cell> {
+    result.cells.iter().filter(|cell| cell.status == Status::Complete)
+}
+
+fn entry_cell(result: &RunResult, cell: &Cell) -> Result<EntryCell, BlockError> {
+    let mut figures = Vec::new();
+    for endpoint in Endpoint::ALL {
+        let blocks = Blocks::new(&per_repeat(cell, endpoint)?);
+        for percentile in supported_percentiles(blocks.event_count()) {
+            let of = |picks: &[usize]| {
+                blocks.quantile(percentile.quantile, picks).map(|value_ns| value_ns as f64)
+            };
+            let name = format!("{} {}", endpoint.name(), percentile.name);
+            figures.extend(figure(name, "ns", false, blocks.len(), &of));
+        }
+    }
+    let rates: Vec<f64> = complete_repeats(cell).map(|repeat| repeat.achieved_per_s).collect();
+    let mean = |picks: &[usize]| {
+        let sum: f64 = picks.iter().map(|block| rates[*block]).sum();
+        (!picks.is_empty()).then(|| sum / picks.len() as f64)
+    };
+    figures.extend(figure("rate".to_owned(), "records/s", true, rates.len(), &mean));
+    for outage in outages::per_repeat(cell) {
+        let of = |picks: &[usize]| outage.median_ns(picks);
+        figures.extend(figure(outage.name.clone(), "ns", false, outage.blocks_ns.len(), &of));
+    }
+    Ok(EntryCell {
+        name: cell.name.clone(),
+        settings: settings(result, cell),
+        figures,
+        method: method::of(cell),
+    })
+}
+
+fn figure(
+    name: String,
+    unit: &str,
+    bigger_is_better: bool,
+    blocks: usize,
+    of: interval::Figure<'_>,
+) -> Option<Figure> {
+    let value = of(&(0..blocks).collect::<Vec<_>>())?;
+    let estimate = interval::single(blocks, of, SEED);
+    let ends = |(low, high): (f64, f64)| (rounded(low.exp()), rounded(high.exp()));
+    let interval = estimate.map(|estimate| ends(estimate.interval()));
+    let interval = interval.filter(|(_, high)| high.is_finite());
+    let (unit, value) = (unit.to_owned(), rounded(value));
+    Some(Figure { name, unit, bigger_is_better, value, interval })
+}
+
+/// Three decimals: beyond them a figure here is noise.
+fn rounded(value: f64) -> f64 {
+    (value * 1e3).round() / 1e3
+}
+
+fn settings(result: &RunResult, cell: &Cell) -> String {
+    let mut settings = comparable::settings(result);
+    settings.extend(cell.own_load());
+    let mut factors = serde_json::to_value(comparable::identity(cell)).unwrap_or(Value::Null);
+    let omitted = added_settings::at_default(&result.series_workload(), &cell.factors);
+    settings.retain(|key, _| !omitted.contains(key));
+    if let Value::Object(factors) = &mut factors {
+        factors.retain(|key, _| !omitted.contains(&format!("factors.{key}")));
+    }
+    settings.insert("factors".to_owned(), factors.to_string());
+    for (factor, value) in cell.other_settings() {
+        settings.insert(format!("observed.{factor}"), value.to_owned());
+    }
+    // Entries from before the samples were records have no such key, and are another series.
+    if cell.samples == Samples::Records {
+        settings.insert("samples".to_owned(), "records".to_owned());
+    }
+    digest(&settings)
+}
+
+/// `AMD EPYC, 2 CPUs, Linux 6.18, ext4 on vda`
+fn machine_name(environment: &Value) -> String {
+    format!(
+        "{}, {} CPUs, Linux {}, {} on {}",
+        text(&environment["cpu"]["model"]),
+        text(&environment["cpu"]["online_count"]),
+        text(&environment["kernel"]["release"]),
+        text(&environment["filesystem"]["kind"]),
+        text(&environment["device"]["name"])
+    )
+}
+
+fn text(value: &Value) -> String {
+    match value {
+        Value::Null => "unknown".to_owned(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::results::folder;
+    use crate::analysis::results::method::UNBROKEN_RUN;
+
+    #[test]
+    fn the_producers_and_replication_that_a_verdict_chose_continue_the_series_of_a_release() {
+        let path =
+            "fixtures/releases/e33e8d28/cluster-verdicts/survey-cluster/2026-12-30T10-27-02Z";
+        let earlier = folder::load(path.as_ref()).unwrap();
+        let first = |result: &RunResult| Entry::new(result, "").unwrap().cells.remove(0);
+        let (mut many, mut replicated) = (earlier.clone(), earlier.clone());
+        many.workload.load.extend(["producers", "threads"].map(|key| (key.to_owned(), 6.into())));
+        let mut observation = many.cells[0].observation("threads").unwrap().clone();
+        "producers".clone_into(&mut observation.factor);
+        many.cells[0].observed.push(observation);
+        replicated.workload.cluster.extend(
+            ["brokers", "replication_factor", "min_isr"].map(|key| (key.to_owned(), 4.into())),
+        );
+        assert!(
+            [&many, &replicated].iter().all(|it| first(it).settings != first(&earlier).settings)
+        );
+
+        many.continue_series_of_threads(1);
+        replicated.continue_cluster_series_of(&earlier.workload);
+        for later in [&many, &replicated] {
+            assert_eq!(first(&earlier).settings, first(later).settings);
+            assert_ne!(first(&earlier).method, first(later).method);
+            assert_eq!(comparable::obstacles(&earlier, later), comparable::obstacles(later, later));
+            assert_eq!(method::changes(&earlier, later).len(), 1);
+        }
+    }
+
+    #[test]
+    fn larger_logs_that_a_survey_chose_continue_the_series_as_a_change_of_method() {
+        let mut earlier = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        earlier.cells.iter_mut().for_each(|cell| cell.set_method(UNBROKEN_RUN));
+        let mut wide = earlier.clone();
+        wide.workload.cluster.insert("segment_bytes".to_owned(), (1 << 30).into());
+        let first = |result: &RunResult| Entry::new(result, "").unwrap().cells.remove(0);
+        assert_ne!(first(&earlier).settings, first(&wide).settings);
+
+        wide.continue_series_of(&earlier.workload);
+        assert_eq!(first(&earlier).settings, first(&wide).settings);
+        assert_ne!(first(&earlier).method, first(&wide).method);
+        assert_eq!(comparable::obstacles(&earlier, &wide), comparable::obstacles(&wide, &wide));
+        assert_eq!(method::changes(&earlier, &wide).len(), wide.cells.len());
+    }
+}

@@ -1,0 +1,85 @@
+//! Changes of a machine's software and settings. They are marked on its series instead of beginning
+//! new ones, unless runs keep alternating between them, as in a pool of runners.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::runtime::measure::machine::{MEMORY, UNKNOWN, differences};
+
+use super::run::{Run, is_same_cluster};
+
+/// Facts that an administrator changes without replacing hardware, besides the kernel's.
+const SETTINGS: &str = "filesystem.mount_options cpu.governor device.scheduler device.write_cache \
+    device.force_unit_access device.atomic_write_bytes_max device.request_count_max \
+    device.request_kibibytes_max device.writeback_throttle_us device.no_merges \
+    device.completion_affinity device.polled";
+
+/// Facts that do not prevent a comparison but may move figures.
+const VERSIONS: [&str; 2] = ["device.firmware", "cpu.microcode"];
+
+fn is_setting(key: &str) -> bool {
+    (key.starts_with("kernel.") && key != MEMORY) || SETTINGS.split(' ').any(|it| it == key)
+}
+
+/// For each machine of `runs`, the first one with the same hardware and cluster.
+pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
+    let mut hosts: Vec<&Run> = Vec::new();
+    let mut host_of = BTreeMap::new();
+    // The latest first: earlier releases did not record the cluster.
+    for run in runs.iter().copied().rev().filter(|run| !run.machine_facts.is_empty()) {
+        let is_same = |host: &&Run| {
+            is_same_cluster(host.cluster.as_ref(), run.cluster.as_ref())
+                && differences(&host.machine_facts, &run.machine_facts)
+                    .all(|(key, ..)| is_setting(key))
+        };
+        host_of.entry(run.entry.machine.as_str()).or_insert_with(|| {
+            hosts.iter().position(is_same).unwrap_or_else(|| {
+                hosts.push(run);
+                hosts.len() - 1
+            })
+        });
+    }
+    let mut first_of = BTreeMap::new();
+    for host in 0..hosts.len() {
+        let machines = runs.iter().copied().map(|run| run.entry.machine.as_str());
+        let machines = Vec::from_iter(machines.filter(|it| host_of.get(it) == Some(&host)));
+        if !alternates(&machines) {
+            first_of.extend(machines.iter().map(|machine| (*machine, machines[0])));
+        }
+    }
+    first_of
+}
+
+/// Whether `values` change more often than trying and reverting each one explains.
+fn alternates(values: &[&str]) -> bool {
+    let distinct = values.iter().collect::<BTreeSet<_>>().len();
+    values.windows(2).filter(|pair| pair[0] != pair[1]).count() > 2 * distinct
+}
+
+/// The runs whose environment differs from that of the run before: index and description.
+pub(super) fn changes(runs: &[&Run]) -> Vec<(usize, String)> {
+    let mut found: BTreeMap<usize, Vec<String>> = BTreeMap::new();
+    let mut add = |at: usize, key: &str, before: &str, after: &str| {
+        found.entry(at).or_default().push(format!("{key} {before} -> {after}"));
+    };
+    let facts = runs.iter().map(|run| &run.machine_facts).enumerate();
+    let facts = Vec::from_iter(facts.filter(|(_, facts)| !facts.is_empty()));
+    for pair in facts.windows(2) {
+        for (key, before, after) in differences(pair[0].1, pair[1].1) {
+            add(pair[1].0, key, before, after);
+        }
+    }
+    for key in VERSIONS {
+        let known = facts.iter().filter_map(|(at, facts)| Some((*at, facts.get(key)?.as_str())));
+        let (positions, versions): (Vec<usize>, Vec<&str>) =
+            known.filter(|(_, version)| *version != UNKNOWN).unzip();
+        if alternates(&versions) {
+            continue;
+        }
+        for (pair, at) in versions.windows(2).zip(positions.into_iter().skip(1)) {
+            if pair[0] != pair[1] {
+                add(at, key, pair[0], pair[1]);
+            }
+        }
+    }
+    found.into_iter().map(|(at, what)| (at, what.join("; "))).collect()
+}

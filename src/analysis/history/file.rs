@@ -1,0 +1,202 @@
+//! `results/history/NAME.jsonl`: one line of JSON a run, only ever appended to.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::kafka::types::cold::ColdSort;
+use crate::runtime::measure::machine;
+
+use super::entry::{Entry, HISTORY_VERSION};
+use super::run::Run;
+use super::{machines, names};
+
+/// The extension of a history file, which is named after its workload.
+const SUFFIX: &str = "jsonl";
+
+/// A history that cannot be read or written.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {operation} {}", path.display())]
+pub struct HistoryError {
+    /// The operation that failed.
+    pub operation: &'static str,
+    /// The affected path.
+    pub path: PathBuf,
+    /// The underlying I/O error.
+    #[source]
+    pub source: io::Error,
+}
+
+/// A history as read.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct History {
+    /// The entries, ordered by start time.
+    pub entries: Vec<Entry>,
+    /// A warning for each invalid line. Such lines are skipped, never repaired.
+    pub complaints: Vec<String>,
+}
+
+/// The file of `workload` below `folder`.
+pub fn path(folder: &Path, workload: &str) -> PathBuf {
+    folder.join(format!("{workload}.{SUFFIX}"))
+}
+
+/// The workloads that have a history below `folder`, sorted; none if there is no such folder.
+///
+/// # Errors
+/// [`HistoryError`]
+pub fn workloads(folder: &Path) -> Result<Vec<String>, HistoryError> {
+    let entries = match fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        other => other.map_err(failed("read", folder))?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        let file = entry.map_err(failed("read", folder))?.path();
+        let is_history = file.extension().is_some_and(|suffix| suffix == SUFFIX);
+        if let Some(name) = file.file_stem().and_then(|name| name.to_str()).filter(|_| is_history) {
+            names.push(name.to_owned());
+        }
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// Reads a history; a file that does not exist is an empty one. Entries from one machine get the
+/// same [`Entry::machine`].
+///
+/// # Errors
+/// [`HistoryError`]
+pub fn load(file: &Path) -> Result<History, HistoryError> {
+    let (runs, complaints) = load_runs(file)?;
+    Ok(History { entries: runs.into_iter().map(|run| run.entry).collect(), complaints })
+}
+
+/// As [`load`]: the runs and the complaints.
+pub(crate) fn load_runs(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
+    let (mut runs, complaints) = read(file)?;
+    machines::unify(&mut runs);
+    runs.cold_sort_by(|a, b| a.entry.started_at.cmp(&b.entry.started_at));
+    names::unify(&mut runs);
+    Ok((runs, complaints))
+}
+
+/// As [`load_runs`], for the history that `run` is judged against: all runs or, if it is recorded
+/// already, those before it. Gives `run` the machine and the acceptance that it has in the history.
+pub(crate) fn runs_before(
+    folder: &Path,
+    run: &mut Run,
+) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
+    let (mut runs, complaints) = load_runs(&path(folder, &run.entry.workload))?;
+    let own = runs.iter().position(|known| known.entry.run_id == run.entry.run_id);
+    run.accepted |= own.is_some_and(|own| runs[own].accepted);
+    runs.truncate(own.unwrap_or(runs.len()));
+    runs.push(run.clone());
+    machines::unify(&mut runs);
+    names::unify(&mut runs);
+    if let Some(unified) = runs.pop() {
+        *run = unified;
+    }
+    Ok((runs, complaints))
+}
+
+/// The valid lines in file order, and a complaint about each other one.
+fn read(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
+    let bytes = match fs::read(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        other => other.map_err(failed("read", file))?,
+    };
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    let (mut valid, mut complaints) = (Vec::<Run>::new(), Vec::new());
+    // Bytes, not text: one that is not UTF-8 damages its own line only.
+    let lines = bytes.split(|&byte| byte == b'\n').enumerate();
+    for (index, line) in lines.filter(|(_, line)| !line.trim_ascii().is_empty()) {
+        match serde_json::from_slice::<Run>(line) {
+            Ok(line) if line.entry.history_version == HISTORY_VERSION => {
+                let is_repeated = |known: &&mut Run| known.entry.run_id == line.entry.run_id;
+                match line.accepted.then(|| valid.iter_mut().find(is_repeated)).flatten() {
+                    Some(known) => known.accepted = true,
+                    None => valid.push(line),
+                }
+            }
+            Ok(Run { entry, .. }) => complaints.push(format!(
+                "{}:{}: history_version = {}: must be {HISTORY_VERSION}; skipped",
+                file.display(),
+                index + 1,
+                entry.history_version
+            )),
+            Err(error) => complaints.push(format!(
+                "{}:{}: not a line of history ({error}); skipped",
+                file.display(),
+                index + 1
+            )),
+        }
+    }
+    Ok((valid, complaints))
+}
+
+/// Appends `entry` to the history of its workload below `folder`, in one write, and syncs it.
+/// Returns whether it was new: a run that is there already is not appended again.
+///
+/// # Errors
+/// [`HistoryError`]
+pub fn append(folder: &Path, entry: &Entry) -> Result<bool, HistoryError> {
+    append_with_machine(folder, entry, &Value::Null)
+}
+
+/// As [`append`], and stores the machine's facts from the result's `environment`, by which it is
+/// recognised after a reboot.
+///
+/// # Errors
+/// [`HistoryError`]
+pub fn append_with_machine(
+    folder: &Path,
+    entry: &Entry,
+    environment: &Value,
+) -> Result<bool, HistoryError> {
+    let machine_facts = machine::recorded(environment);
+    append_run(folder, Run { machine_facts, ..entry.clone().into() })
+}
+
+/// As [`append`]. Accepting a run that is there already repeats its line.
+pub(crate) fn append_run(folder: &Path, run: Run) -> Result<bool, HistoryError> {
+    fs::create_dir_all(folder).map_err(failed("create", folder))?;
+    let file = path(folder, &run.entry.workload);
+    let (mut lines, _) = read(&file)?;
+    let known = lines.iter().find(|known| known.entry.run_id == run.entry.run_id);
+    if known.is_some_and(|known| known.accepted || !run.accepted) {
+        return Ok(false);
+    }
+    lines.push(run);
+    machines::unify(&mut lines);
+    let json = serde_json::to_string(&lines.last())
+        .map_err(|error| failed("serialise", &file)(io::Error::other(error)))?;
+    let mut handle = OpenOptions::new()
+        .create(true)
+        .read(true)
+        .append(true)
+        .open(&file)
+        .map_err(failed("open", &file))?;
+    // A line that a crash cut short stays alone on its line, and is complained about.
+    let torn = if ends_mid_line(&mut handle).map_err(failed("read", &file))? { "\n" } else { "" };
+    handle.write_all(format!("{torn}{json}\n").as_bytes()).map_err(failed("write", &file))?;
+    handle.sync_all().map_err(failed("sync", &file))?;
+    Ok(true)
+}
+
+fn ends_mid_line(handle: &mut File) -> io::Result<bool> {
+    if handle.seek(SeekFrom::End(0))? == 0 {
+        return Ok(false);
+    }
+    let mut last = [0];
+    handle.seek(SeekFrom::End(-1))?;
+    handle.read_exact(&mut last)?;
+    Ok(last != *b"\n")
+}
+
+fn failed(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> HistoryError {
+    let path = path.to_owned();
+    move |source| HistoryError { operation, path, source }
+}

@@ -1,0 +1,138 @@
+//! One line of a history file: an [`Entry`] and where it was measured.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::analysis::compare::blocks::complete_repeats;
+use crate::analysis::compare::cluster::Cluster;
+use crate::analysis::compare::row::Metric;
+use crate::analysis::compare::{comparable, steal};
+use crate::analysis::results::capacity::CapacityFigure;
+use crate::analysis::results::schema::RunResult;
+use crate::runtime::measure::machine::{self, Facts};
+
+use super::entry::{Entry, EntryCell, EntryError, Figure, recorded_cells};
+use super::machines::digest;
+
+const CAPACITY_WORKLOAD: &str = "capacity";
+
+/// Lines of earlier releases lack some or all of the fields after `entry`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Run {
+    #[serde(flatten)]
+    pub(crate) entry: Entry,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) machine_facts: Facts,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) cluster: Option<Cluster>,
+    /// The fewest repeats behind an interval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) repeats: Option<usize>,
+    /// The settings behind the cells' digests. They serve only to name a difference.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) workload_settings: BTreeMap<String, String>,
+    /// The share of the CPU time that was stolen from each of the entry's cells, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) steal_percents: Vec<Option<f64>>,
+    /// Whether the user accepted the changes of its figures.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) accepted: bool,
+}
+
+impl From<Entry> for Run {
+    fn from(entry: Entry) -> Run {
+        Run {
+            entry,
+            machine_facts: Facts::new(),
+            cluster: None,
+            repeats: None,
+            workload_settings: BTreeMap::new(),
+            steal_percents: Vec::new(),
+            accepted: false,
+        }
+    }
+}
+
+impl Run {
+    pub(crate) fn new(result: &RunResult, commit: &str) -> Result<Run, EntryError> {
+        let repeats = result.cells.iter().map(|cell| complete_repeats(cell).count());
+        Ok(Run {
+            machine_facts: machine::recorded(&result.environment),
+            cluster: Some(Cluster::of(result)),
+            repeats: repeats.filter(|count| *count > 1).min(),
+            workload_settings: workload_settings(result),
+            steal_percents: recorded_cells(result).map(steal::percent).collect(),
+            ..Entry::new(result, commit)?.into()
+        })
+    }
+
+    /// The runs of several workloads as one run of `workload`; cell names say where they came from.
+    pub(crate) fn joined(workload: &str, runs: Vec<Run>) -> Option<Run> {
+        let mut joined = runs.first()?.clone();
+        joined.repeats = runs.iter().filter_map(|run| run.repeats).min();
+        joined.steal_percents = runs.iter().flat_map(|run| run.steal_percents.clone()).collect();
+        workload.clone_into(&mut joined.entry.workload);
+        joined.entry.cells.clear();
+        for Run { entry, workload_settings, .. } in runs {
+            joined.workload_settings.retain(|key, value| workload_settings.get(key) == Some(value));
+            for mut cell in entry.cells {
+                cell.name = format!("{}: {}", entry.workload, cell.name);
+                joined.entry.cells.push(cell);
+            }
+        }
+        Some(joined)
+    }
+
+    /// Replaces the figures of a search's stored run, whose load differs from search to search.
+    pub(crate) fn with_capacity(mut self, capacity: &CapacityFigure) -> Run {
+        let figure = Figure {
+            name: Metric::Rate.name(),
+            unit: "records/s".to_owned(),
+            bigger_is_better: true,
+            value: capacity.holds_per_s.round(),
+            interval: capacity
+                .fails_per_s
+                .map(|fails| (capacity.holds_per_s.round(), fails.round())),
+        };
+        let (name, settings) = (capacity.name.clone(), digest(&capacity.settings));
+        self.entry.cells = vec![EntryCell { name, settings, figures: vec![figure], method: None }];
+        self.steal_percents.clear();
+        CAPACITY_WORKLOAD.clone_into(&mut self.entry.workload);
+        Run { workload_settings: publishable(capacity.settings.clone()), ..self }
+    }
+
+    pub(super) fn steal_percent(&self, cell: &str) -> Option<f64> {
+        *self.steal_percents.get(self.entry.cells.iter().position(|it| it.name == cell)?)?
+    }
+
+    /// The machine and, if it is external, the cluster.
+    pub(super) fn place(&self) -> String {
+        match self.cluster.as_ref().filter(|cluster| cluster.is_external()) {
+            Some(cluster) => format!("{}, driving {cluster}", self.entry.machine_name),
+            None => self.entry.machine_name.clone(),
+        }
+    }
+}
+
+fn workload_settings(result: &RunResult) -> BTreeMap<String, String> {
+    let mut settings = comparable::settings(result);
+    let matrix = result.workload.matrix.iter();
+    settings.extend(matrix.map(|(key, values)| (format!("matrix.{key}"), values.to_string())));
+    publishable(settings)
+}
+
+/// A history is often published, so paths, URLs and lists of properties are stored as digests.
+fn publishable(mut settings: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    for (key, value) in &mut settings {
+        if value.contains(['/', '=']) {
+            *value = digest(&BTreeMap::from([(key.clone(), value.clone())]));
+        }
+    }
+    settings
+}
+
+/// An unknown cluster matches any.
+pub(super) fn is_same_cluster(one: Option<&Cluster>, other: Option<&Cluster>) -> bool {
+    one.zip(other).is_none_or(|(one, other)| one.is_same(other))
+}

@@ -1,0 +1,260 @@
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+
+use super::benchmark::noise;
+use super::entry;
+use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
+use crate::analysis::compare::gate::Limits;
+use crate::analysis::history::baseline::{Rules, Sample};
+use crate::analysis::history::gate::{Judgement, Options, Outcome, judge};
+use crate::analysis::history::level::Level;
+use crate::analysis::history::run::Run;
+use crate::runtime::measure::histogram::PERCENTILES;
+
+pub(super) fn judged(history: &[Run], run: &Run) -> Judgement {
+    let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
+    let percentiles = &[&PERCENTILES[0], &PERCENTILES[3]];
+    judge(history, run, &Options { limits, same_within: 0.03, percentiles, allow: &[] })
+}
+
+pub(super) fn run(index: usize, p50_us: f64) -> Run {
+    let mut entry = entry(index, p50_us);
+    entry.cells[0].figures.iter_mut().for_each(|figure| figure.interval = None);
+    entry.into()
+}
+
+fn steady(runs: usize) -> Vec<Run> {
+    (0..runs).map(|index| run(index, 100.0 + (index % 3) as f64)).collect()
+}
+
+/// Judges and records one job after the other.
+fn jobs(history: &mut Vec<Run>, levels: &[f64]) -> Vec<Decision> {
+    let job = |level: &f64| {
+        let run = run(history.len(), *level);
+        let Outcome::Judged(decision) = judged(history, &run).decision else { panic!("{level}") };
+        history.push(run);
+        decision
+    };
+    levels.iter().map(job).collect()
+}
+
+#[test]
+fn a_regression_fails_until_it_is_fixed() {
+    let mut history = steady(10);
+    assert_eq!(jobs(&mut history, &[125.0; 40]), [Regression; 40]);
+    assert_eq!(jobs(&mut history, &[101.0, 125.0, 100.0]), [Pass, Regression, Pass]);
+    assert_eq!(jobs(&mut steady(1), &[200.0; 5]), [Regression; 5]);
+}
+
+#[test]
+fn an_accepted_regression_is_the_new_level() {
+    let mut history = steady(10);
+    jobs(&mut history, &[150.0, 151.0]);
+    let accepted = Run { accepted: true, ..run(12, 150.0) };
+    assert_eq!(judged(&history, &accepted).decision, Outcome::Accepted);
+    history.push(accepted);
+    assert_eq!(jobs(&mut history, &[151.0, 200.0, 150.0]), [Pass, Regression, Pass]);
+}
+
+#[test]
+fn a_lasting_improvement_moves_the_level_and_one_fast_run_does_not() {
+    assert_eq!(jobs(&mut steady(20), &[50.0; 4]), [Pass; 4]);
+    assert_eq!(jobs(&mut steady(20), &[50.0, 50.0, 50.0, 50.0, 100.0])[4], Regression);
+    assert_ne!(jobs(&mut steady(20), &[50.0, 100.0])[1], Regression);
+}
+
+#[test]
+fn a_change_within_the_noise_of_the_history_is_inconclusive() {
+    let mut history = Vec::from_iter((0..20).map(|at| run(at, [100.0, 125.0, 80.0][at % 3])));
+    assert_eq!(
+        jobs(&mut history, &[125.0, 100.0, 300.0]),
+        [Inconclusive, Inconclusive, Regression]
+    );
+}
+
+#[test]
+fn a_missing_cell_or_figure_is_named_and_prevents_a_pass() {
+    let mut history = steady(10);
+    let mut without_p99 = run(10, 100.0);
+    without_p99.entry.cells[0].figures.remove(1);
+    let judgement = judged(&history, &without_p99);
+    assert_eq!(judgement.decision, Outcome::Judged(Inconclusive));
+    assert_eq!(judgement.figures[1].judged.decision, Decision::NotJudged);
+
+    let mut cell = history[9].entry.cells[0].clone();
+    cell.name = "second".to_owned();
+    history[9].entry.cells.push(cell);
+    let text = judged(&history, &run(10, 100.0)).text();
+    assert!(text.contains("not judged   second") && text.contains("INCONCLUSIVE"), "{text}");
+}
+
+#[test]
+fn another_machine_or_setting_is_not_compared() {
+    let (mut elsewhere, mut changed) = (run(10, 200.0), run(10, 200.0));
+    elsewhere.entry.machine = "other".to_owned();
+    changed.entry.cells[0].settings = "other".to_owned();
+    for run in [elsewhere, changed] {
+        assert_eq!(judged(&steady(10), &run).decision, Outcome::NotCompared);
+    }
+}
+
+/// Each of 100 histories has 30 unchanged jobs, and then a slowed one and its rerun.
+#[test]
+fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
+    let mut random = ChaCha8Rng::seed_from_u64(1);
+    let commits = Vec::from_iter((0..32).map(|job: usize| job.to_string()));
+    for (deviation, false_max, caught_min) in [(0.03, 5, 97), (0.15, 100, 0)] {
+        let (mut false_alarms, mut caught) = (0, 0);
+        for _ in 0..100 {
+            let mut noise = noise(deviation, 0.0, &mut random);
+            let rules = Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.0025 };
+            let mut level = Level::new(rules);
+            let failed = Vec::from_iter(commits.iter().enumerate().map(|(job, commit)| {
+                let cost = noise() + if job < 30 { 0.0 } else { 1.25_f64.ln() };
+                let sample =
+                    Sample { cost, error: Some(deviation / 3.0), steal_percent: None, commit };
+                let decision = level.assess(&sample).map(|it| it.decision);
+                level.add(sample, false);
+                decision == Some(Regression)
+            }));
+            false_alarms += failed[..30].iter().filter(|failed| **failed).count();
+            caught += usize::from(failed[30] && failed[31]);
+        }
+        assert!(false_alarms <= false_max && caught >= caught_min, "{false_alarms}, {caught}");
+    }
+}
+
+#[test]
+fn an_accepted_run_is_the_level_also_if_it_is_better_or_within_the_limit() {
+    for (accepted, next, fails) in [(50.0, 100.0, true), (109.0, 117.0, false)] {
+        let mut history = steady(30);
+        history.push(Run { accepted: true, ..run(30, accepted) });
+        assert_eq!(jobs(&mut history, &[next]) == [Regression], fails, "{accepted}");
+    }
+}
+
+#[test]
+fn a_creep_fails_until_it_is_fixed_or_accepted() {
+    let mut history = steady(10);
+    history.extend((10..90).map(|at| run(at, 95.0 + 0.5 * at as f64)));
+    let text = judged(&history, &run(90, 140.0)).text();
+    assert!(text.contains("101 us -> 140 us") && text.contains("worsened gradually"), "{text}");
+    assert_eq!(jobs(&mut history.clone(), &[101.0]), [Pass]);
+    history.push(Run { accepted: true, ..run(90, 140.0) });
+    assert!(!jobs(&mut history, &[140.0; 12]).contains(&Regression));
+}
+
+#[test]
+fn a_familiar_slow_mode_fails_only_if_it_lasts() {
+    let mut history = steady(10);
+    let early = jobs(&mut history, &[140.0, 100.0, 101.0].repeat(2));
+    // Once it is over, the second spike counts as noise, which a few more runs outweigh.
+    assert_eq!(early, [Regression, Pass, Pass, Inconclusive, Pass, Inconclusive]);
+    assert_eq!(jobs(&mut history.clone(), &[100.0; 10])[5..], [Pass; 5]);
+    assert_eq!(jobs(&mut history.clone(), &[300.0]), [Regression]);
+    let lasting = jobs(&mut history, &[140.0; 8]);
+    assert_eq!((lasting[0], lasting[7]), (Inconclusive, Regression));
+}
+
+#[test]
+fn a_fixed_regression_that_comes_back_fails_from_its_second_run() {
+    for length in [1, 3, 10, 30] {
+        let mut history = steady(30);
+        jobs(&mut history, &[vec![140.0; length], [100.0, 101.0].repeat(5)].concat());
+        assert_eq!(jobs(&mut history, &[140.0; 6])[1..], [Regression; 5], "{length}");
+    }
+}
+
+#[test]
+fn a_run_is_judged_across_a_kernel_update_which_is_named() {
+    let mut history = steady(10);
+    history.extend([run(10, 200.0), run(11, 200.0)]);
+    for (at, run) in history.iter_mut().enumerate() {
+        run.entry.machine = if at < 10 { "6.1" } else { "6.2" }.to_owned();
+        run.machine_facts.insert("kernel.release".to_owned(), run.entry.machine.clone());
+    }
+    for at in [10, 11] {
+        let text = judged(&history[..at], &history[at]).text();
+        assert!(text.contains("kernel.release 6.1 -> 6.2, on 2026-01-11"), "{text}");
+        assert!(text.ends_with("gate: REGRESSION\n"), "{text}");
+    }
+}
+
+#[test]
+fn a_noisy_figure_is_listed_with_the_change_that_would_fail_it() {
+    let with_p99 = |at: usize, factor: f64| {
+        let mut run = run(at, 100.0);
+        run.entry.cells[0].figures[1].value *= factor;
+        run
+    };
+    let history = Vec::from_iter((0..21).map(|at| with_p99(at, [1.4, 0.7, 1.0][at % 3])));
+    let judgement = judged(&history, &run(21, 100.0));
+    let text = judgement.text();
+    assert!(
+        text.contains("too noisy to guard") && text.contains("1 of 3 figures; 2 passed"),
+        "{text}"
+    );
+    let detectable = serde_json::json!(judgement)["figures"][1]["detectable"].as_f64().unwrap();
+    for (share, decision) in [(0.95, Inconclusive), (1.01, Regression)] {
+        let run = with_p99(21, 1.0 + share * detectable);
+        assert_eq!(judged(&history, &run).decision, Outcome::Judged(decision));
+    }
+}
+
+/// The p99 is accepted at three times its level, while the p50 has a usual run, a fast one or a spike.
+#[test]
+fn an_acceptance_changes_no_later_decision_on_another_figure() {
+    let p50_us = |at: usize| match at % 10 {
+        3 => 74.0,
+        7 => 130.0,
+        _ => 100.0 + (at % 3) as f64,
+    };
+    for accepted_at in [43, 47, 49] {
+        let plain = Vec::from_iter((0..accepted_at + 30).map(|at| {
+            let mut run = run(at, p50_us(at) * if at > accepted_at { 1.4 } else { 1.0 });
+            run.entry.cells[0].figures[1].value = if at < accepted_at { 1e6 } else { 3e6 };
+            run
+        }));
+        let mut accepted = plain.clone();
+        accepted[accepted_at].accepted = true;
+        let text = judged(&accepted[..accepted_at], &accepted[accepted_at]).text();
+        let moved = Vec::from_iter(text.lines().filter(|line| line.starts_with("new level")));
+        assert!(moved.len() == 1 && moved[0].ends_with("p99"), "{text}");
+        let later = |runs: &[Run], figure: usize| {
+            let decision =
+                |at: usize| judged(&runs[..at], &runs[at]).figures[figure].judged.decision;
+            Vec::from_iter((accepted_at + 1..runs.len()).map(decision))
+        };
+        assert_eq!(later(&accepted, 0), later(&plain, 0), "{accepted_at}");
+        assert_eq!(later(&accepted, 0).last(), Some(&Regression), "{accepted_at}");
+        assert_eq!(later(&accepted, 1), [Pass; 29], "{accepted_at}");
+    }
+}
+
+#[test]
+fn a_history_without_a_shared_cell_says_what_differs() {
+    let warning = |change: fn(&mut Run)| {
+        let (mut history, mut changed) = (steady(1), run(1, 100.0));
+        history[0].workload_settings.insert("load.linger".to_owned(), "0s".to_owned());
+        changed.entry.cells[0].settings = "other".to_owned();
+        change(&mut changed);
+        let judgement = judged(&history, &changed);
+        assert_eq!(judgement.decision, Outcome::NotCompared);
+        assert!(judgement.text().contains(judgement.warning.as_ref().unwrap()));
+        judgement.warning.unwrap()
+    };
+    for (said, expected) in [
+        (
+            warning(|run| run.workload_settings = [("load.linger".into(), "5ms".into())].into()),
+            "load.linger was 0s and is 5ms",
+        ),
+        (warning(|run| run.entry.cells[0].figures[3].value = 500.0), "was 2000/s and is 500/s"),
+        (warning(|run| run.entry.cells[0].name = "acks=1".to_owned()), "and are acks=1"),
+        (warning(|run| run.entry.machine = "other".to_owned()), "other machines"),
+    ] {
+        assert!(said.contains(expected), "{said}");
+    }
+    for history in [steady(0), steady(1)] {
+        assert_eq!(judged(&history, &run(1, 100.0)).warning, None);
+    }
+}

@@ -1,0 +1,127 @@
+use std::path::Path;
+
+use serde_json::json;
+
+use super::entry;
+use crate::analysis::history::file::{append_run, load_runs, path, runs_before};
+use crate::analysis::history::run::Run;
+use crate::analysis::history::{entry::Entry, page, text, trend};
+use crate::analysis::results::folder;
+use crate::analysis::results::schema::RunResult;
+
+/// Twenty recorded runs, each with a level and a value of the fact `key`.
+fn history(key: &str, each: impl Fn(usize) -> (f64, &'static str)) -> Vec<Run> {
+    let folder = tempfile::tempdir().unwrap();
+    for index in 0..20 {
+        let (level, value) = each(index);
+        let mut run = Run::from(entry(index, level + (index % 3) as f64));
+        run.machine_facts.insert(key.to_owned(), value.to_owned());
+        append_run(folder.path(), run).unwrap();
+    }
+    load_runs(&path(folder.path(), "nightly")).unwrap().0
+}
+
+#[test]
+fn a_new_kernel_firmware_or_mount_option_is_marked_and_takes_the_blame() {
+    for key in ["kernel.release", "device.firmware", "filesystem.mount_options"] {
+        let runs = history(key, |at| if at < 12 { (100.0, "old") } else { (150.0, "<new>") });
+        let trends = trend::of(&runs, 0.03);
+        assert_eq!((trends.len(), trends[0].series.points.len()), (3, 20), "{key}");
+        assert!(trends[0].series.steps.is_empty(), "{key}");
+        let text = text::render_trends("nightly", &trends);
+        let line = format!("us, at a change of environment ({key} old -> <new>) on 2026-01-13");
+        assert!(text.contains("worse by 50 %") && text.contains(&line), "{text}");
+        let page = page::render_trends("nightly", &trends);
+        assert_eq!(page.matches("class=\"mark\"").count(), 3);
+        assert!(!page.contains("<new>"));
+    }
+}
+
+#[test]
+fn other_hardware_and_alternating_kernels_stay_separate_series() {
+    let halves = history("device.model", |at| (100.0, ["a", "b"][at / 10]));
+    let pool = history("kernel.release", |at| (100.0, ["a", "b"][at % 2]));
+    for runs in [halves, pool] {
+        let trends = trend::of(&runs, 0.03);
+        assert_eq!(trends.len(), 6);
+        assert!(trends.iter().all(|trend| trend.environment_changes.is_empty()));
+    }
+}
+
+#[test]
+fn a_drift_names_no_commit_and_the_axes_have_dates_commits_and_round_values() {
+    let mut runs = history("kernel.release", |at| (100.0 + 3.0 * at as f64, "a"));
+    runs[19].entry.commit = "<last>".to_owned();
+    let trends = trend::of(&runs, 0.03);
+    let text = text::render_trends("nightly", &trends);
+    assert!(text.contains("drift, worse by") && !text.contains("between"), "{text}");
+    assert!(text.contains("over 20 runs from 2026-01-01 to 2026-01-20"), "{text}");
+    let page = page::render_trends("nightly", &trends);
+    for label in ["2026-01-01", "2026-01-20", "&lt;last&gt;", "50.0 us", "150 us", "1500"] {
+        assert!(page.contains(&format!(">{label}</")), "{label}");
+    }
+}
+
+fn stored() -> RunResult {
+    let mut result = folder::load(Path::new("fixtures/results/v1/paced.json")).unwrap();
+    result.cells.truncate(1);
+    result
+}
+
+#[test]
+fn a_share_of_the_saturation_is_one_series_whatever_it_resolves_to() {
+    let settings = |rate_per_s, rate_percent| {
+        let mut result = stored();
+        let factors = &mut result.cells[0].factors;
+        (factors.rate_per_s, factors.rate_percent) = (Some(rate_per_s), Some(rate_percent));
+        Entry::new(&result, "c").unwrap().cells.remove(0).settings
+    };
+    assert_eq!(settings(1_000, 50), settings(500, 50));
+    assert_ne!(settings(1_000, 50), settings(1_000, 80));
+}
+
+#[test]
+fn clusters_have_separate_series_and_the_first_continues_an_earlier_release() {
+    let folder = tempfile::tempdir().unwrap();
+    let local = Run::new(&stored(), "c").unwrap();
+    let workload = local.entry.workload.clone();
+    let on = |address: &str, id: &str| {
+        let mut result = stored();
+        result.environment["cluster"] = json!({"bootstrap": address, "id": id});
+        Run::new(&result, "c").unwrap()
+    };
+    let released = Run { cluster: None, ..local.clone() };
+    let runs = [released, on("a:1", "x"), on("b:1", "y"), local, on("a:2", "x")];
+    for (index, mut run) in runs.into_iter().enumerate() {
+        run.entry.run_id = index.to_string();
+        append_run(folder.path(), run).unwrap();
+    }
+    let (runs, _) = load_runs(&path(folder.path(), &workload)).unwrap();
+    let first = |run: &Run| runs.iter().position(|it| it.entry.machine == run.entry.machine);
+    assert_eq!(Vec::from_iter(runs.iter().filter_map(first)), [0, 0, 2, 3, 0]);
+}
+
+#[test]
+fn a_recorded_run_can_be_accepted_later_and_counts_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = |index: usize| Run::from(entry(index, 100.0));
+    (0..3).for_each(|index| assert!(append_run(folder.path(), run(index)).unwrap()));
+    let accept = || append_run(folder.path(), Run { accepted: true, ..run(1) }).unwrap();
+    assert_eq!([accept(), accept()], [true, false]);
+    let (runs, _) = load_runs(&path(folder.path(), "nightly")).unwrap();
+    assert_eq!(Vec::from_iter(runs.iter().map(|run| run.accepted)), [false, true, false]);
+    let mut again = run(1);
+    assert_eq!(runs_before(folder.path(), &mut again).unwrap().0.len(), 1);
+    assert!(again.accepted);
+}
+
+#[test]
+fn only_commit_ids_are_abbreviated_and_two_runs_are_not_called_steady() {
+    assert_eq!(text::commit(&"ab".repeat(20)), "abababababab");
+    for label in ["nightly-2026-03-11", "20260311030000"] {
+        assert_eq!(text::commit(label), label);
+    }
+    let trends = trend::of(&[entry(0, 100.0).into(), entry(1, 200.0).into()], 0.03);
+    let page = page::render_trends("nightly", &trends);
+    assert!(page.contains("too short") && !page.contains("without a step"), "{page}");
+}

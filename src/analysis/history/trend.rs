@@ -1,0 +1,159 @@
+//! A series with everything that was found in it: steps, drifts and changes of environment.
+
+use serde::Serialize;
+
+use crate::analysis::compare::steal::Rise;
+use crate::analysis::statistics::median::median;
+
+use super::changes::{self, Change, SEGMENT_MIN, Stretch};
+use super::environment;
+use super::run::Run;
+use super::series::{self, Series, Step};
+
+/// What `trend --json` prints for each series.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Trend {
+    #[serde(flatten)]
+    pub(super) series: Series,
+    /// One for each of the steps.
+    pub(super) step_ranges: Vec<StepRange>,
+    pub(super) drifts: Vec<Drift>,
+    pub(super) environment_changes: Vec<EnvironmentChange>,
+    #[serde(skip)]
+    pub(super) stretches: Vec<Stretch>,
+}
+
+/// Where a step lies, with 95 % confidence.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct StepRange {
+    /// Bounds of [`Step::at`].
+    pub(super) earliest: usize,
+    pub(super) latest: usize,
+    /// The last commit that is clearly at the old level.
+    pub(super) last_before: String,
+    /// The first commit that is clearly at the new level.
+    pub(super) first_after: String,
+    /// The stolen CPU time before and after a step for the worse, if it may explain the step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) steal: Option<Rise>,
+}
+
+/// A gradual change, for which no commit is named.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Drift {
+    /// Indices of its first and last run.
+    pub(super) first: usize,
+    pub(super) last: usize,
+    pub(super) before: f64,
+    pub(super) after: f64,
+    pub(super) is_worse: bool,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct EnvironmentChange {
+    /// Index of the first run in the new environment.
+    pub(super) at: usize,
+    pub(super) what: String,
+    /// The step that coincides with it. It is not among the series' steps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) step: Option<Step>,
+}
+
+impl From<Series> for Trend {
+    fn from(series: Series) -> Trend {
+        Trend {
+            step_ranges: series.steps.iter().map(|it| range(&series, (it.at, it.at))).collect(),
+            series,
+            drifts: Vec::new(),
+            environment_changes: Vec::new(),
+            stretches: Vec::new(),
+        }
+    }
+}
+
+/// The followed series of `runs`, in the order in which they first appear.
+pub(crate) fn of(runs: &[Run], same_within: f64) -> Vec<Trend> {
+    let analysed = |(series, runs): (Series, Vec<&Run>)| {
+        let mut trend = Trend::from(series);
+        let marks = environment::changes(&runs).into_iter();
+        trend.environment_changes =
+            marks.map(|(at, what)| EnvironmentChange { at, what, step: None }).collect();
+        trend.analyse(same_within);
+        trend.mark_steal(&runs);
+        trend
+    };
+    series::collect(runs).into_iter().map(analysed).collect()
+}
+
+impl Trend {
+    /// Whether no step or drift was found.
+    pub(super) fn is_steady(&self) -> bool {
+        self.series.steps.is_empty()
+            && self.drifts.is_empty()
+            && self.environment_changes.iter().all(|change| change.step.is_none())
+    }
+
+    /// Searches between the changes of method.
+    fn analyse(&mut self, same_within: f64) {
+        let values = Vec::from_iter(self.series.points.iter().map(|point| point.value));
+        let methods = self.series.method_changes.iter().map(|change| change.at);
+        let ends = Vec::from_iter([0].into_iter().chain(methods).chain([values.len()]));
+        for pair in ends.windows(2) {
+            let from = pair[0];
+            let found = changes::analyse(&values[from..pair[1]], same_within);
+            for (change, (earliest, latest)) in found.steps {
+                let change = Change { at: from + change.at, ..change };
+                self.add_step(change, (from + earliest, from + latest));
+            }
+            for stretch in found.stretches {
+                let runs = from + stretch.runs.start..from + stretch.runs.end;
+                let (before, after) = stretch.ends;
+                if stretch.is_drift {
+                    let is_worse = (after > before) != self.series.bigger_is_better;
+                    let (first, last) = (runs.start, runs.end - 1);
+                    self.drifts.push(Drift { first, last, before, after, is_worse });
+                }
+                self.stretches.push(Stretch { runs, ..stretch });
+            }
+        }
+    }
+
+    /// Compares the stolen CPU time of the runs next to each step. `runs` are those of the points.
+    fn mark_steal(&mut self, runs: &[&Run]) {
+        let stolen = |run: &&Run| run.steal_percent(&self.series.cell);
+        for (step, range) in self.series.steps.iter().zip(&mut self.step_ranges) {
+            let before = median(runs[..step.at].iter().rev().take(SEGMENT_MIN).filter_map(stolen));
+            let after = median(runs[step.at..].iter().take(SEGMENT_MIN).filter_map(stolen));
+            range.steal = Rise::between(before, after).filter(|_| step.is_worse);
+        }
+    }
+
+    fn add_step(&mut self, change: Change, (earliest, latest): (usize, usize)) {
+        let series = &self.series;
+        let step = |at: usize| Step {
+            at,
+            last_before: series.points[at - 1].commit.clone(),
+            first_after: series.points[at].commit.clone(),
+            before: change.before,
+            after: change.after,
+            ratio: change.ratio(),
+            probability: change.probability,
+            is_worse: (change.ratio() > 1.0) != series.bigger_is_better,
+        };
+        let marks = self.environment_changes.iter_mut();
+        let near = marks.filter(|it| it.step.is_none() && (earliest..=latest).contains(&it.at));
+        if let Some(mark) = near.min_by_key(|mark| mark.at.abs_diff(change.at)) {
+            mark.step = Some(step(mark.at));
+            return;
+        }
+        let step = step(change.at);
+        self.step_ranges.push(range(series, (earliest, latest)));
+        self.series.steps.push(step);
+    }
+}
+
+fn range(series: &Series, (earliest, latest): (usize, usize)) -> StepRange {
+    let commit = |at: usize| series.points.get(at).map(|it| it.commit.clone()).unwrap_or_default();
+    let (last_before, first_after) = (commit(earliest.saturating_sub(1)), commit(latest));
+    StepRange { earliest, latest, last_before, first_after, steal: None }
+}

@@ -1,0 +1,41 @@
+//! Pairs the repeats of two cells, and formats their ratios.
+
+use super::numbers;
+use crate::analysis::results::schema::Cell;
+
+/// An interval whose ends are further apart than this factor says less than the single values.
+const WIDTH_MAX: f64 = 10.0;
+
+/// Whether the interval of a ratio is worth printing.
+pub(crate) fn is_informative((low, high): (f64, f64)) -> bool {
+    high <= WIDTH_MAX * low
+}
+
+/// Formats ratios as a list, such as `1.02, 3.40`.
+pub(crate) fn listed(ratios: &[f64]) -> String {
+    ratios.iter().copied().map(numbers::significant).collect::<Vec<_>>().join(", ")
+}
+
+/// Formats a fraction as a percentage, such as `2.5 %`.
+pub(crate) fn share(share: f64) -> String {
+    format!("{} %", (1e3 * share).round() / 10.0)
+}
+
+/// `figure` of `cell` and `twin` for each pair of repeats. `figure` is given cells reduced to one
+/// repeat and its acknowledgement latency.
+pub(crate) fn paired(
+    cell: &Cell,
+    twin: &Cell,
+    figure: impl Fn(&Cell, &Cell) -> Option<f64>,
+) -> Vec<f64> {
+    let singles = |cell: &Cell| {
+        let mut empty = cell.clone();
+        std::mem::take(&mut empty.repeats).into_iter().map(move |repeat| {
+            let mut single = empty.clone();
+            single.latency.acknowledged = repeat.acknowledged.clone();
+            single.repeats = vec![repeat];
+            single
+        })
+    };
+    singles(cell).zip(singles(twin)).filter_map(|(own, base)| figure(&own, &base)).collect()
+}

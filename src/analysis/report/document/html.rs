@@ -1,0 +1,214 @@
+//! Lays out blocks as one HTML page, which runs no script and loads nothing.
+
+use askama::Template;
+
+use super::table::{Bar, Entry, Kind, MISSING, Table};
+use super::{Block, Picture, Section};
+use crate::analysis::report::html::chart::percent;
+
+/// Longer texts in a table wrap, but keep a readable width.
+const SHORT_TEXT_BYTES_MAX: usize = 24;
+
+/// Both fields are markup.
+#[derive(Template)]
+#[template(path = "document.html")]
+struct Page {
+    title: String,
+    body: String,
+}
+
+/// A whole page, with `title` as its first heading.
+pub(crate) fn page(title: &str, blocks: &[Block]) -> String {
+    Page { title: escaped(title), body: plain("h1", "", title) + &fragment(blocks, 2) }.to_string()
+}
+
+/// A whole page whose `blocks` bring their own first headings, as an [`article`] does.
+pub(crate) fn page_of_articles(title: &str, blocks: &[Block]) -> String {
+    Page { title: escaped(title), body: fragment(blocks, 2) }.to_string()
+}
+
+/// Markup for [`Block::Html`]: a report whose stored entries point into the file `source`.
+pub(crate) fn article(id: &str, source: &str, title: &str, blocks: &[Block]) -> String {
+    let content = plain("h1", "", title) + &fragment(blocks, 2);
+    element("article", &[("class", "run"), ("id", id), ("data-run", source)], &content)
+}
+
+/// The outermost sections get headings of `level`.
+fn fragment(blocks: &[Block], level: usize) -> String {
+    blocks.iter().filter(|it| !it.is_empty()).map(|it| block(it, level) + "\n").collect()
+}
+
+fn block(block: &Block, level: usize) -> String {
+    match block {
+        Block::Section(it) => section(it, level),
+        Block::Headline(text) => plain("p", "headline", text),
+        Block::Paragraph(text) => plain("p", "", text),
+        Block::Note(text) => plain("p", "note", text),
+        Block::Labelled(items) => {
+            let item = |(label, text): &(String, String)| {
+                format!("<div><dt>{}</dt><dd>{}</dd></div>", escaped(label), escaped(text))
+            };
+            element("dl", &[], &String::from_iter(items.iter().map(item)))
+        }
+        Block::List(items) => list("", items),
+        Block::Warnings(items) => list("notes", items),
+        Block::Verbatim(text) => element("pre", &[("tabindex", "0")], &escaped(text)),
+        Block::Links(links) => {
+            let links = String::from_iter(links.iter().map(|(id, text)| link(id, &escaped(text))));
+            element("nav", &[], &links)
+        }
+        Block::Legend(keys) => legend(keys),
+        Block::Table(it) => table(it),
+        Block::Picture(it) => picture(it),
+        Block::Gallery(blocks) => element("div", &[("class", "gallery")], &fragment(blocks, level)),
+        Block::Html(markup) => markup.clone(),
+    }
+}
+
+fn section(section: &Section, level: usize) -> String {
+    let Section { title, id, fold, blocks } = section;
+    let body = fragment(blocks, level + usize::from(!title.is_empty()));
+    let Some(fold) = fold else {
+        let heading = plain(&format!("h{}", level.min(6)), "", title);
+        return element("section", &[("id", id)], &(heading + &body));
+    };
+    let (title, gist) = (plain("b", "", title), plain("span", "gist", &fold.gist));
+    let open = if fold.is_open { "open" } else { "" };
+    let content = format!("<summary>{title} {gist}</summary>{body}");
+    element("details", &[("class", "cell"), ("id", id), ("open", open)], &content)
+}
+
+fn list(class: &str, items: &[String]) -> String {
+    let items = String::from_iter(items.iter().map(|item| plain("li", "", item)));
+    element("ul", &[("class", class)], &items)
+}
+
+fn link(id: &str, markup: &str) -> String {
+    element("a", &[("href", &format!("#{id}"))], markup)
+}
+
+fn picture(picture: &Picture) -> String {
+    let caption = plain("figcaption", "", &picture.title);
+    format!("<figure>{caption}{}{}</figure>", picture.chart, legend(&picture.legend))
+}
+
+fn legend(keys: &[(String, String)]) -> String {
+    let keys =
+        keys.iter().map(|(class, name)| element("span", &[], &(key(class) + &escaped(name))));
+    element("p", &[("class", "legend")], &String::from_iter(keys))
+}
+
+/// A sample of the line or the dots that are drawn with `class`.
+fn key(class: &str) -> String {
+    let shape = if class.contains("point") || class.contains("box") { "" } else { "swatch " };
+    element("i", &[("class", &format!("{shape}{class}"))], "")
+}
+
+fn table(table: &Table) -> String {
+    // Rows that share the first row's pointer inherit it, which keeps large pages small.
+    let shared = table.rows.first().map_or("", |row| row.at.as_str());
+    let mut rows = String::new();
+    for (index, row) in table.rows.iter().enumerate() {
+        if let Some(heading) = table.heading_above(index) {
+            let span = table.columns.len().to_string();
+            let cell = element("th", &[("class", "across"), ("colspan", &span)], &escaped(heading));
+            rows += &element("tr", &[], &cell);
+        }
+        let cells =
+            row.entries.iter().zip(&table.columns).map(|(it, column)| cell(it, column.kind));
+        let at = if row.at == shared { "" } else { row.at.as_str() };
+        rows += &element("tr", &[("data-at", at)], &String::from_iter(cells));
+    }
+    let grid =
+        element("table", &[("data-at", shared)], &(head(table) + &element("tbody", &[], &rows)));
+    let label = if table.title.is_empty() { "table" } else { table.title.as_str() };
+    let scrolling =
+        [("class", "scroll"), ("tabindex", "0"), ("role", "region"), ("aria-label", label)];
+    let content = plain("figcaption", "", &table.title)
+        + &element("div", &scrolling, &grid)
+        + &plain("p", "note", &table.note);
+    element("figure", &[("id", &table.id)], &content)
+}
+
+fn head(table: &Table) -> String {
+    let mut rows = String::new();
+    if table.columns.iter().any(|column| !column.group.is_empty()) {
+        let groups = table.columns.chunk_by(|a, b| a.group == b.group).map(|columns| {
+            element("th", &[("colspan", &columns.len().to_string())], &escaped(&columns[0].group))
+        });
+        rows += &element("tr", &[("class", "groups")], &String::from_iter(groups));
+    }
+    if table.columns.iter().any(|column| !column.heading.is_empty()) {
+        let headings = table.columns.iter().map(|column| {
+            let class = if column.kind == Kind::Number { "" } else { "t" };
+            element("th", &[("class", class)], &escaped(&column.heading).replace('\n', "<br>"))
+        });
+        rows += &element("tr", &[], &String::from_iter(headings));
+    }
+    if rows.is_empty() { rows } else { element("thead", &[], &rows) }
+}
+
+fn cell(entry: &Entry, kind: Kind) -> String {
+    let mut content = if entry.text == MISSING { "–".to_owned() } else { escaped(&entry.text) };
+    if let Some(number) = content.strip_suffix(" us").filter(|_| kind == Kind::Number) {
+        content = format!("{number} µs");
+    }
+    if !entry.link.is_empty() {
+        content = link(&entry.link, &content);
+    }
+    if !entry.swatch.is_empty() {
+        content = key(&entry.swatch) + &content;
+    }
+    if !entry.aside.is_empty() {
+        content += &format!(" {}", plain("span", "aside", &entry.aside));
+    }
+    content.extend(entry.bar.as_ref().map(bar));
+    let (path, value) = entry.source.clone().unwrap_or_default();
+    let name = if kind == Kind::Label { "th" } else { "td" };
+    let class = match kind {
+        _ if matches!(entry.bar, Some(Bar::Stacked(_) | Bar::Span { .. })) => "bar",
+        Kind::Label | Kind::Words if entry.text.len() > SHORT_TEXT_BYTES_MAX => "t long",
+        Kind::Words => "t",
+        Kind::Label | Kind::Number => "",
+    };
+    let attributes: [(&str, &str); 4] =
+        [("class", class), ("data-of", &path), ("data-value", &value), ("title", &entry.hint)];
+    element(name, &attributes, &content)
+}
+
+fn bar(bar: &Bar) -> String {
+    let length = |share: &f64| percent(share.clamp(0.0, 1.0));
+    match bar {
+        Bar::Range { value, low, high } => {
+            let [value, low, high] = [value, low, high].map(length);
+            format!("<i class=\"gauge\" style=\"--value:{value};--low:{low};--high:{high}\"></i>")
+        }
+        Bar::Stacked(parts) => {
+            let parts = parts.iter().map(|(class, share)| {
+                let style = format!("width:{}", length(share));
+                element("i", &[("class", class), ("style", &style)], "")
+            });
+            parts.collect()
+        }
+        Bar::Span { class, start, width } => {
+            let style = format!("margin-left:{};width:{}", length(start), length(width));
+            element("i", &[("class", class), ("style", &style)], "")
+        }
+    }
+}
+
+/// An element around `text`, or nothing if that is empty.
+fn plain(name: &str, class: &str, text: &str) -> String {
+    if text.is_empty() { String::new() } else { element(name, &[("class", class)], &escaped(text)) }
+}
+
+/// An element around `markup`. Attributes with an empty value are left out.
+fn element(name: &str, attributes: &[(&str, &str)], markup: &str) -> String {
+    let given = attributes.iter().filter(|(_, value)| !value.is_empty());
+    let given = String::from_iter(given.map(|(key, it)| format!(" {key}=\"{}\"", escaped(it))));
+    format!("<{name}{given}>{markup}</{name}>")
+}
+
+fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}

@@ -1,0 +1,58 @@
+//! Table entries for the numbers of a result. `path` is where result.json has the number, from the
+//! pointer of the entry's row.
+
+use super::document::Entry;
+use super::numbers;
+use crate::analysis::results::schema::{Cell, Latency};
+
+/// The JSON pointer of `cell`.
+pub(super) fn pointer(cell: &Cell) -> String {
+    format!("/cells/{}", cell.index)
+}
+
+pub(super) fn count(value: u64, path: &str) -> Entry {
+    Entry::stored(value.to_string(), path, value)
+}
+
+pub(super) fn latency(value_ns: Option<u64>, path: &str) -> Entry {
+    value_ns.map_or_else(Entry::missing, |it| Entry::stored(numbers::latency(it), path, it))
+}
+
+pub(super) fn mean(value_ns: Option<f64>, path: &str) -> Entry {
+    value_ns.map_or_else(Entry::missing, |it| Entry::stored(numbers::latency(it as u64), path, it))
+}
+
+pub(super) fn rate(per_s: Option<f64>, path: &str) -> Entry {
+    per_s.map_or_else(Entry::missing, |it| Entry::stored(numbers::count(it), path, it))
+}
+
+pub(super) fn decimal(value: Option<f64>, path: &str) -> Entry {
+    value.map_or_else(Entry::missing, |it| Entry::stored(format!("{it:.2}"), path, it))
+}
+
+/// The `samples`, `mean`, `max` or a percentile of the distribution at `path`. A percentile that
+/// would need ten thousand independent events reads `n/a (10k)`.
+pub(super) fn statistic(of: &Latency, name: &str, path: &str) -> Entry {
+    let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
+    match (name, of.percentiles_ns.get(name), of.events_needed(name)) {
+        ("samples", ..) => count(of.count, &format!("{prefix}count")),
+        ("mean", ..) => mean(of.mean_ns, &format!("{prefix}mean_ns")),
+        ("max", ..) => latency(of.max_ns, &format!("{prefix}max_ns")),
+        (_, None, Some(needed)) if of.count > 0 => {
+            let hint = format!("needs {needed} independent events; has {}", of.events());
+            let (short, unit) = if needed < 1_000 { (needed, "") } else { (needed / 1_000, "k") };
+            Entry { hint, ..format!("n/a ({short}{unit})").into() }
+        }
+        (_, value_ns, _) => latency(value_ns.copied(), &format!("{prefix}percentiles_ns/{name}")),
+    }
+}
+
+/// `label`, then a [`statistic`] for each of `names`.
+pub(super) fn statistics(label: Entry, of: &Latency, names: &[&str], path: &str) -> Vec<Entry> {
+    [label].into_iter().chain(names.iter().map(|name| statistic(of, name, path))).collect()
+}
+
+/// A [`statistic`] of the acknowledgement latency, for a row that points to `cell`.
+pub(super) fn acknowledged(cell: &Cell, name: &str) -> Entry {
+    statistic(&cell.latency.acknowledged, name, "latency/acknowledged")
+}

@@ -1,0 +1,170 @@
+//! The details of one cell.
+
+use askama::Template;
+
+use super::figure::micros;
+use super::timeline::{self, TimelineView};
+use super::{breakdown, devices, rebalance};
+use crate::analysis::report::document::{Block, Entry, Fold, Section, Table};
+use crate::analysis::report::entries::{self, pointer};
+use crate::analysis::report::topics::{isr, traffic};
+use crate::analysis::results::schema::{Cell, RunResult};
+use crate::kafka::types::cold::ColdSort;
+
+/// This percentile stays in result.json: it adds little to p90 and p99.
+const LEFT_OUT: &str = "p95";
+
+#[derive(Template)]
+#[template(path = "timeline.html")]
+struct Timeline {
+    timeline: TimelineView,
+}
+
+/// Links to the cells that have events.
+pub(super) fn eventful(run: &str, result: &RunResult) -> Block {
+    let links = result.cells.iter().filter_map(|cell| {
+        let events: usize = cell.repeats.iter().map(|repeat| repeat.events.len()).sum();
+        (events > 0).then(|| (id(run, cell), format!("{} ({events})", cell.name)))
+    });
+    Block::section("Cells with faults and other events", vec![Block::Links(links.collect())])
+}
+
+pub(super) fn id(run: &str, cell: &Cell) -> String {
+    format!("{run}-c{}", cell.index)
+}
+
+pub(super) fn section(run: &str, result: &RunResult, cell: &Cell) -> Block {
+    let timeline = timeline::view(cell, result.cells.len());
+    let is_open = timeline.as_ref().is_some_and(|timeline| !timeline.events.is_empty());
+    let mut gallery = breakdown::waterfalls(cell);
+    gallery.extend(isr::of_cell(result, cell));
+    gallery.extend(rebalance::owners(cell));
+    gallery.extend(timeline.map(|timeline| Block::Html(Timeline { timeline }.to_string())));
+    gallery.extend(devices::pictures(cell, result.cells.len()));
+    gallery.extend(traffic::of_cell(cell));
+    gallery.extend([repeats(cell), counts(cell)]);
+    let reason = cell.status_reason.iter().map(|reason| format!("partial: {reason}"));
+    let blocks = vec![
+        Block::Warnings(reason.chain(cell.warnings.iter().cloned()).collect()),
+        Block::Labelled(facts(cell)),
+        distributions(cell),
+        Block::Gallery(gallery),
+    ];
+    let fold = Some(Fold { is_open, gist: gist(cell) });
+    Block::Section(Section { title: cell.name.clone(), id: id(run, cell), fold, blocks })
+}
+
+/// `p99.9` → 99.9.
+fn depth(name: &str) -> f64 {
+    name.trim_start_matches('p').parse().unwrap_or(f64::MAX)
+}
+
+fn gist(cell: &Cell) -> String {
+    let percentile = |name: &str| {
+        let value = cell.latency.acknowledged.percentiles_ns.get(name);
+        value.map(|value_ns| format!("{name} {}", micros(*value_ns)))
+    };
+    let shown: Vec<String> = ["p50", "p99"].into_iter().filter_map(percentile).collect();
+    let shown = if shown.is_empty() { "no percentiles".to_owned() } else { shown.join(", ") };
+    cell.steady_state.iter().fold(shown, |shown, it| format!("{shown}, {}", it.state))
+}
+
+fn facts(cell: &Cell) -> Vec<(String, String)> {
+    let factors = &cell.factors;
+    let mut facts = vec![
+        ("an acknowledgement".to_owned(), cell.guarantee.clone()),
+        (
+            "load".to_owned(),
+            format!(
+                "{} loop, {} B records, {} partition{}",
+                factors.load_mode,
+                factors.record_bytes,
+                factors.partitions,
+                if factors.partitions == 1 { "" } else { "s" }
+            ),
+        ),
+        (
+            "engine, commit route".to_owned(),
+            format!("{}, {}", factors.engine, factors.commit_route),
+        ),
+    ];
+    let observed = cell
+        .observed
+        .iter()
+        .filter_map(|it| Some(format!("{} {}", it.factor, it.observed.as_ref()?)));
+    let unobserved =
+        cell.observed.iter().filter(|it| it.observed.is_none()).map(|it| it.factor.clone());
+    for (label, list) in
+        [("observed", Vec::from_iter(observed)), ("not observed", Vec::from_iter(unobserved))]
+    {
+        facts.extend((!list.is_empty()).then(|| (label.to_owned(), list.join("; "))));
+    }
+    facts
+}
+
+fn distributions(cell: &Cell) -> Block {
+    let latency = &cell.latency;
+    let all = [
+        ("acknowledged", "acknowledged", &latency.acknowledged),
+        ("committed", "committed", &latency.committed),
+        ("consumed", "consumed", &latency.consumed),
+        ("acknowledged, from actual send", "acknowledged_service", &latency.acknowledged_service),
+        ("schedule lag", "schedule_lag", &latency.schedule_lag),
+        ("failed", "failed", &latency.failed),
+    ];
+    let percentiles = latency.acknowledged.percentiles_ns.keys().map(String::as_str);
+    let mut percentiles = Vec::from_iter(percentiles.filter(|name| *name != LEFT_OUT));
+    percentiles.cold_sort_by(|a, b| depth(a).total_cmp(&depth(b)));
+    let names = [vec!["samples", "mean"], percentiles, vec!["max"]].concat();
+    let mut table = Table::new(&["latency"]).numbers(&names);
+    for (label, key, latency) in all.into_iter().filter(|(_, _, latency)| latency.count > 0) {
+        let row = entries::statistics(label.into(), latency, &names, "");
+        table.push_at(format!("{}/latency/{key}", pointer(cell)), row);
+    }
+    table.into()
+}
+
+fn repeats(cell: &Cell) -> Block {
+    let names = ["p50", "p99", "max"];
+    let mut table = Table::new(&["repeat"]).numbers(&names).numbers(&["records/s", "CPU stolen"]);
+    for (index, repeat) in cell.repeats.iter().enumerate() {
+        let label = repeat.repeat.to_string().into();
+        let mut row = entries::statistics(label, &repeat.acknowledged, &names, "acknowledged");
+        row.push(entries::rate(Some(repeat.achieved_per_s), "achieved_per_s"));
+        row.push(match repeat.contamination.get("steal_percent").and_then(|it| it.as_f64()) {
+            Some(it) => Entry::stored(format!("{it:.1} %"), "contamination/steal_percent", it),
+            None => "unknown".into(),
+        });
+        table.push_at(format!("{}/repeats/{index}", pointer(cell)), row);
+    }
+    table.titled("Repeats").into()
+}
+
+fn counts(cell: &Cell) -> Block {
+    let counts = &cell.counts;
+    // The first three counts are always shown, and the others only if they are not zero.
+    let always = 3;
+    let all = [
+        ("due", counts.due_records, "due_records"),
+        ("sent", counts.sent_records, "sent_records"),
+        ("acknowledged", counts.acknowledged_records, "acknowledged_records"),
+        ("consumed", counts.consumed_records, "consumed_records"),
+        ("failed", counts.failed_records, "failed_records"),
+        ("unanswered", counts.unanswered_records, "unanswered_records"),
+        ("never sent", counts.unsent_records, "unsent_records"),
+        ("batches sent again", counts.resent_batches, "resent_batches"),
+    ];
+    let mut table = Table::new(&[""]).numbers(&[""]);
+    let mut add = |label: &str, entry| table.push_at(pointer(cell), vec![label.into(), entry]);
+    add("asked per second", entries::rate(cell.rate.asked_per_s, "rate/asked_per_s"));
+    for (index, (label, value, key)) in all.into_iter().enumerate() {
+        if index < always || value > 0 {
+            add(label, entries::count(value, &format!("counts/{key}")));
+        }
+    }
+    for (name, failed) in &cell.errors {
+        let batches = entries::count(failed.batches, &format!("errors/{name}/batches"));
+        add(&format!("batches failed with {name}"), batches);
+    }
+    table.titled("Records of the measured part (what is not listed is zero)").into()
+}

@@ -1,0 +1,185 @@
+//! Groups cells into charts.
+//!
+//! One factor distinguishes a chart's lines (durability if it varies, or else another that does).
+//! The offered rate forms the load curve, and the remaining factors form the groups.
+
+use crate::analysis::results::schema::Cell;
+use crate::config::keys::factors;
+use crate::config::keys::replication::factors::Factors;
+
+/// A factor that distinguishes cells.
+type Factor = crate::config::keys::factor::Factor<Factors>;
+
+/// Cells that differ in rate and series only.
+pub struct Group<'a> {
+    /// Its factors in words: `acks=all, 12 partitions`.
+    pub label: String,
+    /// Line names, in the order of first appearance.
+    pub series: Vec<Series>,
+    /// In matrix order.
+    pub entries: Vec<Entry<'a>>,
+}
+
+/// One line of every chart of a group.
+pub struct Series {
+    /// The display name.
+    pub name: String,
+    /// CSS classes of its colour and dash; the same for a durability mode on every page.
+    pub class: String,
+}
+
+/// One cell on its line.
+#[derive(Clone, Copy)]
+pub struct Entry<'a> {
+    /// The cell.
+    pub cell: &'a Cell,
+    /// Position in [`Group::series`].
+    pub series: usize,
+}
+
+/// The cells of a group at one rate.
+pub struct Slice<'a> {
+    /// The group's lines.
+    pub group: &'a Group<'a>,
+    offered: Offered,
+    /// At most one per series.
+    pub entries: Vec<Entry<'a>>,
+}
+
+/// The load that cells of a slice have in common, in the order of slices.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Offered {
+    Unpaced,
+    /// A percentage of each series' own saturation rate.
+    Share(u32),
+    /// Records per second.
+    Rate(u64),
+}
+
+impl Offered {
+    fn to(cell: &Cell) -> Offered {
+        match (cell.factors.rate_percent, cell.factors.rate_per_s) {
+            (Some(percent), _) => Offered::Share(percent),
+            (None, Some(rate_per_s)) => Offered::Rate(rate_per_s),
+            (None, None) => Offered::Unpaced,
+        }
+    }
+}
+
+/// The line style of each durability mode. The colour shows how bytes are written, and the dash
+/// pattern distinguishes related modes.
+const MODES: [(&str, &str); 6] = [
+    ("page-cache", "c0"),
+    ("page-cache-flush", "c0 d1"),
+    ("fsync", "c1"),
+    ("direct", "c2"),
+    ("direct-fsync", "c3"),
+    ("direct-dsync", "c3 d1"),
+];
+
+/// The number of colours for other series, which are combined with dash patterns.
+const COLOURS: usize = 4;
+const DASHES: usize = 3;
+
+/// The factor that makes the lines of a chart if it varies.
+const DURABILITY: &str = "durability";
+/// The factors that every group's label names, even if all cells share them.
+const ALWAYS: [&str; 2] = ["acks", DURABILITY];
+
+/// Divides a run's cells into groups, in matrix order.
+pub fn of(cells: &[Cell]) -> Vec<Group<'_>> {
+    let first = cells.first();
+    let varies = |factor: &Factor| {
+        let words = |cell: &Cell| factor.words(&cell.factors);
+        cells.iter().any(|cell| Some(words(cell)) != first.map(words))
+    };
+    let by_durability = factors().any(|factor| factor.key == DURABILITY && varies(factor));
+    let in_series =
+        |factor: &Factor| varies(factor) && (!by_durability || factor.key == DURABILITY);
+    let series: Vec<&Factor> = factors().filter(|factor| in_series(factor)).collect();
+    // Labels omit the factors that all cells share, except acks and durability.
+    let in_label =
+        |factor: &&Factor| !in_series(factor) && (varies(factor) || ALWAYS.contains(&factor.key));
+    let label: Vec<&Factor> = factors().filter(in_label).collect();
+
+    let mut groups: Vec<Group<'_>> = Vec::new();
+    for cell in cells {
+        let name = match series.as_slice() {
+            [] => cell.factors.durability.clone(),
+            some => words(some, &cell.factors),
+        };
+        let label = words(&label, &cell.factors);
+        let index = groups.iter().position(|group| group.label == label).unwrap_or_else(|| {
+            groups.push(Group { label, series: Vec::new(), entries: Vec::new() });
+            groups.len() - 1
+        });
+        groups[index].add(cell, name);
+    }
+    groups
+}
+
+fn words(factors: &[&Factor], of: &Factors) -> String {
+    let words: Vec<String> = factors.iter().filter_map(|factor| factor.words(of)).collect();
+    words.join(", ")
+}
+
+impl<'a> Group<'a> {
+    fn add(&mut self, cell: &'a Cell, name: String) {
+        let known = self.series.iter().position(|series| series.name == name);
+        let series = known.unwrap_or_else(|| {
+            let class = class(&name, self.series.len());
+            self.series.push(Series { name, class });
+            self.series.len() - 1
+        });
+        self.entries.push(Entry { cell, series });
+    }
+
+    /// Its cells by offered load, ascending; unpaced ones first.
+    pub fn slices(&'a self) -> Vec<Slice<'a>> {
+        let mut loads: Vec<Offered> =
+            self.entries.iter().map(|entry| Offered::to(entry.cell)).collect();
+        loads.sort_unstable();
+        loads.dedup();
+        let slice = |offered: Offered| {
+            let at_load = |entry: &&Entry<'_>| Offered::to(entry.cell) == offered;
+            let entries = self.entries.iter().filter(at_load).copied().collect();
+            Slice { group: self, offered, entries }
+        };
+        loads.into_iter().map(slice).collect()
+    }
+}
+
+impl Slice<'_> {
+    /// The rate in words.
+    pub fn label(&self) -> String {
+        let mode = self.entries.first().map_or("", |entry| entry.cell.factors.load_mode.as_str());
+        match (self.offered, mode) {
+            (Offered::Share(percent), _) => format!("{percent} % of saturation offered"),
+            (Offered::Rate(rate), _) => format!("{rate} records/s offered"),
+            (Offered::Unpaced, "closed") => "closed loop".to_owned(),
+            (Offered::Unpaced, _) => "as fast as possible".to_owned(),
+        }
+    }
+
+    /// Whether its cells ran at the same rate, so that they can be set against each other.
+    pub fn is_of_one_rate(&self) -> bool {
+        let mut rates = self.entries.iter().map(|entry| entry.cell.factors.rate_per_s);
+        let first = rates.next();
+        rates.all(|rate| Some(rate) == first)
+    }
+
+    /// An entry's line.
+    pub fn series(&self, entry: &Entry<'_>) -> &Series {
+        &self.group.series[entry.series]
+    }
+}
+
+fn class(name: &str, index: usize) -> String {
+    if let Some((_, class)) = MODES.iter().find(|(mode, _)| *mode == name) {
+        return (*class).to_owned();
+    }
+    match index / COLOURS % DASHES {
+        0 => format!("c{}", index % COLOURS),
+        dash => format!("c{} d{dash}", index % COLOURS),
+    }
+}

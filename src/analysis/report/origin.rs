@@ -1,0 +1,42 @@
+//! Where a result was measured, in one line.
+
+use serde_json::Value;
+
+use crate::analysis::results::schema::RunResult;
+
+/// Processor, kernel, file system, device and build; `unknown` where the result does not say.
+/// With `--hosts`, those of each kind of host, and then the driver's processor.
+pub fn host(result: &RunResult) -> String {
+    let environment = &result.environment;
+    let machines = match environment["hosts"].as_array() {
+        None => machine(environment),
+        Some(hosts) => {
+            let all = Vec::from_iter(hosts.iter().map(machine));
+            let kinds = all.iter().enumerate().filter(|(at, it)| !all[..*at].contains(it));
+            let kinds = kinds.map(|(_, kind)| match all.iter().filter(|it| *it == kind).count() {
+                1 => format!("1 host of {kind}; "),
+                count => format!("{count} hosts of {kind}; "),
+            });
+            format!("{}driver on {}", kinds.collect::<String>(), processor(&environment["driver"]))
+        }
+    };
+    format!("{machines}, ackmark {} ({})", result.tool.version, result.tool.build)
+}
+
+fn machine(environment: &Value) -> String {
+    let [kernel, filesystem, device] =
+        ["/kernel/release", "/filesystem/kind", "/device/name"].map(|it| fact(environment, it));
+    format!("{}, Linux {kernel}, {filesystem} on {device}", processor(environment))
+}
+
+fn processor(environment: &Value) -> String {
+    format!("{}, {} CPUs", fact(environment, "/cpu/model"), fact(environment, "/cpu/allowed_count"))
+}
+
+fn fact(environment: &Value, pointer: &str) -> String {
+    match environment.pointer(pointer) {
+        None | Some(Value::Null) => "unknown".to_owned(),
+        Some(Value::String(text)) => text.clone(),
+        Some(other) => other.to_string(),
+    }
+}

@@ -1,0 +1,271 @@
+//! What each event cost `acks=1` and `acks=all`, under each set of rules.
+
+mod pictures;
+
+use super::document::{Block, Entry, Table};
+use super::numbers;
+use crate::analysis::results::outages::{HoldUp, Outage};
+use crate::analysis::results::schema::{Cell, Factors, RunResult};
+use crate::analysis::statistics::median::median;
+use crate::config::keys;
+use crate::kafka::types::cold::ColdSort;
+
+const TITLE: &str = "The cost of each event";
+const CONTROLS: &str = ", with and without the min-ISR gate and the wait for the controller";
+
+const CLIENTS: [&str; 3] = ["writes", "reads", "worst\nwait"];
+/// The causes' labels, in the order of `Causes::parts_ns`.
+const CAUSES: [&str; 6] = [
+    "detection",
+    "broker\nreturn",
+    "catch-\nup",
+    "controller\nqueue",
+    "controller\ncommit",
+    "retry,\nbacklog",
+];
+/// The factors that columns, row labels or [`conditions`] always show.
+const SHOWN: [&str; 8] = [
+    "acks",
+    "system",
+    "hwm_gate",
+    "isr_wait",
+    "durability",
+    "partitions",
+    "commit_delay",
+    "zone_rtt",
+];
+
+/// One event under one set of conditions.
+struct Group<'a> {
+    event: &'a str,
+    conditions: String,
+    rows: Vec<Row<'a>>,
+}
+
+struct Row<'a> {
+    rules: String,
+    acks_1: Vec<&'a Outage>,
+    acks_all: Vec<&'a Outage>,
+}
+
+/// One table for all `results`, and on a page a timeline of each event. Empty without outages.
+pub(crate) fn section(results: &[&RunResult]) -> Block {
+    let groups = Vec::from_iter(results.iter().copied().flat_map(groups));
+    let mut blocks = vec![table(&groups).into()];
+    blocks.extend(groups.iter().map(pictures::of));
+    let mut cells = results.iter().flat_map(|result| &result.cells);
+    let has_controls =
+        cells.any(|it| it.factors.hwm_gate == "legacy" || it.factors.isr_wait == "none");
+    Block::section([TITLE, if has_controls { CONTROLS } else { "" }].concat(), blocks)
+}
+
+fn groups(result: &RunResult) -> Vec<Group<'_>> {
+    let mut groups: Vec<Group<'_>> = Vec::new();
+    for cell in result.cells.iter().filter(|cell| cell.factors.acks != "0") {
+        for (event, outages) in cell.outages() {
+            let new = Group { event, conditions: conditions(result, cell), rows: Vec::new() };
+            let group =
+                entry(&mut groups, new, |a, b| a.event == b.event && a.conditions == b.conditions);
+            let new = Row {
+                rules: rules(result, &cell.factors),
+                acks_1: Vec::new(),
+                acks_all: Vec::new(),
+            };
+            let row = entry(&mut group.rows, new, |a, b| a.rules == b.rules);
+            let side = if cell.factors.acks == "all" { &mut row.acks_all } else { &mut row.acks_1 };
+            side.extend(outages);
+        }
+    }
+    groups.cold_sort_by_key(|group| group.event);
+    groups
+}
+
+/// The item that is the same as `new`, which is added if there is none.
+fn entry<T>(items: &mut Vec<T>, new: T, is_same: fn(&T, &T) -> bool) -> &mut T {
+    let index = items.iter().position(|item| is_same(item, &new)).unwrap_or(items.len());
+    if index == items.len() {
+        items.push(new);
+    }
+    &mut items[index]
+}
+
+fn rules(result: &RunResult, factors: &Factors) -> String {
+    let has_kafka = result.cells.iter().any(|cell| cell.factors.system == "kafka");
+    let label = match (factors.hwm_gate.as_str(), factors.isr_wait == "controller") {
+        _ if factors.system == "kafka" => "Kafka",
+        ("kip966", true) if has_kafka => "ackmark",
+        ("kip966", true) => "KIP-966",
+        ("kip966", false) => "no wait",
+        ("legacy", true) => "no gate",
+        ("legacy", false) => "neither",
+        (gate, true) => gate,
+        (gate, false) => return format!("{gate}, no wait"),
+    };
+    label.to_owned()
+}
+
+/// The load, the settings that shape an outage, and whatever else varies in `result`.
+fn conditions(result: &RunResult, cell: &Cell) -> String {
+    let (factors, workload) = (&cell.factors, &result.workload);
+    let setting = |key: &str| workload.cluster.get(key).and_then(|it| it.as_str()).unwrap_or("0s");
+    let time = |value: &str, name: &str| (value != "0s").then(|| format!("{name} {value}"));
+    let voters = workload.cluster.get("controllers").and_then(|it| it.as_u64());
+    let compat = workload.election.get("compat").and_then(|it| it.as_str());
+    // A refusal hits a whole batch, so the linger decides how many records are refused.
+    let linger = workload.load.get("linger").and_then(|it| it.as_str());
+    let always = [
+        Some(factors.durability.clone()),
+        cell.rate.asked_per_s.map(|it| format!("{} records/s", numbers::count(it))),
+        (factors.partitions > 1).then(|| format!("{} partitions", factors.partitions)),
+        linger.and_then(|it| time(it, "producer linger")),
+        time(setting("replica_lag_time_max"), "lag limit"),
+        voters.filter(|it| *it > 1).map(|it| format!("{it} voters")),
+        time(setting("metadata_append_linger"), "controller linger"),
+        time(&factors.commit_delay, "commit delay"),
+        time(&factors.zone_rtt, "zone RTT"),
+        time(setting("controller_rtt"), "controller RTT"),
+        compat.filter(|it| *it != "kip").map(|it| format!("{it} rules")),
+    ];
+    let others = keys::factors().filter(|it| !SHOWN.contains(&it.key)).filter_map(|factor| {
+        let own = factor.words(factors);
+        let mut peers = result.cells.iter().filter(|it| it.factors.system == factors.system);
+        let varies = peers.any(|it| factor.words(&it.factors) != own);
+        own.filter(|_| varies)
+    });
+    Vec::from_iter(always.into_iter().flatten().chain(others)).join(", ")
+}
+
+impl Group<'_> {
+    /// The outages of each cell.
+    fn cells(&self) -> impl Iterator<Item = &[&Outage]> {
+        let sides = self.rows.iter().flat_map(|row| [&row.acks_1[..], &row.acks_all[..]]);
+        sides.filter(|outages| !outages.is_empty())
+    }
+
+    fn fault_ns(&self) -> f64 {
+        median(self.cells().flatten().map(|it| it.fault_ns as f64)).unwrap_or(0.0)
+    }
+
+    fn heading(&self) -> String {
+        let (initial, rest) = self.event.split_at_checked(1).unwrap_or(("", self.event));
+        let sample = match self.cells().map(<[_]>::len).min().unwrap_or(0) {
+            1 => "once".to_owned(),
+            count => format!("median of {count}"),
+        };
+        let away = numbers::latency(self.fault_ns() as u64);
+        format!(
+            "{}{rest}, back after {away} ({sample}): {}",
+            initial.to_uppercase(),
+            self.conditions
+        )
+    }
+}
+
+fn table(groups: &[Group<'_>]) -> Table {
+    let rows = || groups.iter().flat_map(|group| &group.rows);
+    let has_1 = rows().any(|row| !row.acks_1.is_empty());
+    let has_all = rows().any(|row| !row.acks_all.is_empty());
+    let mut table = Table::new(&[""]);
+    if has_1 {
+        table = table.group("acks=1 held up, ms", &CLIENTS);
+    }
+    if has_all {
+        table = table.group("acks=all held up, ms", &CLIENTS).numbers(&["records\nrefused"]);
+    }
+    let divided = if has_all { "acks=all writes" } else { "acks=1 reads" };
+    table = table.group(&format!("what {divided} waited for, ms"), &CAUSES);
+    for group in groups {
+        table.push_heading(group.heading());
+        for row in &group.rows {
+            let mut entries = vec![Entry::from(row.rules.as_str())];
+            if has_1 {
+                entries.extend(clients(&row.acks_1));
+            }
+            if has_all {
+                entries.extend(clients(&row.acks_all));
+                let refused = median(row.acks_all.iter().map(|it| it.refused_records as f64));
+                entries.push(refused.map(numbers::count).into());
+            }
+            let outages = if has_all { &row.acks_all } else { &row.acks_1 };
+            let part = |index: usize| time(outages, &|it| Some(it.causes?.parts_ns()[index]));
+            table.push(entries.into_iter().chain((0..CAUSES.len()).map(part)));
+        }
+    }
+    table
+}
+
+/// The entries of [`CLIENTS`]. They are lower bounds unless most outages had ended.
+fn clients(outages: &[&Outage]) -> [Entry; 3] {
+    let held = |it: Option<&HoldUp>| it.map(|it| it.held_ns);
+    let entries = [
+        time(outages, &|it| held(it.writes.as_ref())),
+        time(outages, &|it| held(it.reads.as_ref())),
+        time(outages, &|it| it.writes.iter().chain(&it.reads).map(|it| it.worst_ns).max()),
+    ];
+    let is_open = 2 * outages.iter().filter(|it| !it.recovered).count() >= outages.len().max(1);
+    entries.map(|it| if is_open { Entry { text: format!(">={}", it.text), ..it } } else { it })
+}
+
+/// The median, with the range as its tooltip; missing unless most outages have the figure.
+fn time(outages: &[&Outage], figure_ns: &dyn Fn(&Outage) -> Option<u64>) -> Entry {
+    let values = Vec::from_iter(outages.iter().filter_map(|it| Some(figure_ns(it)? as f64 / 1e6)));
+    let Some(middle) = median(values.clone()).filter(|_| 2 * values.len() > outages.len()) else {
+        return Entry::missing();
+    };
+    let text = |ms: f64| format!("{ms:.0$}", usize::from((0.05..9.95).contains(&ms)));
+    let [low, high] =
+        [f64::min, f64::max].map(|end| text(values.iter().copied().fold(middle, end)));
+    Entry { hint: format!("{low} to {high} ms"), ..text(middle).into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::report::document::{WIDTH, page, text};
+    use crate::analysis::results::folder;
+    use crate::analysis::results::outages::{Causes, ONE_FOLLOWER};
+    use crate::analysis::results::steady::{SteadyState, SteadyWindow};
+
+    #[test]
+    fn a_row_joins_the_medians_of_both_acks_and_marks_lower_bounds() {
+        let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        assert!(section(&[&result]).is_empty());
+        result.workload.load.insert("linger".to_owned(), "5ms".into());
+        let cell = |(acks, gate, recovered): (&str, &str, bool)| {
+            let held = |ms: u64| {
+                let (held_ns, timeline_us) = (ms * 1_000_000, vec![1, 2]);
+                Some(HoldUp { held_ns, worst_ns: held_ns, timeline_us, ..HoldUp::default() })
+            };
+            let outages = [240, 900, 250].map(|ms| Outage {
+                event: ONE_FOLLOWER.to_owned(),
+                fault_ns: 400_000_000,
+                recovered,
+                writes: held(if acks == "all" { ms } else { 0 }),
+                reads: held(ms + 1),
+                refused_records: 7,
+                causes: Some(Causes { commit_ns: 1_300_000, ..Causes::default() }),
+                ..Outage::default()
+            });
+            let mut cell = result.cells[0].clone();
+            (cell.factors.acks, cell.factors.hwm_gate) = (acks.to_owned(), gate.to_owned());
+            let window = SteadyWindow { outages: outages.into(), ..SteadyWindow::default() };
+            Cell { steady_state: Some(SteadyState::new(window, &[], Vec::new())), ..cell }
+        };
+        result.cells = [("1", "kip966", true), ("all", "kip966", true), ("all", "legacy", false)]
+            .map(cell)
+            .into();
+        let blocks = [section(&[&result])];
+        let words = Vec::from_iter(text(&blocks, WIDTH).split_whitespace()).join(" ");
+        for phrase in [
+            "One follower stops, back after 400 ms (median of 3): ",
+            "producer linger 5ms",
+            "KIP-966 0 251 251 250 251 251 7 0 0 0 0 1.3 0",
+            "no gate - - - >=250 >=251 >=251 7",
+        ] {
+            assert!(words.contains(phrase), "{phrase}\n{words}");
+        }
+        let page = page("", &blocks);
+        assert!(page.contains("title=\"240 to 900 ms\""));
+        assert_eq!(page.matches("<svg").count(), 2);
+    }
+}

@@ -1,0 +1,198 @@
+//! The worst stalls and their causes, as a table and as flags on latency over time.
+
+use std::cmp::Reverse;
+
+use super::document::{Block, Entry, Picture, Table};
+use super::html::timeline;
+use super::numbers;
+use crate::analysis::results::schema::{Cell, RunResult};
+use crate::analysis::results::stalls::{Cause, PauseCost, Shares, Stall};
+use crate::kafka::types::cold::ColdSort;
+
+/// The flags of a cell's worst stalls. Faults have numbers.
+const FLAGS: [&str; 5] = ["A", "B", "C", "D", "E"];
+const RUN_ROWS: usize = 5;
+/// Names the records in stalls. Those over a verdict's limit are others.
+pub(crate) const LATE_RECORDS: &str = "late records";
+/// The room for the shares beside a label.
+pub(crate) const SHARES_WIDTH: usize = 69;
+
+/// The stalls that a cell's chart marks, worst first.
+pub(super) fn flagged(cell: &Cell) -> impl Iterator<Item = (&'static str, &Stall)> {
+    worst(&[("", cell)], FLAGS.len()).into_iter().map(|row| (row.flag, row.stall))
+}
+
+struct Row<'a> {
+    label: &'a str,
+    cell: &'a Cell,
+    flag: &'static str,
+    stall: &'a Stall,
+}
+
+fn worst<'a>(cells: &[(&'a str, &'a Cell)], count: usize) -> Vec<Row<'a>> {
+    let sort = |rows: &mut [Row<'a>]| rows.cold_sort_by_key(|row| Reverse(row.stall.worst_ns));
+    let mut rows = Vec::new();
+    for &(label, cell) in cells {
+        let first = rows.len();
+        rows.extend(cell.stalls().map(|stall| Row { label, cell, flag: "", stall }));
+        sort(&mut rows[first..]);
+        rows[first..].iter_mut().zip(FLAGS).for_each(|(row, flag)| row.flag = flag);
+    }
+    sort(&mut rows);
+    rows.truncate(count);
+    rows
+}
+
+/// The causes of a run's late records, and its worst stalls; empty without any.
+pub(super) fn section(result: &RunResult) -> Block {
+    let cells = Vec::from_iter(result.cells.iter().map(|cell| (cell.name.as_str(), cell)));
+    Block::section("Stalls", blocks(&cells, RUN_ROWS))
+}
+
+/// The late records and pauses of each labelled cell, and then the `rows` worst stalls of all.
+pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize) -> Vec<Block> {
+    let mut lines = Vec::new();
+    for &(label, cell) in cells {
+        let pauses = cell.pause_cost().map(|cost| format!("machine {}", pauses_text(cost, "")));
+        let texts = shares_text(LATE_RECORDS, &Shares::of(&[cell])).into_iter().chain(pauses);
+        lines.extend([label, ""].map(str::to_owned).into_iter().zip(texts));
+    }
+    let lines = (!lines.is_empty()).then_some(Block::Labelled(lines));
+    lines.into_iter().chain(table(cells, rows).map(Block::from)).collect()
+}
+
+/// The largest shares of `records` that fit in one line, and the rest of 100 %. `None` without any.
+pub(crate) fn shares_text(records: &str, shares: &Shares) -> Option<String> {
+    let (mut parts, mut sum, mut line) = (Vec::new(), 0.0_f64, None);
+    for (cause, share) in shares.0.iter().filter(|(_, share)| *share >= 0.01) {
+        // Rounding the sums keeps the total exact.
+        let before = sum.round();
+        sum += 100.0 * share;
+        parts.push(format!("{} % {}", sum.round() - before, cause.label()));
+        let mut longer = format!("{records}: {}", parts.join(", "));
+        if sum.round() < 100.0 {
+            longer += &format!(", {} % other", 100.0 - sum.round());
+        }
+        if line.is_none() || longer.len() <= SHARES_WIDTH {
+            line = Some(longer);
+        }
+    }
+    line
+}
+
+/// `whose` stands before the p99, and ends in a space unless it is empty.
+pub(crate) fn pauses_text(cost: PauseCost, whose: &str) -> String {
+    let short = |value: f64| match value {
+        ..1.0 => format!("{value:.2}"),
+        1.0..10.0 => format!("{value:.1}"),
+        _ => format!("{value:.0}"),
+    };
+    let p99 = cost.p99_ns.map(|both| {
+        let [all, rest] = both.map(|ns| short(ns as f64 / 1e6));
+        // The second is from a sample, so it can come out higher.
+        let rest = if both[1] < both[0] { rest } else { "also".to_owned() };
+        format!("; {whose}p99 {all} ms, {rest} without pauses")
+    });
+    format!("paused {} % of the time{}", short(100.0 * cost.time_share), p99.unwrap_or_default())
+}
+
+/// The `rows` worst stalls of the labelled cells, with what to try; `None` without any.
+fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
+    let rows = Some(worst(cells, rows)).filter(|rows| !rows.is_empty())?;
+    let mut table = Table::new(&["stall"])
+        .numbers(&["at", "lasted", "worst", "records", "broker"])
+        .words(&["stage", "cause"]);
+    let mut advice = Vec::new();
+    for Row { label, cell, flag, stall } in &rows {
+        let mut name = format!("{flag} {label}").trim().to_owned();
+        if cell.repeats.len() > 1 {
+            name += &format!(", repeat {}", stall.repeat);
+        }
+        let cause = stall.cause();
+        let hint = stall.kernel_wait.as_ref().map(|wait| format!("blocked in {wait}"));
+        table.push([
+            name.into(),
+            format!("{:.2} s", stall.at_us as f64 / 1e6).into(),
+            numbers::latency(stall.duration_ns).into(),
+            numbers::latency(stall.worst_ns).into(),
+            numbers::count(stall.records as f64).into(),
+            stall.broker.map(|id| id.to_string()).into(),
+            stall.stage.as_ref().map(|stage| stage.replace('_', " ")).into(),
+            Entry { hint: hint.unwrap_or_default(), ..cause.label().into() },
+        ]);
+        let what = if is_planned(cell, stall) { "the workload paused it" } else { cause.advice() };
+        let line = format!("{}: {what}", cause.label());
+        if cause != Cause::Unknown && !advice.contains(&line) {
+            advice.push(line);
+        }
+    }
+    let count = cells.iter().map(|(_, cell)| cell.stall_count()).fold(0, u64::saturating_add);
+    let title = format!("The worst {} of {count} periods of late records", rows.len());
+    Some(table.titled(title).with_note(advice.join("\n")))
+}
+
+/// Whether a fault of the workload stopped the broker.
+fn is_planned(cell: &Cell, stall: &Stall) -> bool {
+    let Some(repeat) = cell.repeats.iter().find(|it| it.repeat == stall.repeat) else {
+        return false;
+    };
+    let end_us = stall.at_us.saturating_add(stall.duration_ns / 1_000);
+    let broker = stall.broker.map(|id| format!("broker-{id} ")).unwrap_or_default();
+    stall.cause() == Cause::BrokerStopped
+        && repeat.events.iter().any(|event| {
+            event.kind == "pause"
+                && event.what.starts_with(&broker)
+                && event.at_us <= end_us
+                && stall.at_us <= event.until_us.unwrap_or(u64::MAX)
+        })
+}
+
+/// Latency by the second, with the flags of [`table`]; `None` below two seconds. The charts of
+/// all `compared` cells have the same latency axis.
+pub(crate) fn chart(cell: &Cell, compared: &[&Cell], limit_ns: Option<u64>) -> Option<Picture> {
+    let view = timeline::view_beside(cell, 1, compared, limit_ns)?;
+    let lines = [("p50", "p50"), ("p99", "p99"), ("point max", "slowest record")];
+    let mut legend = Vec::from(lines.map(|(class, name)| (class.to_owned(), name.to_owned())));
+    legend.extend(limit_ns.map(|_| (timeline::LIMIT_CLASS.to_owned(), "p99 limit".to_owned())));
+    for (class, kind) in view.storage_legend {
+        legend.push((format!("point storage {class}"), kind.to_owned()));
+    }
+    Some(Picture { title: "Latency over time".to_owned(), chart: view.chart, legend })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::report::terminal::render;
+    use crate::analysis::results::folder;
+    use crate::analysis::results::schema::Event;
+    use crate::analysis::results::steady::SteadyWindow;
+
+    #[test]
+    fn nobody_is_told_to_find_the_workloads_own_pause() {
+        let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        let (kind, what) = ("pause".to_owned(), "broker-12 (leader) paused".to_owned());
+        let pause = Event { at_us: 1_000, kind, what, until_us: Some(2_000), back_us: None };
+        result.cells[0].repeats[0].events.push(pause);
+        for (at_us, broker, words) in [
+            (900, None, "the workload paused it"),
+            (900, Some(12), "the workload paused it"),
+            (900, Some(1), "find what sends"),
+            (2_100, Some(12), "find what sends"),
+        ] {
+            let cause = Cause::BrokerStopped.name().to_owned();
+            let stall = Stall {
+                at_us,
+                duration_ns: 500_000,
+                records: 1,
+                broker,
+                cause,
+                ..Stall::default()
+            };
+            result.cells[0].steady_state.get_or_insert_default().windows =
+                vec![SteadyWindow { stalls: vec![stall], ..SteadyWindow::default() }];
+            let report = render(&result);
+            assert!(report.contains(words), "{report}");
+        }
+    }
+}

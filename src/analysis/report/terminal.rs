@@ -1,0 +1,50 @@
+//! The report on the terminal: a table with a row for each cell, then the details and warnings.
+
+use super::document::{self, Block, UNLIMITED, WIDTH};
+use super::topics::{self, gist, overview, warnings};
+use super::{origin, outages};
+use crate::analysis::results::schema::RunResult;
+
+/// One table of the outages of all `results`, and what limits its figures; empty without outages.
+pub(crate) fn events(results: &[RunResult]) -> String {
+    let section = outages::section(&Vec::from_iter(results));
+    let mut doubts = Vec::new();
+    for result in results.iter().filter(|_| !section.is_empty()) {
+        let name = &result.workload.name;
+        doubts.extend(result.status_reason.iter().map(|it| format!("{name} is partial: {it}")));
+        for cell in &result.cells {
+            let marked = cell.observed.iter().filter(|it| it.is_marked());
+            doubts.extend(marked.map(|it| format!("{name}, {}: {}", cell.name, it.warning())));
+        }
+    }
+    // Long lower bounds must not split the table.
+    document::text(&[section, Block::Warnings(doubts)], WIDTH + 10)
+}
+
+/// The whole report, lines ended with `\n`.
+pub fn render(result: &RunResult) -> String {
+    let mut topics = vec![outages::section(&[result])];
+    topics.extend(topics::details(result));
+    below_table(result, topics, warnings::of(result))
+}
+
+/// The answer alone, for a terminal on which the whole report would scroll it away.
+pub(crate) fn brief(result: &RunResult) -> String {
+    let mut topics = vec![gist::of(result), outages::section(&[result])];
+    topics.extend(topics::of_events(result));
+    below_table(result, topics, warnings::of_figures(result))
+}
+
+fn below_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) -> String {
+    let heading = Block::group(vec![
+        Block::paragraph(format!("{}: {}", result.workload.name, overview::shape(result))),
+        Block::note(origin::host(result)),
+        overview::status(result),
+    ]);
+    // Each cell stays on one line, however many factors vary.
+    let top = document::text(&[heading, overview::table(result, None)], UNLIMITED);
+    let mut rest = vec![overview::legend(result)];
+    rest.extend(topics);
+    rest.push(Block::section("warnings", vec![Block::Warnings(warnings)]));
+    format!("{top}\n{}", document::text(&rest, WIDTH))
+}

@@ -1,0 +1,60 @@
+//! The devices and the data directories.
+
+use serde_json::Value;
+
+use super::listing;
+use crate::analysis::report::document::{Block, Entry, Table};
+use crate::analysis::report::numbers;
+use crate::analysis::results::devices::DeviceUse;
+use crate::analysis::results::schema::RunResult;
+
+const UNKNOWN: &str = "unknown";
+const COLUMNS: [&str; 6] =
+    ["write\nMB/s", "read\nMB/s", "busy", "queue\ndepth", "max\ntemp", "throttled"];
+
+fn figures(device: &DeviceUse) -> [String; 6] {
+    let rate = |bytes: u64| Some(format!("{:.1}", bytes as f64 / 1e6 / device.measured_s));
+    let all = [
+        rate(device.written_bytes),
+        rate(device.read_bytes),
+        device.utilisation.map(|share| format!("{:.0} %", 100.0 * share)),
+        device.queue_depth.map(|depth| format!("{depth:.1}")),
+        device.temperature_max_celsius.map(|celsius| format!("{celsius:.0} C")),
+        device.throttled.map(|is_so| if is_so { "yes" } else { "no" }.to_owned()),
+    ];
+    all.map(|figure| figure.unwrap_or_else(|| UNKNOWN.to_owned()))
+}
+
+/// A row per cell and device; empty without counters.
+pub(super) fn section(result: &RunResult) -> Block {
+    let mut table = Table::new(&["cell", "device"]).numbers(&COLUMNS);
+    for cell in &result.cells {
+        let mut name = cell.name.clone();
+        for device in &cell.devices {
+            let used_by = Entry { hint: device.nodes.join(", "), ..device.name.clone().into() };
+            let labels = [std::mem::take(&mut name).into(), used_by];
+            table.push(labels.into_iter().chain(figures(device).map(Entry::from)));
+        }
+    }
+    Block::section("devices during the measured part, other processes included", vec![table.into()])
+}
+
+/// Path and probe of each data directory; nothing for a single one that was not preconditioned.
+pub(super) fn directories(result: &RunResult) -> Block {
+    let all = result.environment["data_directories"].as_array().map_or(&[][..], Vec::as_slice);
+    let describe = |it: &Value| {
+        let nodes: Vec<&str> = it["nodes"].as_array()?.iter().filter_map(Value::as_str).collect();
+        let [device, kind] = [&it["device"]["name"], &it["filesystem"]["kind"]]
+            .map(|value| value.as_str().unwrap_or(UNKNOWN));
+        let mut parts = vec![nodes.join(", "), format!("{kind}, device {device}")];
+        for size in ["4KiB", "1MiB"] {
+            let time = it["synced_write_p50_ns"][size].as_u64().map(numbers::latency);
+            parts.extend(time.map(|time| format!("{size} synced in {time}")));
+        }
+        let fill = it["preconditioning"]["fill"].as_f64();
+        parts.extend(fill.map(|fill| format!("preconditioned, {:.0} % full", 100.0 * fill)));
+        let path = it["path"].as_str().filter(|_| all.len() > 1 || fill.is_some())?;
+        Some((path.to_owned(), parts.join("; ")))
+    };
+    listing("data directories", all.iter().filter_map(describe).collect(), "")
+}

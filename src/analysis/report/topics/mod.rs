@@ -1,0 +1,128 @@
+//! What the terminal and the page both say about a run, topic by topic.
+
+mod devices;
+pub(super) mod gist;
+pub(super) mod isr;
+mod notes;
+pub(super) mod overview;
+mod readers;
+mod rebalance;
+mod storage;
+mod sweeps;
+#[cfg(test)]
+mod tests;
+pub(super) mod traffic;
+pub(super) mod warnings;
+
+use super::document::{Block, Entry, Table};
+use super::{growth, numbers, stalls};
+use crate::analysis::results::schema::{Cell, RunResult};
+use crate::config::keys;
+use crate::config::keys::factor::{self, Factor};
+use crate::config::keys::replication::factors::Factors;
+
+/// The topics that follow the [`overview`]. Those that do not apply to `result` are empty.
+pub(super) fn details(result: &RunResult) -> Vec<Block> {
+    vec![
+        notes::preset(result),
+        notes::observed(result),
+        notes::steady_state(result),
+        sweeps::section(result),
+        growth::section(result),
+        notes::throughput(result),
+        rebalance::section(result),
+        readers::section(result),
+        notes::failovers(result),
+        notes::audit(result),
+        isr::changes(result),
+        traffic::section(result),
+        traffic::store(result),
+        traffic::costs(result),
+        notes::stages(result),
+        stalls::section(result),
+        storage::activity(result),
+        storage::write_path(result),
+        storage::written(result),
+        devices::directories(result),
+        devices::section(result),
+        notes::links(result),
+        notes::floors(result),
+        notes::guarantees(result),
+        notes::processes(result),
+    ]
+}
+
+/// The [`details`] that are the answer of a run with faults or a consumer group.
+pub(super) fn of_events(result: &RunResult) -> Vec<Block> {
+    let mut topics = vec![rebalance::section(result)];
+    if !result.workload.fault.is_empty() {
+        topics.extend([notes::failovers(result), notes::audit(result)]);
+    }
+    topics
+}
+
+/// A section of labelled paragraphs and a note on them; empty without `items`.
+fn listing(title: &str, items: Vec<(String, String)>, note: &str) -> Block {
+    let note = Block::note(if items.is_empty() { "" } else { note });
+    Block::section(title, vec![Block::Labelled(items), note])
+}
+
+/// The name and the text of each cell that has a text.
+fn per_cell(result: &RunResult, text: &dyn Fn(&Cell) -> Option<String>) -> Vec<(String, String)> {
+    let texts = result.cells.iter().filter_map(|cell| Some((cell.name.clone(), text(cell)?)));
+    texts.filter(|(_, text)| !text.is_empty()).collect()
+}
+
+/// As [`per_cell`], but a text that all cells share is given once.
+fn merged(result: &RunResult, text: &dyn Fn(&Cell) -> Option<String>) -> Vec<(String, String)> {
+    let texts = per_cell(result, text);
+    let is_shared = texts.len() == result.cells.len() && texts.iter().all(|it| it.1 == texts[0].1);
+    if is_shared && texts.len() > 1 {
+        vec![("all cells".into(), texts[0].1.clone())]
+    } else {
+        texts
+    }
+}
+
+/// A table of `rows`, each labelled with the factors that tell its cell apart.
+fn by_cell(result: &RunResult, columns: &[&str], rows: Vec<(&Cell, Vec<Entry>)>) -> Table {
+    let varying = Varying::of(&result.cells);
+    let differ = |two: &[Cell]| two[0].factors.durability != two[1].factors.durability;
+    let leading = 1 + usize::from(result.cells.windows(2).any(differ));
+    let rates_differ = |two: &[Cell]| two[0].rate.asked_per_s != two[1].rate.asked_per_s;
+    let asked = result.cells.windows(2).any(rates_differ).then_some("asked\n/s");
+    let labels = varying.table(&["acks", "durability"][..leading]);
+    let mut table = labels.numbers(asked.as_slice()).numbers(columns);
+    for (cell, figures) in rows {
+        let names =
+            [&cell.factors.acks, &cell.factors.durability].map(|it| Entry::from(it.clone()));
+        let rate = asked.map(|_| Entry::from(cell.rate.asked_per_s.map(numbers::count)));
+        table.push([&names[..leading], &varying.values(cell), rate.as_slice(), &figures].concat());
+    }
+    table
+}
+
+/// The factors that differ between cells and have a column of their own.
+struct Varying(Vec<&'static Factor<Factors>>);
+
+impl Varying {
+    fn of(cells: &[Cell]) -> Varying {
+        let varies = |factor: &&Factor<Factors>| {
+            cells
+                .windows(2)
+                .any(|two| (factor.value)(&two[0].factors) != (factor.value)(&two[1].factors))
+        };
+        Varying(factor::columns(keys::factors()).into_iter().filter(varies).collect())
+    }
+
+    /// Starts a table whose labels are `leading` and these factors.
+    fn table(&self, leading: &[&str]) -> Table {
+        let mut labels = leading.to_vec();
+        labels.extend(self.0.iter().filter_map(|factor| factor.heading));
+        Table::new(&labels)
+    }
+
+    fn values(&self, cell: &Cell) -> Vec<Entry> {
+        self.0.iter().map(|factor| (factor.value)(&cell.factors).into()).collect()
+    }
+}

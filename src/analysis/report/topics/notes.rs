@@ -1,0 +1,192 @@
+//! Topics that take a line for each cell, or one for the run.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{listing, merged, per_cell};
+use crate::analysis::report::document::Block;
+use crate::analysis::report::{faults, memory, numbers, stages};
+use crate::analysis::results::clocks;
+use crate::analysis::results::schema::{Cell, RunResult, Stage};
+
+/// Stages below this share of the p50 are summed as `rest`.
+const STAGE_SHARE_MIN: f64 = 0.04;
+
+/// Medians of stages need not add up to the median of the whole; a note points out differences from
+/// this size on.
+const MEDIANS_OFF_PERCENT: f64 = 5.0;
+
+/// The symbols of floor formulas and their meanings.
+const FLOOR_SYMBOLS: [(&str, &str); 8] = [
+    ("R", "loopback round trip"),
+    ("R(n)", "loopback round trip to n peers in parallel"),
+    ("W", "page-cache write"),
+    ("D(n)", "durable write with n concurrent writers"),
+    ("I", "upload interval"),
+    ("P", "object PUT"),
+    ("G", "object GET"),
+    ("Z", "emulated round trip between zones"),
+];
+
+pub(super) fn preset(result: &RunResult) -> Block {
+    let line = |cell: &Cell| {
+        cell.observation("preset").map(|preset| format!("{} ({})", preset.asked, preset.detail))
+    };
+    listing("preset", merged(result, &line), "")
+}
+
+/// Sockets, CPU placement, use of the store and distance, where a cell asks for more than the default.
+pub(super) fn observed(result: &RunResult) -> Block {
+    let line = |cell: &Cell| {
+        let details: Vec<&str> = [
+            ("connections", "1"),
+            ("pin", "false"),
+            ("replication", "direct"),
+            ("zone_rtt", "0s"),
+            ("controller_rtt", "0s"),
+        ]
+        .into_iter()
+        .filter_map(|(factor, default)| {
+            cell.observation(factor)
+                .filter(|it| it.asked != default && it.observed.is_some() && !it.is_marked())
+        })
+        .map(|observation| observation.detail.as_str())
+        .collect();
+        Some(details.join("; "))
+    };
+    listing("observed", merged(result, &line), "")
+}
+
+pub(super) fn steady_state(result: &RunResult) -> Block {
+    let line = |cell: &Cell| cell.steady_state.as_ref().map(|it| it.summary());
+    listing("burst or steady", merged(result, &line), "")
+}
+
+/// Bytes per second of cells that were not paced.
+pub(super) fn throughput(result: &RunResult) -> Block {
+    let line = |cell: &Cell| {
+        let text = format!(
+            "{} records/s, {}/s of values, {}/s over all replicas",
+            numbers::count(cell.rate.achieved_per_s),
+            numbers::megabytes(cell.rate.achieved_value_bytes_per_s),
+            numbers::megabytes(cell.rate.replicated_value_bytes_per_s),
+        );
+        (!cell.repeats.is_empty() && cell.rate.asked_per_s.is_none()).then_some(text)
+    };
+    listing("throughput", per_cell(result, &line), "")
+}
+
+pub(super) fn failovers(result: &RunResult) -> Block {
+    let title = "failover times from the loss of a leader (median; max)";
+    listing(title, per_cell(result, &faults::failover), "")
+}
+
+/// What the checker counted.
+pub(super) fn audit(result: &RunResult) -> Block {
+    // Each repeat has a seed of its own.
+    let seed = result.workload.load.get("seed").and_then(Value::as_u64).unwrap_or_default();
+    let last = result.cells.iter().map(|cell| cell.repeats.len() as u64).max().unwrap_or_default();
+    let seeds = match last {
+        0 | 1 => format!("seed {seed}"),
+        repeats => format!("seeds {seed} to {}", seed.wrapping_add(repeats - 1)),
+    };
+    let title = format!("read back from every replica (records, including warm-up; {seeds})");
+    listing(&title, per_cell(result, &faults::kept), "")
+}
+
+pub(super) fn stages(result: &RunResult) -> Block {
+    let note = "The p50 of each stage, in the unit of the total; `rest` sums those below 4 %.";
+    listing("where the ack p50 went", per_cell(result, &stage_line), note)
+}
+
+fn stage_line(cell: &Cell) -> Option<String> {
+    let sum_ns = cell.reconciliation.stage_p50_sum_ns?;
+    let p50_ns = cell.reconciliation.acknowledged_p50_ns?;
+    let p50 = |stage: &Stage| stage.latency.percentiles_ns.get("p50").copied().unwrap_or(0);
+    let large = |stage: &&Stage| p50(stage) as f64 >= STAGE_SHARE_MIN * sum_ns as f64;
+    let on_path: Vec<&Stage> = cell.stages.iter().filter(|stage| stage.on_path).collect();
+    let mut parts: Vec<String> = on_path
+        .iter()
+        .copied()
+        .filter(large)
+        .map(|stage| {
+            let off = stage.uncertainty_ns.map(|off_ns| numbers::part_of(p50_ns, off_ns));
+            let off = off.map_or(String::new(), |off| format!(" +/-{off}"));
+            let part = numbers::part_of(p50_ns, p50(stage));
+            format!("{} {part}{off}", stages::label(&stage.name))
+        })
+        .collect();
+    let rest_ns: u64 = on_path.iter().copied().filter(|stage| !large(stage)).map(p50).sum();
+    if rest_ns > 0 {
+        parts.push(format!("rest {}", numbers::part_of(p50_ns, rest_ns)));
+    }
+    let share_percent = 100.0 * sum_ns as f64 / p50_ns.max(1) as f64;
+    let verdict = match cell.reconciliation.agrees {
+        Some(false) => " (DOES NOT ACCOUNT FOR IT)".to_owned(),
+        _ if (share_percent - 100.0).abs() > MEDIANS_OFF_PERCENT => {
+            format!(" (medians add to {share_percent:.0} %)")
+        }
+        _ => String::new(),
+    };
+    Some(format!("{}: {}{verdict}", numbers::latency(p50_ns), parts.join(", ")))
+}
+
+/// Round-trip times between hosts, and their clock uncertainty.
+pub(super) fn links(result: &RunResult) -> Block {
+    let links = clocks::merged(result.cells.iter().flat_map(|cell| &cell.links));
+    let shown = links.iter().map(|link| {
+        let [round_trip, off] = [link.round_trip_ns, link.uncertainty_ns].map(numbers::latency);
+        match link.from_broker {
+            None => format!("driver to broker {} {round_trip} (its clock +/-{off})", link.broker),
+            Some(from) => format!("broker {from} to {} {round_trip}", link.broker),
+        }
+    });
+    enumeration("round trips", shown.collect())
+}
+
+/// The lower bound behind each `x floor` ratio, then the symbols that its formulas use.
+pub(super) fn floors(result: &RunResult) -> Block {
+    let mut lines = per_cell(result, &|cell| {
+        cell.floor.as_ref().map(|it| format!("{} = {}", it.formula, numbers::latency(it.floor_ns)))
+    });
+    let floors = result.cells.iter().filter_map(|cell| cell.floor.as_ref());
+    let used = Vec::from_iter(floors.flat_map(|floor| floor_symbols(&floor.formula)));
+    let legend = FLOOR_SYMBOLS.map(|(symbol, meaning)| (symbol.to_owned(), meaning.to_owned()));
+    lines.extend(legend.into_iter().filter(|(symbol, _)| used.contains(symbol)));
+    let note = "x floor: ack p50 (from the actual send) divided by this lower bound, measured in \
+                this run at the same rate";
+    listing("floors", lines, note)
+}
+
+/// The symbols in `formula`, spelled as in [`FLOOR_SYMBOLS`].
+fn floor_symbols(formula: &str) -> impl Iterator<Item = String> {
+    formula.match_indices(char::is_uppercase).map(move |(position, letter)| {
+        let has_argument = formula[position + letter.len()..].starts_with('(');
+        if has_argument { format!("{letter}(n)") } else { letter.to_owned() }
+    })
+}
+
+/// What an acknowledgement promises, per mode.
+pub(super) fn guarantees(result: &RunResult) -> Block {
+    let mut seen = BTreeSet::new();
+    // If any cell of a mode has a weaker guarantee, that one is shown for the mode.
+    let doubted = result.cells.iter().filter(|cell| cell.power_loss_doubt.is_some());
+    let lines = doubted
+        .chain(&result.cells)
+        .filter(|cell| seen.insert(cell.factors.durability.as_str()))
+        .map(|cell| (cell.factors.durability.clone(), cell.guarantee.clone()))
+        .collect();
+    listing("durability of an acknowledged record, on each replica that acknowledged it", lines, "")
+}
+
+/// Peak memory per process, the largest over all repeats.
+pub(super) fn processes(result: &RunResult) -> Block {
+    let peaks = memory::peaks(result).into_iter().map(|(name, peak)| format!("{name} {peak}"));
+    enumeration("peak memory", peaks.collect())
+}
+
+fn enumeration(label: &str, items: Vec<String>) -> Block {
+    let text = (!items.is_empty()).then(|| format!("{label}: {}", items.join(", ")));
+    Block::Paragraph(text.unwrap_or_default())
+}

@@ -1,0 +1,163 @@
+//! What was run, and the table with a row for each cell.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::{Varying, listing, merged};
+use crate::analysis::report::document::{Block, Entry};
+use crate::analysis::report::{entries, numbers};
+use crate::analysis::results::schema::{Cell, RunResult, Status};
+
+const COLUMNS: [&str; 9] = [
+    "ack\np50",
+    "ack\np99",
+    "ack\np99.9",
+    "ack\nmax",
+    "commit\np50",
+    "commit\np99",
+    "records/s\ngot/asked",
+    "x page-\ncache",
+    "x\nfloor",
+];
+
+/// The workload in one line.
+pub(crate) fn shape(result: &RunResult) -> String {
+    let workload = &result.workload;
+    let setting = |table: &BTreeMap<String, Value>, key: &str| {
+        table.get(key).map_or("unknown".to_owned(), shown)
+    };
+    let load = match result.cells.first().map(|cell| cell.factors.load_mode.as_str()) {
+        Some("closed") => "closed loop".to_owned(),
+        Some("max") => "as fast as possible".to_owned(),
+        _ => format!("open loop, {} arrivals", setting(&workload.load, "arrival")),
+    };
+    let engines: BTreeSet<&str> =
+        result.cells.iter().map(|cell| cell.factors.engine.as_str()).collect();
+    let engines: Vec<&str> = engines.into_iter().collect();
+    let subject = match result.cells.first().map(|cell| &cell.factors.system) {
+        Some(system) if result.cells.iter().all(|cell| cell.factors.system != "ackmark") => {
+            format!("system {system}")
+        }
+        _ => format!("engine {}", engines.join(if engines.len() > 2 { ", " } else { " and " })),
+    };
+    let own = result.cells.iter().filter_map(|cell| cell.observation("load.duration"));
+    let mut durations = vec![setting(&workload.load, "duration")];
+    durations.extend(own.map(|duration| duration.asked.clone()));
+    durations.dedup();
+    format!(
+        "{} cells x {} repeats of {}, RF {}, min ISR {}, {load}, {subject}",
+        result.cells.len(),
+        setting(&workload.load, "repeats"),
+        durations.join(" or "),
+        setting(&workload.cluster, "replication_factor"),
+        setting(&workload.cluster, "min_isr"),
+    )
+}
+
+/// Says why a run is partial; empty for a complete one.
+pub(crate) fn status(result: &RunResult) -> Block {
+    let reason = result.status_reason.as_deref().unwrap_or("not all cells were measured");
+    Block::Headline(match result.status {
+        Status::Complete => String::new(),
+        Status::Partial => format!("PARTIAL: {reason}"),
+    })
+}
+
+/// A page passes the `anchor` of each cell's details, and has room for the consumers' latency.
+pub(crate) fn table(result: &RunResult, anchor: Option<&dyn Fn(&Cell) -> String>) -> Block {
+    let varying = Varying::of(&result.cells);
+    let consumed = anchor.map(|_| "consume\np50");
+    let mut table =
+        varying.table(&["acks", "durability"]).numbers(&COLUMNS).numbers(consumed.as_slice());
+    for cell in &result.cells {
+        let link = anchor.map(|anchor| anchor(cell)).unwrap_or_default();
+        let mut row = vec![cell.factors.acks.clone().into(), Entry { link, ..marked_mode(cell) }];
+        row.extend(varying.values(cell));
+        row.extend(["p50", "p99", "p99.9", "max"].map(|name| entries::acknowledged(cell, name)));
+        row.extend([
+            entries::statistic(&cell.latency.committed, "p50", "latency/committed"),
+            entries::statistic(&cell.latency.committed, "p99", "latency/committed"),
+            rate(cell),
+            entries::decimal(cell.acknowledged_p50_to_page_cache, "acknowledged_p50_to_page_cache"),
+            entries::decimal(cell.floor.as_ref().and_then(|floor| floor.ratio), "floor/ratio"),
+        ]);
+        if consumed.is_some() {
+            row.push(entries::statistic(&cell.latency.consumed, "p50", "latency/consumed"));
+        }
+        table.push_at(entries::pointer(cell), row);
+    }
+    table.into()
+}
+
+fn marked_mode(cell: &Cell) -> Entry {
+    let doubted = if cell.power_loss_doubt.is_some() { " !" } else { "" };
+    let marked = if cell.marks().is_empty() { "" } else { " ?" };
+    let partial = if cell.status == Status::Partial { " *" } else { "" };
+    format!("{}{doubted}{marked}{partial}", cell.factors.durability).into()
+}
+
+/// The achieved rate, and the scheduled one if there is one.
+pub(super) fn rate(cell: &Cell) -> Entry {
+    if cell.repeats.is_empty() {
+        return Entry::missing();
+    }
+    let mut entry = entries::rate(Some(cell.rate.achieved_per_s), "rate/achieved_per_s");
+    entry.text.extend(cell.rate.asked_per_s.map(|asked| format!("/{}", numbers::count(asked))));
+    entry
+}
+
+/// Explains the marks that occur in the [`table`].
+pub(crate) fn legend(result: &RunResult) -> Block {
+    let explain = |has_mark: fn(&Cell) -> bool, meaning: &str| {
+        Block::note(if result.cells.iter().any(has_mark) { meaning } else { "" })
+    };
+    let mislabelled = merged(result, &|cell| Some(cell.marks().join(", ")));
+    Block::group(vec![
+        Block::note(sample_legend(result)),
+        explain(|cell| cell.power_loss_doubt.is_some(), "!: not shown to survive power loss"),
+        explain(|cell| cell.status == Status::Partial, "*: partial"),
+        listing("?: did not run as labelled; the causes are under \"warnings\"", mislabelled, ""),
+    ])
+}
+
+/// What `n/a (10k)` means, if it occurs.
+fn sample_legend(result: &RunResult) -> String {
+    let mut needed: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();
+    let mut fewest = u64::MAX;
+    for cell in result.cells.iter().filter(|cell| cell.latency.acknowledged.count > 0) {
+        for (name, latency) in [
+            ("p50", &cell.latency.acknowledged),
+            ("p99", &cell.latency.acknowledged),
+            ("p99.9", &cell.latency.acknowledged),
+            ("p50", &cell.latency.committed),
+            ("p99", &cell.latency.committed),
+        ] {
+            if let Some(events) = latency.events_needed(name) {
+                needed.entry(events).or_default().insert(name);
+                fewest = fewest.min(latency.events());
+            }
+        }
+    }
+    let explain = |(events, names): (&u64, &BTreeSet<&str>)| {
+        let names: Vec<&str> = names.iter().copied().collect();
+        format!("{} needs {events} independent events", names.join(" and "))
+    };
+    let parts: Vec<String> = needed.iter().map(explain).collect();
+    if parts.is_empty() {
+        return String::new();
+    }
+    format!("n/a: {}; the smallest sample has {fewest}", parts.join(", "))
+}
+
+/// A setting or a fact of the host, as text.
+pub(crate) fn shown(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Bool(true) => "yes".to_owned(),
+        Value::Bool(false) => "no".to_owned(),
+        Value::Null => "none".to_owned(),
+        Value::Array(values) => values.iter().map(shown).collect::<Vec<_>>().join(", "),
+        other => other.to_string(),
+    }
+}

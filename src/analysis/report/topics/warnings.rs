@@ -1,0 +1,143 @@
+//! What a reader must know before believing a figure: what the run said of itself, and what its
+//! cells show.
+
+use std::collections::BTreeMap;
+
+use crate::analysis::results::schema::{Cell, Repeat, RunResult, Status};
+
+/// A share of stolen CPU time above which it is said, in percent (spec/measurement.md M40).
+const STEAL_PERCENT_NOTED: f64 = 1.0;
+
+/// A warning names its cells up to this many.
+const NAMED_MAX: usize = 3;
+
+/// Phrases of the warnings that describe the setup, and put no figure in doubt.
+const BACKGROUND: [&str; 4] = [
+    "has a volatile write cache",
+    "is a virtual disk",
+    "is not an NVMe device",
+    "are injected in the broker",
+];
+
+/// Those that affect a figure. A warning counts unless it is known not to.
+pub(crate) fn of_figures(result: &RunResult) -> Vec<String> {
+    let mut warnings = of(result);
+    warnings.retain(|warning| !BACKGROUND.iter().any(|phrase| warning.contains(phrase)));
+    warnings
+}
+
+/// All of them, the run's own first.
+pub fn of(result: &RunResult) -> Vec<String> {
+    let mut warnings = result.warnings.clone();
+    warnings.extend(of_cells(result));
+    warnings.extend(steal(result));
+    warnings.extend(throttled(result));
+    warnings.extend(clock(result));
+    warnings.extend(overflow(result));
+    warnings.extend(repeats(result));
+    warnings
+}
+
+/// The cells' own warnings; one shared by several is said once.
+fn of_cells(result: &RunResult) -> Vec<String> {
+    let mut by_text: BTreeMap<&str, Vec<&Cell>> = BTreeMap::new();
+    for cell in &result.cells {
+        for warning in &cell.warnings {
+            by_text.entry(warning).or_default().push(cell);
+        }
+    }
+    let partial = result.cells.iter().filter(|cell| cell.status == Status::Partial);
+    let mut partial_by_reason: BTreeMap<&str, Vec<&Cell>> = BTreeMap::new();
+    for cell in partial {
+        let reason = cell.status_reason.as_deref().unwrap_or("not all of it was measured");
+        partial_by_reason.entry(reason).or_default().push(cell);
+    }
+    let warnings = by_text
+        .into_iter()
+        .map(|(text, cells)| format!("{}: {text}", whose(&cells, result.cells.len())));
+    let partial = partial_by_reason
+        .into_iter()
+        .map(|(reason, cells)| format!("{}: partial, {reason}", whose(&cells, result.cells.len())));
+    warnings.chain(partial).collect()
+}
+
+fn whose(cells: &[&Cell], all: usize) -> String {
+    match cells.len() {
+        count if count == all && all > 1 => "all cells".to_owned(),
+        count if count > NAMED_MAX => format!("{count} of {all} cells"),
+        _ => cells.iter().map(|cell| cell.name.as_str()).collect::<Vec<_>>().join(", "),
+    }
+}
+
+/// The repeat with the most of a contamination figure, if that is above `above`.
+fn worst(result: &RunResult, key: &str, above: f64) -> Option<(String, f64, usize)> {
+    let value = |repeat: &Repeat| repeat.contamination.get(key).and_then(|value| value.as_f64());
+    let all = result.cells.iter().flat_map(|cell| {
+        cell.repeats.iter().filter_map(move |repeat| Some((cell, repeat.repeat, value(repeat)?)))
+    });
+    let over: Vec<_> = all.filter(|(_, _, value)| *value > above).collect();
+    let (cell, repeat, value) = over.iter().max_by(|a, b| a.2.total_cmp(&b.2))?;
+    Some((format!("{}, repeat {repeat}", cell.name), *value, over.len()))
+}
+
+fn steal(result: &RunResult) -> Option<String> {
+    let (place, percent, count) = worst(result, "steal_percent", STEAL_PERCENT_NOTED)?;
+    Some(format!(
+        "CPU time was stolen by the hypervisor, more than {STEAL_PERCENT_NOTED:.0} % in {}; worst \
+         {percent:.1} % ({place}); see docs/troubleshooting.md",
+        repeats_of(count)
+    ))
+}
+
+fn throttled(result: &RunResult) -> Option<String> {
+    let (place, throttled_us, count) = worst(result, "cgroup_throttled_us", 0.0)?;
+    Some(format!(
+        "a cgroup CPU quota throttled the processes in {}; worst {:.0} ms ({place}); see \
+         docs/troubleshooting.md",
+        repeats_of(count),
+        throttled_us / 1e3
+    ))
+}
+
+fn repeats_of(count: usize) -> String {
+    format!("{count} repeat{}", if count == 1 { "" } else { "s" })
+}
+
+/// Samples left out because the clock ran backwards.
+fn clock(result: &RunResult) -> Option<String> {
+    let of_cell = |cell: &Cell| {
+        let latency = &cell.latency;
+        latency.acknowledged.clock_anomaly_count
+            + latency.committed.clock_anomaly_count
+            + latency.consumed.clock_anomaly_count
+            + cell.reconciliation.anomaly_count
+    };
+    let cells: Vec<&Cell> = result.cells.iter().filter(|cell| of_cell(cell) > 0).collect();
+    let total: u64 = cells.iter().map(|cell| of_cell(cell)).sum();
+    (total > 0).then(|| {
+        format!(
+            "{}: the clock jumped back or instants were out of order {total} times; those samples \
+             are left out",
+            whose(&cells, result.cells.len())
+        )
+    })
+}
+
+fn overflow(result: &RunResult) -> Option<String> {
+    let over = |cell: &&Cell| cell.latency.acknowledged.overflow_count > 0;
+    let cells: Vec<&Cell> = result.cells.iter().filter(over).collect();
+    (!cells.is_empty()).then(|| {
+        format!(
+            "{}: latencies above an hour are beyond the histogram's range; they count in the \
+             percentiles, the mean and the maximum",
+            whose(&cells, result.cells.len())
+        )
+    })
+}
+
+/// One repeat says nothing about noise.
+fn repeats(result: &RunResult) -> Option<String> {
+    let most = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
+    (most == 1)
+        .then(|| "one repeat per cell: run-to-run noise is unknown; raise load.repeats".to_owned())
+}

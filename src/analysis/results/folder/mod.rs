@@ -1,0 +1,277 @@
+//! Writes `results/<name>/<time>/` atomically, without overwriting an older result, and loads it
+//! with errors that name the file and the field.
+
+pub(super) mod limits;
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
+
+use super::schema::{Cell, Latency, RunResult, SCHEMA_VERSION};
+use super::{migration, packed, percentiles};
+
+/// The file that holds everything. A packed folder has it compressed; see [`packed`].
+pub const RESULT_FILE: &str = "result.json";
+
+/// The most results of one workload that can share a timestamp.
+const FOLDERS_PER_SECOND_MAX: u32 = 100;
+
+/// Why a result could not be written.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {operation} {}", path.display())]
+pub struct WriteError {
+    /// The operation that failed.
+    pub operation: &'static str,
+    /// The file or folder that it failed on.
+    pub path: PathBuf,
+    /// The underlying I/O error.
+    #[source]
+    pub source: io::Error,
+}
+
+/// Why a result could not be read.
+#[derive(Debug, thiserror::Error)]
+pub enum LoadError {
+    /// The file could not be read.
+    #[error("cannot read {}", file.display())]
+    Read {
+        /// The file.
+        file: PathBuf,
+        /// The underlying I/O error.
+        #[source]
+        source: io::Error,
+    },
+    /// Neither the plain file nor the compressed one is in the folder.
+    #[error("{}: holds neither {RESULT_FILE} nor {RESULT_FILE}.{}", folder.display(), packed::EXTENSION)]
+    Absent {
+        /// The folder.
+        folder: PathBuf,
+    },
+    /// A compressed file that is cut short or was changed.
+    #[error("{}: damaged, cannot be decompressed", file.display())]
+    Compressed {
+        /// The file.
+        file: PathBuf,
+        /// The decompressor's error.
+        #[source]
+        source: io::Error,
+    },
+    /// Not JSON, a needed key missing, or a value of the wrong kind.
+    #[error("{}: not a result", file.display())]
+    Format {
+        /// The file.
+        file: PathBuf,
+        /// Names the field and the place.
+        #[source]
+        source: serde_json::Error,
+    },
+    /// Made by another version of the schema.
+    #[error(
+        "{}: schema_version = {found}: must be 1 to {SCHEMA_VERSION}; read it with the release \
+         that wrote it",
+        file.display()
+    )]
+    SchemaVersion {
+        /// The file.
+        file: PathBuf,
+        /// The version in the file.
+        found: Value,
+    },
+    /// A histogram is damaged.
+    #[error("{}: cells[{cell}]: {field}", file.display())]
+    Histogram {
+        /// The file.
+        file: PathBuf,
+        /// The cell's position in the array.
+        cell: usize,
+        /// The key's path in the cell.
+        field: &'static str,
+        /// What is wrong with it.
+        #[source]
+        source: HistogramError,
+    },
+}
+
+/// Makes sure, before anything is measured, that results of this name can be written below `out`.
+///
+/// # Errors
+/// [`WriteError`]
+pub fn prepare(out: &Path, name: &str) -> Result<(), WriteError> {
+    let parent = out.join(name);
+    fs::create_dir_all(&parent).map_err(failed("create", &parent))?;
+    let trial = parent.join(format!(".trial-{}", uuid::Uuid::new_v4()));
+    File::create(&trial).map_err(failed("write in", &parent))?;
+    fs::remove_file(&trial).map_err(failed("remove", &trial))
+}
+
+/// Writes `result` into a new folder below `out`; returns the folder.
+///
+/// `folder_name` is the time part; a taken one gets `-2`, `-3` … appended.
+///
+/// # Errors
+/// [`WriteError`]; then no folder of that name is left behind.
+pub fn write(out: &Path, folder_name: &str, result: &RunResult) -> Result<PathBuf, WriteError> {
+    let parent = out.join(&result.workload.name);
+    fs::create_dir_all(&parent).map_err(failed("create", &parent))?;
+    let hidden = parent.join(format!(".{folder_name}.{}", result.run_id));
+    fs::create_dir(&hidden).map_err(failed("create", &hidden))?;
+    let outcome = fill(&hidden, result).and_then(|()| publish(&hidden, &parent, folder_name));
+    if outcome.is_err() {
+        // The first error is the one to report; a half-written hidden folder harms nobody.
+        let _ = fs::remove_dir_all(&hidden);
+    }
+    outcome
+}
+
+/// Reads a result from its folder or from the file itself, plain or compressed.
+///
+/// # Errors
+/// [`LoadError`] naming the file and, where there is one, the field.
+pub fn load(path: &Path) -> Result<RunResult, LoadError> {
+    let file = result_file(path);
+    if path.is_dir() && !file.exists() {
+        return Err(LoadError::Absent { folder: path.to_owned() });
+    }
+    let bytes = limits::read_file(&file)
+        .map_err(|source| LoadError::Read { file: file.clone(), source })?;
+    parse(&file, bytes)
+}
+
+/// Parses `bytes`, the plain or compressed contents of `file`.
+///
+/// # Errors
+/// As [`load`].
+pub fn parse(file: &Path, bytes: Vec<u8>) -> Result<RunResult, LoadError> {
+    let file = file.to_owned();
+    let mut json = bytes;
+    if packed::is_compressed(&file, &json) {
+        json = packed::decompress(&json).map_err(|source| match source.kind() {
+            io::ErrorKind::FileTooLarge => LoadError::Read { file: file.clone(), source },
+            _ => LoadError::Compressed { file: file.clone(), source },
+        })?;
+    } else {
+        limits::check_json(&json)
+            .map_err(|source| LoadError::Read { file: file.clone(), source })?;
+    }
+    let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&json);
+    let format = |source| LoadError::Format { file: file.clone(), source };
+    let mut value: Value = serde_json::from_slice(json).map_err(format)?;
+    let found = value.get("schema_version").cloned().unwrap_or(Value::Null);
+    let mut result: RunResult = if found == SCHEMA_VERSION {
+        drop(value);
+        serde_json::from_slice(json).map_err(format)?
+    } else if migration::bring_up_to_date(&mut value) {
+        parse_migrated(&value).map_err(format)?
+    } else {
+        return Err(LoadError::SchemaVersion { file, found });
+    };
+    for (index, cell) in result.cells.iter().enumerate() {
+        check_histograms(&file, index, cell)?;
+    }
+    migration::complete_factors(&mut result);
+    Ok(result)
+}
+
+/// Goes through text: `from_value` would compile a second deserializer for the whole schema.
+fn parse_migrated(value: &Value) -> serde_json::Result<RunResult> {
+    serde_json::from_slice(&serde_json::to_vec(value)?).map_err(|error| {
+        // The position is not one in the user's file.
+        let position = format!(" at line {} column {}", error.line(), error.column());
+        serde::de::Error::custom(error.to_string().trim_end_matches(&position))
+    })
+}
+
+/// The file that [`load`] reads: a folder's plain one, else its compressed one.
+pub(super) fn result_file(path: &Path) -> PathBuf {
+    if !path.is_dir() {
+        return path.to_owned();
+    }
+    let plain = path.join(RESULT_FILE);
+    if plain.exists() { plain } else { packed::with_extension(&plain) }
+}
+
+fn check_histograms(file: &Path, index: usize, cell: &Cell) -> Result<(), LoadError> {
+    let latencies: [(&'static str, &Latency); 3] = [
+        ("latency.acknowledged.histogram_v2_deflate_base64", &cell.latency.acknowledged),
+        ("latency.committed.histogram_v2_deflate_base64", &cell.latency.committed),
+        ("latency.consumed.histogram_v2_deflate_base64", &cell.latency.consumed),
+    ];
+    for (field, latency) in latencies {
+        if let Some(text) = &latency.histogram_v2_deflate_base64 {
+            LatencyHistogram::from_base64(text).map_err(|source| LoadError::Histogram {
+                file: file.to_owned(),
+                cell: index,
+                field,
+                source,
+            })?;
+        }
+    }
+    Ok(())
+}
+
+fn fill(folder: &Path, result: &RunResult) -> Result<(), WriteError> {
+    let file = folder.join(RESULT_FILE);
+    let json = serde_json::to_vec_pretty(result)
+        .map_err(|error| failed("serialise", &file)(io::Error::other(error)))?;
+    write_synced(&file, &json)?;
+    // Derived from the result, so not synced: `ackmark report --hgrm` writes them again.
+    percentiles::write(folder, result).map(drop)
+}
+
+/// Writes a file that is not there yet.
+fn write_synced(file: &Path, bytes: &[u8]) -> Result<(), WriteError> {
+    let mut handle = File::create_new(file).map_err(failed("create", file))?;
+    handle.write_all(bytes).map_err(failed("write", file))?;
+    handle.sync_all().map_err(failed("sync", file))
+}
+
+/// Claims a name with an empty folder, then atomically renames the finished folder over it.
+fn publish(hidden: &Path, parent: &Path, folder_name: &str) -> Result<PathBuf, WriteError> {
+    sync_folder(hidden)?;
+    let folder = claim(parent, folder_name)?;
+    fs::rename(hidden, &folder).map_err(|error| {
+        // Releases the claimed name. The rename's error is the one to report.
+        let _ = fs::remove_dir(&folder);
+        failed("rename to", &folder)(error)
+    })?;
+    sync_folder(parent)?;
+    Ok(folder)
+}
+
+/// Makes a folder of this name in `parent`, or the name with a number if it is taken, so that nothing
+/// is ever overwritten.
+///
+/// # Errors
+/// [`WriteError`]: it cannot be made, or too many names are taken.
+pub fn claim(parent: &Path, folder_name: &str) -> Result<PathBuf, WriteError> {
+    for attempt in 1..=FOLDERS_PER_SECOND_MAX {
+        let name = match attempt {
+            1 => folder_name.to_owned(),
+            later => format!("{folder_name}-{later}"),
+        };
+        let folder = parent.join(name);
+        match fs::create_dir(&folder) {
+            Ok(()) => return Ok(folder),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(failed("create", &folder)(error)),
+        }
+    }
+    let taken = parent.join(folder_name);
+    Err(failed("create", &taken)(io::Error::from(io::ErrorKind::AlreadyExists)))
+}
+
+pub(super) fn sync_folder(folder: &Path) -> Result<(), WriteError> {
+    File::open(folder).and_then(|handle| handle.sync_all()).map_err(failed("sync", folder))
+}
+
+pub(super) fn failed(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WriteError {
+    let path = path.to_owned();
+    move |source| WriteError { operation, path, source }
+}
+
+#[cfg(test)]
+mod tests;

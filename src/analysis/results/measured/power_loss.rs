@@ -1,0 +1,27 @@
+//! Whether synced cells are shown to survive power loss.
+
+use crate::analysis::results::schema;
+
+/// Withdraws the guarantee of each synced cell that is in doubt, for its own reason or that of the
+/// whole `run`. Returns a warning if there is such a cell.
+pub fn power_loss_doubts(cells: &mut [schema::Cell], run: Option<&str>) -> Option<String> {
+    let mut withdrawn = Vec::new();
+    for cell in cells.iter_mut().filter(|cell| is_synced(&cell.factors.durability)) {
+        let doubt = cell.power_loss_doubt.take().or_else(|| run.map(str::to_owned));
+        if let Some(doubt) = &doubt {
+            cell.guarantee = format!("NOT SHOWN to survive power loss: {doubt}");
+            withdrawn.push((cell.name.clone(), doubt.clone()));
+        }
+        cell.power_loss_doubt = doubt;
+    }
+    let (name, doubt) = withdrawn.first()?;
+    let others = match withdrawn.len() {
+        1 => String::new(),
+        count => format!(" and {} more cells", count - 1),
+    };
+    Some(format!("syncs are NOT SHOWN to survive power loss in {name}{others}: {doubt}"))
+}
+
+pub(in crate::analysis::results) fn is_synced(durability: &str) -> bool {
+    ["fsync", "direct-fsync", "direct-dsync"].contains(&durability)
+}

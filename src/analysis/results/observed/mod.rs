@@ -1,0 +1,257 @@
+//! What a cell was observed to run with, beside what the workload asked for.
+//!
+//! `table` has one rule per factor. A rule turns the `evidence` of one repeat into a finding; the
+//! worst finding over the repeats becomes the cell's [`Observation`]. The rules are in `cluster`,
+//! `distance` and `load`.
+
+mod cluster;
+mod distance;
+pub(crate) mod evidence;
+mod load;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use self::evidence::Evidence;
+use super::measured::Measured;
+use super::schema::{Cell, RunResult, Status};
+use super::warnings::{ACHIEVED_SHARE_MIN, OVERLOADED};
+use crate::analysis::statistics::biweight::ROUNDS_MIN;
+use crate::config::workload::Workload;
+use crate::kafka::types::cold::ColdSort;
+
+/// Factors that a brief stall can disturb in a short repeat, each with the share of repeats that
+/// must differ before the cell is marked. Up to half of the repeats miss their rate by chance,
+/// whereas under overload nearly all do.
+const TRANSIENT: [(&str, f64); 5] =
+    [("rate", 0.75), ("zone_rtt", 0.5), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
+const SLICE_MAX: Duration = Duration::from_secs(1);
+
+/// One factor or setting of a cell, as asked for and as observed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Observation {
+    /// Its key in a workload, or `consumer`, `driver`, `followers` or `quota`.
+    pub factor: String,
+    /// What the workload asked for.
+    pub asked: String,
+    /// What was observed; absent if nothing was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed: Option<String>,
+    /// The same as a number, where it is a measured duration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_ns: Option<u64>,
+    /// How the two compare, in the worst repeat.
+    pub verdict: Verdict,
+    /// The source of the observation, the cause of a difference, or why nothing was observed.
+    pub detail: String,
+}
+
+/// How an observation compares with what was asked for, from best to worst.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Verdict {
+    /// As asked.
+    Confirmed,
+    /// It cannot be observed here, or does not apply.
+    Unobserved,
+    /// The workload varies it, but nothing happened that it governs. The row is marked.
+    NotExercised,
+    /// Something else ran. The row is marked.
+    Differs,
+    /// The figures are of something else altogether. The cell is partial and the exit status is 3.
+    Invalid,
+}
+
+impl Observation {
+    /// Whether reports mark the cell for it.
+    pub fn is_marked(&self) -> bool {
+        self.verdict >= Verdict::NotExercised
+    }
+
+    pub(crate) fn warning(&self) -> String {
+        let Observation { factor, asked, detail, .. } = self;
+        match &self.observed {
+            Some(observed) if self.verdict >= Verdict::Differs => {
+                format!("{factor}: asked for {asked}, observed {observed}: {detail}")
+            }
+            _ => format!("{factor}: {detail}"),
+        }
+    }
+}
+
+impl Cell {
+    /// The observation of `factor`; absent in results of older releases.
+    pub fn observation(&self, factor: &str) -> Option<&Observation> {
+        self.observed.iter().find(|observation| observation.factor == factor)
+    }
+
+    /// Whether `factor` was observed to be other than asked for.
+    pub(crate) fn differs_in(&self, factor: &str) -> bool {
+        self.observation(factor).is_some_and(|it| it.verdict >= Verdict::Differs)
+    }
+
+    /// The bytes of the values over those of their batches; `None` if nothing was sent.
+    pub(crate) fn value_bytes_per_batch_byte(&self) -> Option<f64> {
+        let counts = &self.counts;
+        let value_bytes = counts.sent_records as f64 * self.factors.record_bytes as f64;
+        (counts.sent_batch_bytes > 0).then(|| value_bytes / counts.sent_batch_bytes as f64)
+    }
+
+    /// As [`Cell::value_bytes_per_batch_byte`], but 1 if the producers did not compress.
+    pub(crate) fn compression_ratio(&self) -> f64 {
+        self.observation("compression").and(self.value_bytes_per_batch_byte()).unwrap_or(1.0)
+    }
+
+    /// The settings that the cluster reported otherwise than asked, with their actual values.
+    pub(crate) fn other_settings(&self) -> Vec<(&str, &str)> {
+        let other = self
+            .observed
+            .iter()
+            .filter(|it| it.verdict >= Verdict::Differs && table::is_setting(&it.factor));
+        other.filter_map(|it| Some((it.factor.as_str(), it.observed.as_deref()?))).collect()
+    }
+
+    /// The factors that reports mark the cell for.
+    pub(crate) fn marks(&self) -> Vec<&str> {
+        self.observed.iter().filter(|it| it.is_marked()).map(|it| it.factor.as_str()).collect()
+    }
+
+    /// Whether all connections asked for carried load. Older releases, which observed nothing, opened
+    /// at most one per partition.
+    pub(crate) fn used_all_connections(&self, result: &RunResult) -> bool {
+        if self.observation("connections").is_some() {
+            return !self.differs_in("connections");
+        }
+        let brokers = result.workload.cluster.get("brokers").and_then(|count| count.as_u64());
+        let led = u64::from(self.factors.partitions).div_ceil(brokers.unwrap_or(1).max(1));
+        self.factors.connections.is_none_or(|count| count as u64 <= led)
+    }
+}
+
+/// What a rule sees: one factor in one repeat.
+#[derive(Clone, Copy)]
+struct Context<'a> {
+    key: &'static str,
+    asked: &'a str,
+    workload: &'a Workload,
+    cell: &'a Cell,
+    measured: &'a Measured,
+    evidence: &'a Evidence,
+}
+
+impl Context<'_> {
+    fn found(
+        &self,
+        verdict: Verdict,
+        observed: impl ToString,
+        detail: impl ToString,
+    ) -> Observation {
+        Observation { observed: Some(observed.to_string()), verdict, ..self.unobserved(detail) }
+    }
+
+    /// Confirmed if `observed` is what was asked for.
+    fn compared(&self, observed: impl ToString, detail: impl ToString) -> Observation {
+        self.judged(observed.to_string() == self.asked, observed, detail)
+    }
+
+    fn judged(&self, holds: bool, observed: impl ToString, detail: impl ToString) -> Observation {
+        self.found(if holds { Verdict::Confirmed } else { Verdict::Differs }, observed, detail)
+    }
+
+    fn unobserved(&self, reason: impl ToString) -> Observation {
+        Observation {
+            factor: self.key.to_owned(),
+            asked: self.asked.to_owned(),
+            observed: None,
+            observed_ns: None,
+            verdict: Verdict::Unobserved,
+            detail: reason.to_string(),
+        }
+    }
+
+    fn has_faults(&self) -> bool {
+        !self.workload.faults.is_empty()
+    }
+}
+
+/// Adds the observations to `cell`, and draws the consequences: warnings, the system's name, the
+/// guarantee and the status. `evidence` has one entry for each of `repeats`.
+pub(crate) fn apply(
+    workload: &Workload,
+    cell: &mut Cell,
+    repeats: &[Measured],
+    evidence: &[Evidence],
+) {
+    if let Some(first) = evidence.first() {
+        // Histories and comparisons find a cell by its factors.
+        first.system.name().clone_into(&mut cell.factors.system);
+    }
+    cell.observed = observations(workload, cell, repeats, evidence);
+    let is_explained = ["quota", "driver"].iter().any(|cause| cell.differs_in(cause));
+    if is_explained || cell.observation("rate").is_some_and(|it| it.verdict == Verdict::Confirmed) {
+        cell.warnings.retain(|warning| warning != OVERLOADED);
+    }
+    let is_overloaded = cell.warnings.iter().any(|warning| warning == OVERLOADED);
+    let marked = cell.observed.iter().filter(|it| it.is_marked());
+    let unsaid = marked.filter(|it| !(is_overloaded && it.factor == "rate"));
+    cell.warnings.extend(unsaid.map(Observation::warning));
+    if cell.differs_in("durability") {
+        "NOT SHOWN: the brokers ran in another durability mode".clone_into(&mut cell.guarantee);
+    }
+    if let Some(invalid) = cell.observed.iter().find(|it| it.verdict == Verdict::Invalid) {
+        let reason = match invalid.factor.as_str() {
+            "acks" => "invalid: no record was delivered".to_owned(),
+            factor => format!("invalid: {factor} was not {}", invalid.asked),
+        };
+        for repeat in &mut cell.repeats {
+            repeat.status = Status::Partial;
+            repeat.status_reason.get_or_insert_with(|| reason.clone());
+        }
+        cell.status = Status::Partial;
+        cell.status_reason.get_or_insert(reason);
+    }
+}
+
+/// Whether achieving this share of the offered rate counts as keeping up.
+pub(crate) fn keeps_up(achieved_share: f64) -> bool {
+    achieved_share >= ACHIEVED_SHARE_MIN
+}
+
+/// Whether its repeats are so short that one stall of the host marks a repeat as a whole.
+fn is_sliced(workload: &Workload) -> bool {
+    workload.load.duration <= SLICE_MAX && workload.load.repeats >= ROUNDS_MIN
+}
+
+fn observations(
+    workload: &Workload,
+    cell: &Cell,
+    repeats: &[Measured],
+    evidence: &[Evidence],
+) -> Vec<Observation> {
+    let worst = |(key, asked): (&'static str, String)| {
+        let rule = table::rule(key)?;
+        let complete = repeats.iter().zip(evidence).filter(|(it, _)| it.cut_short.is_none());
+        let found = complete.map(|(measured, evidence)| {
+            rule.apply(&Context { key, asked: &asked, workload, cell, measured, evidence })
+        });
+        let mut found = Vec::from_iter(found);
+        found.cold_sort_by_key(|observation| observation.verdict);
+        if let Some((_, share)) = TRANSIENT.iter().find(|it| is_sliced(workload) && it.0 == key) {
+            let marked = found.iter().filter(|it| it.verdict == Verdict::Differs).count();
+            if (marked as f64) < share * found.len() as f64 {
+                found.retain(|it| it.verdict != Verdict::Differs);
+            }
+        }
+        found.pop()
+    };
+    table::asked(workload, &cell.factors).into_iter().filter_map(worst).collect()
+}

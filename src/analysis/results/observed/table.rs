@@ -1,0 +1,222 @@
+//! For every factor, how it is observed or why it is not.
+
+use super::{Context, Observation, Verdict, cluster, distance, load};
+use crate::analysis::results::schema::Factors;
+use crate::config::keys;
+use crate::config::units::show_duration;
+use crate::config::workload::{Codec, LaterLoad, LingerScope, PRESET, Preset, Workload};
+
+#[derive(Clone, Copy)]
+pub(super) enum Source {
+    /// Every broker reports the value it runs with.
+    Brokers,
+    /// The cluster reports this setting of the cell's topic.
+    Topic(&'static str),
+    /// Derived from what was counted.
+    Measured(fn(&Context<'_>) -> Observation),
+    /// Not observed, for this reason.
+    Reason(&'static str),
+    /// It stands for other settings, which are listed.
+    Preset,
+}
+
+/// What must happen in a cell for a factor to have any effect.
+#[derive(Clone, Copy)]
+pub(super) enum Needs {
+    Nothing,
+    Followers,
+    Store,
+    IsrChange,
+    /// A fault or an ISR change, which the controller has to commit.
+    Disturbance,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Rule(pub(super) &'static str, pub(super) Source, Needs);
+
+const MEMBERS: Source = Source::Reason(
+    "a setting of the run's own group members; the cell's `group` records what they did",
+);
+
+pub(super) const RULES: &[Rule] = &[
+    Rule("acks", Source::Measured(load::acks), Needs::Nothing),
+    Rule("durability", Source::Measured(cluster::durability), Needs::Nothing),
+    Rule("system", Source::Measured(cluster::system), Needs::Nothing),
+    Rule("engine", Source::Brokers, Needs::Nothing),
+    Rule(PRESET, Source::Preset, Needs::Nothing),
+    Rule("log_layout", Source::Measured(cluster::log_layout), Needs::Nothing),
+    Rule("zone_rtt", Source::Measured(distance::round_trip), Needs::Nothing),
+    Rule("controller_rtt", Source::Measured(distance::round_trip), Needs::Nothing),
+    Rule("fetch_pipeline", Source::Brokers, Needs::Followers),
+    Rule("fetch_depth", Source::Brokers, Needs::Followers),
+    Rule("serve_followers", Source::Brokers, Needs::Followers),
+    Rule("commit_pipeline_depth", Source::Brokers, Needs::Nothing),
+    Rule("commit_route", Source::Brokers, Needs::Nothing),
+    Rule(
+        "commit_delay",
+        Source::Reason("controllers do not report it; it is part of `alter_commit` in `isr`"),
+        Needs::Disturbance,
+    ),
+    Rule("replication", Source::Measured(cluster::replication), Needs::Followers),
+    Rule("upload_interval", Source::Brokers, Needs::Store),
+    Rule("store_profile", Source::Brokers, Needs::Store),
+    Rule("shards", Source::Brokers, Needs::Nothing),
+    Rule("idle", Source::Brokers, Needs::Nothing),
+    Rule(
+        "idle_partitions",
+        Source::Reason("checked before the load, which starts only once they were all created"),
+        Needs::Nothing,
+    ),
+    // With a healthy ISR, varying the gate tests that it costs nothing.
+    Rule("hwm_gate", Source::Topic("ackmark.hwm.gate"), Needs::Nothing),
+    Rule("isr_wait", Source::Topic("ackmark.isr.wait"), Needs::IsrChange),
+    Rule("isr_expand", Source::Topic("ackmark.isr.expand"), Needs::IsrChange),
+    Rule("republish", Source::Topic("ackmark.remote.wal.republish"), Needs::Store),
+    Rule("partitions", Source::Measured(cluster::partitions), Needs::Nothing),
+    Rule("connections", Source::Measured(load::connections), Needs::Nothing),
+    Rule("idempotent", Source::Measured(load::idempotent), Needs::Nothing),
+    Rule("record_bytes", Source::Measured(load::record_bytes), Needs::Nothing),
+    Rule("mode", Source::Measured(load::mode), Needs::Nothing),
+    Rule("rate", Source::Measured(load::rate), Needs::Nothing),
+    Rule("session_timeout", MEMBERS, Needs::Nothing),
+    Rule("heartbeat_interval", MEMBERS, Needs::Nothing),
+    Rule("followup_poll", MEMBERS, Needs::Nothing),
+    Rule("max_delay", MEMBERS, Needs::Nothing),
+    Rule("drain", MEMBERS, Needs::Nothing),
+    Rule("fencing", MEMBERS, Needs::Nothing),
+    Rule("policy", MEMBERS, Needs::Nothing),
+    Rule("replication_factor", Source::Measured(cluster::replicas), Needs::Nothing),
+    Rule("min_isr", Source::Topic("min.insync.replicas"), Needs::Nothing),
+    Rule("pin", Source::Measured(cluster::pin), Needs::Nothing),
+    Rule("threads", Source::Measured(load::threads), Needs::Nothing),
+    Rule("producers", Source::Reason("`connections` counts their sockets"), Needs::Nothing),
+    Rule("compression", Source::Reason("`sent_batch_bytes` shows its effect"), Needs::Nothing),
+    Rule("linger", Source::Measured(load::linger), Needs::Nothing),
+    Rule("linger_scope", Source::Reason("a rule of the run's own producer"), Needs::Nothing),
+    Rule("consumer", Source::Measured(load::consumer), Needs::Nothing),
+    Rule("followers", Source::Measured(load::followers), Needs::Nothing),
+    Rule("quota", Source::Measured(load::quota), Needs::Nothing),
+    Rule("driver", Source::Measured(load::driver), Needs::Nothing),
+];
+
+pub(super) fn rule(key: &str) -> Option<Rule> {
+    RULES.iter().copied().find(|rule| rule.0 == key)
+}
+
+/// Whether the cluster's configuration decides `key`, and not how the run went.
+pub(super) fn is_setting(key: &str) -> bool {
+    ["durability", "log_layout"].contains(&key)
+        || rule(key).is_some_and(|rule| matches!(rule.1, Source::Brokers | Source::Topic(_)))
+}
+
+/// Every factor that the cell has, then the settings and conditions that its figures rest on.
+pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str, String)> {
+    let rate = factors.rate_per_s.map_or("unpaced".to_owned(), |rate| format!("{rate}/s"));
+    let of_factors = keys::factors().map(|factor| match factor.key {
+        "rate" => (factor.key, rate.clone()),
+        PRESET => (PRESET, factors.preset().unwrap_or_default().to_owned()),
+        key => (key, (factor.value)(factors)),
+    });
+    let cluster = &workload.cluster;
+    let others = [
+        ("commit_route", factors.commit_route.clone()),
+        ("replication_factor", cluster.replication_factor.to_string()),
+        ("min_isr", cluster.min_isr.to_string()),
+        ("pin", cluster.pin.to_string()),
+        ("threads", workload.load.threads.to_string()),
+        ("linger", show_duration(workload.load.linger)),
+        ("consumer", "every record".to_owned()),
+        ("followers", "the leader's rate".to_owned()),
+        ("quota", "no throttling".to_owned()),
+        ("driver", "load on schedule".to_owned()),
+    ];
+    let scope = linger_scope(workload, factors).map(|name| ("linger_scope", name.to_owned()));
+    let LaterLoad { producers, compression, .. } = *workload.later_load();
+    let controller_rtt = cluster.later_settings().controller_rtt;
+    let distant =
+        (!controller_rtt.is_zero()).then(|| ("controller_rtt", show_duration(controller_rtt)));
+    of_factors
+        .filter(|(_, value)| !value.is_empty())
+        .chain(others)
+        .chain(scope)
+        .chain((producers > 0).then(|| ("producers", producers.to_string())))
+        .chain((compression != Codec::None).then(|| ("compression", compression.name().to_owned())))
+        .chain(distant)
+        .chain(fetch_depth(workload, factors).map(|depth| ("fetch_depth", depth.to_string())))
+        .collect()
+}
+
+/// The cell's `fetch_depth`, if its leaders are to stream.
+fn fetch_depth(workload: &Workload, factors: &Factors) -> Option<usize> {
+    let preset = Preset::ALL.into_iter().find(|(name, _)| Some(*name) == factors.preset());
+    let mode = workload.matrix.durabilities.iter().find(|it| it.name() == factors.durability)?;
+    let cluster = workload.cluster.with_preset(preset.map_or(Preset::Default, |it| it.1), *mode);
+    let depth = cluster.later_settings().fetch_depth;
+    let streams = factors.fetch_pipeline == "pipelined" && factors.replication == "direct";
+    (streams && depth > 1).then_some(depth)
+}
+
+/// The workload's `linger_scope`, if the cell's requests depend on it: batches linger, or a request
+/// can reach the limit of either scope, which is 32 batches or 1 MiB.
+fn linger_scope(workload: &Workload, factors: &Factors) -> Option<&'static str> {
+    let (load, partitions) = (&workload.load, factors.partitions as usize);
+    let lingers = factors.load_mode == "open" && !load.linger.is_zero();
+    let bytes = partitions * load.batch_bytes.max(factors.record_bytes);
+    let is_large = partitions > 32 || (partitions > 1 && bytes > 1 << 20);
+    let matters = lingers || (is_large && factors.load_mode != "closed");
+    let name = LingerScope::ALL.iter().find(|(_, scope)| *scope == load.linger_scope);
+    name.filter(|_| matters).map(|(name, _)| *name)
+}
+
+/// What the cell's preset set, as `key=value`.
+fn preset_settings(context: &Context<'_>) -> Option<String> {
+    let Context { workload, cell, asked, .. } = *context;
+    let (_, preset) = Preset::ALL.into_iter().find(|(name, _)| *name == asked)?;
+    let mode =
+        workload.matrix.durabilities.iter().find(|it| it.name() == cell.factors.durability)?;
+    let changed = workload.cluster.clone().apply_preset(preset, *mode);
+    Some(Vec::from_iter(changed.iter().map(|(key, value)| format!("{key}={value}"))).join(", "))
+}
+
+impl Rule {
+    pub(super) fn apply(self, context: &Context<'_>) -> Observation {
+        let Rule(key, source, needs) = self;
+        let found = match source {
+            _ if matches!(needs, Needs::Store) && !cluster::uses_store(context) => {
+                context.unobserved("does not apply to direct replication")
+            }
+            Source::Brokers => cluster::broker_setting(context),
+            Source::Topic(setting) => cluster::topic_setting(context, setting),
+            Source::Measured(observe) => observe(context),
+            Source::Reason(reason) => context.unobserved(reason),
+            Source::Preset => context.unobserved(preset_settings(context).unwrap_or_default()),
+        };
+        match needs.missing(context) {
+            Some(missing) if context.workload.varies(key) && !found.is_marked() => Observation {
+                verdict: Verdict::NotExercised,
+                detail: format!("varied, but {missing}: rows that differ only in it compare noise"),
+                ..found
+            },
+            _ => found,
+        }
+    }
+}
+
+impl Needs {
+    fn missing(self, context: &Context<'_>) -> Option<&'static str> {
+        let Context { workload, cell, .. } = context;
+        let isr_changed = cell.isr.as_ref().is_some_and(|isr| !isr.partitions.is_empty());
+        let has_store = workload.matrix.replications.iter().any(|it| it.has_store());
+        match self {
+            Needs::Followers if workload.cluster.replication_factor == 1 => {
+                Some("there are no followers")
+            }
+            Needs::Store if !has_store => Some("no cell uses an object store"),
+            Needs::IsrChange if !isr_changed => Some("no leader was seen to change an ISR"),
+            Needs::Disturbance if !isr_changed && cell.is_steady() => {
+                Some("there was no fault and no ISR change")
+            }
+            _ => None,
+        }
+    }
+}

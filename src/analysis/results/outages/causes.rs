@@ -1,0 +1,80 @@
+//! Divides the time for which clients were held up among its causes, by the leaders' events.
+
+use std::ops::Range;
+
+use super::Causes;
+use crate::kafka::types::Acks;
+use crate::kafka::types::cold::ColdSort;
+use crate::runtime::measure::isr::{IsrChange, IsrEvent, IsrEventKind};
+
+/// One proposed change of an ISR.
+struct Proposal {
+    is_shrink: bool,
+    submitted_ns: u64,
+    sent_ns: u64,
+    settled_ns: u64,
+}
+
+impl Proposal {
+    fn of(event: &IsrEvent) -> Option<Proposal> {
+        let IsrEventKind::Change { change, submitted_ns, sent_ns, settled_ns, .. } = event.kind
+        else {
+            return None;
+        };
+        Some(Proposal {
+            is_shrink: change == IsrChange::Shrink,
+            submitted_ns,
+            // Unknown if metadata settled it and the next proposal came before its response.
+            sent_ns: sent_ns.unwrap_or(submitted_ns),
+            settled_ns: settled_ns.unwrap_or(u64::MAX),
+        })
+    }
+}
+
+/// The parts of `held`, for a fault that ended at `return_ns`. `None` if no partition stalled in it.
+pub(super) fn of(
+    held: &Range<u64>,
+    return_ns: u64,
+    acks: Acks,
+    events: &[&IsrEvent],
+) -> Option<Causes> {
+    let blocks = |event: &&&IsrEvent| match event.kind {
+        IsrEventKind::Stall { .. } => true,
+        IsrEventKind::UnderMinIsr { .. } => acks == Acks::All,
+        IsrEventKind::Led { .. } | IsrEventKind::Change { .. } => false,
+    };
+    let overlaps =
+        |event: &&&IsrEvent| event.began_ns() < held.end && event.ended_ns() > held.start;
+    let last = events.iter().filter(blocks).filter(overlaps).max_by_key(|it| it.ended_ns())?;
+    let resumed_ns = last.ended_ns().min(held.end);
+    let own = events.iter().filter(|it| it.partition == last.partition);
+    let own = Vec::from_iter(own.filter(|it| it.began_ns() <= resumed_ns).copied());
+    let mut proposals = Vec::from_iter(own.iter().copied().filter_map(Proposal::of));
+    proposals.cold_sort_by_key(|it| it.submitted_ns);
+    let shrunk_ns = proposals.iter().rfind(|it| it.is_shrink).map(|it| it.submitted_ns);
+    let fenced = own.iter().find(|it| matches!(it.kind, IsrEventKind::UnderMinIsr { .. }));
+    let detected_ns = shrunk_ns.or(fenced.map(|it| it.began_ns())).unwrap_or(return_ns);
+
+    let mut causes = Causes { backlog_ns: held.end - resumed_ns, ..Causes::default() };
+    let mut now_ns = held.start;
+    // Moves on to an instant, unless it has passed, and returns how long that took.
+    let mut until = |instant_ns: u64| {
+        let passed_ns = instant_ns.min(resumed_ns).saturating_sub(now_ns);
+        now_ns += passed_ns;
+        passed_ns
+    };
+    causes.detection_ns = until(detected_ns.min(return_ns));
+    // If only an expansion ended the stall, a shrink that was committed meanwhile cost nothing.
+    if proposals.iter().any(|it| !it.is_shrink) {
+        causes.away_ns = until(return_ns);
+    }
+    // Nobody waited for an expansion that was committed after the partition had resumed.
+    for proposal in proposals.iter().filter(|it| it.is_shrink || it.settled_ns <= resumed_ns) {
+        causes.catch_up_ns += until(proposal.submitted_ns);
+        causes.queue_ns += until(proposal.sent_ns.min(proposal.settled_ns));
+        causes.commit_ns += until(proposal.settled_ns);
+    }
+    causes.away_ns += until(return_ns);
+    causes.catch_up_ns += until(resumed_ns);
+    Some(causes)
+}

@@ -1,0 +1,77 @@
+//! Groups the faults of a repeat into outages, and names each.
+
+use std::ops::Range;
+
+use crate::analysis::results::schema::Event;
+use crate::config::workload::{Fault, FaultKind, Role, Target};
+
+/// Faults that overlapped. Times are nanoseconds of the measured part.
+pub(super) struct Injected {
+    pub(super) event: String,
+    pub(super) first_ns: Range<u64>,
+    /// When the last of them ended.
+    pub(super) over_ns: u64,
+    /// When the next fault began, if one did.
+    pub(super) next_ns: Option<u64>,
+}
+
+/// Groups overlapping faults. Omits groups that lasted until `length_ns` or have no [`name`].
+pub(super) fn injected(planned: &[Fault], events: &[Event], length_ns: u64) -> Vec<Injected> {
+    let faults = events.iter().filter_map(|event| {
+        let until_ns = event.until_us.map_or(u64::MAX, |us| 1_000 * us);
+        Some((1_000 * event.at_us..until_ns, plan_of(event, planned)?))
+    });
+    let mut faults = faults.peekable();
+    let mut found = Vec::new();
+    while let Some((first_ns, first)) = faults.next() {
+        let (mut group, mut over_ns) = (vec![first], first_ns.end);
+        while let Some((span, fault)) = faults.next_if(|(span, _)| span.start < over_ns) {
+            over_ns = over_ns.max(span.end);
+            group.push(fault);
+        }
+        let next_ns = faults.peek().map(|(span, _)| span.start);
+        let event = name(&group).filter(|_| over_ns < length_ns);
+        found.extend(event.map(|event| Injected { event, first_ns, over_ns, next_ns }));
+    }
+    found
+}
+
+/// An event begins with its node, as `broker-2 (follower)`, or as `broker-2` if that was the target.
+fn plan_of<'a>(event: &Event, planned: &'a [Fault]) -> Option<&'a Fault> {
+    let of_kind = || planned.iter().filter(|fault| fault.kind.name() == event.kind);
+    let by_role = of_kind().find(|it| event.what.contains(&format!("({})", it.target)));
+    let by_id = of_kind().find(|it| event.what.starts_with(&format!("{} ", it.target)));
+    by_role.or(by_id).or(of_kind().next())
+}
+
+/// Names an outage. `None` if a fault is no loss of a node or link, or targets a leader or
+/// coordinator.
+fn name(faults: &[&Fault]) -> Option<String> {
+    let clause = |alike: &[&Fault]| {
+        let (one, several) = match (alike[0].kind, alike[0].target) {
+            (FaultKind::Pause, _) => ("stops", "stop"),
+            (FaultKind::Kill, _) => ("dies", "die"),
+            (FaultKind::Stop, _) => ("shuts down", "shut down"),
+            (FaultKind::Cut, _) => ("is cut", "are cut"),
+            (FaultKind::CutHeartbeats, _) => ("drops heartbeats", "drop heartbeats"),
+            _ => return None,
+        };
+        let noun = match alike[0].target {
+            Target::Link(_) => "link",
+            Target::Node(Role::Follower) => "follower",
+            Target::Node(Role::Broker(_) | Role::AnyBroker) => "broker",
+            Target::Node(Role::Controller(_) | Role::StandbyController) => "controller",
+            Target::Node(Role::ActiveController) => {
+                return Some(format!("the active controller {one}"));
+            }
+            Target::Node(Role::Leader | Role::GroupCoordinator) => return None,
+        };
+        Some(match alike.len() {
+            1 => format!("one {noun} {one}"),
+            2 => format!("two {noun}s {several}"),
+            count => format!("{count} {noun}s {several}"),
+        })
+    };
+    let clauses = faults.chunk_by(|a, b| a.kind == b.kind && a.target == b.target).map(clause);
+    Some(clauses.collect::<Option<Vec<_>>>()?.join(" and "))
+}

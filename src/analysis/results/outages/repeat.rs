@@ -1,0 +1,137 @@
+//! Finds the outages of one repeat in what the driver and the leaders recorded.
+
+use super::faults::{self, Injected};
+use super::waits::{Waits, length};
+use super::{Outage, causes};
+use crate::analysis::results::measured::Measured;
+use crate::config::workload::Fault;
+use crate::kafka::types::Acks;
+use crate::kafka::types::cold::ColdSort;
+use crate::runtime::measure::evidence::WaitEvidence;
+use crate::runtime::measure::isr::{IsrChange, IsrEvent, IsrEventKind, IsrOutcome};
+
+/// The usual latency is measured for this long before a fault, but for at most half the time since
+/// the previous one.
+const CALM_NS: u64 = 100_000_000;
+
+struct Repeat<'a> {
+    acks: Acks,
+    zero_ns: u64,
+    length_ns: u64,
+    writes: Option<Waits>,
+    reads: Option<Waits>,
+    refused: &'a [(u64, u64)],
+    /// The ISR events, sorted by start time.
+    events: Vec<&'a IsrEvent>,
+}
+
+pub(super) fn outages(
+    planned: &[Fault],
+    acks: Acks,
+    measured: &Measured,
+    evidence: &WaitEvidence,
+) -> Vec<Outage> {
+    let length_ns = (measured.measured_s * 1e9) as u64;
+    let injected = faults::injected(planned, &measured.events, length_ns);
+    let Some(zero_ns) = measured.measured_from_ns.filter(|_| !injected.is_empty()) else {
+        return Vec::new();
+    };
+    let acknowledged = measured.spans.acknowledged.iter().map(|it| it.dues.oldest().0..it.until.0);
+    let mut events = Vec::from_iter(&measured.isr_events);
+    events.cold_sort_by_key(|event| event.began_ns());
+    let pauses = [0].into_iter().chain(injected.iter().map(|it| it.over_ns)).zip(&injected);
+    let calm = Vec::from_iter(pauses.map(|(since_ns, next): (u64, &Injected)| {
+        let until_ns = zero_ns + next.first_ns.start;
+        until_ns - CALM_NS.min((next.first_ns.start - since_ns) / 2)..until_ns
+    }));
+    let fault_ns = injected.iter().map(|it| length(&it.first_ns)).min().unwrap_or(0);
+    let repeat = Repeat {
+        acks,
+        zero_ns,
+        length_ns,
+        writes: Waits::new(acknowledged.collect(), &evidence.given_up, &calm, fault_ns),
+        reads: Waits::new(evidence.consumed.clone(), &[], &calm, fault_ns),
+        refused: &evidence.refused,
+        events,
+    };
+    let mut outages = Vec::from_iter(injected.iter().map(|it| repeat.outage(it)));
+    for index in medians(&outages) {
+        repeat.add_timelines(&injected[index], &mut outages[index]);
+    }
+    outages
+}
+
+/// For each event, the index of the outage that held consumers up for the median time.
+fn medians(outages: &[Outage]) -> Vec<usize> {
+    let held_ns = |outage: &Outage| outage.reads.as_ref().map(|reads| reads.held_ns);
+    let mut sorted =
+        Vec::from_iter(outages.iter().zip(0..).map(|(it, at)| (&it.event, held_ns(it), at)));
+    sorted.sort_unstable();
+    sorted.chunk_by(|a, b| a.0 == b.0).map(|alike| alike[alike.len() / 2].2).collect()
+}
+
+impl Repeat<'_> {
+    /// When the next fault began or the load ended.
+    fn limit_ns(&self, injected: &Injected) -> u64 {
+        self.zero_ns + injected.next_ns.unwrap_or(self.length_ns)
+    }
+
+    fn outage(&self, injected: &Injected) -> Outage {
+        let [from_ns, return_ns, over_ns] =
+            [injected.first_ns.start, injected.first_ns.end, injected.over_ns]
+                .map(|it| self.zero_ns + it);
+        let limit_ns = self.limit_ns(injected);
+        let begun = &self.events[..self.events.partition_point(|it| it.began_ns() < limit_ns)];
+        let events = Vec::from_iter(begun.iter().filter(|it| it.ended_ns() >= from_ns).copied());
+        // What follows the last change of an ISR is left out: the longer the pause between
+        // faults, the more unrelated stalls it would contribute. The next outage's stall may
+        // begin just before its fault.
+        let ends = events.iter().map(|it| it.ended_ns()).filter(|end_ns| *end_ns < limit_ns);
+        let span = from_ns..ends.fold(over_ns, u64::max);
+        let clients = [self.writes.as_ref(), self.reads.as_ref()];
+        let held = clients.map(|waits| waits?.held(&span, limit_ns));
+        let [writes, reads] = clients.map(|it| Some(it?.hold_up(&span, return_ns, limit_ns)));
+        let has_new_leader = events
+            .iter()
+            .any(|it| matches!(it.kind, IsrEventKind::Led { known_ns, .. } if known_ns >= from_ns));
+        let divided = if self.acks == Acks::All { &held[0] } else { &held[1] };
+        let divided = divided.as_ref().filter(|_| !has_new_leader);
+        let refused = self.refused.iter().filter(|(at_ns, _)| (from_ns..limit_ns).contains(at_ns));
+        Outage {
+            event: injected.event.clone() + if has_new_leader { " and leaders change" } else { "" },
+            at_us: injected.first_ns.start / 1_000,
+            fault_ns: length(&injected.first_ns),
+            recovered: held.iter().flatten().all(|it| it.end < limit_ns) && have_rejoined(&events),
+            writes,
+            reads,
+            refused_records: refused.map(|(_, records)| records).sum(),
+            causes: divided.and_then(|held| causes::of(held, return_ns, self.acks, &events)),
+        }
+    }
+
+    fn add_timelines(&self, injected: &Injected, outage: &mut Outage) {
+        let fault = self.zero_ns + injected.first_ns.start..self.zero_ns + injected.first_ns.end;
+        for (waits, hold_up) in
+            [(&self.writes, &mut outage.writes), (&self.reads, &mut outage.reads)]
+        {
+            if let (Some(waits), Some(hold_up)) = (waits, hold_up) {
+                hold_up.timeline_us = waits.timeline_us(&fault, self.limit_ns(injected));
+            }
+        }
+    }
+}
+
+/// Whether as many replicas joined an ISR as leaders had removed.
+fn have_rejoined(events: &[&IsrEvent]) -> bool {
+    let count = |wanted: IsrChange| -> usize {
+        let members =
+            events.iter().map(|event| match &event.kind {
+                IsrEventKind::Change {
+                    change, members, outcome: IsrOutcome::Committed, ..
+                } if *change == wanted => members.len(),
+                _ => 0,
+            });
+        members.sum()
+    };
+    count(IsrChange::Expand) >= count(IsrChange::Shrink)
+}

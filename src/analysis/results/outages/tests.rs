@@ -1,0 +1,203 @@
+//! Outages of made-up repeats. Times are in ms, and a record is due every ms and takes one.
+
+use std::ops::Range;
+
+use super::*;
+use crate::analysis::results::schema::Event;
+use crate::config::workload::Workload;
+use crate::kafka::types::MonotonicTime;
+use crate::runtime::measure::around::Span;
+use crate::runtime::measure::dues::Dues;
+use crate::runtime::measure::evidence::WaitEvidence;
+use crate::runtime::measure::isr::IsrChange::{self, Expand, Shrink};
+use crate::runtime::measure::isr::{IsrEvent, IsrEventKind, IsrOutcome, StallReason};
+
+const MS: u64 = 1_000_000;
+
+#[derive(Default)]
+struct Scene {
+    /// The role that was paused, and when.
+    faults: Vec<(&'static str, Range<u64>)>,
+    /// Records due in one of these arrive at its end.
+    held: Vec<Range<u64>>,
+    events: Vec<IsrEventKind>,
+}
+
+impl Scene {
+    fn outages(&self, acks: Acks) -> Vec<Outage> {
+        let planned = ["follower", "leader", "active-controller"].map(|role| {
+            format!("[[fault]]\nkind = 'pause'\ntarget = '{role}'\nat = '1s'\nfor = '1s'\n")
+        });
+        let text = format!("name = 't'\n{}", planned.concat());
+        let workload = Workload::from_text("t".as_ref(), &text).unwrap();
+        let arrival = |due: u64| self.held.iter().find(|it| it.contains(&due)).map(|it| it.end);
+        let consumed =
+            Vec::from_iter((0..4_000).map(|due| due * MS..arrival(due).unwrap_or(due + 1) * MS));
+        let mut measured = crate::analysis::results::measured::tests::repeat(0, 1, 1);
+        (measured.measured_from_ns, measured.measured_s) = (Some(0), 4.0);
+        measured.spans.acknowledged.extend(consumed.iter().map(|wait| Span {
+            dues: Dues::together(MonotonicTime(wait.start), 1),
+            until: MonotonicTime(if acks == Acks::All { wait.end } else { wait.start + MS }),
+        }));
+        measured.events.extend(self.faults.iter().map(|(role, span)| Event {
+            at_us: span.start * 1_000,
+            kind: "pause".to_owned(),
+            what: format!("node ({role}) paused"),
+            until_us: Some(span.end * 1_000),
+            back_us: None,
+        }));
+        measured.isr_events.extend(self.events.iter().map(|kind| IsrEvent {
+            topic: "t".to_owned(),
+            partition: 0,
+            broker: 1,
+            leader_epoch: 0,
+            lost_before: 0,
+            kind: kind.clone(),
+        }));
+        let evidence =
+            WaitEvidence { consumed, refused: vec![(356 * MS, 7)], given_up: Vec::new() };
+        repeat::outages(&workload.faults, acks, &measured, &evidence)
+    }
+
+    /// Detection, away, catch-up, queue, commit and backlog of the first outage.
+    fn causes(&self, acks: Acks) -> [u64; 6] {
+        self.outages(acks)[0].causes.unwrap().parts_ns().map(|ns| ns / MS)
+    }
+}
+
+/// It is sent 2 ms after its proposal.
+fn change(change: IsrChange, pending: Range<u64>) -> IsrEventKind {
+    IsrEventKind::Change {
+        change,
+        members: vec![2],
+        isr_before: 0,
+        isr_after: 0,
+        min_isr: 2,
+        detected_ns: None,
+        submitted_ns: pending.start * MS,
+        sent_ns: Some((pending.start + 2) * MS),
+        settled_ns: Some(pending.end * MS),
+        outcome: IsrOutcome::Committed,
+        high_watermark_moved_ns: None,
+    }
+}
+
+fn stall(span: Range<u64>) -> IsrEventKind {
+    let (reason, since_ns, until_ns) = (StallReason::LaggingMember, span.start * MS, span.end * MS);
+    IsrEventKind::Stall { reason, since_ns, until_ns, records: 1, held_record_ns: 1 }
+}
+
+fn one_follower(period: usize, commit: u64) -> Scene {
+    let mut scene = Scene::default();
+    for at in (100..4_000).step_by(period) {
+        let resumed = at + 252 + commit;
+        scene.faults.push(("follower", at..at + 400));
+        scene.held.push(at..resumed + 1);
+        let changes =
+            [change(Shrink, at + 250..resumed), change(Expand, at + 410..at + 412 + commit)];
+        scene.events.extend(changes.into_iter().chain([stall(at..resumed)]));
+    }
+    scene
+}
+
+/// The high watermark moves at `moved`, and the ISR is restored at `restored`.
+fn two_followers(commit: u64, moved: u64, restored: u64, arrived: u64) -> Scene {
+    let mut scene = one_follower(4_000, commit);
+    scene.faults.push(("follower", 101..501));
+    scene.held[0].end = arrived;
+    scene.events[2] = stall(100..moved);
+    let (since_ns, until_ns) = ((352 + commit) * MS, Some(restored * MS));
+    scene.events.push(IsrEventKind::UnderMinIsr { since_ns, until_ns });
+    scene
+}
+
+#[test]
+fn one_follower_costs_its_detection_and_one_commit() {
+    for commit in [3, 23] {
+        assert_eq!(one_follower(1_000, commit).causes(Acks::All), [250, 0, 0, 2, commit, 1]);
+    }
+    let outages = one_follower(1_000, 3).outages(Acks::Leader);
+    let [writes, reads] = [&outages[0].writes, &outages[0].reads].map(|it| it.clone().unwrap());
+    assert_eq!((outages[0].event.as_str(), outages[0].recovered), (ONE_FOLLOWER, true));
+    assert_eq!((writes.held_ns, writes.worst_ns), (0, MS));
+    assert_eq!((reads.held_ns, reads.worst_ns, reads.after_return_ns), (256 * MS, 256 * MS, 0));
+    assert_eq!(Vec::from_iter(outages.iter().map(|it| it.refused_records)), [7, 0, 0, 0]);
+    let timeline = &outages[2].reads.as_ref().unwrap().timeline_us;
+    assert_eq!([timeline[0], timeline[31], timeline[32]], [8_000, 256_000, 1_000]);
+}
+
+#[test]
+fn two_followers_cost_only_the_commit_of_their_return() {
+    for commit in [3, 23] {
+        let scene = two_followers(commit, 512 + commit, 512 + commit, 520 + commit);
+        assert_eq!(scene.causes(Acks::All), [250, 150, 10, 2, commit, 8]);
+        let outage = &scene.outages(Acks::All)[0];
+        assert_eq!(outage.event, TWO_FOLLOWERS);
+        assert_eq!(outage.writes.as_ref().unwrap().after_return_ns, (20 + commit) * MS);
+    }
+}
+
+#[test]
+fn without_the_gate_only_acks_all_waits_for_the_return() {
+    assert_eq!(two_followers(3, 355, 515, 356).causes(Acks::Leader), [250, 0, 0, 2, 3, 1]);
+    assert_eq!(two_followers(3, 355, 515, 516).causes(Acks::All), [250, 150, 10, 2, 3, 1]);
+}
+
+#[test]
+fn without_the_wait_the_controller_costs_nothing() {
+    assert_eq!(two_followers(23, 511, 510, 520).causes(Acks::All), [250, 150, 11, 0, 0, 9]);
+    assert_eq!(two_followers(23, 350, 510, 351).causes(Acks::Leader), [250, 0, 0, 0, 0, 1]);
+}
+
+#[test]
+fn neither_the_period_nor_a_stall_between_faults_changes_a_figure() {
+    let mut rare = one_follower(2_000, 3);
+    rare.held.push(1_200..1_900);
+    assert_eq!(rare.outages(Acks::All)[0], one_follower(1_000, 3).outages(Acks::All)[0]);
+}
+
+#[test]
+fn an_outage_that_lasts_into_the_next_has_not_recovered() {
+    let mut scene = one_follower(1_000, 3);
+    scene.held[0].end = 1_200;
+    scene.events.retain(|it| *it != change(Expand, 2_510..2_515));
+    let recovered = Vec::from_iter(scene.outages(Acks::All).iter().map(|it| it.recovered));
+    assert_eq!(recovered, [false, true, false, true]);
+}
+
+#[test]
+fn failovers_and_faults_that_outlast_the_load_are_left_out() {
+    let faults = vec![
+        ("follower", 100..500),
+        ("active-controller", 200..300),
+        ("leader", 1_000..1_100),
+        ("follower", 3_900..4_000),
+    ];
+    let [outage] = &Scene { faults, ..Scene::default() }.outages(Acks::All)[..] else { panic!() };
+    assert_eq!(outage.event, "one follower stops and the active controller stops");
+    assert_eq!((outage.fault_ns, outage.causes), (400 * MS, None));
+}
+
+#[test]
+fn a_stall_that_begins_just_before_the_next_fault_belongs_to_that() {
+    let mut scene = one_follower(1_000, 3);
+    scene.held[1] = 1_099..1_600;
+    scene.events[5] = stall(1_099..1_599);
+    assert_eq!(scene.outages(Acks::All)[0], one_follower(1_000, 3).outages(Acks::All)[0]);
+}
+
+#[test]
+fn latency_that_is_usual_between_faults_does_not_prolong_an_outage() {
+    let mut scene = one_follower(1_000, 3);
+    scene.held.extend((0..4_000).step_by(25).map(|at| at..at + 25));
+    let outage = &scene.outages(Acks::All)[0];
+    assert_eq!((outage.writes.as_ref().unwrap().held_ns, outage.recovered), (256 * MS, true));
+}
+
+#[test]
+fn an_overloaded_cluster_does_not_read_as_unaffected() {
+    let mut scene = one_follower(1_000, 3);
+    scene.held[0] = 0..9_000;
+    let outage = &scene.outages(Acks::All)[0];
+    assert_eq!((outage.writes.as_ref().unwrap().held_ns, outage.recovered), (1_000 * MS, false));
+}

@@ -1,0 +1,125 @@
+//! A result's file compressed, for folders that are committed: `result.json` becomes
+//! `result.json.gz`, the same bytes at about a third of the size. Readers take either (see
+//! [`super::folder::load`]).
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use flate2::Compression;
+use flate2::read::MultiGzDecoder;
+use flate2::write::GzEncoder;
+
+use super::folder::{self, LoadError, WriteError, failed};
+use super::percentiles;
+use crate::runtime::measure::atomic_file;
+
+/// The extension appended to the name of a compressed file.
+pub const EXTENSION: &str = "gz";
+
+/// What every gzip file begins with.
+const MAGIC: [u8; 2] = [0x1f, 0x8b];
+
+/// Why a result was not packed.
+#[derive(Debug, thiserror::Error)]
+pub enum PackError {
+    /// The result cannot be loaded.
+    #[error(transparent)]
+    Load(#[from] LoadError),
+    /// The packed file cannot be written, or the plain one not be removed.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    /// A packed file with different contents already exists.
+    #[error("{}: is there already and holds another result", packed.display())]
+    Taken {
+        /// The packed file.
+        packed: PathBuf,
+    },
+}
+
+/// The outcome of packing a result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Packed {
+    /// The compressed file.
+    pub file: PathBuf,
+    /// The total size of the removed files.
+    pub bytes_before: u64,
+    /// Bytes of the compressed file.
+    pub bytes_after: u64,
+}
+
+/// Compresses the result in a folder, or a result's file, in its place; removes the plain file and
+/// the percentile files that can be made from it. `None` if it is packed already.
+///
+/// The plain file is removed last, so an interruption always leaves a complete result.
+///
+/// # Errors
+/// [`PackError`]
+pub fn pack(path: &Path) -> Result<Option<Packed>, PackError> {
+    let file = folder::result_file(path);
+    let result = folder::load(&file)?;
+    let bytes = fs::read(&file).map_err(|source| LoadError::Read { file: file.clone(), source })?;
+    if is_compressed(&file, &bytes) {
+        return Ok(None);
+    }
+    let packed = with_extension(&file);
+    let compressed = compress(&bytes).map_err(failed("compress", &packed))?;
+    match fs::read(&packed) {
+        // An earlier attempt was interrupted before it removed the plain file.
+        Ok(there) if there == compressed => {}
+        Ok(_) => return Err(PackError::Taken { packed }),
+        Err(_) => put(&packed, &compressed)?,
+    }
+    let parent = file.parent().unwrap_or(Path::new(""));
+    let mut bytes_before = bytes.len() as u64;
+    for (name, _) in percentiles::files(&result) {
+        bytes_before += remove(&parent.join(name))?;
+    }
+    remove(&file)?;
+    Ok(Some(Packed { file: packed, bytes_before, bytes_after: compressed.len() as u64 }))
+}
+
+/// Whether a file's bytes are to be handed to [`decompress`]: by its name, or by how it begins.
+pub(super) fn is_compressed(file: &Path, bytes: &[u8]) -> bool {
+    file.extension().is_some_and(|extension| extension == EXTENSION) || bytes.starts_with(&MAGIC)
+}
+
+/// The bytes of the plain file.
+///
+/// # Errors
+/// It is too large, cut short, or not what was compressed.
+pub(super) fn decompress(bytes: &[u8]) -> io::Result<Vec<u8>> {
+    // A multi-member decoder reports trailing bytes instead of ignoring them.
+    folder::limits::read_json(MultiGzDecoder::new(bytes))
+}
+
+/// Compresses deterministically: the header has no time or file name.
+fn compress(bytes: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+    encoder.write_all(bytes)?;
+    encoder.finish()
+}
+
+/// `result.json` → `result.json.gz`.
+pub(super) fn with_extension(file: &Path) -> PathBuf {
+    let mut name = file.as_os_str().to_owned();
+    name.push(".");
+    name.push(EXTENSION);
+    PathBuf::from(name)
+}
+
+/// Writes a file atomically and syncs its folder.
+fn put(file: &Path, bytes: &[u8]) -> Result<(), WriteError> {
+    atomic_file::replace(file, bytes).map_err(failed("create", file))?;
+    folder::sync_folder(file.parent().filter(|parent| *parent != "").unwrap_or(Path::new(".")))
+}
+
+/// Removes a file that need not be there; returns its size.
+fn remove(file: &Path) -> Result<u64, WriteError> {
+    let Ok(about) = fs::metadata(file) else { return Ok(0) };
+    fs::remove_file(file).map_err(failed("remove", file))?;
+    Ok(about.len())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,241 @@
+//! Readers other than the first subscription and in-sync followers: further subscriptions, a
+//! backlog's drain, and brokers rebuilt from an empty disk.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::measured::latency;
+use super::observed::{Observation, Verdict};
+use super::periods;
+use super::schema::{Cell, Latency, Status};
+use crate::config::workload::Load;
+use crate::runtime::measure::catch_up::Impact;
+use crate::runtime::measure::histogram::LatencyHistogram;
+use crate::runtime::measure::periods::PeriodSamples;
+
+/// A drain is cold if the brokers read at least this share of the backlog from disk. The value is a
+/// convention.
+const COLD_SHARE_MIN: f64 = 0.8;
+
+/// What a cell's further readers received, and what they cost its producers.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Readers {
+    /// Intended send to receipt, for each subscription after the first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub subscriptions: Vec<Latency>,
+    /// One for each repeat that built its backlog.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drains: Vec<Drain>,
+    /// The producers' latency, merged over all drains.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drain_latency: Option<CatchUpLatency>,
+    /// One for each `replace-disk` fault.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rebuilds: Vec<Rebuild>,
+    /// The producers' latency, merged over all rebuilds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rebuild_latency: Option<CatchUpLatency>,
+}
+
+/// Acknowledgement latency. Records that met the preceding eviction or outage are in neither part.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct CatchUpLatency {
+    /// Records due while a reader was catching up.
+    pub during: Latency,
+    /// Records before and after.
+    pub outside: Latency,
+}
+
+/// One drain of a backlog.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Drain {
+    /// The repeat's index, from 0.
+    pub repeat: usize,
+    /// When it began, since the start of the measured part.
+    pub at_s: f64,
+    /// Write-back and eviction before it.
+    pub eviction_s: f64,
+    /// Until it reached every high watermark, or the load ended.
+    pub took_s: f64,
+    /// Whether it reached them.
+    pub caught_up: bool,
+    /// Bytes received by one subscription that were committed before the drain began.
+    pub backlog_bytes: u64,
+    /// Bytes received by all draining subscriptions, including those produced meanwhile.
+    pub drained_bytes: u64,
+    /// Bytes that the kernel read from storage for the brokers meanwhile; null if unknown.
+    pub disk_read_bytes: Option<u64>,
+    /// Measured records that these subscriptions received in the whole repeat.
+    pub consumed_records: u64,
+    /// Records that retention deleted before they were read.
+    pub expired_records: u64,
+}
+
+/// One broker's return from an empty disk.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Rebuild {
+    /// The repeat's index, from 0.
+    pub repeat: usize,
+    /// The broker's id.
+    pub broker: i32,
+    /// When its process was started, since the start of the measured part.
+    pub at_s: f64,
+    /// From then until it listened.
+    pub startup_s: Option<f64>,
+    /// From then until it was in all its ISRs; null if the load ended first.
+    pub took_s: Option<f64>,
+    /// The size of its replicas when it had rejoined.
+    pub copied_bytes: Option<u64>,
+}
+
+/// What the further readers measured in one repeat.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ReadersMeasured {
+    /// What each subscription should have received.
+    pub(crate) expected_records: u64,
+    pub(crate) subscriptions: Vec<LatencyHistogram>,
+    pub(crate) drain: Option<Drain>,
+    pub(crate) drain_impact: Option<Impact>,
+    pub(crate) rebuilds: Vec<Rebuild>,
+    pub(crate) rebuild_impact: Option<Impact>,
+    pub(crate) periods: Vec<PeriodSamples>,
+}
+
+/// Adds readers, periods and their observations to `cell`. `repeats` is parallel to `cell.repeats`.
+pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
+    let subscription = |index: usize| {
+        let mut all = LatencyHistogram::new();
+        repeats.iter().filter_map(|it| it.subscriptions.get(index)).for_each(|it| all.merge(it));
+        latency(&all)
+    };
+    let mut readers = Readers {
+        subscriptions: (0..load.subscriptions.saturating_sub(1)).map(subscription).collect(),
+        drain_latency: merged(repeats.iter().filter_map(|it| it.drain_impact.as_ref())),
+        rebuild_latency: merged(repeats.iter().filter_map(|it| it.rebuild_impact.as_ref())),
+        ..Readers::default()
+    };
+    let (mut of_subscriptions, mut of_backlog) = (Vec::new(), Vec::new());
+    let is_unbroken = cell.is_unbroken_run();
+    for (stored, measured) in cell.repeats.iter().zip(repeats) {
+        let repeat = stored.repeat;
+        cell.periods.extend(periods::summarised(
+            repeat,
+            stored.measured_s,
+            &measured.periods,
+            is_unbroken,
+        ));
+        readers.drains.extend(measured.drain.iter().map(|it| Drain { repeat, ..*it }));
+        readers.rebuilds.extend(measured.rebuilds.iter().map(|it| Rebuild { repeat, ..*it }));
+        if stored.status == Status::Complete {
+            of_subscriptions.extend(observe_subscriptions(measured));
+            of_backlog
+                .extend((load.backlog_bytes > 0).then(|| observe_backlog(measured.drain.as_ref())));
+        }
+    }
+    for found in [of_subscriptions, of_backlog] {
+        let worst = found.into_iter().max_by_key(|it| it.verdict);
+        cell.warnings.extend(worst.iter().filter(|it| it.is_marked()).map(Observation::warning));
+        cell.observed.extend(worst);
+    }
+    cell.readers = (readers != Readers::default()).then_some(readers);
+}
+
+fn merged<'a>(mut impacts: impl Iterator<Item = &'a Impact>) -> Option<CatchUpLatency> {
+    let mut all = impacts.next()?.clone();
+    impacts.for_each(|impact| all.merge(impact));
+    Some(CatchUpLatency { during: latency(&all.during), outside: latency(&all.outside) })
+}
+
+fn observation(factor: &str, asked: &str, observed: &str, detail: String) -> Observation {
+    Observation {
+        observed_ns: None,
+        factor: factor.to_owned(),
+        asked: asked.to_owned(),
+        observed: Some(observed.to_owned()),
+        verdict: if observed == asked { Verdict::Confirmed } else { Verdict::Differs },
+        detail,
+    }
+}
+
+fn observe_subscriptions(measured: &ReadersMeasured) -> Option<Observation> {
+    const ASKED: &str = "every record in each";
+    let fewest = measured.subscriptions.iter().map(LatencyHistogram::count).min()?;
+    let expected = measured.expected_records;
+    let observed = if fewest >= expected { ASKED } else { "missing records" };
+    let detail = format!("the slowest received {fewest} of {expected}");
+    Some(observation("subscriptions", ASKED, observed, detail))
+}
+
+fn observe_backlog(drain: Option<&Drain>) -> Observation {
+    const ASKED: &str = "a cold drain";
+    const TOO_SHORT: &str = "the load ended first; raise load.duration";
+    let (observed, detail) = match drain {
+        None => ("no drain", TOO_SHORT.to_owned()),
+        Some(Drain { expired_records: expired @ 1.., .. }) => {
+            ("missing records", format!("retention deleted {expired} before they were read"))
+        }
+        Some(Drain { caught_up: false, .. }) => ("an unfinished drain", TOO_SHORT.to_owned()),
+        Some(Drain { disk_read_bytes: None, .. }) => (
+            "a drain that may have been cached",
+            "files are evicted and disk reads counted only for brokers started on this host that \
+             keep running"
+                .to_owned(),
+        ),
+        Some(Drain { disk_read_bytes: Some(read), backlog_bytes, .. }) => {
+            let [read, backlog] = [read, backlog_bytes].map(|bytes| *bytes as f64 / 1e6);
+            let detail =
+                format!("brokers read {read:.1} MB from disk for a backlog of {backlog:.1} MB");
+            match read >= COLD_SHARE_MIN * backlog && backlog > 0.0 {
+                true => (ASKED, detail),
+                false => (
+                    "a cached drain",
+                    format!("{detail}; raise load.backlog_bytes or lower cluster.memory_bytes"),
+                ),
+            }
+        }
+    };
+    observation("backlog_bytes", ASKED, observed, detail)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_whole_drain_that_read_the_disk_is_confirmed() {
+        let cold = Drain {
+            caught_up: true,
+            backlog_bytes: 100,
+            disk_read_bytes: Some(90),
+            ..Drain::default()
+        };
+        assert_eq!(observe_backlog(Some(&cold)).verdict, Verdict::Confirmed);
+        for (drain, observed) in [
+            (None, "no drain"),
+            (Some(Drain { disk_read_bytes: Some(70), ..cold }), "a cached drain"),
+            (Some(Drain { disk_read_bytes: None, ..cold }), "a drain that may have been cached"),
+            (Some(Drain { caught_up: false, ..cold }), "an unfinished drain"),
+            (Some(Drain { expired_records: 1, ..cold }), "missing records"),
+        ] {
+            let found = observe_backlog(drain.as_ref());
+            assert_eq!(
+                (found.verdict, found.observed.as_deref()),
+                (Verdict::Differs, Some(observed))
+            );
+        }
+    }
+
+    #[test]
+    fn one_slow_subscription_marks_the_cell() {
+        let mut whole = LatencyHistogram::new();
+        whole.record_n_ns(1, 5);
+        let subscriptions = vec![whole, LatencyHistogram::new()];
+        let measured = ReadersMeasured { expected_records: 5, subscriptions, ..Default::default() };
+        assert!(observe_subscriptions(&measured).is_some_and(|it| it.is_marked()));
+    }
+}

@@ -1,0 +1,171 @@
+//! The broker's resources for replicas and connections: file descriptors and disk space.
+//! `protocol::controller` decides whether they suffice (`check_room`, `connections_max`).
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use rustix::fs::{stat, statvfs};
+use rustix::process::{Resource, getrlimit};
+
+use crate::cluster::storage::StorageError;
+use crate::config::node::BrokerConfig;
+use crate::kafka::protocol::controller::{
+    FILES_PER_REPLICA, Resources, connections_max, limit_beside, replicas_max,
+};
+use crate::kafka::types::{EngineKind, Preparation};
+
+/// The connections' share of the process's file descriptors.
+#[derive(Clone, Copy, Debug)]
+struct Connections {
+    files_each: u64,
+    asked: Option<u64>,
+}
+
+impl Connections {
+    fn of(config: &BrokerConfig) -> Connections {
+        let files_each = match config.engine {
+            EngineKind::Uring => 1,
+            // The socket, and a second descriptor for operations that glommio lacks.
+            EngineKind::Glommio => 2,
+        };
+        let is_asked = config.connections_max < i32::MAX as usize;
+        Connections { files_each, asked: is_asked.then_some(config.connections_max as u64) }
+    }
+
+    fn most(self) -> u64 {
+        connections_max(open_files_max(), self.files_each, self.asked)
+    }
+
+    /// The open-file limit that applies to replicas, allowing for connections.
+    fn limit_beside(self) -> u64 {
+        limit_beside(open_files_max(), self.most() * self.files_each)
+    }
+}
+
+/// Replicas that the broker's shards have open files for, and those that they could not open.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenReplicas {
+    open: Arc<AtomicU64>,
+    unserved: Arc<AtomicU64>,
+    connections: Connections,
+}
+
+/// A guard that counts one open replica until it is dropped.
+#[derive(Debug)]
+pub(super) struct OpenReplica(Arc<AtomicU64>);
+
+impl OpenReplicas {
+    /// Starts with no open replicas.
+    pub(crate) fn new(config: &BrokerConfig) -> OpenReplicas {
+        OpenReplicas {
+            open: Arc::default(),
+            unserved: Arc::default(),
+            connections: Connections::of(config),
+        }
+    }
+
+    /// Counts one more open replica.
+    pub(super) fn one(&self) -> OpenReplica {
+        self.open.fetch_add(1, Ordering::Relaxed);
+        OpenReplica(self.open.clone())
+    }
+
+    /// Whether the files that this process may have open suffice for one more.
+    pub(super) fn have_room(&self) -> bool {
+        self.count() < replicas_max(self.connections.limit_beside())
+    }
+
+    /// Fails once logs hold half of all descriptors: connections, reads of sealed segments and
+    /// background tasks need the others.
+    pub(super) fn check_descriptors(&self) -> io::Result<()> {
+        match self.count() < open_files_max() / 2 {
+            true => Ok(()),
+            false => Err(io::Error::from_raw_os_error(libc::EMFILE)),
+        }
+    }
+
+    pub(super) fn add_unserved(&self) {
+        self.unserved.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn remove_unserved(&self) {
+        self.unserved.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Whether every shard has opened every replica that it is to host.
+    pub(crate) fn are_complete(&self) -> bool {
+        self.unserved.load(Ordering::Relaxed) == 0
+    }
+
+    /// The broker's connection limit. It exceeds the default share only as far as the open replicas
+    /// leave descriptors free.
+    pub(crate) fn connections_most(&self) -> u64 {
+        let Connections { files_each, .. } = self.connections;
+        let usual = connections_max(open_files_max(), files_each, None);
+        let left = open_files_max().saturating_sub(self.count() * FILES_PER_REPLICA);
+        self.connections.most().min(usual.max(left / files_each))
+    }
+
+    fn count(&self) -> u64 {
+        self.open.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for OpenReplica {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Files this process may have open.
+fn open_files_max() -> u64 {
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
+
+/// The broker's current resources; `None` if its data directory cannot be queried.
+pub(crate) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Resources> {
+    let replicas = open.count();
+    let space = statvfs(&config.data_dir).ok()?;
+    // Device numbers are unique only within a host, so the boot id is hashed too.
+    let mut disk = DefaultHasher::new();
+    std::fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default().hash(&mut disk);
+    stat(&config.data_dir).ok()?.st_dev.hash(&mut disk);
+    Some(Resources {
+        open_files_max: open.connections.limit_beside(),
+        disk: disk.finish(),
+        free_bytes: space.f_bavail.saturating_mul(space.f_frsize),
+        replica_bytes: match config.storage.segment_preparation(config.log.durability) {
+            // There is no file before the first record.
+            Preparation::Fallocate | Preparation::Growing | Preparation::Recycle => 0,
+            Preparation::ZeroFill => config.log.segment_bytes,
+        },
+        replicas,
+    })
+}
+
+/// What to do about the limit on this process's open files.
+pub(super) fn too_few_files() -> String {
+    format!(
+        "this process may have {} files open: raise the limit (`ulimit -n` or LimitNOFILE; see docs/troubleshooting.md), or lower \
+         connections_max if it is set, and restart the broker",
+        open_files_max()
+    )
+}
+
+/// What to do about an error that means that a limit is reached; `None` if it means something else.
+pub(super) fn remedy(error: &StorageError) -> Option<String> {
+    let StorageError::Io { source, .. } = error else { return None };
+    match source.raw_os_error()? {
+        libc::EMFILE => Some(too_few_files()),
+        libc::ENFILE => Some("the host has no file to open left: raise fs.file-max".to_owned()),
+        libc::ENOSPC | libc::EDQUOT => Some(full_disk().to_owned()),
+        _ => None,
+    }
+}
+
+/// What to do about a disk that has no space for a new log.
+pub(super) fn full_disk() -> &'static str {
+    "the disk of data_dir is full: free space, or move data_dir to a larger disk"
+}

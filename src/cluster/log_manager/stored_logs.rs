@@ -1,0 +1,241 @@
+//! Logs in the data directory that are not open: found at start, and deleted or set aside when
+//! their topic or replica is gone.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+use std::path::{Path, PathBuf};
+
+use super::Warn;
+use crate::cluster::shard::HostError;
+use crate::cluster::storage::{self, StorageError};
+use crate::kafka::types::{Offset, PartitionId, TopicPartition};
+
+/// Holds the logs of replicas that the controllers do not know, by topic id and partition.
+pub(super) const STRAY_DIRECTORY: &str = "stray";
+/// With a metadata offset, the name of an empty file: every replica that a reassignment added to
+/// this broker was added below the highest such offset.
+const ADDED_PREFIX: &str = "replica-added-at.";
+
+/// One shard's list of stored logs.
+pub(super) struct StoredLogs {
+    data_dir: PathBuf,
+    directories: BTreeMap<TopicPartition, PathBuf>,
+    /// Directories of unknown replicas that a full disk kept from being set aside.
+    postponed: BTreeMap<PathBuf, TopicPartition>,
+    has_strays: bool,
+    /// Replicas that are being added and not open yet, with the metadata offset that says so.
+    adding: BTreeMap<TopicPartition, Offset>,
+    /// See [`ADDED_PREFIX`].
+    last_added_at: Offset,
+    warn: Warn,
+}
+
+impl StoredLogs {
+    pub(super) fn new(data_dir: &Path, warn: Warn) -> StoredLogs {
+        StoredLogs {
+            data_dir: data_dir.to_owned(),
+            directories: BTreeMap::new(),
+            postponed: BTreeMap::new(),
+            has_strays: data_dir.join(STRAY_DIRECTORY).is_dir(),
+            adding: BTreeMap::new(),
+            // Read before another shard can raise it.
+            last_added_at: addition_marks(data_dir).max().unwrap_or(Offset::ZERO),
+            warn,
+        }
+    }
+
+    pub(super) fn last_added_at(&self) -> Offset {
+        self.last_added_at
+    }
+
+    /// The next claim of `id` is for a reassignment.
+    pub(super) fn adding(&mut self, id: TopicPartition, metadata_end: Offset) {
+        self.adding.insert(id, metadata_end);
+    }
+
+    /// Lists the data directory.
+    pub(super) fn scan(
+        &mut self,
+        is_own: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, HostError> {
+        for entry in fs::read_dir(&self.data_dir).map_err(failed("list", &self.data_dir))? {
+            let directory = entry.map_err(failed("list", &self.data_dir))?.path();
+            if let Some((name, id)) = identify(&directory)
+                && is_own(name, id)
+            {
+                self.directories.insert(id, directory);
+            }
+        }
+        Ok(self.directories.keys().copied().collect())
+    }
+
+    /// The log is about to be opened in `directory`. One that was set aside is moved back there,
+    /// since the controllers know it again. A replica that is being added starts empty instead: its
+    /// leader could truncate the only copy of the records.
+    pub(super) fn claim(
+        &mut self,
+        id: TopicPartition,
+        directory: &Path,
+    ) -> Result<(), StorageError> {
+        self.directories.remove(&id);
+        if let Some(&other) = self.postponed.get(directory) {
+            self.move_aside(other, directory).map_err(not_set_aside(directory))?;
+        }
+        self.postponed.remove(directory);
+        if let Some(metadata_end) = self.adding.remove(&id) {
+            self.retire_stray(id).map_err(not_set_aside(directory))?;
+            return self.mark_addition(metadata_end);
+        }
+        let path = self.stray_path(id);
+        if self.has_strays && path.is_dir() && !directory.exists() {
+            (self.warn)(format_args!("{}: restoring from {}", directory.display(), path.display()));
+            let moved = storage::move_log(&path, directory);
+            moved.map_err(|source| StorageError::Io { action: "restore the log", path, source })?;
+        }
+        Ok(())
+    }
+
+    /// Blocks for one sync per batch of metadata that adds replicas.
+    fn mark_addition(&mut self, metadata_end: Offset) -> Result<(), StorageError> {
+        if metadata_end <= self.last_added_at {
+            return Ok(());
+        }
+        let path_of = |offset: Offset| self.data_dir.join(format!("{ADDED_PREFIX}{offset}"));
+        let (action, path) = ("record the reassignment", path_of(metadata_end));
+        fs::File::create(&path).map_err(|source| StorageError::Io { action, path, source })?;
+        storage::sync_directory(&self.data_dir)?;
+        for older in addition_marks(&self.data_dir).filter(|offset| *offset < metadata_end) {
+            // Another shard may have removed it, and one that stays does no harm.
+            let _ = fs::remove_file(path_of(older));
+        }
+        self.last_added_at = metadata_end;
+        Ok(())
+    }
+
+    /// Gives a log that was set aside a numbered name, from which it is never moved back.
+    fn retire_stray(&self, id: TopicPartition) -> io::Result<()> {
+        let stray = self.stray_path(id);
+        if !stray.exists() {
+            return Ok(());
+        }
+        let mut names = (1..u32::MAX).map(|number| stray.with_extension(number.to_string()));
+        let retired = names.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+        (self.warn)(format_args!("{}: kept as {}", stray.display(), retired.display()));
+        storage::move_log(&stray, &retired)
+    }
+
+    /// The log could not be opened after all.
+    pub(super) fn release(&mut self, id: TopicPartition, directory: &Path) {
+        if directory.is_dir() && !self.postponed.contains_key(directory) {
+            self.directories.insert(id, directory.to_owned());
+        }
+    }
+
+    pub(super) fn delete(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        let Some(directory) = self.directories.remove(&id) else { return Ok(()) };
+        storage::remove_log(&directory)?;
+        (self.warn)(format_args!(
+            "{}: removed, as topic {} was deleted or the replica was reassigned",
+            directory.display(),
+            id.topic
+        ));
+        Ok(())
+    }
+
+    pub(super) fn set_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        let Some(directory) = self.directories.get(&id).cloned() else { return Ok(()) };
+        match self.move_aside(id, &directory) {
+            Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded) => self.postpone(id),
+            moved => moved.map_err(failed("set aside", &directory))?,
+        }
+        Ok(())
+    }
+
+    /// Sets the log aside later, at the latest when another needs its directory.
+    pub(super) fn postpone(&mut self, id: TopicPartition) {
+        let Some(directory) = self.directories.get(&id) else { return };
+        (self.warn)(format_args!(
+            "{}: the controllers do not know this replica of topic {}, and the disk is full; the \
+             directory can be removed if the topic was deleted or the replica was reassigned",
+            directory.display(),
+            id.topic
+        ));
+        self.postponed.insert(directory.clone(), id);
+    }
+
+    pub(super) fn is_postponed(&self, id: TopicPartition) -> bool {
+        self.directories.get(&id).is_some_and(|directory| self.postponed.contains_key(directory))
+    }
+
+    pub(super) fn has_postponed(&self) -> bool {
+        !self.postponed.is_empty()
+    }
+
+    pub(super) fn set_postponed_aside(&mut self) -> Result<(), StorageError> {
+        for (directory, id) in self.postponed.clone() {
+            self.move_aside(id, &directory).map_err(not_set_aside(&directory))?;
+            self.postponed.remove(&directory);
+        }
+        Ok(())
+    }
+
+    fn move_aside(&mut self, id: TopicPartition, directory: &Path) -> io::Result<()> {
+        let stray = self.stray_path(id);
+        // An operator may have removed it.
+        if !directory.exists() {
+            self.directories.remove(&id);
+            return Ok(());
+        }
+        fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY))?;
+        self.retire_stray(id)?;
+        storage::move_log(directory, &stray)?;
+        self.directories.remove(&id);
+        (self.warn)(format_args!(
+            "{}: the controllers do not know this replica of topic {}; moved to {}, which can be \
+             removed if the topic was deleted or the replica was reassigned",
+            directory.display(),
+            id.topic,
+            stray.display()
+        ));
+        Ok(())
+    }
+
+    fn stray_path(&self, id: TopicPartition) -> PathBuf {
+        self.data_dir.join(STRAY_DIRECTORY).join(unique_name(id))
+    }
+}
+
+/// The offsets in the names of [`ADDED_PREFIX`]. `scan` reports a directory that cannot be listed.
+fn addition_marks(data_dir: &Path) -> impl Iterator<Item = Offset> {
+    fs::read_dir(data_dir).into_iter().flatten().filter_map(|entry| {
+        entry.ok()?.file_name().to_str()?.strip_prefix(ADDED_PREFIX)?.parse().ok().map(Offset)
+    })
+}
+
+fn unique_name(id: TopicPartition) -> String {
+    format!("{}-{}", uuid::Uuid::from_bytes(id.topic.0).simple(), id.partition)
+}
+
+fn split_name(name: &str) -> Option<(&str, PartitionId)> {
+    let (topic, index) = name.rsplit_once('-')?;
+    Some((topic, PartitionId(index.parse().ok()?)))
+}
+
+fn identify(directory: &Path) -> Option<(&str, TopicPartition)> {
+    let (name, partition) = split_name(directory.file_name()?.to_str()?)?;
+    Some((name, TopicPartition { topic: storage::topic_of(directory)?, partition }))
+}
+
+fn not_set_aside(directory: &Path) -> impl FnOnce(io::Error) -> StorageError {
+    move |source| StorageError::Io {
+        action: "set the log aside",
+        path: directory.to_owned(),
+        source,
+    }
+}
+
+fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> HostError {
+    move |source| HostError::Place { what: format!("{}: cannot {action}", path.display()), source }
+}

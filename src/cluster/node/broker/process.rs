@@ -1,0 +1,272 @@
+//! A shard's environment in a real process: logs on disk, the other shards' mailboxes, the data
+//! directory and resource limits.
+
+use std::fmt;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use super::events::EventSink;
+use super::mailbox::Mailbox;
+use crate::cluster::log_manager::{self, Log, LogManager, OpenReplicas};
+use crate::cluster::node::logging::warn;
+use crate::cluster::node::{announce, clean_shutdown};
+use crate::cluster::object_storage;
+use crate::cluster::object_storage::service::{Reply, Service};
+use crate::cluster::shard::{HostError, Message, Opened, ShardEnv, ShardId};
+use crate::cluster::storage::{self, ShardStorage, StorageError, reserve};
+use crate::config::node::BrokerConfig;
+use crate::kafka::protocol::broker::VouchedLog;
+use crate::kafka::protocol::controller::Resources;
+use crate::kafka::protocol::metadata::{ClusterMetadata, Record};
+use crate::kafka::types::{
+    BrokerEpoch, LeaderEpoch, LogLayout, MonotonicTime, Offset, TopicPartition,
+};
+use crate::kafka::wire;
+use crate::runtime::engine::{FramePlacer, Io};
+use crate::runtime::measure::clock;
+use crate::runtime::measure::traffic::Traffic;
+
+/// The most protocol errors that a shard logs.
+const PROTOCOL_ERRORS_LOGGED_MAX: u32 = 10;
+
+pub(super) struct Process {
+    config: Arc<BrokerConfig>,
+    mailboxes: Vec<Mailbox>,
+    pub(super) storage: LogManager,
+    /// The metrics address, which is announced with the broker's own.
+    metrics: Option<SocketAddr>,
+    events: EventSink,
+    /// Traffic counters shared by all shards.
+    traffic: Arc<Traffic>,
+    /// The object store and the callback for its responses.
+    store: Option<(Service, Reply)>,
+    has_refused: bool,
+    /// The number of protocol errors logged so far.
+    protocol_errors: u32,
+}
+
+impl Process {
+    /// Has large record sets received into the logs' memory, unless a journal or the remote WAL
+    /// needs each batch in one piece.
+    pub(super) fn frame_placer(&self) -> Option<FramePlacer> {
+        let layout = self.config.storage.layout.under(self.config.log.durability);
+        if layout == LogLayout::Journal || self.config.replication.has_store() {
+            return None;
+        }
+        let memory = self.storage.shard_storage().frame_memory();
+        Some(FramePlacer::new(move |head, is_response, length| {
+            let find =
+                if is_response { wire::fetched_records_at } else { wire::produced_records_at };
+            memory(find(&head.to_vec().into())?, length)
+        }))
+    }
+
+    pub(super) fn new(
+        config: Arc<BrokerConfig>,
+        mailboxes: Vec<Mailbox>,
+        storage: ShardStorage,
+        open: OpenReplicas,
+    ) -> Process {
+        Process {
+            storage: LogManager::new(config.clone(), storage, open, |line| warn(line)),
+            config,
+            mailboxes,
+            metrics: None,
+            events: EventSink::discarding(),
+            traffic: Arc::default(),
+            store: None,
+            has_refused: false,
+            protocol_errors: 0,
+        }
+    }
+
+    pub(super) fn with_metrics(self, metrics: Option<SocketAddr>) -> Process {
+        Process { metrics, ..self }
+    }
+
+    pub(super) fn with_traffic(self, traffic: Arc<Traffic>) -> Process {
+        Process { traffic, ..self }
+    }
+
+    /// Adds an object store whose responses go to `mailbox`.
+    pub(super) fn with_store(self, service: Option<Service>, mailbox: Mailbox) -> Process {
+        let reply: Reply = Arc::new(move |answer| mailbox.send(Message::Store(answer)));
+        Process { store: service.map(|service| (service, reply)), ..self }
+    }
+
+    pub(super) fn with_events(self, events: EventSink) -> Process {
+        Process { events, ..self }
+    }
+
+    fn directory_error(&self, source: io::Error) -> HostError {
+        HostError::Place { what: self.config.data_dir.display().to_string(), source }
+    }
+}
+
+impl ShardEnv for Process {
+    type Log = Log;
+    type Events = EventSink;
+
+    fn post(&mut self, to: ShardId, message: Message) {
+        if let Some(mailbox) = self.mailboxes.get(usize::from(to.0)) {
+            mailbox.send(message);
+        }
+    }
+
+    fn open_log(
+        &mut self,
+        id: TopicPartition,
+        name: &str,
+        io: &mut dyn Io,
+    ) -> Result<Opened<Log>, StorageError> {
+        self.storage.open_log(id, name, io)
+    }
+
+    fn start_writes(
+        &mut self,
+        id: TopicPartition,
+        log: &mut Log,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<Option<Offset>, StorageError> {
+        self.storage.start_writes(id, log, io, next_operation)
+    }
+
+    fn commit(
+        &mut self,
+        io: &mut dyn Io,
+        ready: &mut Vec<TopicPartition>,
+    ) -> Result<(), StorageError> {
+        self.storage.commit(io, ready)
+    }
+
+    fn begin_delete(
+        &mut self,
+        id: TopicPartition,
+        log: &mut Log,
+        io: &mut dyn Io,
+    ) -> Result<(), StorageError> {
+        self.storage.begin_delete(id, log, io)
+    }
+
+    fn stored_logs(
+        &mut self,
+        is_own: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, HostError> {
+        // Shard 0 gets here before any shard changes a log, and a halted broker does not.
+        clean_shutdown::remove_marker(&self.config.data_dir)
+            .map_err(|source| self.directory_error(source))?;
+        self.storage.stored_logs(is_own)
+    }
+
+    fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        self.storage.delete_stored_log(id)
+    }
+
+    fn adding_replica(&mut self, id: TopicPartition, metadata_end: Offset) {
+        self.storage.adding_replica(id, metadata_end);
+    }
+
+    fn expect_epoch(&mut self, current: LeaderEpoch) {
+        self.storage.expect_epoch(current);
+    }
+
+    fn last_replica_added_at(&self) -> Offset {
+        self.storage.last_replica_added_at()
+    }
+
+    fn copy_metadata(&mut self, metadata: &ClusterMetadata, added: Option<&[(Offset, Record)]>) {
+        self.storage.copy_metadata(metadata, added);
+    }
+
+    fn set_metadata_outdated(&mut self) {
+        self.storage.set_metadata_outdated();
+    }
+
+    fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        self.storage.set_stored_log_aside(id)
+    }
+
+    fn close_logs(
+        &mut self,
+        logs: Vec<(TopicPartition, Log)>,
+        io: &mut dyn Io,
+    ) -> Vec<Result<VouchedLog, StorageError>> {
+        self.storage.close_logs(logs, io)
+    }
+
+    fn wall_ms(&self) -> i64 {
+        clock::wall_ms()
+    }
+
+    fn listening(&mut self, bound: SocketAddr) -> Result<(), HostError> {
+        announce(bound, self.metrics)
+            .map_err(|source| HostError::Place { what: "announce the address".to_owned(), source })
+    }
+
+    fn mark_clean(&mut self, epoch: BrokerEpoch, logs: &[VouchedLog]) -> Result<(), HostError> {
+        // The marker cannot cover logs that were never opened.
+        if !self.storage.open_replicas().are_complete() {
+            return Ok(());
+        }
+        let write = || clean_shutdown::write_marker(&self.config.data_dir, epoch, logs);
+        reserve::with_space(&self.config.data_dir, storage::is_full, write)
+            .map_err(|source| self.directory_error(source))
+    }
+
+    fn resources(&self) -> Option<Resources> {
+        log_manager::resources(&self.config, self.storage.open_replicas())
+    }
+
+    fn connections_max(&self) -> u64 {
+        self.storage.open_replicas().connections_most()
+    }
+
+    fn let_clients_run(&mut self) {
+        // A pinned shard has its CPU to itself.
+        if !self.config.pin {
+            std::thread::yield_now();
+        }
+    }
+
+    fn traffic(&self) -> &Traffic {
+        &self.traffic
+    }
+
+    fn storage_report(&self, since: MonotonicTime) -> Option<Vec<u8>> {
+        super::gauges::storage_report(&self.config, since)
+    }
+
+    fn ask_store(&mut self, request: object_storage::Request) {
+        if let Some((service, reply)) = &self.store {
+            service.ask(request, reply.clone());
+        }
+    }
+
+    fn events(&mut self) -> &mut EventSink {
+        &mut self.events
+    }
+
+    fn log(&mut self, line: fmt::Arguments<'_>) {
+        warn(line);
+    }
+
+    /// Logs the reason the first time that a connection is refused.
+    fn refused(&mut self, most: u64) {
+        if !std::mem::replace(&mut self.has_refused, true) {
+            warn(format_args!(
+                "refuses connections: {most} are open already, and the limit on open files \
+                 (`ulimit -n` or LimitNOFILE) leaves no more beside the replicas'"
+            ));
+        }
+    }
+
+    /// Only the first few errors are logged, because a client could cause any number.
+    fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
+        if self.protocol_errors < PROTOCOL_ERRORS_LOGGED_MAX {
+            self.protocol_errors += 1;
+            warn(format_args!("closed a connection after an invalid request: {what}"));
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! One event loop of a broker. It passes events to [`Host`], and adds messages between shards,
+//! injected disk delays and metrics.
+
+use bytes::Bytes;
+use crossbeam::channel::Receiver;
+
+use super::gauges::Publisher;
+use super::mailbox::Mailbox;
+use super::process::Process;
+use super::slow_disk::{Completion, SlowDisk};
+use crate::cluster::shard::{Host, HostError, Message};
+use crate::cluster::storage::ShardStorage;
+use crate::kafka::types::MonotonicTime;
+use crate::runtime::engine::{App, ConnectionId, Event, FramePlacer, Io};
+use crate::runtime::measure::storage::StorageCounters;
+use crate::runtime::measure::storage::stalls::StallDetector;
+
+pub(super) struct Shard {
+    pub(super) host: Host<Process>,
+    mailbox: Mailbox,
+    inbox: Receiver<Message>,
+    /// The batching handles through which the host posts to other shards.
+    pub(super) peers: Vec<Mailbox>,
+    /// Set if metrics are served.
+    pub(super) publisher: Option<Publisher>,
+    /// Set if disk delays can be injected.
+    pub(super) slow_disk: Option<SlowDisk>,
+    stalls: StallDetector<'static>,
+}
+
+impl Shard {
+    pub(super) fn new(host: Host<Process>, mailbox: Mailbox, inbox: Receiver<Message>) -> Shard {
+        Shard {
+            host,
+            mailbox,
+            inbox,
+            peers: Vec::new(),
+            publisher: None,
+            slow_disk: None,
+            stalls: StallDetector::new(StorageCounters::global()),
+        }
+    }
+
+    /// How the shard ended.
+    pub(super) fn into_result(self) -> Result<(), HostError> {
+        self.host.into_result()
+    }
+
+    fn take_messages(&mut self, io: &mut dyn Io) {
+        while let Ok(message) = self.inbox.try_recv() {
+            self.host.on_message(io, message);
+        }
+    }
+
+    fn write_done(&mut self, io: &mut dyn Io, completion: Completion) {
+        let Completion { operation, result, completed } = completion;
+        if ShardStorage::owns(operation) {
+            return self.host.place_mut().storage.written(operation, result);
+        }
+        self.host.on_event(io, Event::Written { operation, result, completed });
+    }
+}
+
+impl App for Shard {
+    fn start(&mut self, io: &mut dyn Io) {
+        self.mailbox.open(io.waker());
+        self.host.start(io);
+        self.take_messages(io);
+    }
+
+    fn on_event(&mut self, io: &mut dyn Io, event: Event) {
+        if let Event::Frame { received, .. } = &event {
+            self.stalls.working(|| *received);
+            self.stalls.read(*received);
+        }
+        self.stalls.working(|| io.now());
+        match event {
+            Event::Woken => self.take_messages(io),
+            Event::Written { operation, result, completed } => {
+                let completion = Completion { operation, result, completed };
+                let on_time = match &mut self.slow_disk {
+                    None => Some(completion),
+                    Some(slow) => slow.hold(completion),
+                };
+                on_time.into_iter().for_each(|completion| self.write_done(io, completion));
+            }
+            Event::Deadline => {
+                let now = io.now();
+                while let Some(late) = self.slow_disk.as_mut().and_then(|slow| slow.due(now)) {
+                    self.write_done(io, late);
+                }
+                self.host.on_event(io, Event::Deadline);
+            }
+            event => self.host.on_event(io, event),
+        }
+    }
+
+    fn frame_placer(&self) -> Option<FramePlacer> {
+        self.host.place().frame_placer()
+    }
+
+    fn on_placed_frame(
+        &mut self,
+        io: &mut dyn Io,
+        connection: ConnectionId,
+        frame: Bytes,
+        received: MonotonicTime,
+    ) {
+        self.stalls.working(|| received);
+        self.stalls.read(received);
+        self.host.on_frame(io, connection, frame, received);
+    }
+
+    fn on_batch_end(&mut self, io: &mut dyn Io) {
+        self.stalls.working(|| io.now());
+        // Wake the other shards before the host's writes, which may block.
+        self.peers.iter().for_each(Mailbox::flush);
+        self.host.on_batch_end(io);
+        self.peers.iter().for_each(Mailbox::flush);
+        // Submitting a write can block. In the engine's waiting call that would look like sleep.
+        io.submit_now();
+        let mut now = io.now();
+        if let Some(publisher) = &mut self.publisher
+            && publisher.due() <= now
+        {
+            publisher.publish(now, self.host.tally());
+            now = io.now();
+        }
+        self.stalls.iteration_ended(now);
+    }
+
+    fn deadline(&self) -> Option<MonotonicTime> {
+        let publisher = self.publisher.as_ref().map(Publisher::due);
+        let slow_disk = self.slow_disk.as_ref().and_then(SlowDisk::deadline);
+        let storage = self.host.place().storage.deadline();
+        MonotonicTime::earliest([self.host.deadline(), storage, publisher, slow_disk])
+    }
+
+    fn is_finished(&self) -> bool {
+        self.host.is_finished()
+    }
+}

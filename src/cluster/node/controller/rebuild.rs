@@ -1,0 +1,158 @@
+//! Begins a metadata log with a broker's copy, which the operator has put into the data directory.
+//!
+//! Nothing is written or served before the copy has passed its [`CopyCheck`]. Until then the
+//! controller reads the first request of each connection and closes it, so brokers try all voters.
+
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
+
+use bytes::{Bytes, BytesMut};
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+use super::ACCEPT_BACKOFF;
+use super::connection::read_frame;
+use super::metadata_log::{DIRECTORY, MetadataLogError, at, sync_directory};
+use super::raft::{is_raft_frame, seed_snapshot};
+use crate::cluster::node::logging;
+use crate::cluster::shard::metadata_copy::{FILE, OUTDATED_FILE, decode};
+use crate::config::node::ControllerConfig;
+use crate::kafka::protocol::controller::{CopyCheck, CopyVerdict};
+use crate::kafka::protocol::metadata::{ClusterMetadata, Lineage, MetadataMark};
+use crate::kafka::types::BrokerId;
+use crate::kafka::wire::{self, Listener, Request};
+use crate::runtime::measure::clock;
+
+const MANUAL: &str = "see docs/operations.md, Restoring the controllers";
+/// How often the verdict is asked for while nothing arrives.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) struct Rebuild<'a> {
+    config: &'a ControllerConfig,
+    path: PathBuf,
+    metadata: ClusterMetadata,
+}
+
+impl<'a> Rebuild<'a> {
+    /// `None` unless the data directory holds a copy.
+    pub(super) fn find(config: &'a ControllerConfig) -> Result<Option<Self>, MetadataLogError> {
+        let mut paths = [FILE, OUTDATED_FILE].into_iter().map(|name| config.data_dir.join(name));
+        let Some(path) = paths.find(|path| path.exists()) else { return Ok(None) };
+        if config.data_dir.join(DIRECTORY).exists() {
+            let advice =
+                format!("there is one already; move {DIRECTORY} away, or remove this file");
+            return at(&path, "rebuild the metadata log", Err(io::Error::other(advice)));
+        }
+        let Some(metadata) = decode(&at(&path, "read", fs::read(&path))?) else {
+            return Err(MetadataLogError::Foreign { path, what: "the copy of the metadata" });
+        };
+        Ok(Some(Rebuild { config, path, metadata }))
+    }
+
+    /// Turns the file into a snapshot and removes it. All voters make the same snapshot of it.
+    pub(super) async fn run(mut self, listener: &TcpListener) -> Result<(), MetadataLogError> {
+        if self.path.ends_with(OUTDATED_FILE) {
+            self.metadata.distrust();
+        } else {
+            at(&self.path, "rebuild the metadata log", self.check(listener).await)?;
+        }
+        let Rebuild { config, path, metadata } = self;
+        let voters = config.voters.iter().map(|(id, _)| *id).chain([config.node_id]);
+        seed_snapshot(&config.data_dir, &Vec::from_iter(voters), &metadata)?;
+        at(&path, "remove", fs::remove_file(&path))?;
+        logging::info(format_args!(
+            "metadata log: rebuilt from {} up to offset {}",
+            path.display(),
+            metadata.end_offset()
+        ));
+        sync_directory(&config.data_dir)
+    }
+
+    async fn check(&self, listener: &TcpListener) -> io::Result<()> {
+        logging::info(format_args!("metadata log: comparing {FILE} with those of the brokers"));
+        let mut check = CopyCheck::new(&self.metadata, self.config.session_timeout, clock::now());
+        let (mut reads, mut awaited) = (JoinSet::new(), Vec::new());
+        loop {
+            if let Some(frame) = self.next_frame(listener, &mut reads).await {
+                if !is_raft_frame(&frame) {
+                    if let Some((broker, mark, words)) = self.report(frame) {
+                        check.hear(clock::now(), broker, mark, &words);
+                    }
+                } else if self.config.voters.len() > 1 && check.better().is_none() {
+                    // Another voter has accepted the copy, and brokers stay with the active one.
+                    return Ok(());
+                }
+            }
+            match check.verdict(clock::now()) {
+                CopyVerdict::Accepted => break,
+                CopyVerdict::Refused(broker) => {
+                    return Err(io::Error::other(format!(
+                        "this copy lacks changes that the cluster has acted on; give every \
+                         controller the {FILE} of broker {broker} instead; {MANUAL}"
+                    )));
+                }
+                CopyVerdict::TooFew if awaited != check.missing() => {
+                    awaited = check.missing();
+                    warn_of(&awaited, "not rebuilt until more of these brokers run");
+                }
+                CopyVerdict::TooFew | CopyVerdict::Pending => {}
+            }
+        }
+        warn_of(&check.missing(), "rebuilding without having heard from these brokers");
+        warn_of(
+            &check.diverged(),
+            "these brokers followed restored controllers and will not rejoin",
+        );
+        Ok(())
+    }
+
+    /// Waits briefly for the first frame of any connection.
+    async fn next_frame(
+        &self,
+        listener: &TcpListener,
+        reads: &mut JoinSet<Option<Bytes>>,
+    ) -> Option<Bytes> {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            Some(read) = reads.join_next() => return read.ok()?,
+            () = tokio::time::sleep(CHECK_INTERVAL) => return None,
+        };
+        let Ok((mut stream, _)) = accepted else {
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
+            return None;
+        };
+        let bytes_max = self.config.request_bytes_max;
+        reads.spawn_local(async move {
+            read_frame(&mut stream, &mut BytesMut::new(), bytes_max).await.ok()?
+        });
+        None
+    }
+
+    /// What a broker of this cluster has acted on. One without a copy registers at once.
+    fn report(&self, frame: Bytes) -> Option<(BrokerId, MetadataMark, Vec<i32>)> {
+        let cluster_id = self.config.cluster_id.as_str();
+        match wire::parse_request(Listener::Controller, frame).ok()?.1 {
+            Request::BrokerRegistration(request) if request.cluster_id.as_str() == cluster_id => {
+                Some((BrokerId(request.broker_id.0), Lineage::EMPTY.mark(), Vec::new()))
+            }
+            // A broker's long poll names only its last timeline, and perhaps an earlier offset.
+            Request::Fetch(probe)
+                if probe.max_wait_ms == 0 && probe.cluster_id.as_ref()?.as_str() == cluster_id =>
+            {
+                let asked = probe.topics.first()?.partitions.first()?;
+                let mark = MetadataMark::of_fetch(asked.last_fetched_epoch, asked.fetch_offset)?;
+                let words = probe.forgotten.iter().flat_map(|topic| &topic.partitions);
+                Some((probe.replica?.id, mark, words.map(|word| word.0).collect()))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn warn_of(brokers: &[BrokerId], what: &str) {
+    if !brokers.is_empty() {
+        let ids = Vec::from_iter(brokers.iter().map(BrokerId::to_string)).join(", ");
+        logging::warn(format_args!("metadata log: {what}: {ids}; {MANUAL}"));
+    }
+}

@@ -1,0 +1,128 @@
+//! Buckets at an S3-compatible service.
+
+use std::error::Error as _;
+use std::sync::Arc;
+
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::client::{HttpError, HttpErrorKind};
+use object_store::prefix::PrefixStore;
+use object_store::{ObjectStore, RetryConfig};
+use rustls::crypto::ring;
+
+use super::StoreError;
+use crate::kafka::types::BucketUrl;
+
+/// Credentials and endpoints from the `AWS_*` variables.
+pub(super) type Environment = AmazonS3Builder;
+
+/// The settings that name an endpoint, in order of precedence.
+const ENDPOINTS: [AmazonS3ConfigKey; 2] =
+    [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+/// Credentials in the endpoint are refused, because error messages would reveal them.
+const ENDPOINT_WITH_SECRET: &str = "AWS_ENDPOINT_URL must have no name or password before the host: \
+                                    set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+
+/// Creates a client for the bucket at `url`, without sending a request.
+///
+/// # Errors
+/// Fails if the configuration is invalid.
+pub(super) fn open(
+    environment: AmazonS3Builder,
+    url: &BucketUrl,
+) -> Result<Arc<dyn ObjectStore>, StoreError> {
+    Ok(Arc::new(PrefixStore::new(service(environment, url)?, url.prefix.as_str())))
+}
+
+fn service(environment: AmazonS3Builder, url: &BucketUrl) -> Result<AmazonS3, StoreError> {
+    #[expect(deprecated, reason = "what has more algorithms takes much longer to build")]
+    let provider = ring::default_provider();
+    // This fails if a provider is already installed, which is fine.
+    let _ = provider.install_default();
+    // Callers retry and count the attempts.
+    let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+    let mut builder =
+        environment.with_bucket_name(&url.bucket).with_allow_http(true).with_retry(once);
+    if let Some(endpoint) = &url.endpoint {
+        // The URL's endpoint overrides the environment's.
+        builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
+    }
+    if let Some(region) = &url.region {
+        builder = builder.with_region(region);
+    }
+    let mut endpoints = ENDPOINTS.iter().filter_map(|key| builder.get_config_value(key));
+    if endpoints.next().is_some_and(|endpoint| endpoint.contains('@')) {
+        return Err(StoreError::Failed(format!("{url}: {ENDPOINT_WITH_SECRET}")));
+    }
+    builder.build().map_err(|error| StoreError::Failed(format!("{url}: {}", reason(&error))))
+}
+
+/// Checks that the bucket at `url` can be listed.
+///
+/// # Errors
+/// Fails if there are no credentials, or the service is unreachable or refuses.
+pub(super) async fn check(environment: AmazonS3Builder, url: &BucketUrl) -> Result<(), StoreError> {
+    let failed = |why: String| StoreError::Failed(format!("{url}: {why}"));
+    let service = service(environment, url)?;
+    if service.credentials().get_credential().await.is_err() {
+        let remedy = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+        return Err(failed(format!("there are no credentials: {remedy}")));
+    }
+    let listed = service.list_with_delimiter(Some(&url.prefix.as_str().into())).await;
+    listed.map(drop).map_err(|error| failed(reason(&error)))
+}
+
+/// Describes `error` by its S3 error code or, without one, by the transport failure.
+pub(super) fn reason(error: &object_store::Error) -> String {
+    let text = error.to_string();
+    let code = text.split_once("<Code>").and_then(|(_, behind)| behind.split_once("</Code>"));
+    if let Some((code, _)) = code {
+        return match code {
+            "NoSuchBucket" => "there is no such bucket".to_owned(),
+            code => format!("the service refuses: {code}"),
+        };
+    }
+    let mut sources = std::iter::successors(error.source(), |&error| error.source());
+    match sources.find_map(|error| error.downcast_ref::<HttpError>()).map(HttpError::kind) {
+        Some(HttpErrorKind::Connect) => "nobody listens there".to_owned(),
+        Some(HttpErrorKind::Timeout) => "nobody answers in time".to_owned(),
+        _ => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::object_storage::s3_service::{BUCKET, KEY_ID, SECRET, Service};
+
+    #[tokio::test]
+    async fn what_is_missing_is_said_in_a_line() {
+        let service = Service::start();
+        let by = |secret: &str| {
+            AmazonS3Builder::new().with_access_key_id(KEY_ID).with_secret_access_key(secret)
+        };
+        // Without a key, the client asks the instance metadata service.
+        let nobody = "http://127.0.0.1:1";
+        let unknown = AmazonS3Builder::new().with_metadata_endpoint(nobody);
+        let elsewhere = by(SECRET).with_config(AmazonS3ConfigKey::S3Endpoint, nobody);
+        let telling = by(SECRET).with_endpoint("http://me:secret@127.0.0.1:1");
+        for (environment, url, expected) in [
+            (by(SECRET), service.url(BUCKET), None),
+            (elsewhere, service.url(BUCKET), None),
+            (telling.clone(), service.url(BUCKET), None),
+            (telling, "s3://b".to_owned(), Some(ENDPOINT_WITH_SECRET)),
+            (by(SECRET), service.url("other"), Some("there is no such bucket")),
+            (by("x"), service.url(BUCKET), Some("the service refuses: SignatureDoesNotMatch")),
+            (by(SECRET), format!("s3://b?endpoint={nobody}"), Some("nobody listens there")),
+            (
+                unknown,
+                service.url(BUCKET),
+                Some("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"),
+            ),
+        ] {
+            let url = BucketUrl::read(&url).expect("a good one").of_zone("a");
+            let checked = check(environment, &url).await;
+            let expected = expected.map(|why| StoreError::Failed(format!("{url}: {why}")));
+            assert_eq!(checked.err(), expected);
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! The names of the slow tier's bucket and objects.
+
+use std::ops::Range;
+
+use crate::kafka::types::{Format, LeaderEpoch, Offset, TopicPartition, UnsupportedVersion};
+
+/// The name that stands in for a zone to address the slow tier's bucket, which survives the loss of
+/// any zone.
+pub const TIER: &str = "tier";
+
+/// The key prefix of the slow tier's objects.
+const PREFIX: &str = "ackmark/tier/";
+
+/// A tier object is record batches without a header, so its version is a suffix of its key.
+const FORMAT: Format = Format { name: "tier object", newest: 1 };
+
+/// The key of a range of batches in the slow tier. The offsets and the last leader epoch determine
+/// the contents, so every writer of a key stores the same bytes.
+pub fn tier_key(
+    cluster: &str,
+    TopicPartition { topic, partition }: TopicPartition,
+    offsets: &Range<Offset>,
+    last: LeaderEpoch,
+) -> String {
+    let (start, end) = (offsets.start.0, offsets.end.0);
+    format!("{PREFIX}{cluster}/{topic}/{partition}/{start:020}-{end}-{last}.v{}", FORMAT.newest)
+}
+
+/// Whether `key` belongs to the slow tier, whose objects have no head.
+pub fn is_of_tier(key: &str) -> bool {
+    key.starts_with(PREFIX)
+}
+
+/// A key without a suffix is version 0, which has the same contents as version 1.
+pub(super) fn check_version(key: &str) -> Result<(), UnsupportedVersion> {
+    let name = key.rsplit('/').next().unwrap_or(key);
+    name.split_once(".v").map_or(Ok(()), |(_, version)| FORMAT.check(version))
+}

@@ -1,0 +1,103 @@
+//! Decides whether a controller may be used. Each connection for requests begins with a probe.
+//!
+//! Another cluster's controller would attribute the requests to a broker of its own. One that was
+//! restored from a backup would elect replicas that lack records, and have the others truncate. The
+//! broker treats both as unreachable, and keeps trying.
+
+use bytes::Bytes;
+
+use super::ControllerLink;
+use super::metadata_feed::{self, FetchOutcome};
+use crate::cluster::shard::env::ShardEnv;
+use crate::cluster::shard::metadata_copy;
+use crate::cluster::shard::roles::{RESTORE_MANUAL, halt};
+use crate::cluster::shard::state::{Context, Shard};
+use crate::kafka::protocol::broker::EarlierRun;
+use crate::kafka::protocol::metadata::Lineage;
+use crate::runtime::engine::ConnectionId;
+
+impl ControllerLink {
+    /// The link of a broker whose data directory tells `earlier_run`.
+    pub(crate) fn after(self, earlier_run: EarlierRun) -> ControllerLink {
+        ControllerLink { earlier_run, ..self }
+    }
+
+    /// The latest metadata that this process or an earlier one has acted on.
+    pub(super) fn acted_on(&self, shard: &Shard) -> Lineage {
+        match &self.earlier_run {
+            EarlierRun::ActedOn(stored) if stored.end > shard.metadata.end_offset() => {
+                stored.clone()
+            }
+            _ => shard.metadata.lineage(),
+        }
+    }
+
+    /// Handles the response to a probe. Returns whether the connection stays open.
+    pub(super) fn probed<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        connection: ConnectionId,
+        frame: Bytes,
+    ) -> bool {
+        let end = self.probed_end;
+        match metadata_feed::parse_response(frame, end, end) {
+            Ok(FetchOutcome::Records(_) | FetchOutcome::Purged) => {
+                if std::mem::take(&mut self.has_diverged) {
+                    cx.env.log(format_args!(
+                        "controllers: their metadata log continues this broker's again"
+                    ));
+                }
+                self.open_requests(cx, connection);
+            }
+            // The registration is refused, which ends a broker that is configured wrongly.
+            Ok(FetchOutcome::Foreign) if cx.shard.epoch.is_none() => {
+                self.open_requests(cx, connection)
+            }
+            Ok(FetchOutcome::Foreign) => self.report_foreign(cx),
+            Ok(FetchOutcome::Diverged) => self.report_diverged(cx),
+            Ok(FetchOutcome::NotActive | FetchOutcome::Invalid) => {}
+            Err(error) => cx.shard.fail(error),
+        }
+        self.requests.up().is_some()
+    }
+
+    /// Logs, once per address, that the current controller belongs to another cluster.
+    pub(super) fn report_foreign<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        let address = self.address();
+        if self.foreign.insert(address) {
+            cx.env.log(format_args!(
+                "controllers: {address} belongs to another cluster than cluster_id = {:?} and is not used",
+                cx.shard.config.cluster_id
+            ));
+        }
+    }
+
+    /// Logs once what has happened and what to do. A starting broker stops holding its clients.
+    pub(super) fn report_diverged<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        if std::mem::replace(&mut self.has_diverged, true) {
+            return;
+        }
+        cx.env.log(format_args!(
+            "controllers: the metadata log of {} does not continue the one that this broker has \
+             acted on up to offset {}: they were restored from a backup, or lost their data. The \
+             broker ignores them and keeps its logs. Start each controller on a data directory that \
+             holds only a broker's file {}; they name the right broker if that one is wrong; \
+             {RESTORE_MANUAL}",
+            self.address(),
+            self.acted_on(cx.shard).end,
+            metadata_copy::FILE,
+        ));
+        if cx.shard.epoch.is_none() {
+            halt(cx.shard);
+        }
+    }
+
+    /// Stops for good. The controller fences the broker when its session expires.
+    pub(in crate::cluster::shard) fn abandon<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        if self.lifecycle.take().is_some() {
+            cx.env.set_metadata_outdated();
+            let open = [self.requests.id(), self.feed.id()];
+            open.into_iter().flatten().for_each(|connection| cx.io.close(connection));
+        }
+    }
+}

@@ -1,0 +1,294 @@
+//! Replication on a follower: one connection per leader, with one fetch session for all partitions that
+//! this shard follows there, like a Kafka fetcher thread. A request lists only the partitions whose
+//! fetch has changed.
+//!
+//! A classic follower fetches a partition again once the last response is durable, so its fetch offset
+//! is its acknowledgement. A pipelined one fetches at once, and acknowledges by separate requests for no
+//! records. No partition waits for another: a request may follow one that is parked at the leader, which
+//! then completes the earlier one.
+//!
+//! This file sends requests; `response` handles what comes back. `fetch` converts between the wire and
+//! the state machine, `leader_offsets` looks up the ends of the leader's log, and `objects` reads
+//! batches from the object store. With a `fetch_depth` above 1, `stream` replaces the session.
+
+mod fetch;
+mod leader_offsets;
+mod objects;
+mod response;
+mod stream;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use self::fetch::{BatchLists, FetchLimits, FetchWriter};
+use self::leader_offsets::OffsetLookup;
+use self::objects::ObjectReads;
+use self::stream::Streaming;
+use super::env::{Log, ShardEnv};
+use super::replicas::Replicas;
+use super::state::Context;
+use crate::kafka::protocol::fetch_session::FetchSessionHandler;
+use crate::kafka::protocol::partition::FollowerFetch;
+use crate::kafka::types::{BrokerId, FetchPipeline, MonotonicTime, TopicPartition};
+use crate::kafka::wire::FetchedTopics;
+use crate::runtime::engine::ConnectionId;
+
+/// The pause before reconnecting to a leader.
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Link {
+    Down { retry_at: MonotonicTime },
+    Connecting(ConnectionId),
+    Up(ConnectionId),
+}
+
+/// A request to a leader that has no response yet.
+#[derive(Clone, Copy, Debug)]
+enum InFlight {
+    Fetch,
+    /// Its response is ignored.
+    Acknowledgement,
+    ListOffsets(OffsetLookup),
+    /// A stream's first request. Its later ones have no responses.
+    OpenStream,
+}
+
+/// The connection to one leader.
+struct Fetcher {
+    link: Link,
+    /// Where it connected to, until it closes that connection because the leader has moved.
+    address: Option<SocketAddr>,
+    /// Oldest first, which is the order of the responses.
+    in_flight: VecDeque<InFlight>,
+    session: FetchSessionHandler<FollowerFetch>,
+    streaming: Streaming,
+    writer: FetchWriter,
+    /// Responses whose records are being read from the object store.
+    object_reads: Vec<ObjectReads>,
+}
+
+/// All fetchers of a shard.
+#[derive(Default)]
+pub(super) struct Following {
+    by_leader: BTreeMap<BrokerId, Fetcher>,
+    last_object_read: u64,
+    /// When the earliest backoff ends, or a stream is renewed.
+    deadline: Option<MonotonicTime>,
+    /// Scratch space for responses.
+    response: FetchedTopics,
+    batches: BatchLists,
+}
+
+impl Following {
+    /// The leader at the other end of a connection.
+    pub(super) fn leader_of(&self, connection: ConnectionId) -> Option<BrokerId> {
+        let mut fetchers = self.by_leader.iter();
+        fetchers.find(|(_, it)| it.connection() == Some(connection)).map(|(leader, _)| *leader)
+    }
+
+    pub(super) fn deadline(&self) -> Option<MonotonicTime> {
+        self.deadline
+    }
+
+    /// Closes the connections to leaders that have registered another address. The old one may be
+    /// silent for ever, or belong to another broker by now.
+    pub(super) fn close_moved<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        for (&leader, fetcher) in &mut self.by_leader {
+            if let Some(connection) = fetcher.connection()
+                && let Some(current) = cx.shard.address_of(leader)
+                && fetcher.address.take_if(|address| *address != current).is_some()
+            {
+                cx.io.close(connection);
+            }
+        }
+    }
+
+    /// Sends the requests that the replicas have for their leaders, connecting if necessary.
+    pub(super) fn send_fetches<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        replicas: &mut Replicas<P::Log>,
+    ) {
+        self.deadline = None;
+        if cx.shard.is_stopping || cx.shard.is_halted {
+            return;
+        }
+        let mut index = 0;
+        while let Some(leader) = replicas.followed.leader(index) {
+            index += 1;
+            let fetcher = self.by_leader.entry(leader).or_insert_with(Fetcher::new);
+            let streams = cx.shard.config.fetch_depth() > 1
+                && !matches!(fetcher.streaming, Streaming::Unsupported);
+            let backoff_end = match fetcher.link {
+                Link::Down { retry_at } if replicas.followed.has_any(leader) => {
+                    fetcher.connect(cx, leader, retry_at)
+                }
+                Link::Down { .. } | Link::Connecting(_) => None,
+                Link::Up(connection) if streams => {
+                    fetcher.send_to_stream(cx, replicas, leader, connection)
+                }
+                Link::Up(connection) => fetcher.send_next(cx, replicas, leader, connection),
+            };
+            fetcher.send_acknowledgements(cx, replicas, leader);
+            self.deadline = self.deadline.into_iter().chain(backoff_end).min();
+        }
+    }
+}
+
+impl Fetcher {
+    fn new() -> Fetcher {
+        Fetcher {
+            link: Link::Down { retry_at: MonotonicTime::ZERO },
+            address: None,
+            in_flight: VecDeque::new(),
+            session: FetchSessionHandler::default(),
+            streaming: Streaming::Undecided,
+            writer: FetchWriter::default(),
+            object_reads: Vec::new(),
+        }
+    }
+
+    fn connection(&self) -> Option<ConnectionId> {
+        match self.link {
+            Link::Down { .. } => None,
+            Link::Connecting(connection) | Link::Up(connection) => Some(connection),
+        }
+    }
+
+    /// Starts to connect, or returns when to try again.
+    fn connect<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        leader: BrokerId,
+        retry_at: MonotonicTime,
+    ) -> Option<MonotonicTime> {
+        if retry_at > cx.shard.now {
+            return Some(retry_at);
+        }
+        let Some(address) = cx.shard.address_of(leader) else {
+            let retry_at = cx.shard.now.plus(RECONNECT_BACKOFF);
+            self.link = Link::Down { retry_at };
+            return Some(retry_at);
+        };
+        self.link = Link::Connecting(cx.io.connect(address));
+        self.address = Some(address);
+        None
+    }
+
+    /// Sends an offset lookup or the session's next fetch, if one is due. Returns when the earliest
+    /// backoff of a partition ends.
+    fn send_next<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        replicas: &mut Replicas<P::Log>,
+        leader: BrokerId,
+        connection: ConnectionId,
+    ) -> Option<MonotonicTime> {
+        // A lookup goes first, once no parked fetch can delay its response.
+        if self.in_flight.is_empty()
+            && let Some(lookup) = leader_offsets::wanted(replicas, leader)
+        {
+            self.send_lookup(cx, replicas, lookup);
+            return None;
+        }
+        let is_looking_up = !replicas.followed.of(leader).asking.is_empty()
+            || self.in_flight.iter().any(|it| matches!(it, InFlight::ListOffsets(_)));
+        let config = &cx.shard.config;
+        // A disk slower than the leader's must not fill the memory. Each completed write retries.
+        let has_room = replicas.overview.undurable_bytes <= config.undurable_bytes_max;
+        let is_behind = config.replica_fetch_pipeline != FetchPipeline::Classic && !has_room;
+        if is_looking_up || is_behind || !self.session.may_send() {
+            return None;
+        }
+        let mut changed = self.session.spare_list();
+        let backoff_end = take_due_fetches(cx.shard.now, replicas, leader, has_room, &mut changed);
+        if let Some(request) = self.session.next_request(changed) {
+            let wait_ms = config.replica_fetch_wait_max.as_millis() as i32;
+            let limits = FetchLimits {
+                max_wait_ms: if request.is_first { 0 } else { wait_ms },
+                partition_max_bytes: config.replica_fetch_bytes_max as i32,
+                session: request.session,
+            };
+            for (id, fetch) in request.fetches {
+                if let Some(replica) = replicas.slot(*id).and_then(|slot| replicas.get_mut(slot)) {
+                    self.writer.add(cx.shard, replica, fetch, &limits);
+                }
+            }
+            self.writer.send(cx, connection, &limits);
+            self.in_flight.push_back(InFlight::Fetch);
+        }
+        backoff_end
+    }
+
+    /// Acknowledges what became durable while a fetch was in flight. Without a connection, the next
+    /// fetch does that.
+    fn send_acknowledgements<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        replicas: &mut Replicas<P::Log>,
+        leader: BrokerId,
+    ) {
+        let limits = FetchLimits::ACKNOWLEDGEMENT;
+        while let Some(slot) = replicas.followed.of(leader).acknowledging.pop() {
+            if let Some(replica) = replicas.get_mut(slot)
+                && let Some(fetch) = replica.next_acknowledgement.take_if(|it| it.leader == leader)
+                && matches!(self.link, Link::Up(_))
+            {
+                self.writer.add(cx.shard, replica, &fetch, &limits);
+            }
+        }
+        if let Link::Up(connection) = self.link
+            && !self.writer.is_empty()
+        {
+            self.writer.send(cx, connection, &limits);
+            self.in_flight.push_back(InFlight::Acknowledgement);
+        }
+    }
+
+    fn send_lookup<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        replicas: &Replicas<P::Log>,
+        lookup: OffsetLookup,
+    ) {
+        // There is no request if the topic has been deleted.
+        if let Link::Up(connection) = self.link
+            && let Some(frame) = leader_offsets::request(cx.shard, replicas, &lookup)
+        {
+            self.in_flight.push_back(InFlight::ListOffsets(lookup));
+            cx.io.send(connection, frame, &[]);
+        }
+    }
+}
+
+/// Moves the unsent fetches for `leader` to `due`, except those that back off. Returns when the earliest
+/// backoff ends. Fetches ahead of the disk also stay, unless `may_run_ahead`.
+fn take_due_fetches<L: Log>(
+    now: MonotonicTime,
+    replicas: &mut Replicas<L>,
+    leader: BrokerId,
+    may_run_ahead: bool,
+    due: &mut Vec<(TopicPartition, FollowerFetch)>,
+) -> Option<MonotonicTime> {
+    let mut backoff_end: Option<MonotonicTime> = None;
+    let mut fetching = std::mem::take(&mut replicas.followed.of(leader).fetching);
+    fetching.retain(|&slot| {
+        let Some(replica) = replicas.get_mut(slot) else { return false };
+        let next = replica.next_fetch.filter(|fetch| fetch.leader == leader);
+        let Some(fetch) = next else { return false };
+        if fetch.durable_offset.is_some() && !may_run_ahead {
+            return true;
+        }
+        if fetch.not_before > now {
+            backoff_end = backoff_end.into_iter().chain([fetch.not_before]).min();
+            return true;
+        }
+        replica.next_fetch = None;
+        due.push((replica.id, fetch));
+        false
+    });
+    replicas.followed.of(leader).fetching = fetching;
+    backoff_end
+}

@@ -1,0 +1,259 @@
+//! The leader's side of replication through an object store. The rules are in
+//! `protocol::remote_wal`.
+//!
+//! Replicas post a [`StoreEvent`] for each append, and for each follower fetch that objects may
+//! serve. In reading order: `replies` (routes the store's responses), `storing` (uploads, and their
+//! locations for followers), `object_events` (the topic that announces objects), `republishing`
+//! (what a new leader uploads again), `copying` (copies from the log, also to the slow tier),
+//! `outage`.
+
+mod copying;
+pub(super) mod object_events;
+mod outage;
+mod replies;
+mod republishing;
+mod storing;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use self::copying::{Copying, Tiering};
+use self::object_events::ObjectEvents;
+use self::outage::Outage;
+pub(super) use self::replies::{Reply, Routed, route};
+use self::republishing::Probes;
+use super::env::{Log, ShardEnv};
+use super::message::{Message, ShardId};
+use super::replicas::{Located, Replicas};
+use super::slots::Slot;
+use super::state::{Context, Shard};
+use crate::config::node::BrokerConfig;
+use crate::kafka::protocol::partition::{FetchAnswer, RequestId};
+use crate::kafka::protocol::remote_wal::event::{Event, METADATA_TOPIC};
+use crate::kafka::protocol::remote_wal::{
+    Batch, Location, ObjectLimits, Role, Settings, Uploads, Waste,
+};
+use crate::kafka::types::{MonotonicTime, Replication, TopicPartition};
+
+/// `upload.max.inflight`.
+const IN_FLIGHT_MAX: usize = 8;
+/// `upload.unsent.max.bytes`.
+const UNSENT_BYTES_MAX: usize = 64 << 20;
+/// `recover.successes`.
+const RECOVER_SUCCESSES: u32 = 5;
+/// `direct.after`: a follower waits this many upload intervals for an object, and at least
+/// `DIRECT_AFTER_MIN`, before the leader sends it the records directly.
+const DIRECT_AFTER_INTERVALS: u32 = 4;
+const DIRECT_AFTER_MIN: Duration = Duration::from_millis(100);
+
+/// An input of the remote WAL.
+#[derive(Debug)]
+pub enum StoreEvent {
+    /// This broker has registered.
+    Registered,
+    /// The leader or the settings of this partition may have changed. Only with the metadata topic.
+    RoleChanged(TopicPartition),
+    /// The leader of this partition appended a batch.
+    Appended(TopicPartition, Batch<Bytes>),
+    /// A follower may read these records, and accepts their locations instead.
+    Locate(TopicPartition, RequestId, FetchAnswer),
+    /// A request to the store, or an announcement, has completed.
+    Replied(Reply),
+    /// Announcements from other brokers.
+    Heard(Arc<Vec<Event>>),
+    /// To shard 0: a shard's store has recovered (`Ok`), or has failed for this reason.
+    Health(ShardId, Result<(), String>),
+    /// A deadline may have passed.
+    Tick,
+    /// There are no more events for now.
+    Idle,
+}
+
+/// The remote WAL of one shard.
+pub(super) struct RemoteWal<L: Log> {
+    uploads: Uploads<Bytes, Location>,
+    /// Whether other zones' buckets can be read.
+    probes: Probes,
+    object_events: ObjectEvents,
+    tiering: Tiering,
+    copying: Option<Copying<L>>,
+    /// While republishing: the instant up to which its duration is in the metrics.
+    republishing_since: Option<MonotonicTime>,
+    /// The store's health across all shards. Used only on shard 0.
+    outage: Outage,
+    /// The slice locations of uploads in flight, by sequence number.
+    laid_out: BTreeMap<u64, Vec<Location>>,
+    /// Fetches that wait for an upload, with their deadlines.
+    waiting: BTreeMap<RequestId, (Slot, MonotonicTime)>,
+    direct_after: Duration,
+    /// Another writer has used one of this shard's keys, so it must neither upload nor delete.
+    is_fenced: bool,
+}
+
+impl<L: Log> RemoteWal<L> {
+    /// `None` where followers fetch from the leader.
+    pub(super) fn new(config: &BrokerConfig) -> Option<RemoteWal<L>> {
+        let interval = config.upload_interval;
+        config.replication.has_store().then(|| RemoteWal {
+            uploads: Uploads::new(Settings {
+                limits: ObjectLimits {
+                    interval,
+                    bytes_max: config.upload_bytes_max,
+                    eager: config.upload_eager,
+                },
+                in_flight_max: IN_FLIGHT_MAX,
+                unsent_bytes_max: UNSENT_BYTES_MAX,
+                recover_successes: RECOVER_SUCCESSES,
+                zone: config.rack.clone(),
+                is_told_first: config.replication == Replication::RemoteWalTopic,
+            }),
+            probes: Probes::default(),
+            object_events: ObjectEvents::default(),
+            tiering: Tiering::default(),
+            copying: None,
+            republishing_since: None,
+            outage: Outage::default(),
+            laid_out: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            direct_after: (DIRECT_AFTER_INTERVALS * interval).max(DIRECT_AFTER_MIN),
+            is_fenced: false,
+        })
+    }
+
+    pub(super) fn deadline(&self) -> Option<MonotonicTime> {
+        let given_up = self.waiting.values().map(|(_, until)| *until).min();
+        [self.uploads.deadline(), self.object_events.deadline(), given_up]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Handles an event, and starts the requests that it makes possible.
+    pub(super) fn on_event<P: ShardEnv<Log = L>>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        replicas: &mut Replicas<L>,
+        event: StoreEvent,
+    ) {
+        let now = cx.io.now();
+        let affects_fetches =
+            matches!(&event, StoreEvent::Replied(reply) if reply.concerns_fetches());
+        let is_idle = matches!(event, StoreEvent::Idle);
+        let was_healthy = self.uploads.is_well();
+        let mut failure = None;
+        match event {
+            StoreEvent::Appended(id, batch) => return self.appended(cx, id, batch),
+            StoreEvent::RoleChanged(id) => return self.role_changed(cx, id),
+            StoreEvent::Locate(id, request, answer) => {
+                return self.serve(cx, replicas, id, request, answer);
+            }
+            // Shard 0 deletes the objects of earlier broker epochs for all shards.
+            StoreEvent::Registered if cx.shard.is_first() => {
+                self.uploads.catalogue.collector.discard(now, Waste::EarlierLives);
+            }
+            StoreEvent::Registered => {}
+            StoreEvent::Replied(reply) => failure = self.replied(cx, reply),
+            StoreEvent::Tick => self.tick(now, cx.shard, replicas),
+            StoreEvent::Health(shard, health) => {
+                if let Some(line) = self.outage.update(shard, health) {
+                    cx.env.log(format_args!("{line}"));
+                }
+            }
+            StoreEvent::Heard(events) => {
+                // A broker that has restarted is about to delete its earlier objects.
+                let is_outdated = |event: &Event| {
+                    let Event::Add(added) = event else { return false };
+                    let broker = cx.shard.metadata.broker(added.broker);
+                    broker.is_some_and(|broker| broker.epoch > added.broker_epoch)
+                };
+                for event in events.iter().filter(|event| !is_outdated(event)) {
+                    storing::apply_announcement(&mut self.uploads, now, event, |id| {
+                        replicas.slot(id).is_some()
+                    });
+                }
+            }
+            StoreEvent::Idle => self.uploads.idle(),
+        }
+        let health = match (was_healthy, self.uploads.is_well()) {
+            (false, true) => Some(Ok(())),
+            (true, false) => failure.map(Err),
+            _ => None,
+        };
+        if let Some(health) = health {
+            let health = StoreEvent::Health(cx.shard.id, health);
+            cx.shard.post(ShardId::FIRST, Message::Objects(health));
+        }
+        self.start_requests(cx);
+        // Retry the waiting fetches: their objects may be stored, or the leader may have changed.
+        self.waiting.retain(|&request, &mut (slot, until)| {
+            let is_concerned = affects_fetches || until <= now;
+            !is_concerned || replicas.repeat_fetch(cx, slot, request)
+        });
+        if !is_idle {
+            self.copy_next(cx, replicas);
+            self.count_republishing(now);
+        }
+    }
+
+    fn serve<P: ShardEnv<Log = L>>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        replicas: &mut Replicas<L>,
+        id: TopicPartition,
+        request: RequestId,
+        answer: FetchAnswer,
+    ) {
+        let Some(slot) = replicas.slot(id) else {
+            return replicas.finish_fetch(cx, request.into());
+        };
+        let operation = replicas.next_read();
+        let located = replicas.get(slot).map_or(Located::Records, |replica| {
+            self.locate(cx, (slot, replica), (request, operation), &answer)
+        });
+        replicas.serve(cx, slot, request, answer, located);
+    }
+
+    /// Returns the reason to log if this reply makes the store unhealthy.
+    fn replied<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, reply: Reply) -> Option<String> {
+        let now = cx.io.now();
+        match reply {
+            Reply::Uploaded { sequence, result } => {
+                self.ended(now, sequence, &result);
+                return result.err().map(|error| error.to_string());
+            }
+            Reply::Announced { is_committed } => {
+                self.object_events.on_append(cx, is_committed, &mut self.uploads);
+                return Some(format!("an append to {METADATA_TOPIC} failed"));
+            }
+            Reply::Tiered(result) => self.tiered(cx, &result),
+            Reply::Probed { number, is_readable } => self.probed(now, number, is_readable),
+            Reply::Deleted(waste, Err(_)) => self.uploads.catalogue.collector.discard(now, waste),
+            Reply::Deleted(_, Ok(())) => {}
+        }
+        None
+    }
+
+    fn tick(&mut self, now: MonotonicTime, shard: &Shard, replicas: &Replicas<L>) {
+        self.uploads.tick(now);
+        let announces = shard.config.replication == Replication::RemoteWalTopic;
+        let role = |id| {
+            let Some(replica) = replicas.find(id) else { return Role::Nothing };
+            let (machine, contents) = (&replica.machine, replica.log.contents());
+            match machine.replicated_offset().zip(machine.leader_epoch()) {
+                Some((held, epoch)) => {
+                    Role::Leads(epoch, held..contents.log_end_offset, &contents.epochs)
+                }
+                None if announces => Role::Follows(&contents.epochs),
+                None => Role::Nothing,
+            }
+        };
+        let is_over = |id, epoch| shard.metadata.broker(id).is_some_and(|it| it.epoch > epoch);
+        let notices = self.uploads.catalogue.look(now, role, is_over);
+        if announces {
+            self.object_events.add(notices);
+        }
+    }
+}

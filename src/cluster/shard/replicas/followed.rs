@@ -1,0 +1,54 @@
+//! A shard's follower replicas by leader, and which of them have a request to send.
+
+use crate::cluster::shard::slots::Slot;
+use crate::kafka::types::BrokerId;
+
+/// The replicas of a shard that follow, by leader.
+#[derive(Default)]
+pub(in crate::cluster::shard) struct Followed {
+    /// Sorted by leader.
+    by_leader: Vec<(BrokerId, Followers)>,
+}
+
+/// The followers of one leader. The lists may hold replicas that no longer have a request.
+#[derive(Default)]
+pub(in crate::cluster::shard) struct Followers {
+    count: usize,
+    /// Have a fetch to send.
+    pub(in crate::cluster::shard) fetching: Vec<Slot>,
+    /// Have something to acknowledge beside their fetch in flight.
+    pub(in crate::cluster::shard) acknowledging: Vec<Slot>,
+    /// Want the leader's offsets.
+    pub(in crate::cluster::shard) asking: Vec<Slot>,
+}
+
+impl Followed {
+    /// The leader at `index`, among all that are or were followed.
+    pub(in crate::cluster::shard) fn leader(&self, index: usize) -> Option<BrokerId> {
+        self.by_leader.get(index).map(|(leader, _)| *leader)
+    }
+
+    /// Whether any replica follows `leader`.
+    pub(in crate::cluster::shard) fn has_any(&self, leader: BrokerId) -> bool {
+        self.by_leader.iter().any(|(id, followers)| *id == leader && followers.count > 0)
+    }
+
+    /// The replicas that follow `leader`.
+    pub(in crate::cluster::shard) fn of(&mut self, leader: BrokerId) -> &mut Followers {
+        let index = self.by_leader.partition_point(|(id, _)| *id < leader);
+        if self.leader(index) != Some(leader) {
+            self.by_leader.insert(index, (leader, Followers::default()));
+        }
+        &mut self.by_leader[index].1
+    }
+
+    /// A replica follows another leader, or none, from now on.
+    pub(super) fn moved(&mut self, from: Option<BrokerId>, to: Option<BrokerId>) {
+        if let Some(from) = from {
+            self.of(from).count -= 1;
+        }
+        if let Some(to) = to {
+            self.of(to).count += 1;
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! A faulty leader's search for a successor. The rules are in `protocol::broker::Handovers`.
+
+use super::Replica;
+use crate::cluster::shard::env::{Log, ShardEnv};
+use crate::cluster::shard::message::Message;
+use crate::cluster::shard::state::{Context, Shard};
+use crate::kafka::protocol::broker::{FollowerReport, Unable};
+use crate::kafka::protocol::partition::Fetcher;
+use crate::kafka::types::MonotonicTime;
+
+impl<L: Log> Replica<L> {
+    /// Begins a search if this replica leads and has none under way.
+    #[cold]
+    pub(in crate::cluster::shard) fn seek_successor<P: ShardEnv>(
+        &self,
+        cx: &mut Context<'_, P>,
+        unable: Unable,
+    ) {
+        let (now, end) = (cx.read_clock(), self.machine.log_end_offset());
+        let Some(partition) = cx.shard.metadata.partition(self.id) else { return };
+        if !cx.shard.handovers.begin(now, (self.id, partition), unable, end) {
+            return;
+        }
+        cx.env.log(format_args!(
+            "{}: keeps leading until an in-sync replica shows that it is alive and holds all \
+             records below offset {end}",
+            self.log.name()
+        ));
+        // A session's read stays parked across requests, which would hide them from this replica.
+        for request in self.machine.waiting_fetches() {
+            cx.shard.post(cx.shard.id, Message::Finish(request.into()));
+        }
+    }
+
+    /// Offers the partition to the sender of a fetch, if it may succeed.
+    #[cold]
+    pub(super) fn consider_successor(
+        &self,
+        shard: &mut Shard,
+        fetcher: Fetcher,
+        received: MonotonicTime,
+    ) {
+        let Fetcher::Follower { id: follower, epoch, .. } = fetcher else { return };
+        let acknowledged = self.machine.acknowledged_by(follower);
+        let report = FollowerReport { follower, epoch, acknowledged, received };
+        if let Some(partition) = shard.metadata.partition(self.id)
+            && let Some(offer) = shard.handovers.fetched((self.id, partition), report)
+        {
+            shard.notify(self.id, offer);
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Totals and timers of all replicas of a shard, kept incrementally so that idle replicas cost nothing.
+//! A replica that changes is marked, and recomputed once per batch of events.
+
+use std::collections::VecDeque;
+
+use super::Replica;
+use super::tally::Tally;
+use crate::cluster::shard::env::Log;
+use crate::cluster::shard::slots::{Slot, Slots};
+use crate::cluster::shard::timers::Timers;
+use crate::kafka::types::MonotonicTime;
+
+/// How many replicas may fail to free memory before the next batch of events: some wait for the disk,
+/// others hold almost none.
+const REFUSALS_MAX: usize = 4;
+
+/// The sum of all replicas' [`Share`]s.
+#[derive(Default)]
+pub(in crate::cluster::shard) struct Overview {
+    /// Bytes appended that are not durable yet. Always current, because it pauses producers.
+    pub(in crate::cluster::shard) undurable_bytes: usize,
+    /// Replicas that have changed since [`Overview::refresh`].
+    stale: Vec<Slot>,
+    timers: Timers,
+    /// The memory of the logs' recent batches.
+    memory_bytes: usize,
+    /// The replicas that hold some, in the order of eviction.
+    evictable: VecDeque<Slot>,
+    tally: Tally,
+    /// Replicas that have changed since [`Overview::tally`].
+    untallied: Vec<Slot>,
+}
+
+/// One replica's contribution, and which of the overview's lists it is in.
+#[derive(Default)]
+pub(super) struct Share {
+    undurable_bytes: usize,
+    memory_bytes: usize,
+    tally: Tally,
+    is_stale: bool,
+    is_evictable: bool,
+    is_untallied: bool,
+}
+
+impl Overview {
+    /// Notes that a replica may have changed.
+    pub(super) fn touch<L: Log>(&mut self, slot: Slot, replica: &mut Replica<L>) {
+        let undurable_bytes = replica.log.undurable_bytes();
+        let before = std::mem::replace(&mut replica.share.undurable_bytes, undurable_bytes);
+        self.undurable_bytes = self.undurable_bytes - before + undurable_bytes;
+        if !std::mem::replace(&mut replica.share.is_stale, true) {
+            self.stale.push(slot);
+        }
+    }
+
+    pub(super) fn is_stale(&self) -> bool {
+        !self.stale.is_empty()
+    }
+
+    /// Recomputes the shares of the replicas that have changed.
+    pub(super) fn refresh<L: Log>(&mut self, replicas: &mut Slots<Replica<L>>) {
+        while let Some(slot) = self.stale.pop() {
+            let Some(replica) = replicas.get_mut(slot) else { continue };
+            self.update_memory(slot, replica);
+            let share = &mut replica.share;
+            share.is_stale = false;
+            if !std::mem::replace(&mut share.is_untallied, true) {
+                self.untallied.push(slot);
+            }
+            let deadline = MonotonicTime::earliest([
+                replica.machine.deadline(),
+                replica.log.deadline(),
+                replica.sends_offsets_at,
+                replica.retention.deadline(),
+            ]);
+            if let Some(deadline) = deadline.filter(|_| !replica.is_doomed) {
+                self.timers.set(slot, deadline);
+            }
+        }
+    }
+
+    fn update_memory<L: Log>(&mut self, slot: Slot, replica: &mut Replica<L>) {
+        let (share, memory_bytes) = (&mut replica.share, replica.log.memory_bytes());
+        let before = std::mem::replace(&mut share.memory_bytes, memory_bytes);
+        self.memory_bytes = self.memory_bytes - before + memory_bytes;
+        if memory_bytes > 0 && !std::mem::replace(&mut share.is_evictable, true) {
+            self.evictable.push_back(slot);
+        }
+    }
+
+    /// Subtracts a deleted replica.
+    pub(super) fn remove<L>(&mut self, slot: Slot, replica: &Replica<L>) {
+        self.undurable_bytes -= replica.share.undurable_bytes;
+        self.memory_bytes -= replica.share.memory_bytes;
+        self.tally -= replica.share.tally.gauges();
+        self.timers.cancel(slot);
+    }
+
+    pub(super) fn tally<L: Log>(&mut self, replicas: &mut Slots<Replica<L>>) -> Tally {
+        self.refresh(replicas);
+        for slot in self.untallied.drain(..) {
+            // A deleted replica counts until its writes have completed.
+            let replica = replicas.get_mut(slot).filter(|replica| !replica.is_doomed);
+            let Some(replica) = replica else { continue };
+            let now = Tally::of(&replica.machine);
+            self.tally += now;
+            self.tally -= std::mem::replace(&mut replica.share.tally, now);
+            replica.share.is_untallied = false;
+        }
+        self.tally
+    }
+
+    /// Evicts the oldest batches of the replicas in turn, until all hold at most `bytes_max`.
+    pub(super) fn limit_memory<L: Log>(
+        &mut self,
+        replicas: &mut Slots<Replica<L>>,
+        bytes_max: usize,
+    ) {
+        self.refresh(replicas);
+        let mut refusals = 0;
+        while self.memory_bytes > bytes_max
+            && refusals < REFUSALS_MAX
+            && let Some(slot) = self.evictable.pop_front()
+        {
+            let Some(replica) = replicas.get_mut(slot) else { continue };
+            replica.share.is_evictable = false;
+            refusals += usize::from(!replica.log.forget_oldest());
+            self.update_memory(slot, replica);
+            self.touch(slot, replica);
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<MonotonicTime> {
+        self.timers.next()
+    }
+
+    /// Removes an expired timer and returns its replica.
+    pub(super) fn pop_due(&mut self, now: MonotonicTime) -> Option<Slot> {
+        self.timers.pop_due(now)
+    }
+}

@@ -1,0 +1,59 @@
+//! A broker without metadata that it may act on halts: it stays up, takes no roles, and closes the
+//! connections of clients, which then try another broker.
+//!
+//! A halt before the registration ends with it. A later one lasts, since the logs have turned out
+//! to be ahead of the metadata.
+
+use std::fmt;
+
+use crate::cluster::shard::env::ShardEnv;
+use crate::cluster::shard::message::Message;
+use crate::cluster::shard::state::{Context, Shard};
+use crate::cluster::shard::{Host, cx, metadata_copy};
+use crate::kafka::types::BrokerEpoch;
+use crate::runtime::engine::{ConnectionId, Io};
+
+/// In [`Message::Registered`], this epoch halts a shard.
+pub(in crate::cluster::shard) const NO_EPOCH: BrokerEpoch = BrokerEpoch(-1);
+pub(in crate::cluster::shard) const RESTORE_MANUAL: &str =
+    "see docs/operations.md, Restoring the controllers";
+
+/// Halts all shards.
+pub(in crate::cluster::shard) fn halt(shard: &mut Shard) {
+    shard.is_halted = true;
+    shard.remote_mail.retain(|(_, message)| !matches!(message, Message::Metadata(_)));
+    shard.post_all(|| Message::Registered(NO_EPOCH));
+}
+
+/// Halts, since `evidence` shows that the data directory is ahead of the metadata.
+pub(in crate::cluster::shard) fn halt_outdated<P: ShardEnv>(
+    cx: &mut Context<'_, P>,
+    evidence: fmt::Arguments<'_>,
+) {
+    cx.env.log(format_args!(
+        "controllers: {evidence} their metadata is older than this data directory: they were \
+         restored from a backup, or lost their data. The broker keeps its logs, and serves nothing \
+         while {} exists. Give the controllers their latest data, or start them on that file; \
+         {RESTORE_MANUAL}",
+        cx.shard.config.data_dir.join(metadata_copy::OUTDATED_FILE).display(),
+    ));
+    halt(cx.shard);
+}
+
+impl<P: ShardEnv> Host<P> {
+    pub(in crate::cluster::shard) fn on_halt(&mut self, io: &mut dyn Io) {
+        self.shard.is_halted = true;
+        let held = std::mem::take(&mut self.roles.held).into_keys();
+        held.filter(|&connection| self.clients.owns(connection))
+            .for_each(|connection| io.close(connection));
+        if let Some(link) = self.link.as_mut().filter(|_| self.shard.epoch.is_some()) {
+            link.abandon(cx!(self, io));
+        }
+    }
+
+    /// Whether a frame on this connection closes it.
+    pub(in crate::cluster::shard) fn must_close(&self, connection: ConnectionId) -> bool {
+        self.shard.is_halted
+            && (self.clients.owns(connection) || self.following.leader_of(connection).is_some())
+    }
+}

@@ -1,0 +1,327 @@
+//! Stage timestamps of the batches in flight, for produce responses, and the steps of the high
+//! watermark, for consumers. Batches are traced only if their request wants it.
+
+use std::collections::VecDeque;
+
+use crate::kafka::protocol::partition::RequestId;
+use crate::kafka::types::{
+    BrokerId, BrokerStamps, ClockId, FollowerStamps, HighWatermarkStep, MonotonicTime, Offset,
+};
+
+/// High-watermark steps remembered per partition; a consumer that lags further misses older ones.
+const STEPS_MAX: usize = 4096;
+
+struct Batch {
+    request: RequestId,
+    end_offset: Offset,
+    stamps: BrokerStamps,
+}
+
+/// Fetch responses with records remembered per follower. A stream has one in flight for each batch of
+/// events within a round trip and a sync.
+const SERVED_MAX: usize = 16_384;
+
+struct Follower {
+    id: BrokerId,
+    /// Exclusive end and time of the responses not acknowledged yet, in order of both.
+    served: VecDeque<(Offset, MonotonicTime)>,
+    /// What it has acknowledged.
+    acknowledged: Offset,
+    /// The transfer time that it reported last, with any offset between the two clocks.
+    transfer_ns: Option<i128>,
+}
+
+/// A follower's timestamps for what it has appended, until they are sent to its leader.
+#[derive(Default)]
+pub(super) struct FollowerTrace {
+    /// By log end after the append.
+    appended: VecDeque<(Offset, FollowerStamps)>,
+    /// Of the oldest response that has become durable since the last acknowledgement.
+    durable: Option<FollowerStamps>,
+}
+
+impl FollowerTrace {
+    /// Batches up to `end` are in the log's memory.
+    pub(super) fn appended(&mut self, end: Offset, stamps: FollowerStamps) {
+        if self.appended.len() == SERVED_MAX {
+            self.appended.pop_front();
+        }
+        self.appended.push_back((end, stamps));
+    }
+
+    /// The log is durable up to `offset`.
+    pub(super) fn durable(&mut self, offset: Offset, at: MonotonicTime) {
+        while self.appended.front().is_some_and(|&(end, _)| end <= offset) {
+            let next = self.appended.pop_front().map(|(_, stamps)| stamps);
+            self.durable = self.durable.or(next).map(|it| FollowerStamps { durable: at, ..it });
+        }
+    }
+
+    /// The timestamps for the acknowledgement that is sent now.
+    pub(super) fn take(&mut self) -> Option<FollowerStamps> {
+        self.durable.take()
+    }
+
+    /// The log was truncated, or another role begins.
+    pub(super) fn clear(&mut self) {
+        *self = FollowerTrace::default();
+    }
+}
+
+/// A leader's timestamps for one partition.
+pub(super) struct Trace {
+    clock: ClockId,
+    /// In offset order, so each stage has been reached by a prefix.
+    batches: VecDeque<Batch>,
+    followers: Vec<Follower>,
+    steps: VecDeque<HighWatermarkStep>,
+}
+
+impl Trace {
+    pub(super) fn new(clock: ClockId) -> Trace {
+        Trace { clock, batches: VecDeque::new(), followers: Vec::new(), steps: VecDeque::new() }
+    }
+
+    /// A traced batch is in the log's memory.
+    pub(super) fn appended(
+        &mut self,
+        request: RequestId,
+        end_offset: Offset,
+        received: MonotonicTime,
+        append_started: MonotonicTime,
+        appended: MonotonicTime,
+    ) {
+        let stamps = BrokerStamps {
+            clock: self.clock,
+            received,
+            append_started,
+            appended,
+            durable: MonotonicTime::ZERO,
+            follower_served: MonotonicTime::ZERO,
+            follower_clock: self.clock,
+            follower_received: MonotonicTime::ZERO,
+            follower_appended: MonotonicTime::ZERO,
+            follower_durable: MonotonicTime::ZERO,
+            follower_acknowledged: MonotonicTime::ZERO,
+            committed: MonotonicTime::ZERO,
+            answered: MonotonicTime::ZERO,
+        };
+        self.batches.push_back(Batch { request, end_offset, stamps });
+    }
+
+    /// The leader's log is durable up to `offset`.
+    pub(super) fn durable(&mut self, offset: Offset, at: MonotonicTime) {
+        self.stamp_up_to(offset, at, |stamps| &mut stamps.durable);
+    }
+
+    /// Records up to `until` were handed to the socket of follower `id`.
+    pub(super) fn served(&mut self, id: BrokerId, until: Offset, at: MonotonicTime) {
+        let known = self.followers.iter().position(|follower| follower.id == id);
+        let index = known.unwrap_or_else(|| {
+            self.followers.push(Follower {
+                id,
+                served: VecDeque::new(),
+                acknowledged: Offset::ZERO,
+                transfer_ns: None,
+            });
+            self.followers.len() - 1
+        });
+        let served = &mut self.followers[index].served;
+        // What is served again after a truncation counts from now.
+        while served.back().is_some_and(|&(end, _)| end >= until) {
+            served.pop_back();
+        }
+        if served.len() == SERVED_MAX {
+            served.pop_front();
+        }
+        served.push_back((until, at));
+    }
+
+    /// Follower `id` acknowledged everything below `offset`. The last follower to acknowledge a
+    /// batch, each for the first time, before it is committed is the one its stamps describe.
+    ///
+    /// `theirs` are of the oldest response that is acknowledged. Later ones are taken to arrive no
+    /// earlier than that one, after the shorter of the last two transfer times: a pause of the
+    /// follower delays them all until the same moment, whereas a slow sync delays no arrival.
+    pub(super) fn acknowledged(
+        &mut self,
+        id: BrokerId,
+        offset: Offset,
+        theirs: FollowerStamps,
+        received: MonotonicTime,
+    ) {
+        let Some(follower) = self.followers.iter_mut().find(|follower| follower.id == id) else {
+            return;
+        };
+        let arrival_ns = i128::from(theirs.received.0);
+        let reported_ns = follower.served.front().map(|(_, at)| arrival_ns - i128::from(at.0));
+        let previous_ns = std::mem::replace(&mut follower.transfer_ns, reported_ns);
+        let transfer_ns = reported_ns.into_iter().chain(previous_ns).min().unwrap_or(0);
+        let sync_ns = i128::from(theirs.durable.0.saturating_sub(theirs.appended.0));
+        let first = self.batches.partition_point(|it| it.end_offset <= follower.acknowledged);
+        let newly = self.batches.range_mut(first..).take_while(|it| it.end_offset <= offset);
+        for Batch { end_offset, stamps, .. } in newly {
+            let response = follower.served.partition_point(|&(until, _)| until < *end_offset);
+            if let Some(&(_, served)) = follower.served.get(response)
+                && stamps.committed == MonotonicTime::ZERO
+                && served >= stamps.appended
+            {
+                let later_ns = (i128::from(served.0) + transfer_ns - arrival_ns).clamp(0, sync_ns);
+                let later = |at: MonotonicTime| MonotonicTime(at.0.saturating_add(later_ns as u64));
+                stamps.follower_served = served;
+                stamps.follower_clock = theirs.clock;
+                stamps.follower_received = later(theirs.received);
+                stamps.follower_appended = later(theirs.appended);
+                stamps.follower_durable = theirs.durable;
+                stamps.follower_acknowledged = received;
+            }
+        }
+        follower.acknowledged = offset;
+        while follower.served.front().is_some_and(|&(until, _)| until <= offset) {
+            follower.served.pop_front();
+        }
+    }
+
+    /// The high watermark moved.
+    pub(super) fn committed(&mut self, high_watermark: Offset, at: MonotonicTime) {
+        if self.steps.len() == STEPS_MAX {
+            self.steps.pop_front();
+        }
+        self.steps.push_back(HighWatermarkStep { high_watermark, at });
+        self.stamp_up_to(high_watermark, at, |stamps| &mut stamps.committed);
+    }
+
+    /// Removes and returns the timestamps of a completed request. `base_offset` is `None` if it
+    /// failed.
+    pub(super) fn take(
+        &mut self,
+        request: RequestId,
+        base_offset: Option<Offset>,
+    ) -> Option<BrokerStamps> {
+        let index = match base_offset {
+            _ if self.batches.front()?.request == request => 0,
+            Some(base) => self.batches.partition_point(|batch| batch.end_offset <= base),
+            None => self.batches.iter().position(|batch| batch.request == request)?,
+        };
+        self.batches.get(index).filter(|batch| batch.request == request)?;
+        self.batches.remove(index).map(|batch| batch.stamps)
+    }
+
+    /// The remembered steps that passed offsets in `(after, until]`.
+    pub(super) fn steps(
+        &self,
+        after: Offset,
+        until: Offset,
+    ) -> impl Iterator<Item = HighWatermarkStep> {
+        // Most consumers are at the end.
+        let newer = self.steps.iter().rev().take_while(|step| step.high_watermark > after).count();
+        let newer = self.steps.range(self.steps.len() - newer..).copied();
+        newer.take_while(move |step| step.high_watermark <= until)
+    }
+
+    /// Leadership ended: nothing in flight gets timestamps.
+    pub(super) fn clear(&mut self) {
+        self.batches.clear();
+        self.followers.clear();
+        self.steps.clear();
+    }
+
+    /// Sets `stage` of the batches up to `offset` that have not reached it before.
+    fn stamp_up_to(
+        &mut self,
+        offset: Offset,
+        at: MonotonicTime,
+        stage: impl Fn(&mut BrokerStamps) -> &mut MonotonicTime,
+    ) {
+        let end = self.batches.partition_point(|batch| batch.end_offset <= offset);
+        let stamps = self.batches.range_mut(..end).rev().map(|batch| stage(&mut batch.stamps));
+        stamps.take_while(|stamp| **stamp == MonotonicTime::ZERO).for_each(|stamp| *stamp = at);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CLOCK: ClockId = ClockId(7);
+    const FOLLOWER: BrokerId = BrokerId(2);
+
+    fn theirs(received: u64) -> FollowerStamps {
+        let [received, appended, durable] = [received, received + 1, 0].map(MonotonicTime);
+        FollowerStamps { clock: CLOCK, received, appended, durable }
+    }
+
+    /// The leader's timestamps: served, acknowledged.
+    fn leaders(trace: &mut Trace, request: u64) -> (u64, u64) {
+        let stamps = trace.take(RequestId(request), None).expect("it was appended");
+        (stamps.follower_served.0, stamps.follower_acknowledged.0)
+    }
+
+    /// With the next response sent before the last one is acknowledged.
+    #[test]
+    fn a_batch_is_traced_to_the_response_that_carried_it() {
+        let mut trace = Trace::new(CLOCK);
+        for (request, end, at) in [(1, 5, 10), (2, 9, 20), (3, 12, 30)] {
+            let at = MonotonicTime(at);
+            trace.appended(RequestId(request), Offset(end), at, at, at);
+        }
+        trace.served(FOLLOWER, Offset(5), MonotonicTime(11));
+        trace.served(FOLLOWER, Offset(12), MonotonicTime(31));
+        trace.acknowledged(FOLLOWER, Offset(5), theirs(12), MonotonicTime(40));
+        trace.acknowledged(FOLLOWER, Offset(9), theirs(32), MonotonicTime(50));
+        assert_eq!(leaders(&mut trace, 1), (11, 40));
+        assert_eq!(leaders(&mut trace, 2), (31, 50));
+        assert_eq!(leaders(&mut trace, 3), (0, 0));
+    }
+
+    #[test]
+    fn responses_that_share_an_acknowledgement_keep_their_own_arrival() {
+        // The last three wait for a slow sync, or for a follower that is paused until 500.
+        for arrivals in [[105, 205, 305, 405], [105, 500, 500, 500]] {
+            let (mut leader, mut follower) = (Trace::new(CLOCK), FollowerTrace::default());
+            for (number, arrival) in (1..).zip(arrivals) {
+                let (end, at) = (Offset(number as i64), MonotonicTime(100 * number));
+                leader.appended(RequestId(number), end, at, at, at);
+                leader.served(FOLLOWER, end, at);
+                follower.appended(end, theirs(arrival));
+            }
+            for (end, at) in [(Offset(1), MonotonicTime(510)), (Offset(4), MonotonicTime(600))] {
+                follower.durable(end, at);
+                leader.acknowledged(FOLLOWER, end, follower.take().unwrap(), at);
+            }
+            let stamps = [1, 2, 3, 4].map(|number| leader.take(RequestId(number), None).unwrap());
+            assert_eq!(stamps.map(|it| it.follower_received.0), arrivals);
+        }
+    }
+
+    #[test]
+    fn a_stage_is_stamped_once_and_batches_are_taken_in_any_order() {
+        let mut trace = Trace::new(CLOCK);
+        for request in 1..=3 {
+            let at = MonotonicTime(1);
+            trace.appended(RequestId(request), Offset(10 * request as i64), at, at, at);
+        }
+        trace.durable(Offset(10), MonotonicTime(5));
+        trace.durable(Offset(25), MonotonicTime(6));
+        let mut durable = |request, base| {
+            trace.take(RequestId(request), Some(Offset(base))).map(|stamps| stamps.durable.0)
+        };
+        assert_eq!(durable(9, 10), None, "a duplicate of the second batch");
+        assert_eq!([durable(2, 10), durable(3, 20), durable(1, 0)], [6, 0, 5].map(Some));
+    }
+
+    #[test]
+    fn a_follower_reports_what_is_durable_once() {
+        let mut trace = FollowerTrace::default();
+        trace.appended(Offset(5), theirs(1));
+        trace.appended(Offset(9), theirs(2));
+        trace.durable(Offset(4), MonotonicTime(30));
+        assert_eq!(trace.take(), None, "not the whole append");
+        trace.durable(Offset(8), MonotonicTime(40));
+        let reported = |received, durable| FollowerStamps { durable, ..theirs(received) };
+        assert_eq!(trace.take(), Some(reported(1, MonotonicTime(40))));
+        assert_eq!(trace.take(), None);
+        trace.durable(Offset(9), MonotonicTime(50));
+        assert_eq!(trace.take(), Some(reported(2, MonotonicTime(50))));
+    }
+}

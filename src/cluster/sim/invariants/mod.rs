@@ -1,0 +1,255 @@
+//! The invariants that are checked after every step, one per file. Each reads the current state and
+//! the partition's [`History`] without changing them.
+//!
+//! The simulation and the exhaustive model check the same list.
+
+mod acknowledged_is_replicated;
+mod acknowledged_survives;
+mod committed_prefix_identical;
+mod consumers_see_committed;
+mod eligible_hold_committed;
+mod eligible_reach_min_isr;
+mod elr_only_under_min_isr;
+mod high_watermark_monotonic;
+mod isr_elr_disjoint;
+mod latest_offset_monotonic;
+mod maximal_isr_covers_eligible;
+mod one_leader_per_epoch;
+
+use super::disk::Disk;
+use super::history::{History, Write};
+use crate::kafka::protocol::metadata::{ClusterMetadata, PartitionRegistration, TopicConfig};
+use crate::kafka::protocol::partition::Partition;
+use crate::kafka::types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+
+/// One replica, running or not.
+#[derive(Clone, Debug)]
+pub struct ReplicaView<'a> {
+    /// The broker that hosts the replica.
+    pub broker: BrokerId,
+    /// What its log holds.
+    pub disk: &'a Disk,
+    /// Its machine, while its process runs and has opened the log.
+    pub machine: Option<MachineView>,
+}
+
+/// The part of a replica's state machine that invariants read. If it, the logs and the metadata are
+/// unchanged, no invariant needs checking.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MachineView {
+    /// `None` before the first metadata.
+    pub leader_epoch: Option<LeaderEpoch>,
+    /// The replica's own high watermark.
+    pub high_watermark: Offset,
+    /// Set if the replica is a leader.
+    pub leads: Option<LeaderView>,
+}
+
+/// The part of a leader's state that invariants read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaderView {
+    /// Effective min ISR by the settings it has read.
+    pub min_isr: usize,
+    /// Whether its committed ISR lets the high watermark move.
+    pub may_commit: bool,
+    /// The replicas that the high watermark waits for.
+    pub maximal_isr: Vec<BrokerId>,
+}
+
+impl MachineView {
+    /// Captures the current state of `machine`.
+    pub fn of(machine: &Partition) -> MachineView {
+        MachineView {
+            leader_epoch: machine.leader_epoch(),
+            high_watermark: machine.high_watermark(),
+            leads: machine.min_isr().map(|min_isr| LeaderView {
+                min_isr,
+                may_commit: machine.may_commit(),
+                maximal_isr: machine.maximal_isr(),
+            }),
+        }
+    }
+}
+
+/// The kind of request that the controller handled in the current step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// A broker registered without the mark of a clean shutdown.
+    UncleanRegistration,
+    /// Anything else.
+    Other,
+}
+
+/// What the run's settings promise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Promises {
+    /// Records survive as KIP-966 says: strict min ISR, ELR on, no unclean election, min ISR fixed.
+    pub kip966: bool,
+    /// Acknowledged records are synced and the last leader is remembered, so no number of crashes
+    /// loses them.
+    pub lossless: bool,
+    /// An ELR may stay although the ISR has min ISR members (shipped Kafka).
+    pub elr_outlives_min_isr: bool,
+}
+
+/// The current state of one partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Present<'a> {
+    /// The partition's id.
+    pub id: TopicPartition,
+    /// The controller's metadata, including uncommitted changes.
+    pub metadata: &'a ClusterMetadata,
+    /// Every replica.
+    pub replicas: &'a [ReplicaView<'a>],
+    /// What the settings promise.
+    pub promises: Promises,
+    /// The request that the controller has just handled.
+    pub cause: Cause,
+    /// The topic's settings at the controller.
+    pub config: TopicConfig,
+}
+
+/// The current state of one partition, with its history.
+#[derive(Clone, Copy, Debug)]
+pub struct View<'a> {
+    /// The state after this step.
+    pub now: Present<'a>,
+    /// The history up to the previous step.
+    pub past: &'a History,
+}
+
+impl<'a> Present<'a> {
+    /// The partition in the controller's metadata.
+    pub fn partition(&self) -> Option<&'a PartitionRegistration> {
+        self.metadata.partition(self.id)
+    }
+
+    /// The effective min ISR at the controller.
+    pub fn min_isr(&self) -> usize {
+        self.partition().map_or(usize::MAX, |it| it.replicas.len().min(self.config.min_isr))
+    }
+
+    /// The lowest min ISR in use, by the controller or by a leader with stale metadata.
+    pub fn lowest_min_isr(&self) -> usize {
+        let leaders = self.leaders().map(|(.., leader)| leader.min_isr);
+        leaders.fold(self.min_isr(), usize::min)
+    }
+
+    /// The replica on `broker`.
+    pub fn replica(&self, broker: BrokerId) -> Option<&'a ReplicaView<'a>> {
+        self.replicas.iter().find(|replica| replica.broker == broker)
+    }
+
+    /// The leader, if it was elected from outside the ISR and ELR and has not yet reported
+    /// recovery.
+    pub fn unclean_leader(&self) -> Option<&'a ReplicaView<'a>> {
+        let partition = self.partition().filter(|partition| partition.recovering)?;
+        self.replica(partition.leader?)
+    }
+
+    /// Every replica that leads, with its machine.
+    pub fn leaders(
+        &self,
+    ) -> impl Iterator<Item = (&'a ReplicaView<'a>, &'a MachineView, &'a LeaderView)> {
+        self.replicas.iter().filter_map(|replica| {
+            let machine = replica.machine.as_ref()?;
+            Some((replica, machine, machine.leads.as_ref()?))
+        })
+    }
+}
+
+impl<'a> View<'a> {
+    /// The replica that leads, or is about to, in the newest leader epoch there has been; `None`
+    /// while that one is down.
+    pub fn newest_leader(&self) -> Option<&'a ReplicaView<'a>> {
+        let is_heard =
+            |it: &&ReplicaView<'_>| !self.past.crash_is_unheard(it.broker, self.now.metadata);
+        let unclean = self.now.unclean_leader().filter(is_heard);
+        let newest = self.past.reigns.keys().copied().max();
+        let leaders = self.now.leaders().filter(|(_, machine, _)| machine.leader_epoch >= newest);
+        unclean.or_else(|| {
+            let last = leaders.max_by_key(|(_, machine, _)| machine.leader_epoch);
+            last.map(|(replica, ..)| replica)
+        })
+    }
+
+    /// The lowest min ISR in use since the append. The batch must survive fewer unclean shutdowns
+    /// than this.
+    pub fn min_isr_of(&self, write: &Write) -> usize {
+        write.min_isr.min(self.now.lowest_min_isr())
+    }
+
+    /// Whether records survive as KIP-966 promises in this run, up to now.
+    pub fn is_promised(&self) -> bool {
+        self.now.promises.kip966 && !self.past.is_excused
+    }
+}
+
+/// A named invariant.
+#[derive(Clone, Copy)]
+pub struct Invariant {
+    /// The name, which is also that of its file.
+    pub name: &'static str,
+    /// Returns a description of the violation, if there is one.
+    pub check: fn(&View<'_>) -> Result<(), String>,
+}
+
+/// All invariants.
+pub const ALL: [Invariant; 12] = [
+    Invariant { name: "acknowledged_survives", check: acknowledged_survives::check },
+    Invariant { name: "acknowledged_is_replicated", check: acknowledged_is_replicated::check },
+    Invariant { name: "committed_prefix_identical", check: committed_prefix_identical::check },
+    Invariant { name: "consumers_see_committed", check: consumers_see_committed::check },
+    Invariant { name: "high_watermark_monotonic", check: high_watermark_monotonic::check },
+    Invariant { name: "latest_offset_monotonic", check: latest_offset_monotonic::check },
+    Invariant { name: "one_leader_per_epoch", check: one_leader_per_epoch::check },
+    Invariant { name: "maximal_isr_covers_eligible", check: maximal_isr_covers_eligible::check },
+    Invariant { name: "eligible_hold_committed", check: eligible_hold_committed::check },
+    Invariant { name: "isr_elr_disjoint", check: isr_elr_disjoint::check },
+    Invariant { name: "elr_only_under_min_isr", check: elr_only_under_min_isr::check },
+    Invariant { name: "eligible_reach_min_isr", check: eligible_reach_min_isr::check },
+];
+
+/// A violated invariant.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Violation {
+    /// Name of the property.
+    pub invariant: &'static str,
+    /// A description of the violation.
+    pub what: String,
+}
+
+/// Returns a violation of `invariant`.
+///
+/// # Errors
+/// Always.
+pub fn broken<T>(invariant: &'static str, what: String) -> Result<T, Violation> {
+    Err(Violation { invariant, what })
+}
+
+/// Checks an invariant inline. `what` describes the violation unless it `holds`.
+///
+/// # Errors
+/// The violation.
+pub fn expect(
+    holds: bool,
+    invariant: &'static str,
+    what: impl FnOnce() -> String,
+) -> Result<(), Violation> {
+    if holds { Ok(()) } else { broken(invariant, what()) }
+}
+
+/// Returns the first violation. `only` restricts the check to one invariant.
+pub fn check_all(view: &View<'_>, only: Option<&str>) -> Option<Violation> {
+    let mut checked = ALL.iter().filter(|invariant| only.is_none_or(|only| invariant.name == only));
+    checked.find_map(|invariant| {
+        let broken = (invariant.check)(view).err()?;
+        Some(Violation { invariant: invariant.name, what: broken })
+    })
+}
+
+/// Whether committed records were lost after more unclean shutdowns than the protocol tolerates,
+/// which ends the guarantee.
+pub fn is_loss_excused(view: &View<'_>) -> bool {
+    view.is_promised() && acknowledged_survives::is_loss_excused(view)
+}

@@ -1,0 +1,84 @@
+//! Simulated retention and its invariants.
+//!
+//! Invariants compare logs by a digest from offset 0. A [`Disk`] therefore keeps expired batches,
+//! hidden from its broker, and a replica that skips to a log start gets the earlier ones from the
+//! [`Archive`].
+//!
+//! | property | what must hold |
+//! |---|---|
+//! | `log_start_follows_machine` | a log starts where its machine says, as far as it is durable |
+//! | `retention_bounds_logs` | at peace no replica has a segment that the topic's limits let go |
+
+use std::cell::{RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use super::disk::Disk;
+use super::random::Random;
+use super::replica_log::SimLog;
+use crate::cluster::shard::Log;
+use crate::kafka::types::{Offset, TopicPartition};
+
+/// The topic's `retention.bytes` and `retention.ms`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Limits {
+    pub bytes: Option<u64>,
+    pub ms: Option<u64>,
+}
+
+impl Limits {
+    /// Draws limits for a third of the runs, and none for the rest.
+    pub fn draw(random: &mut Random) -> Limits {
+        if !random.chance(333) {
+            return Limits::default();
+        }
+        let (bytes, ms) = (Some(random.pick(&[0, 500, 4_000])), Some(random.pick(&[0, 700])));
+        let (bytes, ms) = random.pick(&[(bytes, None), (None, ms), (bytes, ms)]);
+        Limits { bytes, ms }
+    }
+
+    /// Whether a long-idle log is within the limits. Without limits, it must have kept everything.
+    pub(super) fn are_met(self, log: &SimLog) -> bool {
+        let mut segments = log.segments();
+        segments.retain(|it| it.end_offset > it.base_offset.max(log.log_start_offset()));
+        let without_oldest: u64 = segments.iter().skip(1).map(|segment| segment.bytes).sum();
+        match (self.ms, self.bytes) {
+            (Some(_), _) | (_, Some(0)) => segments.is_empty(),
+            (None, Some(limit)) => without_oldest < limit,
+            (None, None) => log.log_start_offset() == Offset::ZERO,
+        }
+    }
+}
+
+/// For each partition, a log of everything that has expired on any replica. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Archive(Rc<RefCell<BTreeMap<TopicPartition, Disk>>>);
+
+impl Archive {
+    fn disks(&self) -> RefMut<'_, BTreeMap<TopicPartition, Disk>> {
+        self.0.borrow_mut()
+    }
+
+    /// Archives the batches of `disk` that expired before `start`.
+    pub fn keep(&self, id: TopicPartition, disk: &Disk, start: Offset) {
+        if self.digest_at(id, start) != disk.digest_at(start) {
+            self.disks().insert(id, disk.clone());
+        }
+    }
+
+    /// The digest of what expired before `start`.
+    pub fn digest_at(&self, id: TopicPartition, start: Offset) -> Option<u64> {
+        self.disks().get(&id)?.digest_at(start)
+    }
+
+    /// The disk of a log that restarts at `start`. After a lossy election its past may be unknown.
+    pub fn restarted(&self, id: TopicPartition, start: Offset) -> Disk {
+        let mut disk = self.disks().get(&id).cloned().unwrap_or_default();
+        if disk.truncate(start) != start {
+            disk.restart(start);
+        }
+        disk.flush(start);
+        (disk.log_start, disk.restarted_at) = (start, start);
+        disk
+    }
+}

@@ -1,0 +1,164 @@
+//! The extra options of a run with real storage. Sizes are small enough that a few dozen batches
+//! roll segments and wrap the journal.
+
+use std::time::Duration;
+
+use crate::cluster::sim::clients::Payloads;
+use crate::cluster::sim::faults::Fault;
+use crate::cluster::sim::options::Options;
+use crate::cluster::sim::random::Random;
+use crate::cluster::sim::retention::Limits;
+use crate::config::defaults;
+use crate::config::node::LogConfig;
+use crate::kafka::protocol::controller::{Compat, Quirks};
+use crate::kafka::types::{DurabilityMode, Flush, GroupCommit, LogLayout, Preparation, WriteBack};
+
+const MS: fn(u64) -> Duration = Duration::from_millis;
+
+/// Holds three records of [`Payloads::bytes_max`].
+const MESSAGE_BYTES_MAX: usize = 4096;
+
+/// A deliberate bug, to show that the simulation finds it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Defect {
+    /// A log gets its files with its first batch, and not before it restarts at another offset.
+    FilesAtFirstAppend,
+    /// The sync of `flush.ms` does not count as in flight.
+    UncountedFlush,
+    /// Recovery takes a batch in a stale value behind a recycled segment for a sign of lost writes.
+    StaleBatchEndsLog,
+    /// A truncation, restart or new log start counts before its background task has run.
+    ReportedBeforeStored,
+    /// Brokers act on whatever metadata log the controllers have.
+    TrustedRestore,
+    /// A replica that cannot append keeps its leadership.
+    NoHandover,
+    /// A full leader offers its partition to any in-sync replica, without hearing from it.
+    BlindHandover,
+    /// A follower fetches only once its restart is stored.
+    FetchAfterRestart,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StorageRun {
+    pub(crate) defect: Option<Defect>,
+    /// Seeds the drives' random streams.
+    pub(crate) seed: u64,
+    /// Alignment of direct writes.
+    pub(crate) block_bytes: usize,
+    /// Longest time of a write or a sync, while there are faults.
+    pub(crate) write_delay_max: Duration,
+    /// Longest time until a background task runs, while there are faults.
+    pub(crate) job_delay_max: Duration,
+    /// Faults go on for this long after the load has ended.
+    pub(crate) idle: Duration,
+    /// Whether brokers are killed while a log waits for a background task.
+    pub(crate) kills_before_tasks: bool,
+    /// Whether logs treat every batch as a large one that stays where it was received.
+    pub(crate) splices_batches: bool,
+}
+
+impl StorageRun {
+    /// Draws the storage options, and adapts `options` to real logs.
+    pub(crate) fn draw(
+        random: &mut Random,
+        options: &mut Options,
+        defect: Option<Defect>,
+    ) -> StorageRun {
+        use DurabilityMode::{Direct, DirectDsync, DirectFsync, Fsync, PageCache, PageCacheFlush};
+        let interval = random.between(MS(5), MS(100));
+        let flush = PageCacheFlush(Flush { messages: random.pick(&[20, u64::MAX]), interval });
+        // The modes with the most states come up most often.
+        let modes = [PageCache, flush, flush, Fsync, Direct, Direct, DirectFsync, DirectDsync];
+        // A tenth of the runs each is steered towards a scenario that few plain draws reach.
+        let focus = random.below(10);
+        let (has_stale_values, has_empty_replica) = (focus == 0, focus == 1);
+        let durability = if has_stale_values { Direct } else { random.pick(&modes) };
+        let block_bytes = random.pick(&[512, 512, 512, 4096]);
+        let broker = &mut options.broker;
+        broker.log = LogConfig {
+            durability,
+            commit_route: random.pick(defaults::commit_routes(durability)),
+            commit_pipeline_depth: random.pick(&[1, 1, 3]),
+            segment_bytes: random.pick(&[1, 2]) * (8 << 10).max(4 * block_bytes as u64),
+            memory_bytes: random.pick(&[1, 1, 1 << 20]),
+            message_bytes_max: MESSAGE_BYTES_MAX,
+        };
+        broker.storage.layout = random.pick(&LogLayout::ALL).1;
+        if durability == Direct && random.chance(500) {
+            broker.storage.layout = LogLayout::Segments;
+        }
+        let any = random.pick(&Preparation::ALL).1;
+        broker.storage.preparation = random.pick(&[None, Some(any), Some(Preparation::Recycle)]);
+        broker.storage.group_commit = random.pick(&GroupCommit::ALL).1;
+        broker.storage.write_back = random.pick(&WriteBack::ALL).1;
+        broker.storage.journal_bytes = random.pick(&[48 << 10, 128 << 10]);
+        if has_stale_values || has_empty_replica {
+            (broker.storage.layout, broker.storage.preparation) = (LogLayout::Segments, None);
+        } else if broker.storage.group_commit == GroupCommit::Whole && random.chance(200) {
+            // A group has several writes where a segment spans chunks of memory.
+            broker.log.segment_bytes = 80 << 10;
+        }
+
+        let recycles = broker.storage.segment_preparation(durability) == Preparation::Recycle;
+        let segment_bytes = broker.log.segment_bytes;
+        let by_size = Limits { bytes: Some(2 * segment_bytes), ms: None };
+        let by_age = Limits { bytes: None, ms: Some(random.pick(&[0, 700])) };
+        let none = if recycles { by_size } else { Limits::default() };
+        options.clients.retention = random.pick(&[none, by_size, by_age]);
+        options.clients.produce_pause_max = random.between(MS(10), MS(40));
+        options.clients.payloads =
+            Some(Payloads { bytes_max: 1200, forged_per_mille: random.pick(&[0, 500, 1000]) });
+        options.broker_count = options.broker_count.min(4);
+        options.partition_count = options.partition_count.min(2);
+        options.duration = random.between(MS(2_000), MS(4_000));
+
+        let faults = &mut options.faults;
+        faults.weigh(&[Fault::MetadataSnapshot], random.pick(&[0, 0, 3]));
+        faults.weigh(&[Fault::TopicRecreation], random.pick(&[0, 0, 1, 3]));
+        if has_stale_values || has_empty_replica {
+            faults.level_min = faults.level_min.max(1);
+        }
+        // Feature level 0 tolerates no unclean shutdown, and a full disk causes one.
+        if faults.level_min > 0 {
+            faults.weigh(&[Fault::DiskFull], random.pick(&[0, 0, 1, 2]));
+            faults.weigh(&[Fault::Kill, Fault::PowerFailure], random.pick(&[1, 2, 4]));
+            faults.weigh(&[Fault::PowerFailureInTask], random.pick(&[0, 2]));
+            faults.weigh(&[Fault::DiskReplacement], random.pick(&[0, 1, 3]));
+        }
+        if has_stale_values {
+            faults.weigh(&[Fault::Kill], 8);
+            options.clients.retention = Limits { bytes: Some(3 * segment_bytes), ms: None };
+            options.clients.payloads = Some(Payloads { bytes_max: 1200, forged_per_mille: 1000 });
+        }
+        if has_empty_replica {
+            faults.weigh(&[Fault::DiskReplacement], 8);
+            faults.weigh(&[Fault::TopicRecreation], 0);
+            options.clients.retention = Limits { bytes: None, ms: Some(0) };
+        }
+        faults.pause_max = faults.pause_max.min(MS(500));
+        faults.outage_max = faults.outage_max.min(MS(1_000));
+        // No append waits for the sync of `flush.ms`, so the cluster goes on while it is slow.
+        let slow = if durability == flush { 400 } else { 40 };
+        let mut run = StorageRun {
+            defect,
+            seed: random.below(usize::MAX) as u64,
+            block_bytes,
+            write_delay_max: MS(random.pick(&[6, slow, slow])),
+            job_delay_max: MS(random.pick(&[1, 5, 40])),
+            idle: MS(if has_empty_replica { 2_500 } else { random.pick(&[0, 2_500]) }),
+            splices_batches: false,
+            kills_before_tasks: options.faults.level_min > 0 && random.chance(500),
+        };
+        if focus >= 6 {
+            // Only the KIP's rules promise to survive reassignments.
+            options.controller.quirks = Quirks::of(Compat::Kip);
+            options.partition_count = 2;
+            options.faults.weigh(&[Fault::Reassignment], random.pick(&[4, 12]));
+            // Long enough for a reassignment to complete before a task has run.
+            run.job_delay_max = MS(random.pick(&[5, 40]));
+        }
+        options.derive_promises();
+        run
+    }
+}

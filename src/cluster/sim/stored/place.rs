@@ -1,0 +1,115 @@
+//! The real logs of one shard: the broker's [`LogManager`], and the record of what each log must
+//! hold.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use super::StoredLog;
+use super::machine::Shared;
+use crate::cluster::log_manager::LogManager;
+use crate::cluster::shard::{Log, Opened};
+use crate::cluster::sim::clients::TOPIC_NAME;
+use crate::cluster::sim::disk::Disk;
+use crate::cluster::sim::scenarios;
+use crate::cluster::storage::simulated::{Drive, OpenFiles, must};
+use crate::cluster::storage::{self, StorageError};
+use crate::kafka::types::{Offset, PartitionId, TopicId, TopicPartition};
+use crate::runtime::engine::{Io, Waker};
+
+/// What an event loop needs for real logs. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct LoopFiles {
+    pub(crate) files: Rc<RefCell<OpenFiles>>,
+    pub(crate) waker: Waker,
+}
+
+impl LoopFiles {
+    pub(super) fn new(drive: &Drive) -> LoopFiles {
+        let files = Rc::new(RefCell::new(OpenFiles::new(drive.clone())));
+        LoopFiles { files, waker: must(Waker::new()) }
+    }
+
+    /// Whether the loop was woken since the last call.
+    pub(crate) fn take_wake(&self) -> bool {
+        rustix::io::read(&self.waker, &mut [0; 8]).is_ok()
+    }
+}
+
+pub(crate) struct StoredPlace {
+    pub(crate) logs: LogManager,
+    pub(crate) files: LoopFiles,
+    pub(super) shared: Rc<Shared>,
+    /// Logs that a full disk has kept from being opened.
+    pub(super) unserved: BTreeSet<TopicPartition>,
+}
+
+impl StoredPlace {
+    /// Opens a log and checks it against its entry in `disks`. Returns `None` if the disk is full.
+    pub(crate) fn open_log(
+        &mut self,
+        id: TopicPartition,
+        disks: &mut BTreeMap<TopicPartition, Disk>,
+        io: &mut dyn Io,
+    ) -> Result<Option<StoredLog>, StorageError> {
+        let Opened::Log(log) = self.logs.open_log(id, TOPIC_NAME, io)? else {
+            self.unserved.insert(id);
+            return Ok(None);
+        };
+        self.shared.count(scenarios::OPENED_AFTER_FULL_DISK, self.unserved.remove(&id));
+        let mut disk = disks.remove(&id).unwrap_or_default();
+        let (found, expected) = (log.contents().log_end_offset, disk.end());
+        if found != expected {
+            let what = format!("{id:?} is opened with end {found}; expected {expected}");
+            self.shared.report("recovery_is_repeatable", what);
+        }
+        disk.flush(found);
+        Ok(Some(StoredLog { id, log, disk, shared: Rc::clone(&self.shared) }))
+    }
+
+    pub(crate) fn start_writes(
+        &mut self,
+        log: &mut StoredLog,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<Option<Offset>, StorageError> {
+        let started = self.logs.start_writes(log.id, &mut log.log, io, next_operation);
+        log.note_durable(started)
+    }
+
+    pub(crate) fn begin_delete(
+        &mut self,
+        log: &mut StoredLog,
+        io: &mut dyn Io,
+    ) -> Result<(), StorageError> {
+        self.shared.count(scenarios::DELETED_IN_FLIGHT, log.log.in_flight() > 0);
+        self.shared.supersede(log.id, log.disk.clone());
+        self.logs.begin_delete(log.id, &mut log.log, io)
+    }
+
+    /// Stops expecting any contents in a log that was never opened.
+    pub(crate) fn give_up(&self, id: TopicPartition, disks: &mut BTreeMap<TopicPartition, Disk>) {
+        disks.remove(&id).into_iter().for_each(|disk| self.shared.supersede(id, disk));
+    }
+}
+
+pub(super) fn directory(root: &Path, partition: PartitionId) -> PathBuf {
+    root.join(format!("{TOPIC_NAME}-{partition}"))
+}
+
+/// The partitions that have a directory, in order, with the topic that each names.
+pub(super) fn log_directories(root: &Path) -> BTreeMap<PartitionId, Option<TopicId>> {
+    let identify = |entry: fs::DirEntry| {
+        let name = entry.file_name().into_string().ok()?;
+        let index = name.strip_prefix(TOPIC_NAME)?.strip_prefix('-')?.parse().ok()?;
+        Some((PartitionId(index), storage::topic_of(&entry.path())))
+    };
+    must(fs::read_dir(root)).map(must).filter_map(identify).collect()
+}
+
+pub(super) fn identified_logs(root: &Path) -> impl Iterator<Item = TopicPartition> + use<> {
+    let directories = log_directories(root).into_iter();
+    directories.filter_map(|(partition, topic)| Some(TopicPartition { topic: topic?, partition }))
+}

@@ -1,0 +1,195 @@
+//! A log's side of its background tasks: holding them back until they may run, and taking their
+//! results.
+
+pub(super) mod preparer;
+pub(super) mod queue;
+pub(super) mod reclaim;
+pub(super) mod recycle;
+pub(super) mod small_files;
+pub(super) mod tasks;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use self::queue::{Notifier, Queue};
+use self::tasks::{Confirmed, Done, LogFiles, Task};
+use super::{PartitionLog, StorageError};
+use crate::kafka::types::Offset;
+
+/// What a task waits for. Later tasks wait behind it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Gate {
+    Open,
+    /// The log's writes in flight.
+    Writes,
+    /// The journal entry that announces it, which is in no group yet.
+    JournalEntry,
+    /// The journal group with this sequence number.
+    JournalGroup(u64),
+}
+
+#[derive(Debug)]
+pub(super) struct Background {
+    pub(super) queue: Arc<Queue<LogFiles>>,
+    held: VecDeque<(Gate, Task)>,
+    /// Unfinished tasks that the event loop's writes must not overtake.
+    barriers: usize,
+    /// Tasks in the queue whose results were not taken, or more. At zero, polling need not touch
+    /// the queue's memory.
+    queued: usize,
+    /// A deleted log's directory of the same name has not been removed yet.
+    pub(super) awaits_directory: bool,
+}
+
+impl Background {
+    pub(super) fn new(queue: Arc<Queue<LogFiles>>) -> Background {
+        Background { queue, held: VecDeque::new(), barriers: 0, queued: 0, awaits_directory: false }
+    }
+
+    /// A log outside a shard's storage has nobody to wake it, so it waits for its barriers.
+    pub(super) fn is_standalone(&self) -> bool {
+        self.queue.notifier().is_none()
+    }
+
+    /// Has the shard call the log again.
+    pub(super) fn wake(&self) {
+        self.queue.notifier().into_iter().for_each(Notifier::notify);
+    }
+
+    pub(super) fn push(&mut self, task: Task) {
+        self.held.push_back((Gate::Open, task));
+        self.release(|_| false);
+    }
+
+    pub(super) fn push_barrier(&mut self, gate: Gate, task: Task) {
+        self.barriers += 1;
+        self.held.push_back((gate, task));
+        self.release(|_| false);
+    }
+
+    pub(super) fn blocks_writes(&self) -> bool {
+        self.barriers > 0
+    }
+
+    pub(super) fn holds_tasks(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// The pending journal entries are in group `sequence` or earlier ones.
+    pub(super) fn journaled(&mut self, sequence: u64) {
+        for (gate, _) in self.held.iter_mut().filter(|(gate, _)| *gate == Gate::JournalEntry) {
+            *gate = Gate::JournalGroup(sequence);
+        }
+    }
+
+    /// Queues the held tasks up to the first whose gate is closed.
+    pub(super) fn release(&mut self, is_open: impl Fn(Gate) -> bool) {
+        while !self.awaits_directory
+            && self.held.front().is_some_and(|(gate, _)| *gate == Gate::Open || is_open(*gate))
+            && let Some((_, task)) = self.held.pop_front()
+        {
+            self.push_ahead(task);
+        }
+    }
+
+    /// Queues a task ahead of the held ones.
+    pub(super) fn push_ahead(&mut self, task: Task) {
+        self.queued += 1;
+        self.queue.push(task);
+    }
+
+    /// A new log start offset is about to be pushed. Drops the last one with its confirmation, if it
+    /// still waits and no task relies on it: starts can come faster than they are stored.
+    pub(super) fn supersede_start(&mut self) {
+        if self.holds_tasks() {
+            return;
+        }
+        self.queued -= self.queue.withdraw(|tasks| {
+            let is_independent = |task: &Task| {
+                matches!(task, Task::Write { .. } | Task::Allocate { .. } | Task::WriteBack { .. })
+            };
+            if let Some(last @ 1..) = tasks.iter().rposition(|task| !is_independent(task))
+                && let (Task::AdvanceStart { expired, .. }, Task::Confirm(_)) =
+                    (&tasks[last - 1], &tasks[last])
+                && expired.is_empty()
+            {
+                tasks.drain(last - 1..=last);
+            }
+        });
+    }
+
+    pub(super) fn forget_held(&mut self) {
+        self.held.clear();
+    }
+}
+
+impl PartitionLog {
+    /// The log start offset that its files have, and its journal if there is one. The files alone do
+    /// not suffice, since replaying an earlier restart or deletion rebuilds them from the journal.
+    pub(crate) fn stored_start_offset(&self) -> Offset {
+        let in_files = self.confirmed.start_offset.min(self.start_offset);
+        self.journaled.as_ref().map_or(in_files, |log| log.start_offset.min(in_files))
+    }
+
+    /// Whether a crash could undo a truncation, a restart, or the deletion of an earlier log in
+    /// the same directory.
+    pub(crate) fn has_pending_cut(&self) -> bool {
+        self.confirmed.cuts < self.cuts || self.segments.background.awaits_directory
+    }
+
+    /// Counts the changes so far as stored once their tasks have run.
+    pub(super) fn confirm_changes(&mut self) {
+        let confirmed = Confirmed { start_offset: self.start_offset, cuts: self.cuts };
+        self.segments.background.push(Task::Confirm(confirmed));
+    }
+
+    /// Releases the tasks that may run and applies the results of finished ones. A failed task
+    /// means that acknowledged records may be lost, so the log goes offline.
+    #[inline]
+    pub(super) fn poll_background(&mut self) -> Result<(), StorageError> {
+        let background = &self.segments.background;
+        if background.queued == 0 && !background.holds_tasks() {
+            return Ok(());
+        }
+        self.advance_background()
+    }
+
+    #[inline(never)]
+    fn advance_background(&mut self) -> Result<(), StorageError> {
+        let is_idle = self.writes.in_flight() == 0;
+        let background = &mut self.segments.background;
+        background.release(|gate| gate == Gate::Writes && is_idle);
+        if background.blocks_writes() && background.is_standalone() && is_idle {
+            drop(background.queue.drain());
+        }
+        while let Some(result) = self.segments.background.queue.take_result() {
+            self.segments.background.queued -= 1;
+            match result.map_err(|error| self.health.fail(error))? {
+                Done::Nothing => {}
+                Done::Confirmed(confirmed) => self.confirmed = confirmed,
+                Done::Unblocked => self.segments.background.barriers -= 1,
+                Done::Recycled(spares) => self.segments.spares.extend(spares),
+                Done::Restarted => {
+                    self.segments.background.barriers -= 1;
+                    self.segments.spares.clear();
+                }
+                Done::Located { segment, end_offset, end_position } => {
+                    self.segments.background.barriers -= 1;
+                    self.segments.located(segment, end_offset, end_position);
+                }
+                Done::Sealed(segment) => self.segments.sealed(segment),
+                Done::Written => self.journaled.iter_mut().for_each(|log| log.file_written()),
+                Done::Synced => self.journaled.iter_mut().for_each(|log| log.is_syncing = false),
+            }
+        }
+        Ok(())
+    }
+
+    /// Blocks until every task has run. Nothing may be in flight.
+    pub(super) fn finish_background(&mut self) -> Result<(), StorageError> {
+        self.write_behind();
+        self.segments.background.release(|_| true);
+        drop(self.segments.background.queue.drain());
+        self.poll_background()
+    }
+}

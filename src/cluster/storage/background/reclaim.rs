@@ -1,0 +1,160 @@
+//! Frees the space of expired segments a little at a time.
+//!
+//! On a file system mounted with `discard`, freeing a whole segment at once can keep the device
+//! busy for tens of milliseconds. So the file gets a temporary name, which recovery removes, and is
+//! truncated in steps. The steps free more than the process writes, so disk use falls meanwhile.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+use crossbeam::channel::{Sender, unbounded};
+
+use crate::cluster::storage::StorageError;
+use crate::cluster::storage::disk::{reserve, space};
+use crate::cluster::storage::format::checkpoint::TEMPORARY_SUFFIX;
+use crate::cluster::storage::segment::{index_path, remove_if_there, remove_segment};
+use crate::runtime::measure::storage::{Counter, StorageCounters};
+use crate::runtime::measure::threads;
+
+/// Files are truncated to multiples of this.
+const STEP_BYTES: u64 = 256 << 10;
+/// The mean pause between steps. Each is random: replicas that share a device delete at the same
+/// time, and with equal pauses their discards would queue behind each other at every step.
+const PAUSE: Duration = Duration::from_millis(8);
+/// After this many pauses without a write, the rest is freed at once.
+const IDLE_PAUSES: u32 = 32;
+
+/// Handle of the thread; the default has none and frees at once.
+#[derive(Clone, Debug, Default)]
+pub(in crate::cluster::storage) struct Reclaimer(Option<Sender<PathBuf>>);
+
+impl Reclaimer {
+    pub(in crate::cluster::storage) fn start() -> io::Result<Reclaimer> {
+        let (sender, paths) = unbounded::<PathBuf>();
+        threads::start("log-reclaimer", move || {
+            for first in &paths {
+                let mut budget = Budget::new(written_bytes());
+                for path in [first].into_iter().chain(paths.try_iter()) {
+                    // It may have gone with its log. After other errors the close frees the rest.
+                    let _ = free(&path, &mut budget);
+                }
+            }
+        })?;
+        Ok(Reclaimer(Some(sender)))
+    }
+
+    /// Removes the segment at `path`; its space follows, at once if the disk is full.
+    pub(in crate::cluster::storage) fn remove(&self, path: &Path) -> Result<(), StorageError> {
+        let Some(paths) = self.0.as_ref().filter(|_| !reserve::is_short()) else {
+            return remove_segment(path);
+        };
+        remove_if_there(&index_path(path))?;
+        let deleted = path.with_extension(format!("deleted{TEMPORARY_SUFFIX}"));
+        match fs::rename(path, &deleted) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            Err(error) if space::is_full(&error) => return remove_segment(path),
+            renamed => renamed.map_err(StorageError::io("remove the file", path))?,
+        }
+        // The thread outlives every sender.
+        let _ = paths.send(deleted);
+        Ok(())
+    }
+}
+
+/// What the process has written to segments.
+fn written_bytes() -> u64 {
+    let counters = StorageCounters::global();
+    counters.get(Counter::PayloadBytes) + counters.get(Counter::PaddingBytes)
+}
+
+/// How much may be freed before the next pause.
+struct Budget {
+    bytes: u64,
+    written_bytes: u64,
+    idle_pauses: u32,
+}
+
+impl Budget {
+    fn new(written_bytes: u64) -> Budget {
+        Budget { bytes: 0, written_bytes, idle_pauses: 0 }
+    }
+
+    /// After a pause.
+    fn refill(&mut self, written_bytes: u64) {
+        let written = written_bytes - std::mem::replace(&mut self.written_bytes, written_bytes);
+        self.idle_pauses = if written == 0 { self.idle_pauses + 1 } else { 0 };
+        self.bytes = (self.bytes + written + written / 8).max(STEP_BYTES);
+    }
+
+    /// The length to which a file of `length` may shrink now.
+    fn spend(&mut self, length: u64) -> u64 {
+        if self.idle_pauses >= IDLE_PAUSES {
+            return 0;
+        }
+        let rest = length.saturating_sub(self.bytes).next_multiple_of(STEP_BYTES).min(length);
+        self.bytes -= length - rest;
+        rest
+    }
+}
+
+fn free(path: &Path, budget: &mut Budget) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).open(path);
+    fs::remove_file(path)?;
+    shrink(&file?, budget, || {
+        thread::sleep(PAUSE.mul_f64(rand::random_range(0.5..1.5)));
+        written_bytes()
+    })
+}
+
+/// Leaves the last step to the close, and leaves a file alone that has another name: a backup's.
+/// `pause` returns the bytes written so far.
+fn shrink(file: &File, budget: &mut Budget, mut pause: impl FnMut() -> u64) -> io::Result<()> {
+    let metadata = file.metadata()?;
+    let mut length = metadata.len();
+    while metadata.nlink() == 0 && length > 0 {
+        if budget.bytes < length {
+            budget.refill(pause());
+        }
+        length = budget.spend(length);
+        if length > 0 {
+            file.set_len(length)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The file's length in steps at each pause, during which `bytes_per_pause` are written.
+    fn lengths(file: &File, steps: u64, bytes_per_pause: u64) -> Vec<u64> {
+        file.set_len(steps * STEP_BYTES).unwrap();
+        let mut seen = Vec::new();
+        let pause = || {
+            seen.push(file.metadata().unwrap().len() / STEP_BYTES);
+            seen.len() as u64 * bytes_per_pause
+        };
+        shrink(file, &mut Budget::new(0), pause).unwrap();
+        seen
+    }
+
+    #[test]
+    fn only_a_file_without_a_name_shrinks_and_by_one_step_at_a_time() {
+        let named = tempfile::NamedTempFile::new().unwrap();
+        assert!(lengths(named.as_file(), 4, 1).is_empty());
+        assert_eq!(named.as_file().metadata().unwrap().len(), 4 * STEP_BYTES);
+        assert_eq!(lengths(&named.into_file(), 4, 1), [4, 3, 2, 1]);
+    }
+
+    #[test]
+    fn space_is_freed_faster_than_it_is_written_and_at_once_when_idle() {
+        let file = tempfile::tempfile().unwrap();
+        assert_eq!(lengths(&file, 20, 4 * STEP_BYTES), [20, 16, 11, 7, 2]);
+        assert_eq!(lengths(&file, 1000, 0).len(), IDLE_PAUSES as usize);
+    }
+}

@@ -1,0 +1,181 @@
+//! Replaces the checkpoints and indexes of a recycling log without freeing their blocks. On a file
+//! system mounted with `discard`, even one freed block holds up the drive.
+//!
+//! A checkpoint has a spare, which is overwritten and then exchanges its name with it. An index
+//! overwrites that of an expired segment. Spares have temporary names, so recovery removes them.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+
+use crate::cluster::storage::StorageError;
+use crate::cluster::storage::disk::{device, reserve, space};
+use crate::cluster::storage::format::checkpoint;
+use crate::cluster::storage::segment::remove_if_there;
+
+pub(in crate::cluster::storage) const SPARE_SUFFIX: &str = ".spare.tmp";
+
+/// A device writes this much whole or not at all.
+const SECTOR_BYTES: usize = 512;
+
+type Exchange = fn(&Path, &Path) -> io::Result<()>;
+
+#[derive(Debug)]
+pub(super) struct SmallFiles {
+    /// `None` if the log does not recycle.
+    exchange: Option<Exchange>,
+    checkpoints: Vec<PathBuf>,
+    indexes: Vec<PathBuf>,
+}
+
+impl SmallFiles {
+    pub(super) fn new(recycles: bool) -> SmallFiles {
+        let exchange: Exchange =
+            |one, other| Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?);
+        let exchange = recycles.then_some(exchange);
+        SmallFiles { exchange, checkpoints: Vec::new(), indexes: Vec::new() }
+    }
+
+    /// As [`checkpoint::replace`]. The directory must be synced before `path` is replaced again:
+    /// until then, a power loss can give the spare its old name back.
+    pub(super) fn replace(&mut self, path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
+        match self.exchange {
+            Some(exchange) => self.replace_by_spare(path, bytes, device::sync_data, exchange),
+            None => checkpoint::replace(path, bytes),
+        }
+    }
+
+    /// As [`checkpoint::replace_unsynced`]. More than a sector goes to a new file, because a mixture
+    /// of two versions could pass for a whole one.
+    pub(super) fn replace_unsynced(
+        &mut self,
+        path: &Path,
+        bytes: &[u8],
+    ) -> Result<(), StorageError> {
+        let is_long =
+            |path: &Path| fs::metadata(path).is_ok_and(|it| it.len() > SECTOR_BYTES as u64);
+        match self.exchange {
+            Some(exchange) if bytes.len() <= SECTOR_BYTES && !is_long(path) => {
+                self.replace_by_spare(path, bytes, |_| Ok(()), exchange)
+            }
+            _ => checkpoint::replace_unsynced(path, bytes),
+        }
+    }
+
+    fn replace_by_spare(
+        &mut self,
+        path: &Path,
+        bytes: &[u8],
+        sync: fn(&File) -> io::Result<()>,
+        exchange: Exchange,
+    ) -> Result<(), StorageError> {
+        let spare = spare_path(path);
+        if !self.checkpoints.contains(&spare) {
+            self.checkpoints.push(spare.clone());
+        }
+        let write = || {
+            sync(&overwrite(&spare, bytes)?)?;
+            // This is the file's first version, or the file system cannot exchange names.
+            exchange(&spare, path).or_else(|_| fs::rename(&spare, path))
+        };
+        reserve::with_space(path, space::is_full, write)
+            .map_err(StorageError::io("replace the checkpoint", &spare))
+    }
+
+    /// Keeps the index of a segment that is recycled, or removes it if it cannot be renamed.
+    pub(super) fn retire_index(&mut self, path: &Path) -> Result<(), StorageError> {
+        let spare = spare_path(path);
+        if fs::rename(path, &spare).is_err() {
+            return remove_if_there(path);
+        }
+        self.indexes.push(spare);
+        Ok(())
+    }
+
+    /// As [`checkpoint::replace`].
+    pub(super) fn store_index(&mut self, path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
+        let Some(spare) = self.indexes.pop() else { return checkpoint::replace(path, bytes) };
+        let write = || {
+            device::sync_data(&overwrite(&spare, bytes)?)?;
+            fs::rename(&spare, path)
+        };
+        reserve::with_space(path, space::is_full, write)
+            .map_err(StorageError::io("replace the checkpoint", &spare))
+    }
+
+    pub(super) fn remove_spares(&mut self) -> Result<(), StorageError> {
+        let mut spares = self.checkpoints.drain(..).chain(self.indexes.drain(..));
+        spares.try_for_each(|path| remove_if_there(&path))
+    }
+}
+
+fn spare_path(path: &Path) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(SPARE_SUFFIX);
+    name.into()
+}
+
+/// Creates the file if it is missing, or if a backup links to it.
+fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<File> {
+    if fs::metadata(path).is_ok_and(|it| it.nlink() > 1) {
+        fs::remove_file(path)?;
+    }
+    let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+    file.write_all_at(bytes, 0)?;
+    if file.metadata()?.len() > bytes.len() as u64 {
+        file.set_len(bytes.len() as u64)?;
+    }
+    Ok(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type Replace = fn(&mut SmallFiles, &Path, &[u8]) -> Result<(), StorageError>;
+
+    /// Stores versions of these lengths, and returns how many of their files were freed.
+    fn freed(mut files: SmallFiles, replace: Replace, lengths: &[usize]) -> usize {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, mut held) = (directory.path().join("state"), Vec::new());
+        for (version, length) in (0..).zip(lengths) {
+            let bytes = vec![version; *length];
+            replace(&mut files, &path, &bytes).unwrap();
+            assert_eq!(fs::read(&path).unwrap(), bytes);
+            held.push(File::open(&path).unwrap());
+        }
+        let freed = held.iter().filter(|it| it.metadata().unwrap().nlink() == 0).count();
+        files.remove_spares().unwrap();
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
+        freed
+    }
+
+    #[test]
+    fn a_checkpoint_frees_no_file_where_names_can_be_exchanged_and_works_elsewhere() {
+        let lengths = [900, 10, 700, 20];
+        assert_eq!(freed(SmallFiles::new(true), SmallFiles::replace, &lengths), 0);
+        let refuse: Exchange = |_, _| Err(io::Error::from_raw_os_error(libc::EINVAL));
+        let refusing = SmallFiles { exchange: Some(refuse), ..SmallFiles::new(true) };
+        assert_eq!(freed(refusing, SmallFiles::replace, &lengths), 3);
+    }
+
+    #[test]
+    fn only_a_single_sector_is_overwritten_without_a_sync() {
+        assert_eq!(freed(SmallFiles::new(true), SmallFiles::replace_unsynced, &[512, 9, 70]), 0);
+        assert_eq!(freed(SmallFiles::new(true), SmallFiles::replace_unsynced, &[9, 513, 70]), 2);
+    }
+
+    #[test]
+    fn a_checkpoint_that_a_backup_links_to_is_not_overwritten() {
+        let (directory, mut files) = (tempfile::tempdir().unwrap(), SmallFiles::new(true));
+        let [path, backup] = ["state", "backup"].map(|name| directory.path().join(name));
+        files.replace(&path, b"1").unwrap();
+        fs::hard_link(&path, &backup).unwrap();
+        files.replace(&path, b"2").unwrap();
+        files.replace(&path, b"3").unwrap();
+        assert_eq!([path, backup].map(|it| fs::read(it).unwrap()), [b"3", b"1"]);
+    }
+}

@@ -1,0 +1,136 @@
+//! Shortening a log: truncation after a leader change, and a restart at another offset.
+//!
+//! What readers see changes at once. The files follow in the background, once the writes in flight
+//! are done or the journal holds the change, and no later batch reaches them before that.
+//! Until then [`PartitionLog::has_pending_cut`] holds, and the replica acknowledges nothing.
+
+use super::background::Gate;
+use super::background::tasks::{Task, Truncation};
+use super::contents::Contents;
+use super::journal::Change;
+use super::memory::tail_chunk::LogPosition;
+use super::segment::{Handle, Sealing, Segment, find_batch};
+use super::{PartitionLog, StorageError};
+use crate::kafka::types::Offset;
+use crate::runtime::engine::Io;
+
+impl PartitionLog {
+    /// Drops the batches with offsets at or above `to` and gives the new log end offset: `to`, or
+    /// less if `to` is inside a batch, which then goes whole. Below the log start offset it is a
+    /// [`PartitionLog::restart`]; at or above the log end offset it does nothing.
+    ///
+    /// Errors: any takes the log offline.
+    pub fn truncate(&mut self, io: &mut dyn Io, to: Offset) -> Result<Offset, StorageError> {
+        self.truncate_to(to)?;
+        self.segments.close_unused(io);
+        Ok(self.log_end_offset())
+    }
+
+    /// Drops everything; the log starts and ends at `at`.
+    ///
+    /// Errors: any takes the log offline.
+    pub fn restart(&mut self, io: &mut dyn Io, at: Offset) -> Result<(), StorageError> {
+        self.restart_at(at)?;
+        self.segments.close_unused(io);
+        Ok(())
+    }
+
+    pub(super) fn truncate_to(&mut self, to: Offset) -> Result<(), StorageError> {
+        self.health.check()?;
+        if to >= self.log_end_offset() {
+            return Ok(());
+        }
+        if to < self.log_start_offset() {
+            return self.restart_at(to);
+        }
+        self.write_behind();
+        let found = self.boundary(to).map_err(|error| self.health.fail(error))?;
+        // With the position unknown, appends go on in a new segment.
+        let place = found.unwrap_or(LogPosition { segment: to, position: 0, offset: to });
+        self.cuts += 1;
+        self.writes.cut(place, self.segments.spec.block_bytes);
+        self.contents.truncate(place.offset);
+        self.start_offset = self.start_offset.min(place.offset);
+
+        let segments = &mut self.segments;
+        let removed = segments.remove(segments.holding(place.offset) + 1..);
+        let (allocated_bytes, active) =
+            (segments.spec.allocation(place.position), segments.active_mut());
+        let (base_offset, written_end) = (active.base_offset, active.issued_end);
+        if found.is_some() {
+            active.sealing = Sealing::No;
+            active.end_position = place.position;
+            active.issued_end = written_end.min(place.position);
+            active.allocated_bytes = allocated_bytes;
+            active.recycled_bytes = 0;
+        } else {
+            active.sealing = Sealing::Locating(to);
+            active.end_position = active.index.ceiling(to).unwrap_or(active.end_position);
+        }
+        active.truncate_index(place.offset);
+        segments.seals.retain(|seal| seal.end_offset <= base_offset);
+        let kept = segments.seal_of_active(&self.contents);
+        if found.is_none() {
+            segments.begin(to);
+        }
+        let (is_position_known, issued_offset) =
+            (found.is_some(), self.writes.tail.issued_offset());
+        let cut = Truncation { kept, is_position_known, written_end, issued_offset, removed };
+        self.change_files(Change::Truncate(place.offset), Task::Truncate(Box::new(cut)))
+    }
+
+    /// Where the batch that holds `to` begins. `None` if finding out would block a shard.
+    fn boundary(&mut self, to: Offset) -> Result<Option<LogPosition>, StorageError> {
+        if let Some(place) = self.writes.tail.boundary(to) {
+            return Ok(Some(place));
+        }
+        let Segment { base_offset, path, index, .. } =
+            &self.segments.list[self.segments.holding(to)];
+        let (offset, position) = if to == *base_offset {
+            (to, 0)
+        } else if self.segments.background.is_standalone() {
+            // A seal that trims the file under the walk would look like damage.
+            drop(self.segments.background.queue.drain());
+            find_batch(path, index, to)?
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(LogPosition { segment: *base_offset, position, offset }))
+    }
+
+    pub(super) fn restart_at(&mut self, at: Offset) -> Result<(), StorageError> {
+        self.health.check()?;
+        if self.journaled.is_some() {
+            // Replay must find the new start after a checkpoint has dropped its entry.
+            self.make_files()?;
+            self.write_behind();
+        }
+        self.cuts += 1;
+        self.contents = Contents::starting_at(at);
+        self.start_offset = at;
+        self.writes.restart(at);
+        self.segments.remove(..);
+        self.segments.seals.clear();
+        if !self.has_files() {
+            self.segments.list.push(Segment::new(&self.segments.directory, at, Handle::Closed));
+            self.confirm_changes();
+            return Ok(());
+        }
+        self.segments.begin(at);
+        self.change_files(Change::Restart(at), Task::Restart(at))
+    }
+
+    fn change_files(&mut self, change: Change, task: Task) -> Result<(), StorageError> {
+        let gate = match &mut self.journaled {
+            Some(journaled) => {
+                journaled.record(change, &self.writes.tail);
+                Gate::JournalEntry
+            }
+            None => Gate::Writes,
+        };
+        self.segments.background.push_barrier(gate, task);
+        self.confirm_changes();
+        self.segments.background.wake();
+        self.poll_background()
+    }
+}

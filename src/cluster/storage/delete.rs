@@ -1,0 +1,89 @@
+//! Deleting a log. Its directory is renamed first, so a crash never leaves part of a log.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use uuid::Uuid;
+
+use super::disk::{device, space};
+use super::format::checkpoint::TEMPORARY_SUFFIX;
+use super::segment::{list_names, list_segments, remove_if_there, remove_segment, segment_path};
+use super::{PartitionLog, StorageError, remove_tree};
+use crate::runtime::engine::Io;
+
+/// Suffix of a directory that is being removed. A partition's directory ends in digits.
+const DELETED_SUFFIX: &str = ".deleted-log";
+
+impl PartitionLog {
+    /// Deletes the log with its directory, whatever was not durable included. Called with nothing in
+    /// flight.
+    ///
+    /// Errors: [`StorageError::Io`]; files may be left then.
+    pub fn delete(mut self, io: &mut dyn Io) -> Result<(), StorageError> {
+        if self.is_deleted {
+            return Ok(());
+        }
+        self.segments.close(io);
+        self.segments.abandon();
+        remove_directory(self.directory())
+    }
+}
+
+/// Removes the log in `directory`, if there is one; atomic under a crash.
+pub(crate) fn remove_log(directory: &Path) -> Result<(), StorageError> {
+    let renamed = rename_deleted(directory)?;
+    device::sync_parent(directory)?;
+    remove_directory(&renamed)
+}
+
+/// Renames the directory of a log that is not open, durably.
+pub(crate) fn move_log(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    let mut parents = [to, from].into_iter().filter_map(Path::parent);
+    parents.try_for_each(|parent| device::sync_all(&File::open(parent)?))
+}
+
+/// Frees the name `directory`, and gives the path to remove once its parent has been synced.
+///
+/// On a full disk the new name may not fit. Segments then go first, the newest first, so that a
+/// crash leaves a shorter log.
+pub(super) fn rename_deleted(directory: &Path) -> Result<PathBuf, StorageError> {
+    let renamed = directory.with_file_name(format!("{}{DELETED_SUFFIX}", Uuid::new_v4().simple()));
+    loop {
+        match fs::rename(directory, &renamed) {
+            Err(error) if space::is_full(&error) => match list_segments(directory)?.pop() {
+                Some(last) => remove_segment(&segment_path(directory, last))?,
+                None => return remove_directory(directory).map(|()| renamed),
+            },
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                return Err(StorageError::io("delete", directory)(error));
+            }
+            _ => return Ok(renamed),
+        }
+    }
+}
+
+/// Finishes the deletions that a crash interrupted, and removes the trial files that it left.
+pub(super) fn remove_leftovers(data_directory: &Path) -> Result<(), StorageError> {
+    // After a killed process the renames may not be durable yet.
+    device::sync_directory(data_directory)?;
+    for name in list_names(data_directory)? {
+        if name.ends_with(DELETED_SUFFIX) {
+            remove_directory(&data_directory.join(name))?;
+        } else if name.starts_with(device::TRIAL_PREFIX) && name.ends_with(TEMPORARY_SUFFIX) {
+            remove_if_there(&data_directory.join(name))?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn remove_directory(directory: &Path) -> Result<(), StorageError> {
+    // The preparer may create one more file while the first pass runs.
+    match remove_tree(directory).or_else(|_| remove_tree(directory)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(StorageError::io("delete", directory)(error))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,24 @@
+//! Accessors of release 1722c1f that the broker no longer uses.
+
+use super::PartitionLog;
+use crate::kafka::types::{LeaderEpoch, Offset};
+
+impl PartitionLog {
+    /// The alignment of writes to a segment.
+    #[deprecated(note = "use `DirectIo::block_bytes`")]
+    pub fn block_bytes(&self) -> usize {
+        self.segments.spec.block_bytes
+    }
+
+    /// Each leader epoch in the log with its first offset.
+    #[deprecated(note = "use `Contents::epochs`")]
+    pub fn leader_epochs(&self) -> &[(LeaderEpoch, Offset)] {
+        &self.contents.epochs
+    }
+
+    /// The first offset that is served from memory.
+    #[deprecated(note = "`read` reports whether it needs the disk")]
+    pub fn memory_start_offset(&self) -> Offset {
+        self.writes.tail.start_offset()
+    }
+}

@@ -1,0 +1,74 @@
+//! The file of a broker's copy of the metadata; `shard::metadata_copy` has its bytes.
+//!
+//! An append reaches the page cache at once, so it survives the process. Its sync follows in the
+//! background: a change of leader must not wait for the disk.
+
+use std::fs::{File, OpenOptions};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::checkpoint;
+use crate::cluster::storage::background::queue::{Executor, Queue};
+use crate::cluster::storage::disk::{device, reserve};
+use crate::cluster::storage::{Preparer, StorageError};
+
+pub(crate) const METADATA_COPY_FILE: &str = "metadata-copy";
+/// Its name once the logs have turned out to be ahead of it.
+pub(crate) const OUTDATED_METADATA_FILE: &str = "metadata-copy.outdated";
+
+/// The file is replaced once this much was appended. That blocks, so it is rare: the size is that
+/// of Kafka's `metadata.log.max.record.bytes.between.snapshots`.
+const APPENDED_BYTES_MAX: usize = 20 << 20;
+
+#[derive(Debug)]
+struct Syncs {
+    file: Arc<File>,
+    path: PathBuf,
+}
+
+impl Executor for Syncs {
+    type Task = ();
+    type Done = ();
+
+    fn execute(&mut self, (): ()) -> Result<(), StorageError> {
+        device::sync_data(&self.file).map_err(StorageError::io("sync the metadata", &self.path))
+    }
+}
+
+pub(crate) struct MetadataFile {
+    file: Arc<File>,
+    syncs: Arc<Queue<Syncs>>,
+    appended_bytes: usize,
+}
+
+impl MetadataFile {
+    /// Durably replaces the file in `directory` by `bytes`. Blocks.
+    pub(crate) fn replace(
+        directory: &Path,
+        bytes: &[u8],
+        preparer: &Preparer,
+    ) -> Result<MetadataFile, StorageError> {
+        let path = directory.join(METADATA_COPY_FILE);
+        checkpoint::replace(&path, bytes)?;
+        device::sync_directory(directory)?;
+        let opened = OpenOptions::new().append(true).open(&path);
+        let file = Arc::new(opened.map_err(StorageError::io("open the metadata", &path))?);
+        let syncs = preparer.queue(Syncs { file: Arc::clone(&file), path }, None);
+        Ok(MetadataFile { file, syncs, appended_bytes: 0 })
+    }
+
+    /// Returns `false` if the file has to be replaced instead: it is long, a write or sync has
+    /// failed, or it would use up the space that the reserve has released.
+    pub(crate) fn append(&mut self, bytes: &[u8]) -> bool {
+        self.appended_bytes += bytes.len();
+        let is_appended = self.appended_bytes <= APPENDED_BYTES_MAX
+            && reserve::replenish()
+            && std::iter::from_fn(|| self.syncs.take_result()).all(|synced| synced.is_ok())
+            && self.file.write_all(bytes).is_ok();
+        // One waiting sync covers all appends.
+        self.syncs.cancel();
+        self.syncs.push(());
+        is_appended
+    }
+}

@@ -1,0 +1,142 @@
+//! Blocking operations on a journal file: creating it, and reading and replacing its header.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use uuid::Uuid;
+
+use super::format::{HEADER_BYTES, Header, Mark, RING_START, SLOT_BYTES, VERSION};
+use crate::cluster::storage::StorageError;
+use crate::cluster::storage::background::queue::Executor;
+use crate::cluster::storage::disk::allocation::{PIECE_BYTES, zeros};
+use crate::cluster::storage::disk::{device, space};
+use crate::cluster::storage::format::versions;
+use crate::cluster::storage::memory::aligned::Chunk;
+use crate::cluster::storage::segment::remove_if_there;
+
+#[derive(Debug)]
+pub(super) struct JournalFile {
+    path: PathBuf,
+    file: File,
+    /// As stored.
+    pub(super) header: Header,
+}
+
+impl JournalFile {
+    /// Opens an existing journal, buffered. `None` if neither header slot is valid.
+    pub(super) fn open(path: &Path) -> Result<Option<JournalFile>, StorageError> {
+        let file = device::open_segment(path, false, false)?;
+        let mut headers = Vec::new();
+        for position in [0, SLOT_BYTES] {
+            let mut slot = [0; HEADER_BYTES];
+            match file.read_exact_at(&mut slot, position) {
+                Err(error) if error.kind() == ErrorKind::UnexpectedEof => continue,
+                read => read.map_err(StorageError::io("read the journal", path))?,
+            }
+            versions::check(path, "journal", Header::version(&slot), VERSION)?;
+            headers.extend(Header::decode(&slot));
+        }
+        let header = headers.into_iter().max_by_key(|header| header.generation);
+        Ok(header.map(|header| JournalFile { path: path.to_path_buf(), file, header }))
+    }
+
+    /// Begins a new incarnation in the file at `path`, which has been replayed. A file of another
+    /// size, or none, is written full of zeros once, so that no append allocates.
+    pub(super) fn begin(
+        path: &Path,
+        ring_bytes: u64,
+        block_bytes: usize,
+        direct: bool,
+    ) -> Result<JournalFile, StorageError> {
+        let length = RING_START + ring_bytes;
+        let has_size = fs::metadata(path).is_ok_and(|metadata| metadata.len() == length);
+        let old = if has_size { JournalFile::open(path)? } else { None };
+        let (high, low) = Uuid::new_v4().as_u64_pair();
+        let header = Header {
+            generation: old.as_ref().map_or(0, |old| old.header.generation),
+            incarnation: high ^ low,
+            checkpoint: Mark::default(),
+            ring_bytes,
+            block_bytes,
+            is_closed: false,
+        };
+        if old.is_some() {
+            let file = device::open_segment(path, false, direct)?;
+            // Replay has cached it in large folios, or cached what direct writes must evict.
+            device::drop_clean_pages(&file);
+            let mut journal = JournalFile { path: path.to_path_buf(), file, header };
+            journal.store(header)?;
+            return device::sync_parent(path).map(|()| journal);
+        }
+        let temporary = path.with_extension("tmp");
+        remove_if_there(&temporary)?;
+        // The disk need not have space for both.
+        remove_if_there(path)?;
+        let journal = JournalFile::create(&temporary, path, header, direct).inspect_err(|_| {
+            // The first error is the one to report, and the next start tries again.
+            let _ = fs::remove_file(&temporary);
+        })?;
+        device::sync_parent(path).map(|()| journal)
+    }
+
+    fn create(
+        temporary: &Path,
+        path: &Path,
+        header: Header,
+        direct: bool,
+    ) -> Result<JournalFile, StorageError> {
+        let (file, length) =
+            (device::open_segment(temporary, true, direct)?, RING_START + header.ring_bytes);
+        let filled = space::require(&file, length)
+            .and_then(|()| fill(&file, length, header.block_bytes, direct));
+        filled.map_err(StorageError::io("fill the journal", path))?;
+        let mut journal = JournalFile { path: path.to_path_buf(), file, header };
+        journal.store(header)?;
+        fs::rename(temporary, path).map_err(StorageError::io("name the journal", path))?;
+        Ok(journal)
+    }
+
+    pub(super) fn file(&self) -> &File {
+        &self.file
+    }
+
+    /// Declares that the logs' own files hold everything.
+    pub(super) fn close(&mut self) -> Result<(), StorageError> {
+        self.store(Header { is_closed: true, ..self.header })
+    }
+
+    /// Overwrites the older slot.
+    fn store(&mut self, header: Header) -> Result<(), StorageError> {
+        self.header = Header { generation: self.header.generation + 1, ..header };
+        let mut block =
+            Chunk::new(header.block_bytes, device::memory_alignment(header.block_bytes));
+        block.append(&self.header.encode(), |_| ());
+        block.pad_to(header.block_bytes);
+        let position = self.header.generation % 2 * SLOT_BYTES;
+        let written = self.file.write_all_at(block.bytes(0..header.block_bytes), position);
+        let synced = written.and_then(|()| device::sync_data(&self.file));
+        synced.map_err(StorageError::io("write the journal's header", &self.path))
+    }
+}
+
+/// Stores checkpoints.
+impl Executor for JournalFile {
+    type Task = Mark;
+    type Done = Mark;
+
+    fn execute(&mut self, checkpoint: Mark) -> Result<Mark, StorageError> {
+        self.store(Header { checkpoint, ..self.header }).map(|()| checkpoint)
+    }
+}
+
+/// A buffered file is filled block by block: larger writes make large folios, and the sync of one
+/// block then has to walk a whole folio.
+fn fill(file: &File, length: u64, block_bytes: usize, direct: bool) -> io::Result<()> {
+    let zeros = zeros(if direct { PIECE_BYTES } else { block_bytes }, block_bytes);
+    for at in (0..length).step_by(zeros.len()) {
+        file.write_all_at(&zeros[..(length - at).min(zeros.len() as u64) as usize], at)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,211 @@
+//! Where a broker's journals are, and whether they are its own.
+//!
+//! By default they are in `journal` within the data directory. Elsewhere they get a directory with
+//! a random name. The data directory's `journal-location` points to it, so they are found after the
+//! setting has changed. Its `owner` points back, so a copy of the data directory does not take them
+//! over. Both files hold a version and a path.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use uuid::Uuid;
+
+use super::file::JournalFile;
+use super::marker::Marker;
+use crate::cluster::storage::StorageError;
+use crate::cluster::storage::disk::device;
+use crate::cluster::storage::format::checkpoint::{self, Lines, TEMPORARY_SUFFIX};
+use crate::cluster::storage::format::versions;
+use crate::cluster::storage::open::make_directory;
+use crate::cluster::storage::segment::{list_names, remove_if_there};
+
+const LOCATION_FILE: &str = "journal-location";
+const OWNER_FILE: &str = "owner";
+const DEFAULT_DIRECTORY: &str = "journal";
+const SUFFIX: &str = ".journal";
+
+/// Journals are changed only by their owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Owner {
+    ThisBroker,
+    /// The data directory of which this one is a copy.
+    Another,
+    /// Release ce0d03a recorded none, and the directory is not where the settings say.
+    Unknown,
+}
+
+/// The journals that the last start left.
+#[derive(Debug)]
+pub(in crate::cluster::storage) struct Location {
+    data_directory: PathBuf,
+    /// The setting `journal_directory`, absolute.
+    parent: Option<PathBuf>,
+    /// What `journal-location` says.
+    stored: Option<PathBuf>,
+    pub(super) directory: PathBuf,
+    pub(super) owner: Owner,
+}
+
+impl Location {
+    /// Changes nothing. Journals that were copied or moved to `parent` are found there.
+    pub(in crate::cluster::storage) fn find(
+        data_directory: &Path,
+        parent: Option<&Path>,
+    ) -> Result<Location, StorageError> {
+        let file = data_directory.join(LOCATION_FILE);
+        let mut location = Location {
+            data_directory: data_directory.to_path_buf(),
+            parent: parent.map(absolute).transpose()?,
+            stored: load_path(&file)?,
+            directory: data_directory.join(DEFAULT_DIRECTORY),
+            owner: Owner::ThisBroker,
+        };
+        let Some(stored) = location.stored.clone() else { return Ok(location) };
+        let copied = location.parent.as_ref().zip(stored.file_name());
+        let copied = copied.map(|(parent, name)| parent.join(name)).filter(|it| it.is_dir());
+        let is_own = stored.is_dir() && location.owner_of(&stored) == Owner::ThisBroker;
+        location.directory = copied.filter(|_| !is_own).unwrap_or(stored);
+        location.owner = location.owner_of(&location.directory);
+        if location.directory.is_dir() {
+            return Ok(location);
+        }
+        let problem = format!(
+            "`{}` is not an existing directory: mount the journal's device, or delete this file to \
+             start without the records that only the journal holds",
+            location.directory.display()
+        );
+        Err(StorageError::Checkpoint { path: file, line: 2, problem })
+    }
+
+    /// A data directory that was moved, or no longer points to `directory`, has no claim to it.
+    fn owner_of(&self, directory: &Path) -> Owner {
+        let Ok(Some(owner)) = load_path(&directory.join(OWNER_FILE)) else {
+            return if self.is_in_parent(directory) { Owner::ThisBroker } else { Owner::Unknown };
+        };
+        let claimed = load_path(&owner.join(LOCATION_FILE)).ok().flatten();
+        let is_claimed = claimed.is_some_and(|claimed| is_same(&claimed, directory));
+        match is_claimed && !is_same(&owner, &self.data_directory) {
+            true => Owner::Another,
+            false => Owner::ThisBroker,
+        }
+    }
+
+    fn is_in_parent(&self, directory: &Path) -> bool {
+        self.parent.as_deref().zip(directory.parent()).is_some_and(|(a, b)| is_same(a, b))
+    }
+
+    fn files(&self, suffix: &str) -> Result<Vec<PathBuf>, StorageError> {
+        let names = list_names(&self.directory)?.into_iter().filter(|name| name.ends_with(suffix));
+        Ok(names.map(|name| self.directory.join(name)).collect())
+    }
+
+    pub(super) fn journals(&self) -> Result<Vec<PathBuf>, StorageError> {
+        self.files(SUFFIX)
+    }
+
+    /// Refuses journals of a newer format; changes nothing.
+    pub(in crate::cluster::storage) fn check_versions(&self) -> Result<(), StorageError> {
+        versions::check_text(&self.directory.join(OWNER_FILE))?;
+        self.journals()?.iter().try_for_each(|path| JournalFile::open(path).map(drop))
+    }
+
+    /// Removes what an interrupted start left.
+    pub(in crate::cluster::storage) fn remove_temporary_files(&self) -> Result<(), StorageError> {
+        if self.owner != Owner::ThisBroker {
+            return Ok(());
+        }
+        self.files(TEMPORARY_SUFFIX)?.iter().try_for_each(|path| remove_if_there(path))
+    }
+
+    /// Durably declares that no journal holds anything.
+    pub(in crate::cluster::storage) fn remove_markers(&self) -> Result<(), StorageError> {
+        let markers = Marker::list(&self.data_directory)?;
+        markers.iter().try_for_each(Marker::remove)?;
+        if markers.is_empty() { Ok(()) } else { device::sync_directory(&self.data_directory) }
+    }
+
+    /// Paths for `count` journals where the settings want them. Removes this broker's others, which
+    /// must have been replayed.
+    pub(in crate::cluster::storage) fn assign(
+        &self,
+        count: usize,
+        warnings: &mut Vec<String>,
+    ) -> Result<Vec<PathBuf>, StorageError> {
+        let (old, is_own) = (&self.directory, self.owner == Owner::ThisBroker);
+        let is_kept = is_own && self.stored.is_some() && self.is_in_parent(old);
+        let external = self.parent.as_ref().filter(|_| count > 0).map(|parent| match is_kept {
+            true => old.clone(),
+            false => parent.join(format!("journal-{}", Uuid::new_v4().simple())),
+        });
+        let directory = external.clone().unwrap_or(self.data_directory.join(DEFAULT_DIRECTORY));
+        let path = |shard| directory.join(format!("shard-{shard}{SUFFIX}"));
+        let paths: Vec<PathBuf> = (0..count).map(path).collect();
+        for unused in self.journals()?.iter().filter(|path| is_own && !paths.contains(path)) {
+            remove_if_there(unused)?;
+        }
+        if count > 0 {
+            make_directory(&directory)?;
+        }
+        self.point_to(external.as_deref())?;
+        if !is_own {
+            warnings.push(format!(
+                "{}: left as it is, since it {} to the data directory of which this one is a copy; \
+                 this broker no longer uses it",
+                old.display(),
+                if self.owner == Owner::Another { "belongs" } else { "may belong" },
+            ));
+        } else if directory != *old || count == 0 {
+            remove_empty(old);
+        }
+        Ok(paths)
+    }
+
+    /// Writes only what has changed, which an ordinary start on a full disk relies on.
+    fn point_to(&self, external: Option<&Path>) -> Result<(), StorageError> {
+        let file = self.data_directory.join(LOCATION_FILE);
+        let Some(directory) = external else {
+            remove_if_there(&file)?;
+            return self.stored.as_ref().map_or(Ok(()), |_| device::sync_parent(&file));
+        };
+        let stored = store_path(&directory.join(OWNER_FILE), &absolute(&self.data_directory)?)
+            .and_then(|()| store_path(&file, directory));
+        if stored.is_err() && load_path(&file)?.is_none_or(|it| it != directory) {
+            remove_empty(directory);
+        }
+        stored
+    }
+}
+
+/// Removes a directory of journals unless it holds one, or anything else.
+fn remove_empty(directory: &Path) {
+    if list_names(directory).is_ok_and(|names| names.iter().all(|name| name == OWNER_FILE)) {
+        let _ = fs::remove_file(directory.join(OWNER_FILE));
+        let _ = fs::remove_dir(directory);
+    }
+}
+
+fn load_path(file: &Path) -> Result<Option<PathBuf>, StorageError> {
+    versions::check_text(file)?;
+    let Some(text) = checkpoint::read(file)? else { return Ok(None) };
+    let mut lines = Lines::new(file, &text);
+    lines.literal("0")?;
+    lines.next_with("a path", |line| Some(PathBuf::from(line))).map(Some)
+}
+
+fn store_path(file: &Path, path: &Path) -> Result<(), StorageError> {
+    if !load_path(file).is_ok_and(|stored| stored.as_deref() == Some(path)) {
+        checkpoint::replace(file, format!("0\n{}\n", path.display()).as_bytes())?;
+    }
+    device::sync_parent(file)
+}
+
+fn absolute(path: &Path) -> Result<PathBuf, StorageError> {
+    std::path::absolute(path).map_err(StorageError::io("resolve the path", path))
+}
+
+/// Whether both exist and are one file.
+fn is_same(a: &Path, b: &Path) -> bool {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+    identity(a).is_some_and(|it| Some(it) == identity(b))
+}

@@ -1,0 +1,43 @@
+//! An empty file in the data directory for each journal that may hold records, named after the
+//! journal and its incarnation. It shows that a journal is missing, or is not the one that belongs
+//! to these logs. Having no content, it can be created on a full disk.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use crate::cluster::storage::StorageError;
+use crate::cluster::storage::disk::device;
+use crate::cluster::storage::segment::{list_names, remove_if_there};
+
+const SUFFIX: &str = ".in-use";
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Marker(PathBuf);
+
+impl Marker {
+    pub(super) fn new(data_directory: &Path, journal: &Path, incarnation: u64) -> Marker {
+        let name = journal.file_name().unwrap_or_default().to_string_lossy();
+        Marker(data_directory.join(format!("{name}.{incarnation:016x}{SUFFIX}")))
+    }
+
+    pub(super) fn list(data_directory: &Path) -> Result<Vec<Marker>, StorageError> {
+        let names = list_names(data_directory)?.into_iter().filter(|name| name.ends_with(SUFFIX));
+        Ok(names.map(|name| Marker(data_directory.join(name))).collect())
+    }
+
+    /// The path of its journal, if that is in `directory`.
+    pub(super) fn journal(&self, directory: &Path) -> PathBuf {
+        directory.join(self.0.with_extension("").file_stem().unwrap_or_default())
+    }
+
+    /// Durably.
+    pub(super) fn create(&self) -> Result<(), StorageError> {
+        File::create(&self.0).map_err(StorageError::io("create the file", &self.0))?;
+        device::sync_parent(&self.0)
+    }
+
+    /// Durable once the directory is. One that is left beside its closed journal does no harm.
+    pub(super) fn remove(&self) -> Result<(), StorageError> {
+        remove_if_there(&self.0)
+    }
+}

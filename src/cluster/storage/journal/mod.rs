@@ -1,0 +1,308 @@
+//! A shard's journal: one write and one sync for the appends of all its logs.
+//!
+//! A group is written at once when the journal is idle; what arrives meanwhile forms the next.
+//! Space is reused behind the last checkpoint, and a full journal holds groups back.
+//!
+//! `format` has the bytes, `file` the blocking operations, `location` the directory, `marker` which
+//! journals a start must find, and `replay` with `effect` the recovery. Checkpoints are driven by
+//! `shard`.
+
+mod effect;
+mod file;
+mod format;
+pub(super) mod location;
+mod marker;
+pub(super) mod replay;
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use self::file::JournalFile;
+pub(super) use self::format::{Change, Entry, Mark};
+use self::format::{GROUP_HEADER_BYTES, GroupHeader, Header};
+use self::marker::Marker;
+use super::background::queue::{Notifier, Queue};
+use super::disk::device;
+use super::memory::aligned::Chunk;
+use super::write::mode::Plan;
+use super::write::submit::submit;
+use super::{Preparer, StorageError};
+use crate::config::node::LogConfig;
+use crate::kafka::types::{MonotonicTime, Sync};
+use crate::runtime::engine::{FileId, Io, OperationId, Write};
+use crate::runtime::measure::clock;
+use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
+
+/// Set in the operation ids of groups, beside their sequence numbers.
+const OPERATION_FLAG: u64 = 1 << 63;
+/// A group is larger only if one batch is.
+const GROUP_BYTES_MAX: u64 = 512 << 10;
+/// Group buffers that are touched at the start and reused.
+const BUFFERS: usize = 8;
+
+/// A journal file that is ready for an event loop.
+#[derive(Debug)]
+pub(super) struct NewJournal {
+    path: PathBuf,
+    header_file: JournalFile,
+    /// Opened separately, so that a failed sync is reported to both.
+    ring_file: File,
+    marker: Marker,
+    config: LogConfig,
+}
+
+impl NewJournal {
+    /// Blocks. Whatever the file at `path` holds must have been replayed.
+    pub(super) fn create(
+        path: &Path,
+        data_directory: &Path,
+        bytes: u64,
+        config: &LogConfig,
+    ) -> Result<NewJournal, StorageError> {
+        let directory = path.parent().unwrap_or(path);
+        // Whole blocks in `fsync` too: a partial overwrite of an uncached page reads it first.
+        let block_bytes = device::block_bytes(directory, config.durability)?
+            .max(device::file_system_block_bytes(directory));
+        let (ring_bytes, direct) =
+            (bytes - bytes % block_bytes as u64, config.durability.is_direct());
+        check_group_fits(config.message_bytes_max + block_bytes, ring_bytes, block_bytes)?;
+        let header_file = JournalFile::begin(path, ring_bytes, block_bytes, direct)?;
+        let ring_file = device::open_segment(path, false, direct)?;
+        let marker = Marker::new(data_directory, path, header_file.header.incarnation);
+        marker.create()?;
+        Ok(NewJournal { path: path.to_path_buf(), header_file, ring_file, marker, config: *config })
+    }
+
+    /// Blocks.
+    pub(super) fn close(mut self) -> Result<(), StorageError> {
+        self.header_file.close()?;
+        self.marker.remove()
+    }
+
+    pub(super) fn start(self, preparer: &Preparer, io: &mut dyn Io) -> Journal {
+        let NewJournal { path, header_file, ring_file, marker, config } = self;
+        let header = header_file.header;
+        let group_bytes = GROUP_BYTES_MAX.min(header.ring_bytes / 8) as usize;
+        let group_bytes = group_bytes.next_multiple_of(header.block_bytes);
+        let buffer = |_| {
+            let mut buffer = Chunk::new(group_bytes, device::memory_alignment(header.block_bytes));
+            buffer.pad_to(group_bytes);
+            buffer
+        };
+        Journal {
+            path,
+            marker,
+            file: io.register_file(ring_file.into(), config.durability.is_direct()),
+            headers: preparer.queue(header_file, Some(Notifier { log: None, waker: io.waker() })),
+            preparer: preparer.clone(),
+            plan: Plan::new(&config),
+            in_flight_max: config.commit_pipeline_depth,
+            header,
+            group_bytes,
+            waiting: VecDeque::new(),
+            in_flight: VecDeque::new(),
+            spare: (0..BUFFERS).map(buffer).collect(),
+            submitted: Mark::default(),
+            durable: Mark::default(),
+            full_since: None,
+        }
+    }
+}
+
+/// A group of up to half the ring fits an empty one wherever its head stands.
+fn check_group_fits(bytes: usize, ring_bytes: u64, block_bytes: usize) -> Result<(), StorageError> {
+    let needed = 2 * device::align_up(bytes as u64, block_bytes);
+    if needed <= ring_bytes {
+        return Ok(());
+    }
+    Err(StorageError::Config(format!(
+        "journal_bytes = {ring_bytes}: must be at least {needed}, twice the largest batch"
+    )))
+}
+
+#[derive(Debug)]
+struct Submitted {
+    buffer: Chunk,
+    end: Mark,
+    /// Once it is done: it counts when the groups before this sequence number are done too. Those
+    /// in flight at that time may have received its write-back error.
+    awaits: Option<u64>,
+}
+
+/// Invariant: `header.checkpoint <= durable <= submitted`, at most one ring apart.
+#[derive(Debug)]
+pub(super) struct Journal {
+    path: PathBuf,
+    marker: Marker,
+    file: FileId,
+    headers: Arc<Queue<JournalFile>>,
+    preparer: Preparer,
+    plan: Plan,
+    in_flight_max: usize,
+    header: Header,
+    group_bytes: usize,
+    /// Groups not submitted yet; the last one takes entries.
+    waiting: VecDeque<Chunk>,
+    in_flight: VecDeque<Submitted>,
+    spare: Vec<Chunk>,
+    submitted: Mark,
+    durable: Mark,
+    full_since: Option<MonotonicTime>,
+}
+
+impl Journal {
+    pub(super) fn owns(operation: OperationId) -> bool {
+        operation.0 & OPERATION_FLAG != 0
+    }
+
+    /// Everything before is durable.
+    pub(super) fn durable(&self) -> Mark {
+        self.durable
+    }
+
+    /// The last stored checkpoint.
+    pub(super) fn checkpoint(&self) -> Mark {
+        self.header.checkpoint
+    }
+
+    /// Share of the ring that cannot be overwritten; 1 while a group waits for space.
+    pub(super) fn usage(&self) -> f64 {
+        let used = self.submitted.position - self.header.checkpoint.position;
+        if self.full_since.is_some() { 1.0 } else { used as f64 / self.header.ring_bytes as f64 }
+    }
+
+    /// Copies `entry` into a group; gives the group's sequence number.
+    ///
+    /// A vectored write cannot replace the copy: O_DIRECT wants each piece aligned to 512 bytes or
+    /// more, and a batch follows its entry's header at any byte.
+    pub(super) fn append(&mut self, entry: &Entry<'_>) -> Result<u64, StorageError> {
+        let bytes = entry.encoded_bytes();
+        if self.waiting.back().is_none_or(|group| group.capacity() - group.filled() < bytes) {
+            let mut group = self.take_buffer(GROUP_HEADER_BYTES + bytes)?;
+            group.pad_to(GROUP_HEADER_BYTES);
+            self.waiting.push_back(group);
+        }
+        let last = self.waiting.len() - 1;
+        for part in [&entry.header()[..], entry.name.as_bytes(), entry.batch] {
+            self.waiting[last].append(part, |_| ());
+        }
+        Ok(self.submitted.sequence + last as u64)
+    }
+
+    fn take_buffer(&mut self, bytes: usize) -> Result<Chunk, StorageError> {
+        let Header { ring_bytes, block_bytes, .. } = self.header;
+        let fits = |buffer: &mut Chunk| buffer.capacity() >= bytes && buffer.recycle();
+        if let Some(at) = self.spare.iter_mut().rposition(fits) {
+            return Ok(self.spare.remove(at));
+        }
+        check_group_fits(bytes, ring_bytes, block_bytes)?;
+        let capacity = bytes.next_multiple_of(block_bytes).max(self.group_bytes);
+        Ok(Chunk::new(capacity, device::memory_alignment(block_bytes)))
+    }
+
+    /// Follows the pipeline depth of a log, which rises before it closes.
+    pub(super) fn raise_depth(&mut self, groups_max: usize) {
+        self.in_flight_max = self.in_flight_max.max(groups_max);
+    }
+
+    /// Submits the groups that may be in flight now.
+    pub(super) fn submit(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
+        let counters = StorageCounters::global();
+        while let Some(stored) = self.headers.take_result() {
+            self.header.checkpoint = stored?;
+            counters.mark(Counter::Checkpoints);
+        }
+        while self.in_flight.len() - self.done_count() < self.in_flight_max
+            && let Some(position) = self.next_position()
+            && let Some(mut buffer) = self.waiting.pop_front()
+        {
+            let (length, sequence) = (buffer.filled(), self.submitted.sequence);
+            let (incarnation, durable_sequence) = (self.header.incarnation, self.durable.sequence);
+            GroupHeader { length, incarnation, sequence, durable_sequence }.encode(buffer.edit());
+            let padded = length.next_multiple_of(self.header.block_bytes);
+            buffer.pad_to(padded);
+            let operation = OperationId(OPERATION_FLAG | sequence);
+            let write = Write {
+                operation,
+                file: self.file,
+                position: self.header.file_position(position),
+                data: buffer.view(0..padded),
+                sync: self.plan.sync,
+                route: self.plan.route,
+            };
+            self.submitted = Mark { sequence: sequence + 1, position: position + padded as u64 };
+            self.in_flight.push_back(Submitted { buffer, end: self.submitted, awaits: None });
+            counters.count_write(true);
+            counters.add(Counter::JournalBytes, padded as u64);
+            counters.add(Counter::Syncs, u64::from(self.plan.sync != Sync::None));
+            match submit(io, self.preparer.faults(), write, Vec::new()) {
+                Ok(Some(_)) => {}
+                finished => self.written(operation, finished.map(drop))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The number of submitted groups that are done, up to the first that is not.
+    fn done_count(&self) -> usize {
+        self.in_flight.iter().take_while(|group| group.awaits.is_some()).count()
+    }
+
+    /// Where the first waiting group goes; `None` if there is none, or no space for it.
+    fn next_position(&mut self) -> Option<u64> {
+        let Header { ring_bytes, block_bytes, checkpoint, .. } = self.header;
+        let bytes = device::align_up(self.waiting.front()?.filled() as u64, block_bytes);
+        let mut position = self.submitted.position;
+        if position % ring_bytes + bytes > ring_bytes {
+            position = position.next_multiple_of(ring_bytes);
+        }
+        let is_full = position + bytes - checkpoint.position > ring_bytes;
+        if is_full && self.full_since.is_none() {
+            self.full_since = Some(clock::now());
+            StorageCounters::global().add(Counter::JournalWaits, 1);
+        } else if let Some(since) = self.full_since.take_if(|_| !is_full) {
+            StorageCounters::global().waited(Awaited::Journal, since);
+        }
+        (!is_full).then_some(position)
+    }
+
+    /// Takes the completion of a group. Durability never passes one that failed.
+    pub(super) fn written(
+        &mut self,
+        operation: OperationId,
+        result: io::Result<()>,
+    ) -> Result<(), StorageError> {
+        result.map_err(|source| StorageError::io("write the journal", &self.path)(source))?;
+        let at = (operation.0 & !OPERATION_FLAG).wrapping_sub(self.durable.sequence);
+        let group = self.in_flight.get_mut(at as usize);
+        let group = group.ok_or(StorageError::UnknownOperation(operation.0))?;
+        let last = if self.plan.shares_errors() { self.submitted } else { group.end };
+        group.awaits = Some(last.sequence);
+        let done = self.durable.sequence + self.done_count() as u64;
+        while self.in_flight.front().and_then(|group| group.awaits).is_some_and(|end| end <= done)
+            && let Some(group) = self.in_flight.pop_front()
+        {
+            self.durable = group.end;
+            if self.spare.len() == BUFFERS {
+                self.spare.remove(0);
+            }
+            self.spare.push(group.buffer);
+        }
+        Ok(())
+    }
+
+    /// The logs' files durably hold everything before `mark`.
+    pub(super) fn store_checkpoint(&self, mark: Mark) {
+        self.headers.push(mark);
+    }
+
+    /// Blocks. The logs' files durably hold everything.
+    pub(super) fn close(self, io: &mut dyn Io) -> Result<(), StorageError> {
+        io.close_file(self.file);
+        self.headers.drain().close()?;
+        self.marker.remove()
+    }
+}

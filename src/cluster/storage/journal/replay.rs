@@ -1,0 +1,168 @@
+//! Recovery from the journals: brings every log's own files up to what was durable.
+//!
+//! Runs before any log is opened, so layout and shard count may differ from the last start. A first
+//! pass reduces the entries of each log to their net effect, which can be applied any number of
+//! times: a crash during replay is followed by the same replay. A second pass copies the batches, a
+//! bounded amount at a time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::effect::Effect;
+use super::file::JournalFile;
+use super::format::{Entry, GROUP_HEADER_BYTES, GroupHeader, Header};
+use super::location::{Location, Owner};
+use super::marker::Marker;
+use crate::cluster::storage::disk::device;
+use crate::cluster::storage::format::scan::Window;
+use crate::cluster::storage::{Preparer, StorageError};
+use crate::config::node::LogConfig;
+use crate::kafka::types::TopicPartition;
+
+/// Batches are held until there are this many bytes. The tests' journals are far smaller.
+const HELD_BYTES_MAX: usize = if cfg!(test) { 8 << 10 } else { 16 << 20 };
+
+pub(in crate::cluster::storage) struct Replay<'a> {
+    pub(in crate::cluster::storage) data_directory: &'a Path,
+    pub(in crate::cluster::storage) config: &'a LogConfig,
+    pub(in crate::cluster::storage) preparer: &'a Preparer,
+    /// Gets a line for each damage found. Damage does not stop the broker: a journal has entries
+    /// only after an unclean shutdown, and such a broker does not count as holding its records.
+    pub(in crate::cluster::storage) warnings: &'a mut Vec<String>,
+}
+
+impl Replay<'_> {
+    /// Replays all journals, but not into `deleted` logs, and closes those that the broker owns.
+    pub(in crate::cluster::storage) fn run(
+        &mut self,
+        location: &Location,
+        deleted: &BTreeSet<TopicPartition>,
+    ) -> Result<(), StorageError> {
+        let mut expected = Marker::list(self.data_directory)?;
+        for path in location.journals()? {
+            let Some(mut journal) = JournalFile::open(&path)? else {
+                self.warnings
+                    .push(format!("{}: the header is corrupt; not replayed", path.display()));
+                expected.retain(|marker| marker.journal(&location.directory) != path);
+                continue;
+            };
+            let Header { incarnation, is_closed, .. } = journal.header;
+            let marker = Marker::new(self.data_directory, &path, incarnation);
+            // Its owner may have gone on since the data directory was copied.
+            if location.owner == Owner::Another && (is_closed || !expected.contains(&marker)) {
+                continue;
+            }
+            expected.retain(|it| *it != marker);
+            // After a killed process it may hold what a power loss would still take away.
+            let synced = device::sync_data(journal.file());
+            synced.map_err(StorageError::io("sync the journal", &path))?;
+            if !is_closed {
+                self.replay(&journal, &path, deleted)?;
+                if location.owner == Owner::ThisBroker {
+                    journal.close()?;
+                }
+            }
+        }
+        self.warnings.extend(expected.iter().map(|marker| {
+            format!(
+                "{}: the journal of the last start is missing or was replaced; acknowledged records \
+                 that only it held are lost unless another replica has them",
+                marker.journal(&location.directory).display()
+            )
+        }));
+        location.remove_markers()
+    }
+
+    fn replay(
+        &mut self,
+        journal: &JournalFile,
+        path: &Path,
+        deleted: &BTreeSet<TopicPartition>,
+    ) -> Result<(), StorageError> {
+        let mut ring = Ring { window: Window::new(journal.file(), path)?, header: journal.header };
+        let mut logs: BTreeMap<String, Effect> = BTreeMap::new();
+        let missing = ring.visit_entries(|number, entry| {
+            let first = || Effect::new(self.data_directory.join(entry.name), entry.topic_id);
+            logs.entry(entry.name.to_owned()).or_insert_with(first).note(number, entry);
+            Ok(())
+        })?;
+        if ring.was_durable(missing)? {
+            self.warnings.push(format!(
+                "{}: group {missing} was durable and is corrupt; later records are not replayed",
+                path.display()
+            ));
+        }
+        // First what frees space.
+        logs.values().try_for_each(Effect::delete)?;
+        logs.retain(|_, log| log.id().is_none_or(|id| !deleted.contains(&id)));
+        let mut held_bytes = 0;
+        ring.visit_entries(|number, entry| {
+            held_bytes += logs.get_mut(entry.name).map_or(0, |log| log.hold(number, entry));
+            if held_bytes >= HELD_BYTES_MAX {
+                held_bytes = 0;
+                logs.values_mut().try_for_each(|log| log.write_held(self))?;
+            }
+            Ok(())
+        })?;
+        logs.into_values().try_for_each(|log| log.finish(self))
+    }
+}
+
+struct Ring<'a> {
+    window: Window<'a>,
+    header: Header,
+}
+
+impl Ring<'_> {
+    /// Visits the entries from the checkpoint on, numbered. Gives the first group that is missing.
+    fn visit_entries(
+        &mut self,
+        mut visit: impl FnMut(u64, &Entry<'_>) -> Result<(), StorageError>,
+    ) -> Result<u64, StorageError> {
+        let Header { checkpoint: mut next, ring_bytes, block_bytes, .. } = self.header;
+        let mut number = 0;
+        'groups: loop {
+            for position in [next.position, next.position.next_multiple_of(ring_bytes)] {
+                let found = self.group_at(position, |group| group.sequence == next.sequence)?;
+                let Some(mut entries) = found else { continue };
+                let end = position + (GROUP_HEADER_BYTES + entries.len()) as u64;
+                while let Some(entry) = Entry::decode(&mut entries) {
+                    visit(number, &entry)?;
+                    number += 1;
+                }
+                next.sequence += 1;
+                next.position = device::align_up(end, block_bytes);
+                continue 'groups;
+            }
+            return Ok(next.sequence);
+        }
+    }
+
+    /// Whether any group says that group `sequence` was durable: then it is not a torn tail.
+    fn was_durable(&mut self, sequence: u64) -> Result<bool, StorageError> {
+        for position in (0..self.header.ring_bytes).step_by(self.header.block_bytes) {
+            if self.group_at(position, |group| group.durable_sequence > sequence)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The entries of the group at `position`, if it is whole, of this incarnation, and wanted.
+    fn group_at(
+        &mut self,
+        position: u64,
+        is_wanted: impl Fn(&GroupHeader) -> bool,
+    ) -> Result<Option<&[u8]>, StorageError> {
+        let position = self.header.file_position(position);
+        if position >= self.window.length() {
+            return Ok(None);
+        }
+        match GroupHeader::decode(self.window.bytes(position, GROUP_HEADER_BYTES)?) {
+            Some(group) if group.incarnation == self.header.incarnation && is_wanted(&group) => {
+                Ok(group.entries(self.window.bytes(position, group.length)?))
+            }
+            _ => Ok(None),
+        }
+    }
+}

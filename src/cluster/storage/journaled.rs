@@ -1,0 +1,179 @@
+//! A log under the journal layout. Its appends become durable in the shard's journal; its own files
+//! follow in large background writes, and are synced by seals and checkpoints only.
+//!
+//! Files may be ahead of the journal with appends, but a truncation or restart reaches them only
+//! after the journal holds it. Replay relies on that.
+
+use std::collections::VecDeque;
+use std::path::Path;
+
+use super::background::Gate;
+use super::background::tasks::Task;
+use super::journal::{Change, Entry, Journal};
+use super::memory::tail::Tail;
+use super::{PartitionLog, StorageError};
+use crate::kafka::types::Offset;
+use crate::runtime::measure::storage::{Counter, StorageCounters};
+
+/// Appends are written to the segment once this many bytes wait. Larger writes would keep the
+/// device from the journal for longer.
+const WRITE_BEHIND_BYTES: usize = 256 << 10;
+
+/// Batches that are durable once journal group `sequence` is.
+#[derive(Debug)]
+struct Commit {
+    sequence: u64,
+    end_offset: Offset,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct Journaled {
+    /// Name of the log's directory.
+    pub(super) name: String,
+    /// Not in the journal yet. They precede the batches from `journaled_offset` on.
+    changes: Vec<Change>,
+    journaled_offset: Offset,
+    commits: VecDeque<Commit>,
+    /// The log start offset that is durable in the journal.
+    pub(super) start_offset: Offset,
+    /// Later ones, each with the sequence number of its group.
+    pending_starts: VecDeque<(u64, Offset)>,
+    pub(super) undurable_bytes: usize,
+    /// Appended since the last write to a segment was queued.
+    unwritten_bytes: usize,
+    /// End offsets of the queued writes.
+    file_writes: VecDeque<Offset>,
+    /// Everything below can be read from the files.
+    pub(super) written_offset: Offset,
+    /// A checkpoint's sync is queued.
+    pub(super) is_syncing: bool,
+}
+
+impl Journaled {
+    pub(super) fn new(directory: &Path, start_offset: Offset, end: Offset) -> Journaled {
+        Journaled {
+            name: directory.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            changes: Vec::new(),
+            journaled_offset: end,
+            commits: VecDeque::new(),
+            start_offset,
+            pending_starts: VecDeque::new(),
+            undurable_bytes: 0,
+            unwritten_bytes: 0,
+            file_writes: VecDeque::new(),
+            written_offset: end,
+            is_syncing: false,
+        }
+    }
+
+    pub(super) fn appended(&mut self, bytes: usize) {
+        self.undurable_bytes += bytes;
+        self.unwritten_bytes += bytes;
+    }
+
+    pub(super) fn file_written(&mut self) {
+        self.written_offset = self.file_writes.pop_front().unwrap_or(self.written_offset);
+    }
+
+    /// Notes a change that `tail` already reflects. Late completions cannot pass the new end.
+    pub(super) fn record(&mut self, change: Change, tail: &Tail) {
+        self.changes.push(change);
+        let offsets = (self.commits.iter_mut().map(|commit| &mut commit.end_offset))
+            .chain(&mut self.file_writes)
+            .chain([&mut self.journaled_offset, &mut self.written_offset]);
+        match change {
+            Change::Truncate(to) => offsets.for_each(|offset| *offset = to.min(*offset)),
+            Change::Restart(at) => offsets.for_each(|offset| *offset = at),
+            Change::Append | Change::LogStart(_) | Change::Delete => return,
+        }
+        let waiting = tail.batches_from(self.journaled_offset).map(|(batch, _)| batch.len());
+        self.undurable_bytes = waiting.chain(self.commits.iter().map(|commit| commit.bytes)).sum();
+    }
+}
+
+impl PartitionLog {
+    /// Adds what is new to the journal; gives the last group that took something.
+    pub(super) fn append_to_journal(
+        &mut self,
+        journal: &mut Journal,
+    ) -> Result<Option<u64>, StorageError> {
+        let Some(log) = self.journaled.as_deref_mut() else { return Ok(None) };
+        let (topic_id, name) = (self.topic_id, log.name.as_str());
+        let mut last = None;
+        for change in log.changes.drain(..) {
+            let sequence = journal.append(&Entry { topic_id, name, change, batch: &[] })?;
+            if let Change::LogStart(start) | Change::Restart(start) = change {
+                log.pending_starts.push_back((sequence, start));
+            }
+            last = Some(sequence);
+        }
+        if let Some(sequence) = last {
+            self.segments.background.journaled(sequence);
+        }
+        let (from, end) = (log.journaled_offset, self.contents.log_end_offset);
+        if from == end {
+            return Ok(last);
+        }
+        for (batch, end_offset) in self.writes.tail.batches_from(from) {
+            let sequence =
+                journal.append(&Entry { topic_id, name, change: Change::Append, batch })?;
+            log.commits.push_back(Commit { sequence, end_offset, bytes: batch.len() });
+            last = Some(sequence);
+        }
+        log.journaled_offset = end;
+        StorageCounters::global().add(Counter::Records, end.0.abs_diff(from.0));
+        if log.unwritten_bytes >= WRITE_BEHIND_BYTES {
+            self.write_behind();
+        }
+        Ok(last)
+    }
+
+    /// The journal's groups below `durable_sequence` are durable.
+    pub(super) fn follow_journal(&mut self, durable_sequence: u64) {
+        let Some(log) = self.journaled.as_deref_mut() else { return };
+        while log.commits.front().is_some_and(|commit| commit.sequence < durable_sequence)
+            && let Some(commit) = log.commits.pop_front()
+        {
+            log.undurable_bytes -= commit.bytes;
+            self.writes.durable_offset = self.writes.durable_offset.max(commit.end_offset);
+        }
+        while let Some(&(sequence, start)) = log.pending_starts.front()
+            && sequence < durable_sequence
+        {
+            log.start_offset = start;
+            log.pending_starts.pop_front();
+        }
+        let is_open = |gate| matches!(gate, Gate::JournalGroup(group) if group < durable_sequence);
+        self.segments.background.release(is_open);
+        self.writes.tail.trim(self.evictable_offset());
+    }
+
+    /// Queues the writes of all batches that no segment has yet.
+    pub(super) fn write_behind(&mut self) {
+        let Some(log) = self.journaled.as_deref_mut() else { return };
+        log.unwritten_bytes = 0;
+        while let Some(group) = self.writes.tail.next_group() {
+            self.writes.count(&group);
+            log.file_writes.push_back(group.end_offset);
+            let (segment, position, data) = (group.segment, group.position, group.data);
+            if let Some(segment) = self.segments.starting_at(segment) {
+                segment.issued_end = position + data.len() as u64;
+            }
+            self.segments.background.push(Task::Write { segment, position, data });
+        }
+        self.segments.send_seals(self.contents.log_end_offset);
+    }
+
+    /// Has the files take over all that is durable in the journal.
+    ///
+    /// The sync overtakes held tasks. Those wait for a journal entry that is not durable, so the
+    /// checkpoint does not cover them; and in a full journal that entry waits for the checkpoint.
+    pub(super) fn sync_for_checkpoint(&mut self, shared_device: Option<u64>) {
+        self.write_behind();
+        if let Some(log) = &mut self.journaled {
+            log.is_syncing = true;
+            self.segments.background.push_ahead(Task::Sync { shared_device });
+        }
+    }
+}

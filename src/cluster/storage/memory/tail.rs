@@ -1,0 +1,576 @@
+//! The recent end of a log in memory: the source of every write and of most reads.
+//!
+//! A ring of chunks. Each chunk mirrors one contiguous range of one segment file byte for byte, so
+//! a commit group is a range of a chunk and a read is a few views; nothing is copied after the
+//! append. In the direct modes a group is padded with zeros to the block when it is cut: the next
+//! batch starts in the next block, and no block that went to disk is written again.
+//!
+//! The middle of a large batch, or of a run of fetched ones, is not copied at all: see `spliced`.
+//! For a direct write it must lie in memory as it will in its blocks, so the batches before it are
+//! padded as a group of their own, even if one write takes them all.
+//!
+//! Hot path: no allocation per record. Chunks and their lists are used again once no view of them
+//! is alive.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::config::node::LogConfig;
+use crate::kafka::record::{self, HEADER_BYTES};
+use crate::kafka::types::Offset;
+use crate::runtime::engine::PLACED_BYTES_MIN;
+
+use super::aligned::{Chunk, Pool};
+use super::spliced::Spliced;
+use super::tail_chunk::{Batch, GroupBytes, LogPosition, Runs, TailChunk};
+use crate::cluster::storage::disk::allocation::SegmentSpec;
+use crate::cluster::storage::disk::device::{align_up, memory_alignment};
+use crate::cluster::storage::format::trailer::{Key, TRAILER_BYTES};
+
+/// Large enough that cutting a commit group at a chunk's end costs nothing (a 1 MiB write takes
+/// over twice as long as a 64 KiB one, spec/io.md section 2).
+const CHUNK_BYTES_MAX: usize = 1 << 20;
+const CHUNK_BYTES_MIN: usize = 64 << 10;
+
+/// What a chunk may borrow after [`Tail::gather_writes`]. Fitted: flat out, direct writes of this
+/// size took 4 % less of all CPU time than those of 1 MiB.
+const GATHERED_BYTES_MAX: usize = 4 << 20;
+
+/// Smaller batches and runs are copied.
+pub(in crate::cluster::storage) const SPLICED_BYTES_MIN: usize = PLACED_BYTES_MIN;
+
+/// Dropped chunks kept for reuse: views outlive the drop by one socket write or so.
+const RETIRED_CHUNKS_MAX: usize = 2;
+
+/// Where the next commit group begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Cursor {
+    /// Counted from the log's opening.
+    chunk: u64,
+    byte: usize,
+}
+
+/// The ring. Invariant: the last chunk is the one appended to, so there is always one.
+#[derive(Debug)]
+pub(in crate::cluster::storage) struct Tail {
+    chunks: VecDeque<TailChunk>,
+    /// Number of the first chunk.
+    first_chunk: u64,
+    unissued: Cursor,
+    /// Of the chunks that hold something.
+    held_bytes: usize,
+    retired: Vec<TailChunk>,
+    chunk_bytes: usize,
+    /// How much of large batches a chunk borrows before the next begins.
+    borrowed_bytes_max: usize,
+    memory_bytes_max: usize,
+    block_bytes: usize,
+    is_direct: bool,
+    trailer_key: Option<Key>,
+    pool: Option<Arc<Pool>>,
+}
+
+impl Tail {
+    /// An empty tail; the first append goes to `position`, a multiple of the block size.
+    pub(in crate::cluster::storage) fn new(
+        config: &LogConfig,
+        spec: SegmentSpec,
+        pool: Option<Arc<Pool>>,
+        start: LogPosition,
+    ) -> Tail {
+        let block_bytes = spec.block_bytes;
+        let chunk_bytes = (config.memory_bytes / 4).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
+        let chunk_bytes = chunk_bytes.next_multiple_of(memory_alignment(block_bytes));
+        let mut tail = Tail {
+            chunks: VecDeque::new(),
+            first_chunk: 0,
+            unissued: Cursor { chunk: 0, byte: 0 },
+            held_bytes: 0,
+            retired: Vec::new(),
+            chunk_bytes,
+            borrowed_bytes_max: chunk_bytes,
+            memory_bytes_max: config.memory_bytes,
+            block_bytes,
+            is_direct: spec.direct,
+            trailer_key: spec.trailer_key,
+            pool,
+        };
+        tail.start_chunk(start, 0);
+        tail
+    }
+
+    /// Lets one direct write take more large batches. Buffered writes stay short, because they are
+    /// the steps in which write-back is paced.
+    pub(in crate::cluster::storage) fn gather_writes(&mut self) {
+        if self.is_direct {
+            self.borrowed_bytes_max =
+                (self.memory_bytes_max / 4).min(GATHERED_BYTES_MAX).max(self.chunk_bytes);
+        }
+    }
+
+    /// First offset that may be served from memory.
+    pub(in crate::cluster::storage) fn start_offset(&self) -> Offset {
+        self.chunks.front().map_or(Offset::ZERO, |chunk| chunk.base_offset)
+    }
+
+    /// The segment and position up to which disk holds what memory does not.
+    pub(in crate::cluster::storage) fn start_place(&self) -> Option<(Offset, u64)> {
+        self.chunks.front().map(|chunk| (chunk.segment, chunk.file_position))
+    }
+
+    /// Where the next batch goes if it goes into the present chunk.
+    pub(in crate::cluster::storage) fn append_position(&self) -> u64 {
+        let chunk = self.active();
+        chunk.file_position + chunk.memory.filled() as u64
+    }
+
+    /// Where the next batch goes if it starts a chunk.
+    pub(in crate::cluster::storage) fn next_chunk_position(&self) -> u64 {
+        let trailer_bytes = if self.active().ends_with_batch() { self.trailer_bytes() } else { 0 };
+        align_up(self.append_position() + trailer_bytes as u64, self.block_bytes)
+    }
+
+    fn trailer_bytes(&self) -> usize {
+        self.trailer_key.map_or(0, |_| TRAILER_BYTES)
+    }
+
+    /// Whether the present chunk takes `length` more bytes.
+    pub(in crate::cluster::storage) fn has_room(&self, length: usize) -> bool {
+        length + self.trailer_bytes() <= self.active().memory.room()
+    }
+
+    /// Whether `batch` is worth splicing. Any memory but the pool's could keep a read buffer of
+    /// any size alive.
+    pub(in crate::cluster::storage) fn may_splice(&self, batch: &[u8]) -> bool {
+        batch.len() >= SPLICED_BYTES_MIN && self.pool.as_ref().is_some_and(|pool| pool.holds(batch))
+    }
+
+    /// Moves the append position to where `batch` can be spliced in, if there is such a position
+    /// and it `fits` the segment. Gives whether it did.
+    pub(in crate::cluster::storage) fn make_room_to_splice(
+        &mut self,
+        batch: &[u8],
+        fits: impl Fn(u64) -> bool,
+    ) -> bool {
+        let (block_bytes, active) = (self.block_bytes, self.active());
+        // This covers both ends of the batch, and the end of a group on either side of it.
+        let own_bytes = 2 * (HEADER_BYTES + TRAILER_BYTES + 2 * block_bytes);
+        let alignment = if self.is_direct { block_bytes } else { 1 };
+        let skew = batch.as_ptr().addr() % alignment;
+        // The later batches of a frame cannot begin a chunk, so they may make one larger.
+        let borrowed_max = match skew {
+            0 => self.borrowed_bytes_max,
+            _ => self.borrowed_bytes_max.max(CHUNK_BYTES_MAX) + CHUNK_BYTES_MAX,
+        };
+        let has_room = own_bytes <= active.memory.room()
+            && active.memory.borrowed_bytes() <= borrowed_max.saturating_sub(batch.len());
+        if has_room && active.memory.filled() % alignment == skew {
+            return fits(self.append_position());
+        }
+        let position = self.next_chunk_position();
+        if skew > 0 || !fits(position) {
+            return false;
+        }
+        if has_room {
+            self.end_group();
+        } else {
+            let place =
+                LogPosition { segment: active.segment, position, offset: active.end_offset() };
+            let ends_bytes = self.borrowed_bytes_max / batch.len() * 2 * block_bytes;
+            let chunk = self.new_chunk(own_bytes.max(ends_bytes.min(self.chunk_bytes)));
+            self.push_chunk(chunk, place);
+        }
+        true
+    }
+
+    fn end_group(&mut self) {
+        let (key, block_bytes) = (self.trailer_key, self.block_bytes);
+        self.active_mut().end_group(key, block_bytes);
+    }
+
+    /// Bytes of memory it takes.
+    pub(in crate::cluster::storage) fn held_bytes(&self) -> usize {
+        self.held_bytes
+    }
+
+    /// Ends the present chunk; batches go to `place` from now on. The chunk holds at least
+    /// `length` bytes.
+    #[cold]
+    pub(in crate::cluster::storage) fn start_chunk(&mut self, place: LogPosition, length: usize) {
+        let mut chunk = self.take_chunk(length + self.trailer_bytes());
+        // The list is sized once, for batches like the first. One unusually small batch must not
+        // make it much longer than the previous chunk's.
+        let fitting = chunk.memory.capacity().checked_div(length).unwrap_or(0);
+        let previous = self.chunks.back().map_or(0, |chunk| chunk.batches.len());
+        chunk.batches.reserve(fitting.min(2 * previous));
+        self.push_chunk(chunk, place);
+    }
+
+    fn push_chunk(&mut self, mut chunk: TailChunk, place: LogPosition) {
+        chunk.segment = place.segment;
+        chunk.file_position = place.position;
+        chunk.base_offset = place.offset;
+        self.chunks.push_back(chunk);
+    }
+
+    /// Copies a batch in; `edit` may change its header. With `spliced`, which is the same batch,
+    /// only its ends are copied.
+    ///
+    /// # Panics
+    /// If there is no room: see [`Tail::has_room`] and [`Tail::make_room_to_splice`].
+    pub(in crate::cluster::storage) fn append(
+        &mut self,
+        batch: &[u8],
+        spliced: Option<&Bytes>,
+        base_offset: Offset,
+        end_offset: Offset,
+        edit: impl FnOnce(&mut [u8]),
+    ) {
+        let block_bytes = self.block_bytes;
+        let chunk = self.active_mut();
+        let held_before = chunk.held_bytes();
+        let start = chunk.memory.filled();
+        match spliced {
+            Some(batch) => chunk.memory.splice(batch, block_bytes, edit),
+            None => chunk.memory.append(batch, edit),
+        }
+        chunk.batches.push(Batch {
+            base_offset,
+            end_offset,
+            start: start as u32,
+            length: batch.len() as u32,
+        });
+        let held_bytes = chunk.held_bytes();
+        self.held_bytes += held_bytes - held_before;
+    }
+
+    /// Splices in valid batches that carry their offsets, after [`Tail::make_room_to_splice`].
+    pub(in crate::cluster::storage) fn append_run(&mut self, run: &Bytes) {
+        let block_bytes = self.block_bytes;
+        let chunk = self.active_mut();
+        let (held_before, start) = (chunk.held_bytes(), chunk.memory.filled());
+        chunk.memory.splice(run, block_bytes, |_| ());
+        chunk.batches.extend(record::batches(run).flatten().map(|(header, range)| Batch {
+            base_offset: header.base_offset,
+            end_offset: header.end_offset(),
+            start: (start + range.start) as u32,
+            length: range.len() as u32,
+        }));
+        let held_bytes = chunk.held_bytes();
+        self.held_bytes += held_bytes - held_before;
+    }
+
+    /// Cuts everything not yet issued, up to the end of a chunk, as the next commit group.
+    pub(in crate::cluster::storage) fn next_group(&mut self) -> Option<GroupBytes> {
+        let number = self.skips_to_unissued()?;
+        if number != self.unissued.chunk {
+            self.unissued = Cursor { chunk: number, byte: 0 };
+        }
+        let start = self.unissued.byte;
+        let chunk = &mut self.chunks[(number - self.first_chunk) as usize];
+        let end = chunk.end_group(self.trailer_key, self.block_bytes);
+        let (mut data, mut more) = (Bytes::new(), Vec::new());
+        chunk.memory.pieces(start..end, |piece| match data.is_empty() {
+            true => data = piece,
+            false => more.push(piece),
+        });
+        let batches = chunk.batches_after(start);
+        let group = GroupBytes {
+            records: batches.map(|batch| batch.end_offset.0.abs_diff(batch.base_offset.0)).sum(),
+            segment: chunk.segment,
+            position: chunk.file_position + start as u64,
+            data,
+            more,
+            length: end - start,
+            payload_bytes: chunk.payload_bytes_after(start),
+            end_offset: chunk.end_offset(),
+        };
+        self.unissued.byte = end;
+        Some(group)
+    }
+
+    /// The segment that the next commit group belongs to.
+    pub(in crate::cluster::storage) fn unissued_segment(&self) -> Option<Offset> {
+        let number = self.skips_to_unissued()?;
+        Some(self.chunks[(number - self.first_chunk) as usize].segment)
+    }
+
+    /// Whether [`Tail::forget_oldest`] is held up by batches that are in no commit group yet.
+    pub(in crate::cluster::storage) fn is_held_by_unissued(&self) -> bool {
+        self.held_bytes > CHUNK_BYTES_MIN && !self.is_issued(self.first_chunk)
+    }
+
+    /// The batches from offset `from` on, each with its end offset. None of them may be spliced.
+    pub(in crate::cluster::storage) fn batches_from(
+        &self,
+        from: Offset,
+    ) -> impl Iterator<Item = (&[u8], Offset)> {
+        self.chunks_from(from).flat_map(move |chunk| {
+            let batches = chunk.batches_from(from).iter();
+            batches.map(|it| (chunk.memory.bytes(it.start as usize..it.end()), it.end_offset))
+        })
+    }
+
+    /// The last [`HEADER_BYTES`] of the batch that holds `offset`, if that is in memory.
+    pub(in crate::cluster::storage) fn end_of_batch(&self, offset: Offset) -> Option<&[u8]> {
+        self.chunks_from(offset).find_map(|chunk| {
+            let end = chunk.batches_from(offset).first()?.end();
+            Some(chunk.memory.bytes(end - HEADER_BYTES..end))
+        })
+    }
+
+    /// The chunks from the one with offset `from` on. Most readers want only the last.
+    fn chunks_from(&self, from: Offset) -> impl Iterator<Item = &TailChunk> {
+        let first = match self.active().base_offset <= from {
+            true => self.chunks.len() - 1,
+            false => self.chunks.partition_point(|chunk| chunk.end_offset() <= from),
+        };
+        self.chunks.range(first..)
+    }
+
+    /// Everything below was cut into commit groups.
+    pub(in crate::cluster::storage) fn issued_offset(&self) -> Offset {
+        let chunk = &self.chunks[(self.unissued.chunk - self.first_chunk) as usize];
+        let issued = chunk.batches.partition_point(|batch| batch.end() <= self.unissued.byte);
+        match issued.checked_sub(1) {
+            Some(last) => chunk.batches[last].end_offset,
+            None => chunk.base_offset,
+        }
+    }
+
+    /// Drops the oldest chunks above the memory limit whose batches are durable.
+    pub(in crate::cluster::storage) fn trim(&mut self, durable_offset: Offset) {
+        while self.held_bytes > self.memory_bytes_max
+            && self.chunks.len() > 1
+            && self.is_oldest_done(durable_offset)
+            && let Some(chunk) = self.take_oldest()
+        {
+            self.retire(chunk);
+        }
+    }
+
+    /// Gives the memory of the oldest chunk back, if its batches are durable. Gives whether it did. The last
+    /// chunk of a log stays if it is small: the next batch would have to have another.
+    pub(in crate::cluster::storage) fn forget_oldest(&mut self, durable_offset: Offset) -> bool {
+        self.retired.clear();
+        if self.held_bytes <= CHUNK_BYTES_MIN || !self.is_oldest_done(durable_offset) {
+            return false;
+        }
+        if self.chunks.len() == 1 {
+            let (segment, offset) = (self.active().segment, self.active().end_offset());
+            self.start_chunk(
+                LogPosition { segment, position: self.next_chunk_position(), offset },
+                0,
+            );
+        }
+        self.take_oldest().is_some()
+    }
+
+    fn is_oldest_done(&self, durable_offset: Offset) -> bool {
+        self.chunks[0].end_offset() <= durable_offset && self.is_issued(self.first_chunk)
+    }
+
+    /// The first of several chunks, which is done.
+    fn take_oldest(&mut self) -> Option<TailChunk> {
+        if self.unissued.chunk == self.first_chunk {
+            self.unissued = Cursor { chunk: self.first_chunk + 1, byte: 0 };
+        }
+        self.first_chunk += 1;
+        let chunk = self.chunks.pop_front()?;
+        self.held_bytes -= chunk.held_bytes();
+        Some(chunk)
+    }
+
+    /// Pushes the batches from the one with offset `from`, whole ones, none past `until`; one at
+    /// least, then no more than `bytes_max`. `from` is not below [`Tail::start_offset`]. Gives the
+    /// offset after the last and the bytes.
+    pub(in crate::cluster::storage) fn read(
+        &self,
+        from: Offset,
+        until: Offset,
+        bytes_max: usize,
+        runs: Runs,
+        out: &mut Vec<Bytes>,
+    ) -> (Offset, usize) {
+        let mut end_offset = from;
+        let mut total = 0;
+        for chunk in self.chunks_from(from) {
+            let mut run = 0..0;
+            let mut is_full = false;
+            for batch in chunk.batches_from(from) {
+                let length = batch.length as usize;
+                is_full = batch.end_offset > until || (total > 0 && total + length > bytes_max);
+                if is_full {
+                    break;
+                }
+                if batch.start as usize != run.end {
+                    chunk.push_run(&mut run, runs, out);
+                    run.start = batch.start as usize;
+                }
+                run.end = batch.end();
+                total += length;
+                end_offset = batch.end_offset;
+            }
+            chunk.push_run(&mut run, runs, out);
+            if is_full {
+                break;
+            }
+        }
+        (end_offset, total)
+    }
+
+    /// The batch boundary at or before `to` and where it is on disk. `None` if memory does not
+    /// reach back to it.
+    pub(in crate::cluster::storage) fn boundary(&self, to: Offset) -> Option<LogPosition> {
+        let at = self.chunks.partition_point(|chunk| chunk.end_offset() <= to);
+        let chunk = self.chunks.get(at)?;
+        let batch = chunk.batches.get(chunk.batches.partition_point(|b| b.end_offset <= to))?;
+        (self.start_offset() <= to).then_some(LogPosition {
+            segment: chunk.segment,
+            position: chunk.file_position + u64::from(batch.start),
+            offset: batch.base_offset,
+        })
+    }
+
+    /// Forgets the batches from `boundary` on, as found by [`Tail::boundary`].
+    pub(in crate::cluster::storage) fn truncate(&mut self, boundary: LogPosition) {
+        while self.chunks.len() > 1 && self.active().base_offset > boundary.offset {
+            self.take_newest();
+        }
+        let chunk = self.active_mut();
+        let kept = chunk.batches.partition_point(|batch| batch.base_offset < boundary.offset);
+        chunk.batches.truncate(kept);
+        self.restart_after_kept(boundary);
+    }
+
+    /// Begins a new chunk behind the batches kept in the last one. What of them is not issued yet
+    /// is copied there: in the old place it would be padded with the batches cut off.
+    fn restart_after_kept(&mut self, boundary: LogPosition) {
+        let number = self.first_chunk + self.chunks.len() as u64 - 1;
+        let kept_end = self.active().batches_end();
+        let issued = match self.unissued.chunk.cmp(&number) {
+            std::cmp::Ordering::Less => 0,
+            std::cmp::Ordering::Equal => self.unissued.byte.min(kept_end),
+            std::cmp::Ordering::Greater => kept_end,
+        };
+        let Some(mut old) = self.take_newest() else { return };
+        let first_moved = old.batches.partition_point(|batch| batch.end() <= issued);
+        let moved = old.batches.split_off(first_moved);
+        let position = match moved.first() {
+            Some(batch) => old.file_position + u64::from(batch.start),
+            None => align_up(boundary.position, self.block_bytes),
+        };
+        let offset = moved.first().map_or(boundary.offset, |batch| batch.base_offset);
+        let is_old_kept = !old.batches.is_empty();
+        let bytes = old.memory.joined(issued.min(kept_end)..kept_end);
+        let segment = old.segment;
+        if is_old_kept {
+            self.held_bytes += old.held_bytes();
+            self.chunks.push_back(old);
+        }
+        self.start_chunk(LogPosition { segment, position, offset }, bytes.len());
+        for batch in moved {
+            let start = batch.start as usize - issued;
+            let copy = &bytes[start..start + batch.length as usize];
+            // The index has each batch's position, so the padding between them stays.
+            if self.active().memory.filled() < start {
+                self.end_group();
+            }
+            self.append(copy, None, batch.base_offset, batch.end_offset, |_| ());
+        }
+        if self.append_position() < boundary.position {
+            self.end_group();
+        }
+        let new = self.first_chunk + self.chunks.len() as u64 - 1;
+        if self.unissued.chunk >= number {
+            self.unissued = Cursor { chunk: new, byte: 0 };
+        }
+    }
+
+    /// Forgets everything; the next append goes to `start`.
+    pub(in crate::cluster::storage) fn reset(&mut self, start: LogPosition) {
+        self.first_chunk += self.chunks.len() as u64;
+        while let Some(chunk) = self.take_newest() {
+            self.retire(chunk);
+        }
+        self.unissued = Cursor { chunk: self.first_chunk, byte: 0 };
+        self.start_chunk(start, 0);
+    }
+
+    /// Bytes of batches that wait to be written.
+    pub(in crate::cluster::storage) fn unissued_bytes(&self) -> usize {
+        let numbered = (self.first_chunk..).zip(&self.chunks);
+        let unissued = numbered.map(|(number, chunk)| match number.cmp(&self.unissued.chunk) {
+            std::cmp::Ordering::Less => 0,
+            std::cmp::Ordering::Equal => chunk.payload_bytes_after(self.unissued.byte),
+            std::cmp::Ordering::Greater => chunk.payload_bytes_after(0),
+        });
+        unissued.sum()
+    }
+
+    pub(in crate::cluster::storage) fn check_invariants(&self) {
+        let held: usize = self.chunks.iter().map(TailChunk::held_bytes).sum();
+        assert_eq!(self.held_bytes, held, "bytes held");
+    }
+
+    /// The first chunk from the cursor on with something to issue.
+    fn skips_to_unissued(&self) -> Option<u64> {
+        let end = self.first_chunk + self.chunks.len() as u64;
+        (self.unissued.chunk..end).find(|number| !self.is_issued(*number))
+    }
+
+    fn is_issued(&self, number: u64) -> bool {
+        let filled = self.chunks[(number - self.first_chunk) as usize].memory.filled();
+        match number.cmp(&self.unissued.chunk) {
+            std::cmp::Ordering::Less => true,
+            std::cmp::Ordering::Equal => filled <= self.unissued.byte,
+            std::cmp::Ordering::Greater => filled == 0,
+        }
+    }
+
+    fn take_newest(&mut self) -> Option<TailChunk> {
+        let chunk = self.chunks.pop_back()?;
+        self.held_bytes -= chunk.held_bytes();
+        Some(chunk)
+    }
+
+    fn active(&self) -> &TailChunk {
+        &self.chunks[self.chunks.len() - 1]
+    }
+
+    fn active_mut(&mut self) -> &mut TailChunk {
+        let last = self.chunks.len() - 1;
+        &mut self.chunks[last]
+    }
+
+    /// A dropped chunk nobody looks at any more, or a new one: half as large as all that are there. It is
+    /// small at first, as most partitions of many are written to seldom, and while others want memory.
+    fn take_chunk(&mut self, length: usize) -> TailChunk {
+        if length <= self.chunk_bytes
+            && let Some(at) = self.retired.iter_mut().position(|chunk| chunk.memory.recycle())
+        {
+            let mut chunk = self.retired.swap_remove(at);
+            chunk.batches.clear();
+            chunk.group_start = 0;
+            return chunk;
+        }
+        let grown = (self.held_bytes / 2).clamp(CHUNK_BYTES_MIN, self.chunk_bytes);
+        self.new_chunk(length.max(grown))
+    }
+
+    fn new_chunk(&self, length: usize) -> TailChunk {
+        let alignment = memory_alignment(self.block_bytes);
+        let capacity = length.next_multiple_of(alignment);
+        TailChunk::new(Spliced::new(Chunk::pooled(capacity, alignment, self.pool.as_ref())))
+    }
+
+    fn retire(&mut self, chunk: TailChunk) {
+        let is_common =
+            chunk.memory.capacity() == self.chunk_bytes && chunk.memory.borrowed_bytes() == 0;
+        if is_common && self.retired.len() < RETIRED_CHUNKS_MAX {
+            self.retired.push(chunk);
+        }
+    }
+}

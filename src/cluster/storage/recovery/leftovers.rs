@@ -1,0 +1,48 @@
+//! What recovery needs to know of the prepared files that a crash has left.
+
+use std::fs::File;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use crate::cluster::storage::StorageError;
+use crate::cluster::storage::disk::allocation::PIECE_BYTES;
+use crate::cluster::storage::format::scan::{Step, Window, step};
+use crate::kafka::record::check_crc;
+use crate::kafka::types::Offset;
+
+/// Whether nothing was ever written to a prepared file (the usual case, seen without reading it
+/// all), or it is only a second name of a segment.
+pub(in crate::cluster::storage) fn is_unused(path: &Path) -> Result<bool, StorageError> {
+    let Some(file) = open_if_there(path)? else { return Ok(true) };
+    let links = file.metadata().map_err(StorageError::io("read the file's links", path))?.nlink();
+    let mut window = Window::new(&file, path)?;
+    Ok(links > 1 || window.piece(0, PIECE_BYTES)?.iter().all(|byte| *byte == 0))
+}
+
+/// A prepared file goes when the thread that fills it learns that nobody wants it any more.
+fn open_if_there(path: &Path) -> Result<Option<File>, StorageError> {
+    match File::open(path) {
+        Ok(file) => Ok(Some(file)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(StorageError::io("open the segment", path)(error)),
+    }
+}
+
+/// Whether the file begins with a valid batch at `expected`.
+pub(in crate::cluster::storage) fn first_batch(
+    path: &Path,
+    expected: Offset,
+) -> Result<bool, StorageError> {
+    let Some(file) = open_if_there(path)? else { return Ok(false) };
+    let mut window = Window::new(&file, path)?;
+    let mut wanted = 0;
+    loop {
+        let bytes = window.bytes(0, wanted)?;
+        match step(bytes, 0, expected) {
+            Step::Batch(header) => return Ok(check_crc(bytes, &header).is_ok()),
+            Step::Short(needed) if needed as u64 <= window.length() => wanted = needed,
+            Step::Padding(_) | Step::Short(_) | Step::Bad => return Ok(false),
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Looks at what lies behind the last good batch of a segment: nothing, a torn tail, or a hole.
+//!
+//! A batch found here may be a record's value, so it is reported and decides nothing. Values can
+//! also look like the headers of any number of long batches, so the search has a budget.
+
+use crate::kafka::record::{BatchHeader, HEADER_BYTES, check_crc, parse_batch};
+use crate::kafka::types::Offset;
+
+use crate::cluster::storage::StorageError;
+use crate::cluster::storage::disk::allocation::PIECE_BYTES;
+use crate::cluster::storage::format::lookalike::{MAGIC, MAGIC_AT, has_counts};
+use crate::cluster::storage::format::scan::Window;
+
+/// A batch behind a hole continues the same log, so it is not further on than this.
+const OFFSETS_AHEAD_MAX: i64 = 1 << 31;
+
+/// Candidates are checked until their sizes add up to this many times the bytes examined. Derived:
+/// torn batches do not overlap, so they take one share at most, and the first whole one the other.
+const CHECKED_SHARES: u64 = 2;
+
+/// What was found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::cluster::storage) struct Rest {
+    /// Byte after the last that is not zero; where the look began if all are.
+    pub(in crate::cluster::storage) nonzero_end: u64,
+    /// A whole batch with a good CRC and an offset at or past the expected one is among it.
+    pub(in crate::cluster::storage) has_batch: bool,
+}
+
+/// Looks from byte `from` to the end of the file; `expected` is the offset that would come next.
+pub(in crate::cluster::storage) fn examine_rest(
+    window: &mut Window<'_>,
+    from: u64,
+    expected: Offset,
+) -> Result<Rest, StorageError> {
+    let mut rest = Rest { nonzero_end: from, has_batch: false };
+    let mut at = from;
+    let mut budget_bytes = CHECKED_SHARES * window.length().saturating_sub(from);
+    while at < window.length() {
+        let piece = window.piece(at, PIECE_BYTES)?;
+        let length = piece.len() as u64;
+        if let Some(last) = piece.iter().rposition(|byte| *byte != 0) {
+            rest.nonzero_end = at + last as u64 + 1;
+            for magic in magics(piece) {
+                if !rest.has_batch
+                    && let Some(start) = (at + magic as u64).checked_sub(MAGIC_AT as u64)
+                    && start >= from
+                {
+                    rest.has_batch = is_batch(window, start, expected, &mut budget_bytes)?;
+                }
+            }
+        }
+        at += length;
+    }
+    Ok(rest)
+}
+
+/// Positions in `piece` that hold the magic's value.
+fn magics(piece: &[u8]) -> Vec<usize> {
+    let found = piece.iter().enumerate().filter(|(_, byte)| **byte == MAGIC);
+    found.map(|(at, _)| at).collect()
+}
+
+fn is_batch(
+    window: &mut Window<'_>,
+    start: u64,
+    expected: Offset,
+    budget_bytes: &mut u64,
+) -> Result<bool, StorageError> {
+    let head = window.bytes(start, HEADER_BYTES)?;
+    let Some(size) = declared_size(head, expected) else { return Ok(false) };
+    if !has_counts(head) || size as u64 > (window.length() - start).min(*budget_bytes) {
+        return Ok(false);
+    }
+    *budget_bytes -= size as u64;
+    let bytes = window.bytes(start, size)?;
+    let header = parse_batch(bytes);
+    Ok(header.is_ok_and(|header| is_plausible(&header) && check_crc(bytes, &header).is_ok()))
+}
+
+/// The size a candidate claims, if its offset could be that of a batch of this log.
+fn declared_size(head: &[u8], expected: Offset) -> Option<usize> {
+    let (offset, rest) = head.split_first_chunk::<8>()?;
+    let (length, _) = rest.split_first_chunk::<4>()?;
+    let ahead = i64::from_be_bytes(*offset).checked_sub(expected.0)?;
+    let size = usize::try_from(i32::from_be_bytes(*length)).ok()? + 12;
+    ((0..OFFSETS_AHEAD_MAX).contains(&ahead) && size >= HEADER_BYTES).then_some(size)
+}
+
+fn is_plausible(header: &BatchHeader) -> bool {
+    header.last_offset_delta >= 0 && header.record_count > 0
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::path::Path;
+
+    use super::*;
+    use crate::kafka::record::BatchBuilder;
+
+    const PIECES: usize = 4;
+
+    /// Examines a file of headers that each claim half of it, and then one whole batch.
+    fn examine(has_counts: bool) -> (Rest, u64) {
+        let mut builder = BatchBuilder::default();
+        builder.start(0);
+        builder.push(0, None, b"value");
+        let batch = builder.finish();
+        let mut forged = batch.to_vec();
+        forged[8..12].copy_from_slice(&((PIECES * PIECE_BYTES / 2) as i32).to_be_bytes());
+        forged[HEADER_BYTES - 1] += u8::from(!has_counts);
+        forged.resize(4096, 7);
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(&forged.repeat(PIECES * PIECE_BYTES / forged.len())).unwrap();
+        file.write_all(&batch).unwrap();
+        let mut window = Window::new(&file, Path::new("segment")).unwrap();
+        (examine_rest(&mut window, 0, Offset::ZERO).unwrap(), window.reads())
+    }
+
+    #[test]
+    fn values_that_look_like_headers_cost_a_bounded_number_of_reads() {
+        for has_counts in [false, true] {
+            let (rest, reads) = examine(has_counts);
+            assert!(reads <= 4 * PIECES as u64, "{reads}");
+            assert!(rest.has_batch && rest.nonzero_end > (PIECES * PIECE_BYTES) as u64);
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Deleting the front of a log.
+
+use super::background::tasks::Task;
+use super::format::log_start::LogStart;
+use super::journal::Change;
+use super::segment::Segment;
+use super::write::mode::SEGMENT_BYTES_MAX;
+use super::{PartitionLog, StorageError};
+use crate::kafka::types::Offset;
+use crate::runtime::engine::Io;
+
+/// What retention needs to know of a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SegmentSummary {
+    /// Offset of its first record.
+    pub base_offset: Offset,
+    /// Offset after its last record.
+    pub end_offset: Offset,
+    /// Bytes used; preallocated space does not count.
+    pub bytes: u64,
+    /// The largest record timestamp, or the time of the last write if the records have none.
+    pub largest_timestamp_ms: i64,
+}
+
+impl PartitionLog {
+    /// Its segments, oldest first.
+    pub(crate) fn segment_summaries(&self) -> Vec<SegmentSummary> {
+        let summary = |(at, segment): (usize, &Segment)| SegmentSummary {
+            base_offset: segment.base_offset,
+            end_offset: self.segments.end_offset(at, self.log_end_offset()),
+            bytes: segment.end_position,
+            largest_timestamp_ms: segment.largest_timestamp_ms,
+        };
+        self.segments.list.iter().enumerate().map(summary).collect()
+    }
+
+    /// Sets the size at which segments roll, the active one included.
+    pub(crate) fn set_segment_bytes(&mut self, bytes: u64) {
+        let spec = &mut self.segments.spec;
+        let bytes = bytes.clamp(spec.block_bytes as u64, SEGMENT_BYTES_MAX);
+        spec.capacity_bytes = bytes - bytes % spec.block_bytes as u64;
+    }
+
+    /// A compacted log has copied its live keys to its end, so all of it is synced before older
+    /// records go. Any other is synced only up to its new start, because a sync of the active
+    /// segment holds up appends.
+    pub(crate) fn set_compacted(&mut self, is_compacted: bool) {
+        self.is_compacted = is_compacted;
+    }
+
+    /// Raises the log start offset to `to`, at most to the durable offset. It is stored, and the
+    /// segments wholly below it are removed, in the background.
+    ///
+    /// Errors: [`StorageError::Failed`].
+    pub(crate) fn advance_log_start(
+        &mut self,
+        io: &mut dyn Io,
+        to: Offset,
+    ) -> Result<(), StorageError> {
+        self.health.check()?;
+        self.expire_below(to.min(self.durable_offset()));
+        self.segments.close_unused(io);
+        Ok(())
+    }
+
+    pub(super) fn expire_below(&mut self, to: Offset) {
+        if to <= self.start_offset {
+            return;
+        }
+        if to == self.log_end_offset() {
+            self.roll();
+        }
+        self.write_behind();
+        self.start_offset = to;
+        let segments = &mut self.segments;
+        let count = segments.holding(to);
+        let expired = segments.remove(..count);
+        segments.has_expired |= count > 0;
+        let first_segment = segments.list[0].base_offset;
+        // The epoch that covers the first batch stays.
+        let epochs = &mut self.contents.epochs;
+        let started = epochs.partition_point(|(_, start)| *start <= first_segment);
+        epochs.drain(..started.saturating_sub(1));
+        let mut unsealed = segments.unsealed();
+        unsealed.retain(|&segment| self.is_compacted || segment == first_segment);
+        let start = LogStart { offset: to, first_segment: Some(first_segment) };
+        let capacity_bytes = segments.spec.capacity_bytes;
+        segments.background.supersede_start();
+        segments.background.push(Task::AdvanceStart { start, unsealed, expired, capacity_bytes });
+        if let Some(journaled) = &mut self.journaled {
+            journaled.record(Change::LogStart(to), &self.writes.tail);
+            segments.background.wake();
+        }
+        self.confirm_changes();
+    }
+}

@@ -1,0 +1,204 @@
+//! One segment: a file, its index, and how far it is filled.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::StorageError;
+use super::disk::device;
+use super::format::index::Index;
+use super::format::scan::Window;
+use crate::kafka::record::BatchHeader;
+use crate::kafka::types::Offset;
+use crate::runtime::engine::{FileId, Io};
+
+const LOG_SUFFIX: &str = ".log";
+const INDEX_SUFFIX: &str = ".index";
+
+/// The event loop's hold on a segment's file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Handle {
+    /// The segment waits for a prepared file.
+    Missing,
+    /// Opened by its path when needed.
+    Closed,
+    Open(FileId),
+}
+
+/// How far a segment is on its way from active to sealed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sealing {
+    No,
+    Queued,
+    /// Truncated to this offset, whose position is being looked up: `end_position` is an upper
+    /// bound until then.
+    Locating(Offset),
+    Done,
+}
+
+#[derive(Debug)]
+pub(super) struct Segment {
+    pub(super) base_offset: Offset,
+    pub(super) path: PathBuf,
+    pub(super) handle: Handle,
+    pub(super) sealing: Sealing,
+    /// Shared with the background thread once nothing is appended any more.
+    pub(super) index: Arc<Index>,
+    /// At most [`Index::next_position`], so that most appends need not touch the index's memory.
+    next_indexed_position: u64,
+    /// Byte after the last batch appended.
+    pub(super) end_position: u64,
+    /// Byte after the last write issued, padding included.
+    pub(super) issued_end: u64,
+    pub(super) allocated_bytes: u64,
+    /// Writes below this byte overwrite the blocks of an expired segment.
+    pub(super) recycled_bytes: u64,
+    /// Not lowered by truncation.
+    pub(super) largest_timestamp_ms: i64,
+}
+
+impl Segment {
+    /// An empty segment.
+    pub(super) fn new(directory: &Path, base_offset: Offset, handle: Handle) -> Segment {
+        Segment {
+            base_offset,
+            path: segment_path(directory, base_offset),
+            handle,
+            sealing: Sealing::No,
+            index: Arc::new(Index::new(base_offset)),
+            next_indexed_position: 0,
+            end_position: 0,
+            issued_end: 0,
+            allocated_bytes: 0,
+            recycled_bytes: 0,
+            largest_timestamp_ms: -1,
+        }
+    }
+
+    /// The engine's id of the file, which is opened if it is closed.
+    pub(super) fn open(&mut self, io: &mut dyn Io, direct: bool) -> Result<FileId, StorageError> {
+        if let Some(file) = self.registered_file() {
+            return Ok(file);
+        }
+        let file = device::open_segment(&self.path, false, direct)?;
+        let file = io.register_file(file.into(), direct);
+        self.handle = Handle::Open(file);
+        Ok(file)
+    }
+
+    pub(super) fn registered_file(&self) -> Option<FileId> {
+        match self.handle {
+            Handle::Open(file) => Some(file),
+            Handle::Missing | Handle::Closed => None,
+        }
+    }
+
+    /// Gives up the open file, for the caller to close.
+    pub(super) fn take_file(&mut self) -> Option<FileId> {
+        self.registered_file().inspect(|_| self.handle = Handle::Closed)
+    }
+
+    /// Notes a batch at `position`. `written_ms` stands in for a missing timestamp.
+    pub(super) fn note(
+        &mut self,
+        base_offset: Offset,
+        position: u64,
+        header: &BatchHeader,
+        written_ms: impl FnOnce() -> i64,
+    ) {
+        if position >= self.next_indexed_position {
+            Arc::make_mut(&mut self.index).note(base_offset, position);
+            self.next_indexed_position = self.index.next_position();
+        }
+        self.end_position = position + header.size_bytes as u64;
+        let timestamp_ms = match header.max_timestamp_ms {
+            ..0 => written_ms(),
+            timestamp_ms => timestamp_ms.max(header.base_timestamp_ms),
+        };
+        self.largest_timestamp_ms = self.largest_timestamp_ms.max(timestamp_ms);
+    }
+
+    /// Drops the index's entries from `offset` on.
+    pub(super) fn truncate_index(&mut self, offset: Offset) {
+        Arc::make_mut(&mut self.index).truncate(offset);
+        self.next_indexed_position = self.index.next_position();
+    }
+
+    pub(super) fn store_index(&self, end_offset: Offset) -> Result<(), StorageError> {
+        let path = index_path(&self.path);
+        self.index.store(&path, end_offset, self.end_position, self.largest_timestamp_ms)
+    }
+}
+
+/// Base offset and position of the batch that holds `offset`, read from the file at `path`.
+pub(super) fn find_batch(
+    path: &Path,
+    index: &Index,
+    offset: Offset,
+) -> Result<(Offset, u64), StorageError> {
+    let (mut expected, mut position) = index.floor(offset);
+    let file = device::open_segment(path, false, false)?;
+    let mut window = Window::new(&file, path)?;
+    while expected < offset {
+        let Some(header) = window.next_batch(&mut position, expected)? else {
+            return Err(StorageError::CorruptRead { path: path.to_path_buf(), position, expected });
+        };
+        if header.end_offset() > offset {
+            break;
+        }
+        position += header.size_bytes as u64;
+        expected = header.end_offset();
+    }
+    Ok((expected, position))
+}
+
+/// Path of the segment that starts at `base_offset`.
+pub(super) fn segment_path(directory: &Path, base_offset: Offset) -> PathBuf {
+    directory.join(format!("{:020}{LOG_SUFFIX}", base_offset.0))
+}
+
+/// Path of the index beside the segment at `path`.
+pub(super) fn index_path(path: &Path) -> PathBuf {
+    path.with_extension(&INDEX_SUFFIX[1..])
+}
+
+/// The base offset in a segment's file name.
+pub(super) fn base_offset_of(name: &str) -> Option<Offset> {
+    let digits = name.strip_suffix(LOG_SUFFIX)?;
+    let is_plain = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
+    if is_plain { digits.parse().ok().map(Offset) } else { None }
+}
+
+/// Names in `directory`, sorted; none if it does not exist.
+pub(super) fn list_names(directory: &Path) -> Result<Vec<String>, StorageError> {
+    let names = fs::read_dir(directory).and_then(|entries| {
+        entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    });
+    let mut names: Vec<String> = match names {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        names => names.map_err(StorageError::io("list the directory", directory))?,
+    };
+    names.sort_unstable();
+    Ok(names)
+}
+
+/// Base offsets of the segments in `directory`, ascending.
+pub(super) fn list_segments(directory: &Path) -> Result<Vec<Offset>, StorageError> {
+    Ok(list_names(directory)?.iter().filter_map(|name| base_offset_of(name)).collect())
+}
+
+/// Removes a segment and its index; durable once the directory is.
+pub(super) fn remove_segment(path: &Path) -> Result<(), StorageError> {
+    remove_if_there(&index_path(path))?;
+    remove_if_there(path)
+}
+
+pub(super) fn remove_if_there(path: &Path) -> Result<(), StorageError> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(StorageError::io("remove the file", path)(error))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,406 @@
+//! The segments of an open log: rolling, their files, and sealing.
+//!
+//! A roll changes memory only. The new segment is written to a file that was prepared ahead and is
+//! renamed in the background; should power fail before that, recovery finds it by its first batch.
+//! A rolled segment is sealed once all of it is written, and its descriptor is closed then.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::StorageError;
+use super::background::Background;
+use super::background::preparer::{Order, Prepared, Preparer, prepare};
+use super::background::recycle::Spare;
+use super::background::tasks::{Seal, Task, name_segment};
+use super::contents::Contents;
+use super::disk::allocation::SegmentSpec;
+use super::disk::faults::DiskFaults;
+use super::disk::space::Gauge;
+use super::segment::{Handle, Sealing, Segment};
+use super::write::throttle::Backlog;
+use crate::kafka::types::{MonotonicTime, Offset, Preparation};
+use crate::runtime::engine::{FileId, Io};
+use crate::runtime::measure::clock;
+use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
+
+/// Rolled segments that may wait for their seal, each with an open file, before writes wait too.
+const SEALS_QUEUED_MAX: usize = 32;
+/// The same limit in bytes. Deletions wait behind seals, so a log that outruns its drive exceeds its
+/// retention by this much.
+const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
+/// The lowest limit. Derived: the throttle then leaves a log alone whose seals end before its next
+/// roll, and so any load that the drive keeps up with.
+const SEALS_QUEUED_MIN: usize = 3;
+/// The limit while the disk is running out, with which a roll still does not wait for its own seal.
+const SEALS_QUEUED_WITHOUT_SPACE: usize = 2;
+
+/// Paced write-back starts whenever this much of a segment has been written.
+const WRITE_BACK_BYTES: u64 = 1 << 20;
+
+#[derive(Debug)]
+pub(super) struct Segments {
+    pub(super) directory: PathBuf,
+    pub(super) spec: SegmentSpec,
+    /// Oldest first; never empty once the log is open. The last is the active one.
+    pub(super) list: Vec<Segment>,
+    pub(super) background: Background,
+    preparer: Preparer,
+    /// The next segment's file.
+    pub(super) order: Option<Arc<Order>>,
+    /// They are used before `order`.
+    pub(super) spares: Vec<Spare>,
+    /// Of rolled segments that are not completely written yet.
+    pub(super) seals: VecDeque<Seal>,
+    pub(super) seals_queued: usize,
+    pub(super) seals_finished: u64,
+    /// Whether a segment has expired since the log was opened.
+    pub(super) has_expired: bool,
+    space: Gauge,
+    /// Files for the engine to close.
+    closing: Vec<FileId>,
+    /// Segments begun since the log was opened.
+    pub(super) begun_count: u64,
+    /// Those whose file was not ready for their first write.
+    pub(super) stall_count: u64,
+    /// Since when a write has waited for its file.
+    stalled_since: Option<MonotonicTime>,
+    /// Since when the throttle has held writes back.
+    slowed_since: Option<MonotonicTime>,
+    /// The last segment whose writes it held back.
+    slowed_segment: Option<Offset>,
+    /// `order` repeats one that failed, and a write has waited for nothing else since. Only then is
+    /// its failure recent enough to end the log.
+    is_reordered: bool,
+}
+
+impl Segments {
+    pub(super) fn new(
+        directory: PathBuf,
+        spec: SegmentSpec,
+        list: Vec<Segment>,
+        background: Background,
+        preparer: Preparer,
+    ) -> Segments {
+        Segments {
+            directory,
+            spec,
+            list,
+            background,
+            preparer,
+            order: None,
+            spares: Vec::new(),
+            seals: VecDeque::new(),
+            seals_queued: 0,
+            seals_finished: 0,
+            has_expired: false,
+            space: Gauge::default(),
+            closing: Vec::new(),
+            begun_count: 0,
+            stall_count: 0,
+            stalled_since: None,
+            slowed_since: None,
+            slowed_segment: None,
+            is_reordered: false,
+        }
+    }
+
+    pub(super) fn faults(&self) -> Option<&DiskFaults> {
+        self.preparer.faults()
+    }
+
+    pub(super) fn active(&self) -> &Segment {
+        &self.list[self.list.len() - 1]
+    }
+
+    pub(super) fn active_mut(&mut self) -> &mut Segment {
+        let last = self.list.len() - 1;
+        &mut self.list[last]
+    }
+
+    /// The segment that starts at `base_offset`.
+    pub(super) fn starting_at(&mut self, base_offset: Offset) -> Option<&mut Segment> {
+        let found = self.list.binary_search_by_key(&base_offset, |segment| segment.base_offset);
+        found.ok().map(|at| &mut self.list[at])
+    }
+
+    /// Index of the segment that holds `offset`, or would.
+    pub(super) fn holding(&self, offset: Offset) -> usize {
+        let after = self.list.partition_point(|segment| segment.base_offset <= offset);
+        after.saturating_sub(1)
+    }
+
+    /// Offset after the segment at index `at`.
+    pub(super) fn end_offset(&self, at: usize, log_end_offset: Offset) -> Offset {
+        self.list.get(at + 1).map_or(log_end_offset, |next| next.base_offset)
+    }
+
+    // --- files -----------------------------------------------------------------------------------
+
+    /// The file that writes to the segment at `base_offset` go to; `None` while it is not ready.
+    pub(super) fn file_to_write(
+        &mut self,
+        io: &mut dyn Io,
+        base_offset: Offset,
+    ) -> Result<Option<FileId>, StorageError> {
+        let (at, direct) = (self.holding(base_offset), self.spec.direct);
+        if self.list[at].handle == Handle::Missing {
+            let Some(prepared) = self.take_prepared(at)? else { return Ok(None) };
+            self.end_stall();
+            let segment = &mut self.list[at];
+            if self.background.is_standalone() {
+                name_segment(&prepared.path, &segment.path)?;
+            } else {
+                self.background.push(Task::Rename { from: prepared.path, segment: base_offset });
+            }
+            segment.allocated_bytes = prepared.allocated_bytes;
+            segment.recycled_bytes = prepared.recycled_bytes;
+            segment.handle = Handle::Open(io.register_file(prepared.file.into(), direct));
+        }
+        self.list[at].open(io, direct).map(Some)
+    }
+
+    /// The file for the segment at index `at`.
+    fn take_prepared(&mut self, at: usize) -> Result<Option<Prepared>, StorageError> {
+        if self.background.is_standalone() {
+            if let Some(Ok(prepared)) = self.order.take().and_then(|order| order.take()) {
+                return Ok(Some(prepared));
+            }
+            self.note_stall();
+            return self.prepare_now().map(Some);
+        }
+        let awaits_seals = self.seals_queued >= self.seals_queued_max();
+        self.is_reordered &= !awaits_seals && self.spares.is_empty();
+        if let Some(spare) = self.spares.pop_if(|_| !awaits_seals) {
+            return spare.open(self.spec).map(Some);
+        }
+        let previous_bytes = self.list[at.saturating_sub(1)].end_position;
+        let order = self.order(previous_bytes);
+        order.hurry();
+        if order.is_pending() || awaits_seals || self.awaits_space() {
+            self.note_stall();
+            return Ok(None);
+        }
+        let prepared = self.order.take().and_then(|order| order.take()).transpose();
+        self.is_reordered = prepared.is_err() && !self.is_reordered;
+        if self.is_reordered {
+            // It may have failed long ago, on a disk that was full then.
+            return self.take_prepared(at);
+        }
+        prepared
+    }
+
+    /// Whether the disk is running out while deletions are queued behind seals. A full disk would
+    /// end the broker, so the backlog must shrink first.
+    fn awaits_space(&mut self) -> bool {
+        let available = self.order.as_ref().and_then(|order| order.available_bytes());
+        let is_low = available.is_some_and(|bytes| self.space.is_low(bytes));
+        is_low && self.has_expired && self.seals_queued >= SEALS_QUEUED_WITHOUT_SPACE
+    }
+
+    /// Deferred seals run in bulk.
+    fn seals_queued_max(&self) -> usize {
+        if self.spec.defers_syncs {
+            return SEALS_QUEUED_MAX;
+        }
+        let seals = (SEAL_BACKLOG_BYTES_MAX / self.spec.capacity_bytes) as usize;
+        seals.clamp(SEALS_QUEUED_MIN, SEALS_QUEUED_MAX)
+    }
+
+    /// The backlog once a segment is written up to byte `end`.
+    pub(super) fn backlog(&self, end: u64) -> Backlog {
+        let (limit, segment_bytes) = (self.seals_queued_max() as f64, self.spec.capacity_bytes);
+        let headroom = limit - self.seals_queued as f64 - end as f64 / segment_bytes as f64;
+        Backlog { segment_bytes, headroom, headroom_max: limit - 1.0 }
+    }
+
+    /// The throttle holds back a write to `segment`. That counts as one wait for each segment.
+    pub(super) fn note_slowdown(&mut self, segment: Offset) {
+        self.slowed_since.get_or_insert_with(clock::now);
+        if self.slowed_segment.replace(segment) != Some(segment) {
+            StorageCounters::global().add(Counter::SegmentWaits, 1);
+        }
+    }
+
+    pub(super) fn end_slowdown(&mut self) {
+        if let Some(since) = self.slowed_since.take() {
+            StorageCounters::global().waited(Awaited::Segment, since);
+        }
+    }
+
+    fn note_stall(&mut self) {
+        if self.stalled_since.is_none() {
+            self.stalled_since = Some(clock::now());
+            self.stall_count += 1;
+            StorageCounters::global().add(Counter::SegmentWaits, 1);
+        }
+    }
+
+    fn end_stall(&mut self) {
+        if let Some(since) = self.stalled_since.take() {
+            StorageCounters::global().waited(Awaited::Segment, since);
+        }
+    }
+
+    /// Prepares a file on this thread.
+    pub(super) fn prepare_now(&self) -> Result<Prepared, StorageError> {
+        prepare(self.spec, &self.directory, self.spec.allocation(0), || Ok(()))
+    }
+
+    fn order(&mut self, expected_bytes: u64) -> &Order {
+        self.order.get_or_insert_with(|| {
+            let notifier = self.background.queue.notifier().cloned();
+            let bytes = self.spec.allocation(expected_bytes);
+            self.preparer.order(self.spec, &self.directory, bytes, notifier)
+        })
+    }
+
+    /// Changes [`SegmentSpec::syncs_prepared_name`] for every file that is not prepared yet.
+    pub(super) fn set_syncs_prepared_name(&mut self, syncs: bool) {
+        if std::mem::replace(&mut self.spec.syncs_prepared_name, syncs) != syncs {
+            self.order.take_if(|order| order.cancel_if_pending());
+        }
+    }
+
+    /// The event loop writes the segment at `base_offset` up to byte `end`. Keeps space allocated
+    /// ahead, orders the next file at half the capacity, and hurries it at three quarters.
+    pub(super) fn issued(&mut self, base_offset: Offset, end: u64) {
+        let (at, spec) = (self.holding(base_offset), self.spec);
+        let segment = &mut self.list[at];
+        let start = std::mem::replace(&mut segment.issued_end, end);
+        let overwrites = end <= segment.recycled_bytes || spec.preparation == Preparation::ZeroFill;
+        StorageCounters::global().count_write(overwrites);
+        if spec.paces_write_back && start / WRITE_BACK_BYTES < end / WRITE_BACK_BYTES {
+            // It stays clear of this write, which could otherwise wait for its pages.
+            let bytes = start - start % WRITE_BACK_BYTES;
+            self.background.push(Task::WriteBack { segment: base_offset, bytes });
+        }
+        if matches!(spec.preparation, Preparation::Fallocate | Preparation::Recycle)
+            && segment.allocated_bytes < spec.capacity_bytes.min(end + end / 4)
+        {
+            let bytes = spec.allocation(end * 2);
+            segment.allocated_bytes = bytes;
+            self.background.push(Task::Allocate { segment: base_offset, bytes });
+        }
+        if end >= spec.capacity_bytes / 2 && self.spares.is_empty() {
+            let order = self.order(spec.capacity_bytes);
+            if end >= spec.capacity_bytes / 4 * 3 {
+                order.hurry();
+            }
+        }
+    }
+
+    /// Takes the segments at these indexes out of the log; gives their base offsets.
+    pub(super) fn remove(&mut self, range: impl std::ops::RangeBounds<usize>) -> Vec<Offset> {
+        let removed = self.list.drain(range).map(|mut segment| {
+            self.closing.extend(segment.take_file());
+            segment.base_offset
+        });
+        let removed = removed.collect();
+        self.is_reordered = false;
+        if self.list.last().is_none_or(|active| active.handle != Handle::Missing) {
+            self.end_stall();
+        }
+        removed
+    }
+
+    /// Closes the files of sealed and removed segments; operations in flight on them still end.
+    pub(super) fn close_unused(&mut self, io: &mut dyn Io) {
+        self.closing.drain(..).for_each(|file| io.close_file(file));
+    }
+
+    /// Closes all files.
+    pub(super) fn close(&mut self, io: &mut dyn Io) {
+        self.closing.extend(self.list.iter_mut().filter_map(Segment::take_file));
+        self.close_unused(io);
+        self.cancel_order();
+    }
+
+    fn cancel_order(&self) {
+        if let Some(order) = &self.order {
+            order.take();
+        }
+    }
+
+    /// Calls the background threads off: nothing of this log is written from now on.
+    pub(super) fn abandon(&self) {
+        self.cancel_order();
+        self.background.queue.cancel();
+        drop(self.background.queue.drain());
+    }
+
+    // --- rolls and seals -------------------------------------------------------------------------
+
+    /// Adds an empty active segment.
+    pub(super) fn begin(&mut self, base_offset: Offset) {
+        self.list.push(Segment::new(&self.directory, base_offset, Handle::Missing));
+        self.begun_count += 1;
+    }
+
+    /// Ends the active segment, whose batches end `contents`, and begins the next.
+    pub(super) fn roll(&mut self, contents: &Contents) {
+        self.seals.push_back(self.seal_of_active(contents));
+        self.begin(contents.log_end_offset);
+        StorageCounters::global().mark(Counter::Rolls);
+    }
+
+    pub(super) fn seal_of_active(&self, contents: &Contents) -> Seal {
+        let active = self.active();
+        Seal {
+            segment: active.base_offset,
+            index: Arc::clone(&active.index),
+            end_offset: contents.log_end_offset,
+            end_position: active.end_position,
+            capacity_bytes: self.spec.capacity_bytes,
+            largest_timestamp_ms: active.largest_timestamp_ms,
+            epochs: contents.epochs.clone(),
+            producers: contents.producers.clone(),
+        }
+    }
+
+    /// The segments that have been written to, and whose seal is not queued yet.
+    pub(super) fn unsealed(&self) -> Vec<Offset> {
+        let unsealed = self.list.iter().rev().take_while(|it| it.sealing == Sealing::No);
+        unsealed.filter(|it| it.issued_end > 0).map(|it| it.base_offset).collect()
+    }
+
+    /// Queues the seals of the rolled segments that end at or below `written_offset`.
+    pub(super) fn send_seals(&mut self, written_offset: Offset) {
+        while self.seals.front().is_some_and(|seal| seal.end_offset <= written_offset)
+            && let Some(seal) = self.seals.pop_front()
+        {
+            let at = self.holding(seal.segment);
+            self.list[at].sealing = Sealing::Queued;
+            self.seals_queued += 1;
+            self.background.push(Task::Seal(Box::new(seal)));
+        }
+    }
+
+    pub(super) fn sealed(&mut self, base_offset: Offset) {
+        self.seals_queued -= 1;
+        self.seals_finished += 1;
+        self.end_slowdown();
+        self.finish_sealing(base_offset, Sealing::Queued);
+    }
+
+    pub(super) fn located(&mut self, base_offset: Offset, end_offset: Offset, end_position: u64) {
+        if let Some(segment) = self.finish_sealing(base_offset, Sealing::Locating(end_offset)) {
+            segment.end_position = end_position;
+        }
+    }
+
+    /// Gives the segment, unless it was truncated or removed since it became `expected`.
+    fn finish_sealing(&mut self, base_offset: Offset, expected: Sealing) -> Option<&mut Segment> {
+        let at = self.holding(base_offset);
+        let segment = &mut self.list[at];
+        if (segment.base_offset, segment.sealing) != (base_offset, expected) {
+            return None;
+        }
+        segment.sealing = Sealing::Done;
+        // The owner of a standalone log submits disk reads itself, and needs the files open.
+        if !self.background.is_standalone() {
+            self.closing.extend(segment.take_file());
+        }
+        Some(segment)
+    }
+}

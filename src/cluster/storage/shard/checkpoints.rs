@@ -1,0 +1,136 @@
+//! When the journal is checkpointed, and which log syncs next. Does no I/O.
+//!
+//! A checkpoint notes the journal's durable end, has every log written before it sync its files,
+//! and then stores the mark. The syncs are spread over a part of the ring, so that they do not
+//! reach the device in a burst. An idle shard finishes them at once.
+//!
+//! Each sync flushes the device and so delays the journal's. Many logs therefore only write their
+//! files, and share syncs of the whole file system.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::cluster::storage::journal::Mark;
+use crate::kafka::types::TopicPartition;
+
+/// Journal usage at which a checkpoint begins, and by which all its syncs are to be started.
+const BEGIN_USAGE: f64 = 0.4;
+const END_USAGE: f64 = 0.75;
+/// Logs that sync at the same time once the checkpoint is behind its pace.
+const SYNCS_MAX: usize = 4;
+/// Logs that share a sync of the file system. With more, their metadata would be a burst.
+pub(super) const LOGS_PER_SHARED_SYNC: usize = 32;
+
+#[derive(Debug, Default)]
+pub(super) struct Checkpoints {
+    /// Logs with entries that no begun checkpoint covers, with their last group.
+    dirty: BTreeMap<TopicPartition, u64>,
+    running: Option<Running>,
+    /// The mark of the last checkpoint begun.
+    begun: Mark,
+    /// A checkpoint of at least this many logs shares syncs; `None` if the file system cannot.
+    pub(super) logs_per_shared_sync: Option<usize>,
+}
+
+#[derive(Debug)]
+struct Running {
+    log_count: usize,
+    waiting: BTreeSet<TopicPartition>,
+    /// `true` once the log has queued its sync.
+    syncing: BTreeMap<TopicPartition, bool>,
+    /// Logs that have written their files since the last shared sync began.
+    unsynced: usize,
+}
+
+/// What the shard must do for a checkpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    SyncFileSystem,
+    Store(Mark),
+}
+
+/// The state of the journal that a decision rests on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Progress {
+    pub(super) stored: Mark,
+    pub(super) durable: Mark,
+    /// From 0 to 1; 1 also for an idle shard.
+    pub(super) usage: f64,
+    /// The directory of a deleted log is still there, and lacks entries or has a successor.
+    pub(super) is_deleting: bool,
+    pub(super) is_syncing_file_system: bool,
+}
+
+impl Checkpoints {
+    pub(super) fn journaled(&mut self, log: TopicPartition, sequence: u64) {
+        self.dirty.insert(log, sequence);
+    }
+
+    /// How many logs of the running checkpoint share a sync; `None` if each syncs its own files.
+    pub(super) fn sharing(&self) -> Option<usize> {
+        let running = self.running.as_ref()?;
+        self.logs_per_shared_sync.filter(|logs| running.log_count >= *logs)
+    }
+
+    /// Whether `log` must queue its sync now. Also notes a sync that has finished.
+    pub(super) fn wants_sync(&mut self, log: TopicPartition, is_syncing: bool) -> bool {
+        let Some(running) = &mut self.running else { return false };
+        let Some(is_queued) = running.syncing.get_mut(&log) else { return false };
+        let was_queued = std::mem::replace(is_queued, true);
+        if was_queued && !is_syncing {
+            running.syncing.remove(&log);
+            running.unsynced += 1;
+        }
+        !was_queued
+    }
+
+    /// Gives whether the journal has entries that the log's files have not taken over.
+    pub(super) fn deleted(&mut self, log: TopicPartition) -> bool {
+        let mut is_behind = self.dirty.remove(&log).is_some();
+        if let Some(running) = &mut self.running {
+            is_behind |= running.waiting.remove(&log);
+            is_behind |= running.syncing.remove(&log).is_some();
+        }
+        is_behind
+    }
+
+    /// Pushes the logs whose turn has come to `ready`.
+    pub(super) fn advance(
+        &mut self,
+        now: Progress,
+        ready: &mut Vec<TopicPartition>,
+    ) -> Option<Step> {
+        if now.stored == self.begun && now.durable != self.begun && now.usage >= BEGIN_USAGE {
+            self.begun = now.durable;
+            let waiting: BTreeSet<_> = self.dirty.keys().copied().collect();
+            self.dirty.retain(|_, last| *last >= now.durable.sequence);
+            let syncing = BTreeMap::new();
+            self.running =
+                Some(Running { log_count: waiting.len(), waiting, syncing, unsynced: 0 });
+        }
+        let sharing = self.sharing();
+        let running = self.running.as_mut()?;
+        // A deleted log's files no longer follow the journal, so its entries stay until they are
+        // gone. Nor can a log that reuses the directory write before that.
+        if now.is_deleting {
+            return None;
+        }
+        let share_left = (END_USAGE - now.usage) / (END_USAGE - BEGIN_USAGE);
+        let syncs_max = if share_left > 0.0 { 1 } else { SYNCS_MAX };
+        while running.waiting.len() as f64 >= share_left * running.log_count as f64
+            && running.syncing.len() < syncs_max
+            && let Some(log) = running.waiting.pop_first()
+        {
+            running.syncing.insert(log, false);
+            ready.push(log);
+        }
+        if now.is_syncing_file_system {
+            return None;
+        }
+        let is_written = running.waiting.is_empty() && running.syncing.is_empty();
+        if sharing.is_some_and(|logs| running.unsynced >= if is_written { 1 } else { logs }) {
+            running.unsynced = 0;
+            return Some(Step::SyncFileSystem);
+        }
+        self.running.take_if(|_| is_written).map(|_| Step::Store(self.begun))
+    }
+}

@@ -1,0 +1,397 @@
+//! The storage that a shard owns: appends are queued per log and committed here.
+//!
+//! After each batch of events the shard calls [`ShardStorage::start_writes`] for every log it has
+//! changed, then [`ShardStorage::commit`], and repeats both for the logs that `commit` names.
+
+mod checkpoints;
+mod deletions;
+mod file_system;
+mod startup;
+
+use std::collections::VecDeque;
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crossbeam::channel::{Receiver, Sender, unbounded};
+
+use self::checkpoints::{Checkpoints, LOGS_PER_SHARED_SYNC, Progress, Step};
+use self::deletions::{Deletion, Deletions};
+use self::file_system::FileSystemSyncs;
+use self::startup::{Started, Startup};
+use super::background::queue::{Notifier, lock};
+use super::disk::allocation::SegmentSpec;
+use super::disk::device;
+use super::format::trailer::Key;
+use super::journal::{Change, Entry, Journal};
+use super::memory::aligned::Pool;
+use super::memory::tail::SPLICED_BYTES_MIN;
+use super::open::{LogOptions, segment_spec};
+use super::{PartitionLog, Preparer, Recovery, StorageError, validate};
+use crate::config::node::LogConfig;
+use crate::config::storage::StorageConfig;
+use crate::kafka::types::{
+    DurabilityMode, MonotonicTime, Offset, Preparation, TopicPartition, WriteBack,
+};
+use crate::runtime::engine::{FrameBuffer, Io, OperationId};
+
+/// What fallocate reserves for a log's first records.
+const FIRST_ALLOCATION_BYTES: u64 = 1 << 20;
+
+/// A journal without a new entry for this long is checkpointed, so that the segments are complete.
+const IDLE: Duration = Duration::from_millis(500);
+
+/// What a broker's storage is opened with.
+pub(crate) struct StorageOptions<'a> {
+    pub(crate) data_directory: &'a Path,
+    /// Logs of another durability mode do not use the journal.
+    pub(crate) log: &'a LogConfig,
+    pub(crate) storage: &'a StorageConfig,
+    pub(crate) shards: usize,
+    /// Memory for recent batches that each shard touches before it serves.
+    pub(crate) pool_bytes: usize,
+    pub(crate) preparer: &'a Preparer,
+}
+
+impl StorageOptions<'_> {
+    /// Replays the journals and gives each shard's storage, with a line for each damage found.
+    /// Blocks. On a full disk, [`ShardStorage::open_log`] tries again, and fails while it stays full.
+    pub(crate) fn open(&self) -> Result<(Vec<ShardStorage>, Vec<String>), StorageError> {
+        let startup = Arc::new(Mutex::new(Startup::begin(self)?));
+        let shard = |index: usize| {
+            let (notify, notified) = unbounded();
+            let mut shard = ShardStorage {
+                config: self.storage.clone(),
+                mode: self.log.durability,
+                startup: Some((Arc::clone(&startup), index)),
+                started: Started::default(),
+                preparer: self.preparer.clone(),
+                pool: Arc::new(Pool::new(self.pool_bytes)),
+                notify,
+                notified,
+                journal: None,
+                shared_syncs: None,
+                awaiting: VecDeque::new(),
+                checkpoints: Checkpoints::default(),
+                deletions: None,
+                idle_at: None,
+                failure: None,
+            };
+            shard.take_started();
+            shard
+        };
+        let shards = (0..self.shards).map(shard).collect();
+        let warnings = lock(&startup).take_warnings();
+        Ok((shards, warnings))
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct ShardStorage {
+    config: StorageConfig,
+    mode: DurabilityMode,
+    /// With this shard's index, until the start is complete.
+    startup: Option<(Arc<Mutex<Startup>>, usize)>,
+    /// Its files become `journal` and `shared_syncs` with the first log, when the event loop is known.
+    started: Started,
+    preparer: Preparer,
+    pool: Arc<Pool>,
+    /// Logs with finished background tasks.
+    notify: Sender<TopicPartition>,
+    notified: Receiver<TopicPartition>,
+    journal: Option<Journal>,
+    shared_syncs: Option<FileSystemSyncs>,
+    /// Logs that wait for a journal group, in the order of the groups.
+    awaiting: VecDeque<(u64, TopicPartition)>,
+    checkpoints: Checkpoints,
+    /// From the first one on.
+    deletions: Option<Deletions>,
+    /// When the journal counts as idle; `None` if it does.
+    idle_at: Option<MonotonicTime>,
+    /// Of a completion; reported by the next commit.
+    failure: Option<StorageError>,
+}
+
+impl ShardStorage {
+    fn take_started(&mut self) {
+        let started = self.startup.as_ref().and_then(|(startup, index)| lock(startup).take(*index));
+        if let Some(started) = started {
+            (self.startup, self.started) = (None, started);
+        }
+    }
+
+    pub(crate) fn preparer(&self) -> &Preparer {
+        &self.preparer
+    }
+
+    /// Finds memory for a frame whose batches the logs can then keep without a copy. The function
+    /// takes the place of the frame's first records, and the length wanted.
+    pub(crate) fn frame_memory(
+        &self,
+    ) -> impl Fn(Range<usize>, usize) -> Option<Box<dyn FrameBuffer>> + use<> {
+        let pool = Arc::clone(&self.pool);
+        move |records, length| {
+            if records.len() < SPLICED_BYTES_MIN {
+                return None;
+            }
+            Some(Box::new(pool.lease(length, records.start)?))
+        }
+    }
+
+    /// Whether a full disk has kept the start from completing: logs may lack what a journal holds.
+    pub(crate) fn awaits_space(&self) -> bool {
+        self.startup.is_some()
+    }
+
+    /// Completes such a start, and pushes a line for each damage found. Blocks.
+    pub(crate) fn finish_start(
+        &mut self,
+        now: MonotonicTime,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), StorageError> {
+        if let Some((startup, _)) = &self.startup {
+            let mut startup = lock(startup);
+            let retried = startup.retry(now);
+            warnings.extend(startup.take_warnings());
+            retried?;
+        }
+        self.take_started();
+        Ok(())
+    }
+
+    /// A log that is not open is about to be removed: replay must not bring it back.
+    pub(crate) fn forget_log(&mut self, id: TopicPartition) {
+        if let Some((startup, _)) = &self.startup {
+            lock(startup).forget_log(id);
+        }
+    }
+
+    /// Opens the log of `id`. Blocks only to recover an existing directory, or to zero-fill a first
+    /// segment.
+    pub(crate) fn open_log(
+        &mut self,
+        id: TopicPartition,
+        directory: &Path,
+        config: &LogConfig,
+        io: &mut dyn Io,
+    ) -> Result<(PartitionLog, Recovery), StorageError> {
+        validate(config)?;
+        self.finish_start(io.now(), &mut Vec::new())?;
+        if let Some(journal) = self.started.journal.take() {
+            self.journal = Some(journal.start(&self.preparer, io));
+        }
+        if let Some(file_system) = self.started.file_system.take() {
+            self.shared_syncs = Some(file_system.start(&self.preparer, io.waker()));
+            self.checkpoints.logs_per_shared_sync = Some(LOGS_PER_SHARED_SYNC);
+        }
+        let spec = self.segment_spec(directory, config)?;
+        let options = LogOptions {
+            directory,
+            topic_id: id.topic,
+            config,
+            spec,
+            preparer: &self.preparer,
+            notifier: Some(Notifier { log: Some((id, self.notify.clone())), waker: io.waker() }),
+            pool: Some(Arc::clone(&self.pool)),
+            is_journaled: self.journal.is_some() && config.durability == self.mode,
+        };
+        if let Some(deletions) = self.deletions.as_mut().filter(|it| it.contains(directory)) {
+            let mut log = options.without_files();
+            log.writes.set_group_commit(self.config.group_commit);
+            log.segments.background.awaits_directory = true;
+            if deletions.await_directory(directory, id) {
+                // A checkpoint may have passed the deletion, and the new log's entries must not be
+                // replayed into the old one.
+                self.journal_deletion(&log)?;
+                log.segments.background.wake();
+            }
+            return Ok((log, Recovery::of_nothing()));
+        }
+        let (mut log, recovery) = options.open()?;
+        log.writes.set_group_commit(self.config.group_commit);
+        if log.has_files() && log.journaled.is_none() {
+            // Here the limit on open files costs one partition; at a write it would end the broker.
+            log.segments.active_mut().open(io, spec.direct)?;
+        }
+        Ok((log, recovery))
+    }
+
+    fn segment_spec(
+        &mut self,
+        directory: &Path,
+        config: &LogConfig,
+    ) -> Result<SegmentSpec, StorageError> {
+        let mode = config.durability;
+        let preparation = self.config.segment_preparation(mode);
+        let recycles = preparation == Preparation::Recycle;
+        let parent = directory.parent().unwrap_or(directory);
+        let block_bytes = match self.started.direct_block_bytes {
+            _ if !mode.is_direct() && recycles => device::overwrite_block_bytes(parent),
+            _ if !mode.is_direct() => 1,
+            Some(known) => known,
+            None => {
+                let checked = device::block_bytes(parent, mode)?;
+                *self.started.direct_block_bytes.insert(checked)
+            }
+        };
+        Ok(SegmentSpec {
+            allocation_bytes_min: FIRST_ALLOCATION_BYTES,
+            defers_syncs: mode == DurabilityMode::Direct,
+            syncs_prepared_name: !matches!(
+                mode,
+                DurabilityMode::PageCache | DurabilityMode::Direct
+            ),
+            paces_write_back: mode == DurabilityMode::PageCache
+                && self.config.write_back == WriteBack::Paced,
+            trailer_key: recycles.then(Key::random),
+            ..segment_spec(config, preparation, block_bytes)
+        })
+    }
+
+    /// Queues what `log` has appended, and takes in what has finished for it. Gives its new durable
+    /// offset if that moved.
+    pub(crate) fn start_writes(
+        &mut self,
+        id: TopicPartition,
+        log: &mut PartitionLog,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<Option<Offset>, StorageError> {
+        if log.is_deleted {
+            return Ok(None);
+        }
+        if log.segments.background.awaits_directory {
+            log.segments.background.awaits_directory =
+                self.deletions.as_ref().is_some_and(|it| it.contains(log.directory()));
+        }
+        let Some(journal) = self.journal.as_mut().filter(|_| log.journaled.is_some()) else {
+            return log.start_writes(io, next_operation);
+        };
+        log.health.check()?;
+        log.poll_background()?;
+        journal.raise_depth(log.writes.groups_max);
+        let before = log.durable_offset();
+        if let Some(sequence) = log.append_to_journal(journal)? {
+            self.awaiting.push_back((sequence, id));
+            self.checkpoints.journaled(id, sequence);
+        }
+        log.follow_journal(journal.durable().sequence);
+        let is_syncing = log.journaled.as_ref().is_some_and(|log| log.is_syncing);
+        if self.checkpoints.wants_sync(id, is_syncing) {
+            let shared = self.checkpoints.sharing().and(self.shared_syncs.as_ref());
+            log.sync_for_checkpoint(shared.map(|syncs| syncs.device));
+        }
+        Ok(Some(log.durable_offset()).filter(|durable| *durable > before))
+    }
+
+    /// Writes the journal, and pushes the logs that have news to `ready`.
+    pub(crate) fn commit(
+        &mut self,
+        io: &mut dyn Io,
+        ready: &mut Vec<TopicPartition>,
+    ) -> Result<(), StorageError> {
+        self.failure.take().map_or(Ok(()), Err)?;
+        if !self.notified.is_empty() {
+            ready.extend(self.notified.try_iter());
+        }
+        let Some(journal) = &mut self.journal else {
+            return self.deletions.as_mut().map_or(Ok(()), |it| it.advance(0, ready));
+        };
+        journal.submit(io)?;
+        let (now, durable) = (io.now(), journal.durable());
+        self.idle_at = match self.awaiting.is_empty() {
+            true => self.idle_at.filter(|at| *at > now),
+            false => Some(now.plus(IDLE)),
+        };
+        let done = self.awaiting.partition_point(|(sequence, _)| *sequence < durable.sequence);
+        ready.extend(self.awaiting.drain(..done).map(|(_, id)| id));
+        self.deletions.as_mut().map_or(Ok(()), |it| it.advance(durable.sequence, ready))?;
+        let progress = Progress {
+            stored: journal.checkpoint(),
+            durable,
+            usage: if self.idle_at.is_some() { journal.usage() } else { 1.0 },
+            is_deleting: self.deletions.as_ref().is_some_and(Deletions::has_urgent),
+            is_syncing_file_system: self
+                .shared_syncs
+                .as_mut()
+                .map_or(Ok(false), FileSystemSyncs::poll)?,
+        };
+        match self.checkpoints.advance(progress, ready) {
+            Some(Step::Store(mark)) => journal.store_checkpoint(mark),
+            Some(Step::SyncFileSystem) => {
+                self.shared_syncs.iter_mut().for_each(FileSystemSyncs::begin)
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Lets tests with few logs share syncs.
+    #[cfg(test)]
+    pub(super) fn share_syncs_among(&mut self, logs: usize) {
+        self.checkpoints.logs_per_shared_sync = self.shared_syncs.as_ref().map(|_| logs);
+    }
+
+    /// When [`ShardStorage::commit`] is wanted without any event.
+    pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
+        self.idle_at
+    }
+
+    /// Whether a completion is for [`ShardStorage::written`] and not for a log.
+    pub(crate) fn owns(operation: OperationId) -> bool {
+        Journal::owns(operation)
+    }
+
+    pub(crate) fn written(&mut self, operation: OperationId, result: io::Result<()>) {
+        if let Some(journal) = &mut self.journal
+            && let Err(error) = journal.written(operation, result)
+        {
+            self.failure.get_or_insert(error);
+        }
+    }
+
+    /// Deletes `log` in the background. It only takes the completions of its writes from now on, and
+    /// a new log may be opened in its directory at once.
+    pub(crate) fn delete_log(
+        &mut self,
+        id: TopicPartition,
+        log: &mut PartitionLog,
+        io: &mut dyn Io,
+    ) -> Result<(), StorageError> {
+        log.segments.close(io);
+        log.segments.background.forget_held();
+        log.is_deleted = true;
+        if !log.has_files() {
+            return Ok(());
+        }
+        let sequence = self.journal_deletion(log)?;
+        // Files that lack entries must be gone before a checkpoint drops those.
+        let is_urgent = self.checkpoints.deleted(id);
+        let (directory, background) = (log.directory().to_path_buf(), &log.segments.background);
+        let deletion = Deletion { directory, queue: Arc::clone(&background.queue), sequence };
+        let first = || Deletions::new(&self.preparer, io.waker());
+        self.deletions.get_or_insert_with(first).push(deletion, is_urgent);
+        background.wake();
+        Ok(())
+    }
+
+    /// Has replay remove what is in the directory of `log`. Gives the group that says so.
+    fn journal_deletion(&mut self, log: &PartitionLog) -> Result<Option<u64>, StorageError> {
+        let (Some(journal), Some(journaled)) = (&mut self.journal, &log.journaled) else {
+            return Ok(None);
+        };
+        let (topic_id, name) = (log.topic_id, journaled.name.as_str());
+        journal.append(&Entry { topic_id, name, change: Change::Delete, batch: &[] }).map(Some)
+    }
+
+    /// Finishes deletions and empties the journal. Blocks. Every log must have been closed without
+    /// an error.
+    pub(crate) fn close(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
+        self.idle_at = None;
+        self.deletions.as_mut().map_or(Ok(()), Deletions::finish)?;
+        self.started.journal.take().map_or(Ok(()), |unused| unused.close())?;
+        self.journal.take().map_or(Ok(()), |journal| journal.close(io))
+    }
+}

@@ -1,0 +1,253 @@
+//! What a power loss can leave of a real directory tree.
+//!
+//! Of a file that was not synced, each sector holds any content that was observed since, and the
+//! length is any that was observed. Of a directory, any subset of the unsynced links, renames,
+//! exchanges and unlinks survives. Files are observed and not calls, so no operation of the code
+//! under test is missed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{DirEntryExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
+use crate::cluster::storage::background::small_files::SPARE_SUFFIX;
+
+pub(in crate::cluster::storage) const SECTOR_BYTES: usize = 512;
+
+/// A process id, a counter or a UUID is part of such a name.
+const ARBITRARY_NAMES: [&str; 3] = [".prepared", ".deleted-log", ".in-use"];
+
+type Listing = BTreeMap<OsString, u64>;
+
+/// The states of an inode since its last sync, the durable one first. Never empty.
+#[derive(Debug)]
+enum History {
+    File(Vec<Vec<u8>>),
+    Directory(Vec<Listing>),
+}
+
+/// Relative paths, parents first; directories have no content.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::cluster::storage) struct Image(Vec<(PathBuf, Option<Vec<u8>>)>);
+
+impl Image {
+    pub(in crate::cluster::storage) fn try_write_to(&self, root: &Path) -> io::Result<()> {
+        self.0.iter().try_for_each(|(path, content)| match content {
+            Some(content) => fs::write(root.join(path), content),
+            None => fs::create_dir(root.join(path)),
+        })
+    }
+}
+
+#[derive(Debug)]
+pub(in crate::cluster::storage) struct Inodes {
+    root: PathBuf,
+    histories: BTreeMap<u64, History>,
+    /// Held open on a file system that reuses inode numbers.
+    pinned: Option<Vec<File>>,
+}
+
+impl Inodes {
+    /// Everything below `root` counts as durable. Only tmpfs does without `pins`.
+    pub(in crate::cluster::storage) fn new(root: &Path, pins: bool) -> io::Result<Inodes> {
+        let (histories, pinned) = (BTreeMap::new(), pins.then(Vec::new));
+        let mut inodes = Inodes { root: root.to_path_buf(), histories, pinned };
+        inodes.sync_all()?;
+        Ok(inodes)
+    }
+
+    pub(super) fn numbers(&self) -> BTreeSet<u64> {
+        self.histories.keys().copied().collect()
+    }
+
+    pub(in crate::cluster::storage) fn observe_all(&mut self) -> io::Result<()> {
+        let mut paths = vec![self.root.clone()];
+        while let Some(path) = paths.pop() {
+            let names = self.observe(&path, &fs::metadata(&path)?)?;
+            paths.extend(names.into_iter().map(|name| path.join(name)));
+        }
+        Ok(())
+    }
+
+    /// fsync(2) of a file or directory.
+    pub(in crate::cluster::storage) fn sync(&mut self, file: &File) -> io::Result<()> {
+        // The descriptor may be write-only or direct.
+        let (path, metadata) = (format!("/proc/self/fd/{}", file.as_raw_fd()), file.metadata()?);
+        self.observe(Path::new(&path), &metadata)?;
+        self.histories.get_mut(&metadata.ino()).into_iter().for_each(History::sync);
+        Ok(())
+    }
+
+    /// A write with RWF_DSYNC, which makes only its own bytes durable.
+    pub(super) fn sync_range(&mut self, file: &File, at: usize, data: &[u8]) -> io::Result<()> {
+        let history = self.histories.entry(file.metadata()?.ino());
+        if let History::File(states) = history.or_insert_with(|| History::empty(false)) {
+            for state in states {
+                state.resize(state.len().max(at + data.len()), 0);
+                state[at..at + data.len()].copy_from_slice(data);
+            }
+        }
+        Ok(())
+    }
+
+    /// syncfs(2).
+    pub(in crate::cluster::storage) fn sync_all(&mut self) -> io::Result<()> {
+        self.observe_all()?;
+        self.histories.values_mut().for_each(History::sync);
+        Ok(())
+    }
+
+    /// One outcome of a power loss at this moment.
+    pub(in crate::cluster::storage) fn power_loss(
+        &mut self,
+        random: &mut ChaCha8Rng,
+    ) -> io::Result<Image> {
+        self.image(Some(random))
+    }
+
+    /// The tree as a process sees it.
+    pub(super) fn current(&mut self) -> io::Result<Image> {
+        self.image(None)
+    }
+
+    fn image(&mut self, mut random: Option<&mut ChaCha8Rng>) -> io::Result<Image> {
+        self.observe_all()?;
+        let mut image = Image::default();
+        let mut queue = vec![(PathBuf::new(), fs::metadata(&self.root)?.ino())];
+        while let Some((path, inode)) = queue.pop() {
+            match &self.histories[&inode] {
+                History::File(states) => {
+                    let content = match &mut random {
+                        Some(random) => tear(states, random),
+                        None => states[states.len() - 1].clone(),
+                    };
+                    image.0.push((path, Some(content)));
+                }
+                History::Directory(states) => {
+                    let listing = match &mut random {
+                        Some(random) => reorder(states, random),
+                        None => states[states.len() - 1].clone(),
+                    };
+                    let children = in_stable_order(&listing).into_iter().rev();
+                    queue.extend(children.map(|(name, inode)| (path.join(name), inode)));
+                    image.0.push((path, None));
+                }
+            }
+        }
+        image.0.remove(0);
+        Ok(image)
+    }
+
+    /// Adds the present state of one inode. Returns the names in it, if it is a directory.
+    fn observe(&mut self, path: &Path, metadata: &fs::Metadata) -> io::Result<Vec<OsString>> {
+        let mut listing = Listing::new();
+        if metadata.is_dir() {
+            for entry in fs::read_dir(path)? {
+                let entry = entry?;
+                self.track(&entry.path(), entry.ino(), entry.file_type()?.is_dir())?;
+                listing.insert(entry.file_name(), entry.ino());
+            }
+        }
+        let names = listing.keys().cloned().collect();
+        self.track(path, metadata.ino(), metadata.is_dir())?;
+        match self.histories.get_mut(&metadata.ino()) {
+            Some(History::File(states)) => push_if_new(states, fs::read(path)?),
+            Some(History::Directory(states)) => push_if_new(states, listing),
+            None => {}
+        }
+        Ok(names)
+    }
+
+    fn track(&mut self, path: &Path, inode: u64, is_directory: bool) -> io::Result<()> {
+        if let std::collections::btree_map::Entry::Vacant(vacant) = self.histories.entry(inode) {
+            vacant.insert(History::empty(is_directory));
+            if let Some(pinned) = &mut self.pinned {
+                pinned.push(File::open(path)?);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl History {
+    fn empty(is_directory: bool) -> History {
+        match is_directory {
+            true => History::Directory(vec![Listing::new()]),
+            false => History::File(vec![Vec::new()]),
+        }
+    }
+
+    fn sync(&mut self) {
+        match self {
+            History::File(states) => drop(states.drain(..states.len() - 1)),
+            History::Directory(states) => drop(states.drain(..states.len() - 1)),
+        }
+    }
+}
+
+fn push_if_new<T: PartialEq>(states: &mut Vec<T>, state: T) {
+    if states.last() != Some(&state) {
+        states.push(state);
+    }
+}
+
+/// By name; those with arbitrary names by age. So a seed always gives the same image.
+fn in_stable_order(listing: &Listing) -> Vec<(&OsString, u64)> {
+    let mut entries: Vec<_> = listing.iter().map(|(name, inode)| (name, *inode)).collect();
+    entries.sort_by_key(|(name, inode)| {
+        let ends_with = |suffix: &&str| name.as_encoded_bytes().ends_with(suffix.as_bytes());
+        ARBITRARY_NAMES.iter().any(ends_with).then_some(*inode)
+    });
+    entries
+}
+
+fn tear(states: &[Vec<u8>], random: &mut ChaCha8Rng) -> Vec<u8> {
+    let mut content = states[random.random_range(0..states.len())].clone();
+    if states.len() == 1 || random.random_bool(0.3) {
+        return content;
+    }
+    for (index, sector) in content.chunks_mut(SECTOR_BYTES).enumerate() {
+        let other = &states[random.random_range(0..states.len())];
+        let other = other.get(index * SECTOR_BYTES..).unwrap_or_default();
+        let length = other.len().min(sector.len());
+        sector[..length].copy_from_slice(&other[..length]);
+        sector[length..].fill(0);
+    }
+    content
+}
+
+/// The name and inode of the spare that `name` was exchanged with.
+fn exchanged(before: &Listing, after: &Listing, name: &OsString) -> Option<(OsString, u64)> {
+    let mut spare = name.clone();
+    spare.push(SPARE_SUFFIX);
+    let inode = *after.get(&spare)?;
+    (before.get(name) == Some(&inode)).then_some((spare, inode))
+}
+
+/// A rename is atomic: the inode never loses both names. So is an exchange.
+fn reorder(states: &[Listing], random: &mut ChaCha8Rng) -> Listing {
+    let mut listing = states[0].clone();
+    for (before, after) in states.iter().zip(&states[1..]) {
+        for (name, inode) in in_stable_order(before) {
+            let is_unlinked = !after.contains_key(name) && !after.values().any(|it| *it == inode);
+            if is_unlinked && random.random() {
+                listing.retain(|_, linked| *linked != inode);
+            }
+        }
+        let spares = Listing::from_iter(after.keys().filter_map(|it| exchanged(before, after, it)));
+        for (name, inode) in in_stable_order(after) {
+            if before.get(name) != Some(&inode) && !spares.contains_key(name) && random.random() {
+                listing.retain(|_, linked| *linked != inode);
+                listing.insert(name.clone(), inode);
+                listing.extend(exchanged(before, after, name));
+            }
+        }
+    }
+    listing
+}

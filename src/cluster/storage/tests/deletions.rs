@@ -1,0 +1,97 @@
+//! Deleting logs beside others that go on.
+
+use super::bench::directory;
+use super::rig::{Replica, Rig, Settings};
+use super::shard::{EPOCH, fill, fsync};
+use crate::cluster::storage::segment::list_names;
+use crate::kafka::types::{DurabilityMode, LogLayout, Offset, TopicId};
+
+/// Every log has a batch, which with `is_checkpointed` its files hold too.
+fn write_all(rig: &mut Rig, is_checkpointed: bool) {
+    let logs = 0..rig.replicas.len();
+    logs.clone().for_each(|index| drop(rig.append(index, EPOCH, b"old")));
+    rig.turn(logs);
+    rig.settle();
+    if is_checkpointed {
+        rig.disk.now += 1_000_000_000;
+        rig.settle();
+    }
+}
+
+fn delete_all_but_first(rig: &mut Rig) {
+    for Replica { id, mut log, .. } in rig.replicas.split_off(1) {
+        rig.storage.delete_log(id, &mut log, &mut rig.disk).unwrap();
+    }
+}
+
+/// Commits a batch to the first log, running as few background jobs as that takes.
+fn commit_slowly(rig: &mut Rig) {
+    rig.append(0, EPOCH, &[7; 3500]);
+    rig.turn([0]);
+    rig.complete_all();
+    while rig.replicas[0].log.undurable_bytes() > 0 {
+        rig.jobs.remove(0).run();
+        rig.turn(None);
+        rig.complete_all();
+    }
+}
+
+#[test]
+fn the_journal_goes_on_while_a_large_topic_is_removed() {
+    for is_checkpointed in [false, true] {
+        let (root, settings) = fsync(LogLayout::Journal);
+        let mut rig = Rig::start(root.path(), &Settings { logs: 101, ..settings });
+        write_all(&mut rig, is_checkpointed);
+        delete_all_but_first(&mut rig);
+        // Twice the ring.
+        (0..24).for_each(|_| commit_slowly(&mut rig));
+        let directories = || {
+            let names = list_names(root.path()).unwrap();
+            names.iter().filter(|name| root.path().join(name).is_dir()).count()
+        };
+        assert!(directories() > 50, "the appends waited until {} were left", directories());
+        rig.close();
+        assert_eq!(directories(), 2, "the journal's and the first log's");
+    }
+}
+
+#[test]
+fn a_new_log_is_not_replayed_into_one_whose_deletion_a_checkpoint_has_passed() {
+    for topic in [TopicId([1; 16]), TopicId([2; 16])] {
+        let (root, settings) = fsync(LogLayout::Journal);
+        let settings = Settings { logs: 101, ..settings };
+        let mut rig = Rig::start(root.path(), &settings);
+        write_all(&mut rig, true);
+        delete_all_but_first(&mut rig);
+        (0..24).for_each(|_| commit_slowly(&mut rig));
+        // The last by name.
+        assert!(rig.directory(99).exists());
+        let successor = rig.open(99, topic);
+        rig.replicas.push(successor);
+        let written = rig.append(1, EPOCH, b"new");
+        rig.turn([1]);
+        rig.complete_all();
+        while rig.replicas[1].log.durable_offset() == Offset::ZERO {
+            rig.jobs.remove(0).run();
+            rig.turn(None);
+            rig.complete_all();
+        }
+        drop(rig);
+        assert_eq!(Rig::start(root.path(), &settings).read(99).unwrap(), written);
+    }
+}
+
+#[test]
+fn a_task_that_failed_does_not_fail_the_deletion_of_its_log() {
+    let root = directory(DurabilityMode::Fsync).unwrap();
+    let settings = Settings::small(DurabilityMode::Fsync, LogLayout::Segments);
+    let mut rig = Rig::start(root.path(), &settings);
+    fill(&mut rig, 1);
+    // A directory where the index goes makes the seal fail.
+    std::fs::create_dir(rig.directory(0).join("00000000000000000000.index")).unwrap();
+    rig.replicas[0].log.roll();
+    drop(rig.replicas[0].log.segments.background.queue.drain());
+    rig.recreate(0, TopicId([2; 16]));
+    let written = fill(&mut rig, 1);
+    assert_eq!(rig.read(0).unwrap(), written);
+}

@@ -1,0 +1,216 @@
+//! Whole commit groups, buffered writes on a helper, and the choices of write-back.
+
+use std::path::Path;
+
+use super::bench::{FLUSH, config, directory};
+use super::power::{self, Image};
+use super::rig::{Rig, Settings};
+use super::shard::{EPOCH, fill};
+use crate::kafka::types::{
+    CommitRoute, DurabilityMode, Flush, GroupCommit, LogLayout, Offset, Preparation, Sync,
+    WriteBack,
+};
+
+/// Two such values do not fit the smallest chunk.
+const LARGE: &[u8] = &[7; 40 << 10];
+/// Two such values do not fit a small segment.
+const OVER_HALF: &[u8] = &[7; 7 << 10];
+
+fn one_log(mode: DurabilityMode) -> Settings {
+    Settings { logs: 1, ..Settings::small(mode, LogLayout::Segments) }
+}
+
+fn after_power_loss<T>(image: &Image, inspect: impl FnOnce(&mut Rig) -> T) -> T {
+    let root = directory(DurabilityMode::Fsync).unwrap();
+    image.write_to(root.path());
+    let settings = one_log(DurabilityMode::Fsync);
+    power::simulate(None, 0, || inspect(&mut Rig::start(root.path(), &settings)))
+}
+
+/// The first log's batches after a power loss.
+fn recover(image: &Image) -> Vec<u8> {
+    after_power_loss(image, |rig| rig.read(0).unwrap())
+}
+
+#[test]
+fn a_whole_group_takes_the_backlog_and_counts_only_once_it_is_synced() {
+    use CommitRoute::{AsyncDsync, BlockingHelper, LinkedFsync};
+    let cases = [
+        (DurabilityMode::Fsync, BlockingHelper, vec![Sync::None, Sync::None, Sync::Fdatasync]),
+        (DurabilityMode::Fsync, LinkedFsync, vec![Sync::Fdatasync]),
+        (DurabilityMode::DirectDsync, AsyncDsync, vec![Sync::Dsync; 3]),
+    ];
+    for (mode, route, syncs) in cases {
+        let Some(root) = directory(mode) else { continue };
+        let mut settings = one_log(mode);
+        (settings.log.segment_bytes, settings.log.commit_route) = (256 << 10, route);
+        settings.storage.group_commit = GroupCommit::Whole;
+        settings.storage.preparation = Some(Preparation::Recycle);
+        let mut rig = Rig::start(root.path(), &settings);
+        let mut written = vec![fill(&mut rig, 1)];
+        power::simulate(Some(root.path()), 0, || {
+            written.extend((0..3).map(|_| rig.append(0, EPOCH, LARGE)));
+            rig.turn([0]);
+            assert_eq!(Vec::from_iter(rig.disk.pending.iter().map(|it| it.sync)), syncs);
+            while let Some(last) = rig.disk.pending.len().checked_sub(1) {
+                assert_eq!(rig.replicas[0].log.durable_offset(), Offset(2), "{route:?}");
+                for kept in power::take_images().iter().map(recover) {
+                    assert!(kept.starts_with(&written[0]) && written.concat().starts_with(&kept));
+                }
+                rig.complete(last);
+                rig.turn([0]);
+            }
+            assert_eq!(rig.replicas[0].log.durable_offset(), Offset(8));
+            assert!(recover(&power::take_images().pop().unwrap()) == written.concat());
+        });
+    }
+}
+
+#[test]
+fn a_failed_write_of_a_whole_group_is_not_acknowledged_by_its_sync() {
+    let root = directory(DurabilityMode::Fsync).unwrap();
+    let mut settings = one_log(DurabilityMode::Fsync);
+    (settings.log.segment_bytes, settings.storage.group_commit) = (256 << 10, GroupCommit::Whole);
+    let mut rig = Rig::start(root.path(), &settings);
+    fill(&mut rig, 1);
+    (0..2).for_each(|_| drop(rig.append(0, EPOCH, LARGE)));
+    rig.turn([0]);
+    rig.disk.fails_next = true;
+    let (write, sync) = (rig.disk.complete(0), rig.disk.complete(0));
+    let log = &mut rig.replicas[0].log;
+    assert_eq!(log.written(sync.0, sync.1).unwrap(), None);
+    assert!(log.written(write.0, write.1).is_err());
+    assert_eq!(log.durable_offset(), Offset(2));
+}
+
+#[test]
+fn a_page_cache_append_on_a_helper_counts_once_it_is_written() {
+    let root = directory(DurabilityMode::PageCache).unwrap();
+    let mut settings = one_log(DurabilityMode::PageCache);
+    settings.log.commit_route = CommitRoute::BlockingHelper;
+    let mut rig = Rig::start(root.path(), &settings);
+    let written = [fill(&mut rig, 1), rig.append(0, EPOCH, b"value")].concat();
+    rig.turn([0]);
+    assert_eq!(rig.replicas[0].log.durable_offset(), Offset(2));
+    rig.settle();
+    assert_eq!(rig.replicas[0].log.stats().syncs, 0);
+    drop(rig);
+    assert!(Rig::start(root.path(), &settings).read(0).unwrap() == written);
+}
+
+#[test]
+fn only_paced_write_back_gives_the_background_threads_work_between_rolls() {
+    for (_, write_back) in WriteBack::ALL {
+        let root = directory(DurabilityMode::PageCache).unwrap();
+        let mut settings = one_log(DurabilityMode::PageCache);
+        (settings.log.segment_bytes, settings.storage.write_back) = (16 << 20, write_back);
+        let mut rig = Rig::start(root.path(), &settings);
+        fill(&mut rig, 1);
+        let mut jobs = 0;
+        for _ in 0..80 {
+            rig.append(0, EPOCH, LARGE);
+            rig.turn([0]);
+            jobs += rig.jobs.len();
+            rig.settle();
+        }
+        assert_eq!(jobs, if write_back == WriteBack::Paced { 3 } else { 0 }, "one for each MiB");
+    }
+}
+
+#[test]
+fn a_recycling_topic_that_begins_to_flush_keeps_its_earlier_records() {
+    let mut settings = one_log(DurabilityMode::PageCache);
+    settings.storage.preparation = Some(Preparation::Recycle);
+    settings.storage.write_back = WriteBack::Paced;
+    let flushing = config(DurabilityMode::PageCacheFlush(Flush { messages: 1, ..FLUSH }));
+    for (before, start) in [(0, 0), (4, 6), (10, 6)] {
+        let root = directory(DurabilityMode::PageCache).unwrap();
+        power::simulate(Some(root.path()), 0, || {
+            let mut rig = Rig::start(root.path(), &settings);
+            fill(&mut rig, before);
+            rig.replicas[0].log.advance_log_start(&mut rig.disk, Offset(start)).unwrap();
+            assert!(rig.replicas[0].log.set_buffered_mode(&flushing));
+            for _ in 0..8 {
+                fill(&mut rig, 1);
+                let image = power::take_images().pop().unwrap();
+                assert!(recover(&image) == rig.read(0).unwrap(), "{before}");
+            }
+        });
+    }
+}
+
+/// A page-cache log whose segment is over half full, with the next file ordered but not prepared.
+pub(super) fn about_to_roll(root: &Path) -> Rig {
+    let mut rig = Rig::start(root, &one_log(DurabilityMode::PageCache));
+    rig.append(0, EPOCH, b"first");
+    rig.turn([0]);
+    rig.settle();
+    rig.append(0, EPOCH, OVER_HALF);
+    rig.turn([0]);
+    assert_eq!(rig.jobs.len(), 1);
+    rig
+}
+
+#[test]
+fn a_page_cache_append_waits_for_no_sync_at_a_roll() {
+    let root = directory(DurabilityMode::PageCache).unwrap();
+    power::simulate(Some(root.path()), 0, || {
+        let mut rig = about_to_roll(root.path());
+        power::take_images();
+        rig.jobs.remove(0).run();
+        rig.append(0, EPOCH, OVER_HALF);
+        rig.turn([0]);
+        let log = &rig.replicas[0].log;
+        assert_eq!((log.segments.list.len(), log.durable_offset()), (2, Offset(6)));
+        assert_eq!(power::take_images().len(), 1, "each sync adds an image");
+    });
+}
+
+#[test]
+fn a_topic_that_begins_to_flush_at_a_roll_keeps_what_it_acknowledges() {
+    let flushing = config(DurabilityMode::PageCacheFlush(Flush { messages: 1, ..FLUSH }));
+    for is_prepared in [false, true] {
+        let root = directory(DurabilityMode::PageCache).unwrap();
+        power::simulate(Some(root.path()), 0, || {
+            let mut rig = about_to_roll(root.path());
+            if is_prepared {
+                rig.settle();
+            }
+            assert!(rig.replicas[0].log.set_buffered_mode(&flushing));
+            rig.turn([0]);
+            rig.settle();
+            rig.append(0, EPOCH, OVER_HALF);
+            rig.turn([0]);
+            rig.complete_all();
+            // Only the jobs that the acknowledgement needs run before the power fails.
+            while rig.replicas[0].log.durable_offset() < Offset(6) {
+                rig.jobs.remove(0).run();
+                rig.turn(None);
+                rig.complete_all();
+            }
+            let images = Vec::from_iter((0..16).filter_map(|_| power::take_images().pop()));
+            rig.settle();
+            let acknowledged = rig.read(0).unwrap();
+            assert!(images.iter().all(|image| recover(image) == acknowledged), "{is_prepared}");
+        });
+    }
+}
+
+#[test]
+fn no_power_loss_keeps_the_second_segment_of_a_page_cache_log_without_the_first() {
+    for seed in 0..16 {
+        let root = directory(DurabilityMode::PageCache).unwrap();
+        power::simulate(Some(root.path()), seed, || {
+            let mut rig = about_to_roll(root.path());
+            rig.settle();
+            rig.append(0, EPOCH, OVER_HALF);
+            rig.turn([0]);
+            power::take_images();
+            rig.jobs.remove(0).run();
+            for image in power::take_images() {
+                let start = after_power_loss(&image, |rig| rig.replicas[0].log.log_start_offset());
+                assert_eq!(start, Offset::ZERO, "{seed}");
+            }
+        });
+    }
+}

@@ -1,0 +1,523 @@
+//! Commit groups out to the engine, completions back in.
+//!
+//! Buffered modes: by default an inline pwrite fills the page cache (an asynchronous one always
+//! costs a kernel worker, spec/io.md finding 3), then a sync goes by the configured route where the
+//! mode wants one. Direct modes: bytes and sync are one operation on the configured route.
+//! Whatever is appended while groups are in flight goes out as the next group.
+//!
+//! A write ends with its chunk of the tail, and so does a [`GroupCommit::Bounded`] group. A
+//! [`GroupCommit::Whole`] group has a write for each chunk that waits. Direct writes then overlap,
+//! and those of `fsync` share the sync of the last.
+
+pub(super) mod commit;
+pub(super) mod flushing;
+pub(super) mod mode;
+pub(super) mod submit;
+pub(super) mod throttle;
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::kafka::types::{DurabilityMode, Flush, GroupCommit, MonotonicTime, Offset, Sync};
+use crate::runtime::engine::{FileId, Io, OperationId, Route, Write};
+use crate::runtime::measure::storage::{Counter, StorageCounters};
+
+use self::commit::{Commits, Progress};
+use self::flushing::Flushing;
+use self::mode::Plan;
+use self::submit::Engine;
+use self::throttle::Throttle;
+use super::background::Gate;
+use super::background::tasks::Task;
+use super::disk::device;
+use super::disk::space::Promise;
+use super::log::LogStats;
+use super::memory::tail::Tail;
+use super::memory::tail_chunk::{GroupBytes, LogPosition};
+use super::segments::Segments;
+use super::{PartitionLog, StorageError};
+use crate::config::node::LogConfig;
+
+/// A buffered write that takes longer has been made to wait for writeback (spec/io.md section 4).
+const WRITEBACK_STALL: Duration = Duration::from_millis(1);
+
+/// Writes of a [`GroupCommit::Whole`] group at most.
+const GROUP_WRITES_MAX: usize = 16;
+
+/// The recent end of a log in memory, and its way to the disk.
+#[derive(Debug)]
+pub(super) struct Writes {
+    plan: Plan,
+    /// Commit groups in flight at most.
+    pub(super) groups_max: usize,
+    group_commit: GroupCommit,
+    pub(super) tail: Tail,
+    pub(super) commits: Commits,
+    flushing: Flushing,
+    throttle: Throttle,
+    /// The remaining writes are not throttled.
+    pub(super) is_closing: bool,
+    pub(super) durable_offset: Offset,
+    undurable_bytes: usize,
+    /// But for what is said of segments.
+    pub(super) stats: LogStats,
+    /// Of a new log, until its first write.
+    pub(super) promise: Option<Promise>,
+}
+
+impl Writes {
+    /// Of a log that ends at `end`, all of it durable.
+    pub(super) fn new(plan: Plan, groups_max: usize, tail: Tail, end: Offset) -> Writes {
+        let mut commits = Commits::default();
+        commits.shares_errors = plan.shares_errors();
+        Writes {
+            plan,
+            groups_max,
+            group_commit: GroupCommit::Bounded,
+            tail,
+            commits,
+            flushing: Flushing::new(end, end),
+            throttle: Throttle::default(),
+            is_closing: false,
+            durable_offset: end,
+            undurable_bytes: 0,
+            stats: LogStats::default(),
+            promise: None,
+        }
+    }
+
+    pub(super) fn set_group_commit(&mut self, group_commit: GroupCommit) {
+        self.group_commit = group_commit;
+        if group_commit == GroupCommit::Whole {
+            self.tail.gather_writes();
+        }
+    }
+
+    pub(super) fn undurable_bytes(&self) -> usize {
+        self.undurable_bytes
+    }
+
+    pub(super) fn in_flight(&self) -> usize {
+        self.commits.in_flight()
+    }
+
+    /// Whether the sync of `flush.ms` is in flight.
+    pub(super) fn is_flushing(&self) -> bool {
+        self.commits.flush.is_some()
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let undurable = self.commits.payload_bytes() + self.tail.unissued_bytes();
+        assert_eq!(self.undurable_bytes, undurable, "undurable bytes");
+    }
+
+    pub(super) fn appended(&mut self, bytes: usize) {
+        self.undurable_bytes += bytes;
+    }
+
+    /// Whether the mode ever puts records on the device before they are acknowledged.
+    pub(super) fn reaches_device(&self) -> bool {
+        self.plan.mode != DurabilityMode::PageCache
+    }
+
+    /// Counts a group that goes to its segment.
+    pub(super) fn count(&mut self, group: &GroupBytes) {
+        let payload_bytes = group.payload_bytes as u64;
+        let padding_bytes = group.length as u64 - payload_bytes;
+        self.promise = None;
+        self.stats.groups += 1;
+        self.stats.payload_bytes += payload_bytes;
+        self.stats.padding_bytes += padding_bytes;
+        StorageCounters::global().add(Counter::PayloadBytes, payload_bytes);
+        StorageCounters::global().add(Counter::PaddingBytes, padding_bytes);
+    }
+
+    fn count_sync(&mut self) {
+        self.stats.syncs += 1;
+        StorageCounters::global().add(Counter::Syncs, 1);
+    }
+
+    /// The next append goes to `place`; what lies before is synced.
+    pub(super) fn begin_at(&mut self, place: LogPosition) {
+        self.tail.reset(place);
+        self.flushing.cut(place.segment, place.offset);
+    }
+
+    /// Forgets the batches from `place` on.
+    pub(super) fn cut(&mut self, place: LogPosition, block_bytes: usize) {
+        if place.offset < self.tail.start_offset() {
+            let position = device::align_up(place.position, block_bytes);
+            self.tail.reset(LogPosition { position, ..place });
+        } else {
+            self.tail.truncate(place);
+        }
+        self.durable_offset = self.durable_offset.min(place.offset);
+        self.commits.clamp(place.offset);
+        self.undurable_bytes = self.commits.payload_bytes() + self.tail.unissued_bytes();
+        self.flushing.cut(place.segment, self.durable_offset);
+    }
+
+    /// Forgets everything; the log starts and ends at `at`.
+    pub(super) fn restart(&mut self, at: Offset) {
+        self.begin_at(LogPosition { segment: at, position: 0, offset: at });
+        self.durable_offset = at;
+        self.commits.restart(at);
+        self.undurable_bytes = self.commits.payload_bytes();
+    }
+
+    /// Issues the commit groups that may be in flight now.
+    fn issue_groups(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &mut Segments,
+    ) -> Result<(), StorageError> {
+        self.observe_seals(engine.io, segments);
+        while self.commits.in_flight() < self.groups_max
+            && let Some(segment) = self.tail.unissued_segment()
+        {
+            if self.is_paused() {
+                segments.note_slowdown(segment);
+                break;
+            }
+            let Some(file) = segments.file_to_write(engine.io, segment)? else { break };
+            let is_whole = self.group_commit == GroupCommit::Whole && self.flush().is_none();
+            let mut writes_left = if is_whole { GROUP_WRITES_MAX } else { 1 };
+            while let Some(group) = self.tail.next_group() {
+                writes_left -= 1;
+                if !self.throttle.is_idle() {
+                    let backlog = segments.backlog(group.position);
+                    self.throttle.wrote(engine.io.now(), group.payload_bytes, backlog);
+                }
+                let is_last = writes_left == 0
+                    || self.is_paused()
+                    || self.tail.unissued_segment() != Some(segment);
+                self.issue(engine, segments, file, group, is_last)?;
+                if is_last {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps the throttle up to date in the modes whose writes do not wait for the drive.
+    fn observe_seals(&mut self, io: &dyn Io, segments: &mut Segments) {
+        let (mode, queued) = (self.plan.mode, segments.seals_queued);
+        if (queued == 0 && self.throttle.is_idle())
+            || mode.is_synced()
+            || mode.is_direct()
+            || segments.background.is_standalone()
+        {
+            return;
+        }
+        self.throttle.observe(io.now(), queued, segments.seals_finished);
+        if !self.is_paused() && self.tail.unissued_segment().is_none() {
+            segments.end_slowdown();
+        }
+    }
+
+    fn is_paused(&self) -> bool {
+        self.throttle.resumes_at.is_some() && !self.is_closing
+    }
+
+    /// Issues one write of a commit group.
+    fn issue(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &mut Segments,
+        file: FileId,
+        group: GroupBytes,
+        is_last: bool,
+    ) -> Result<(), StorageError> {
+        segments.issued(group.segment, group.position + group.length as u64);
+        self.count(&group);
+        StorageCounters::global().add(Counter::Records, group.records);
+        // A write that shares a later sync makes nothing durable.
+        let shares_sync = !is_last && self.plan.mode == DurabilityMode::Fsync;
+        let (sync, end_offset) = match shares_sync {
+            true => (Sync::None, self.commits.end_offset().unwrap_or(self.durable_offset)),
+            false => (self.plan.sync, group.end_offset),
+        };
+        let payload_bytes = group.payload_bytes;
+        let waits_for = if self.writes_by_route() {
+            self.write_by_route(engine, segments, file, group, sync)?
+        } else {
+            self.sync_left_segment(engine, segments, group.segment)?;
+            self.write_buffered(engine, segments, file, group)?;
+            if shares_sync { None } else { self.sync_buffered(engine, segments, file, end_offset)? }
+        };
+        let progress = self.commits.push(waits_for, end_offset, payload_bytes);
+        self.advance(progress);
+        Ok(())
+    }
+
+    /// Buffered writes leave the event loop only for a helper, which keeps their order.
+    fn writes_by_route(&self) -> bool {
+        let has_helper = self.plan.route == Route::Helper;
+        match self.plan.mode {
+            DurabilityMode::PageCache => has_helper,
+            DurabilityMode::Fsync => has_helper && self.group_commit == GroupCommit::Whole,
+            mode => mode.is_direct(),
+        }
+    }
+
+    fn write_by_route(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &Segments,
+        file: FileId,
+        group: GroupBytes,
+        sync: Sync,
+    ) -> Result<Option<OperationId>, StorageError> {
+        let route = self.plan.route;
+        if sync != Sync::None {
+            self.count_sync();
+        }
+        let GroupBytes { position, data, more, .. } = group;
+        let operation = engine.next_operation();
+        let write = Write { operation, file, position, data, sync, route };
+        engine.submit(segments, write, more, "write the log")
+    }
+
+    /// Copies the group to the page cache, on the shard's thread.
+    fn write_buffered(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &Segments,
+        file: FileId,
+        group: GroupBytes,
+    ) -> Result<(), StorageError> {
+        let started = engine.io.now();
+        let write = Write {
+            operation: engine.next_operation(),
+            file,
+            position: group.position,
+            data: group.data,
+            sync: Sync::None,
+            route: Route::Inline,
+        };
+        engine.submit(segments, write, group.more, "write the log")?;
+        let ended = engine.io.now();
+        self.stats.writeback_stalls += u64::from(ended.since(started) > WRITEBACK_STALL);
+        if self.flush().is_some() {
+            self.flushing.segment = group.segment;
+            self.flushing.unsynced_since.get_or_insert(ended);
+        }
+        Ok(())
+    }
+
+    /// Syncs what was written up to `end_offset` if the mode wants it now; gives what to wait for.
+    fn sync_buffered(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &Segments,
+        file: FileId,
+        end_offset: Offset,
+    ) -> Result<Option<OperationId>, StorageError> {
+        let is_due = match self.plan.mode {
+            DurabilityMode::PageCacheFlush(flush) => {
+                let unsynced = end_offset.0 - self.flushing.sync_issued_offset.0;
+                u64::try_from(unsynced).is_ok_and(|records| records >= flush.messages)
+            }
+            mode => mode.is_synced(),
+        };
+        if !is_due {
+            return Ok(None);
+        }
+        self.flushing.issued(end_offset);
+        self.submit_sync(engine, segments, file)
+    }
+
+    /// `page-cache-flush`: unsynced records of a segment that was rolled are synced before any of
+    /// the next counts, so that one sync always covers all that is unsynced.
+    fn sync_left_segment(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &mut Segments,
+        segment: Offset,
+    ) -> Result<(), StorageError> {
+        if self.flushing.unsynced_since.is_none() || self.flushing.segment == segment {
+            return Ok(());
+        }
+        self.flushing.issued(segment);
+        let waits_for = self.sync_flushing(engine, segments)?;
+        let progress = self.commits.push(waits_for, segment, 0);
+        self.advance(progress);
+        Ok(())
+    }
+
+    /// Syncs the segment with unsynced records, unless it has been sealed or deleted meanwhile.
+    fn sync_flushing(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &mut Segments,
+    ) -> Result<Option<OperationId>, StorageError> {
+        match segments.starting_at(self.flushing.segment).and_then(|it| it.registered_file()) {
+            Some(file) => self.submit_sync(engine, segments, file),
+            None => Ok(None),
+        }
+    }
+
+    fn submit_sync(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &Segments,
+        file: FileId,
+    ) -> Result<Option<OperationId>, StorageError> {
+        self.count_sync();
+        let write = Write {
+            operation: engine.next_operation(),
+            file,
+            position: 0,
+            data: Bytes::new(),
+            sync: Sync::Fdatasync,
+            route: self.plan.route,
+        };
+        engine.submit(segments, write, Vec::new(), "sync the log")
+    }
+
+    /// When the sync of `flush.ms` is due.
+    fn deadline(&self) -> Option<MonotonicTime> {
+        let flush = self.flush().filter(|flush| flush.interval < Duration::MAX)?;
+        if self.commits.flush.is_some() {
+            return None;
+        }
+        self.flushing.unsynced_since.map(|since| since.plus(flush.interval))
+    }
+
+    /// Starts the sync of `flush.ms`.
+    fn flush_in_background(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &mut Segments,
+    ) -> Result<(), StorageError> {
+        self.flushing.issued(self.tail.issued_offset());
+        self.commits.flush = self.sync_flushing(engine, segments)?;
+        Ok(())
+    }
+
+    fn advance(&mut self, progress: Progress) {
+        self.undurable_bytes -= progress.payload_bytes;
+        let durable = progress.durable_offset.unwrap_or(self.durable_offset);
+        self.durable_offset = self.durable_offset.max(durable);
+    }
+
+    fn moved_since(&self, before: Offset) -> Option<Offset> {
+        (self.durable_offset > before).then_some(self.durable_offset)
+    }
+
+    fn flush(&self) -> Option<Flush> {
+        match self.plan.mode {
+            DurabilityMode::PageCacheFlush(flush) => Some(flush),
+            _ => None,
+        }
+    }
+}
+
+impl PartitionLog {
+    /// Issues what may be issued now; cheap when nothing waits. Call it after every batch of events
+    /// and once more after [`PartitionLog::written`]. Operation numbers are taken from
+    /// `next_operation`, which is raised.
+    ///
+    /// Gives the new durable offset if it moved: inline routes complete at once.
+    ///
+    /// Errors: any takes the log offline.
+    pub fn start_writes(
+        &mut self,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<Option<Offset>, StorageError> {
+        self.health.check()?;
+        self.poll_background()?;
+        self.segments.close_unused(io);
+        if self.segments.background.blocks_writes() {
+            return Ok(None);
+        }
+        let before = self.writes.durable_offset;
+        let mut engine = Engine { io, next: next_operation };
+        let issued = self.writes.issue_groups(&mut engine, &mut self.segments);
+        issued.map_err(|error| self.health.fail(error))?;
+        self.after_progress();
+        Ok(self.writes.moved_since(before))
+    }
+
+    /// Takes the completion of an operation issued here. Gives the new durable offset if it moved.
+    ///
+    /// Errors: [`StorageError::UnknownOperation`]; any other takes the log offline.
+    pub fn written(
+        &mut self,
+        operation: OperationId,
+        result: io::Result<()>,
+    ) -> Result<Option<Offset>, StorageError> {
+        self.health.check()?;
+        let (writes, path) = (&mut self.writes, &self.segments.active().path);
+        let before = writes.durable_offset;
+        let is_flush = writes.commits.flush == Some(operation);
+        let progress = writes.commits.complete(operation);
+        let progress = progress.ok_or(StorageError::UnknownOperation(operation.0))?;
+        self.health.require(
+            result,
+            if is_flush { "sync the log" } else { "write the log" },
+            path,
+        )?;
+        writes.advance(progress);
+        if !self.is_deleted {
+            self.poll_background()?;
+            self.after_progress();
+        }
+        Ok(self.writes.moved_since(before))
+    }
+
+    /// When [`PartitionLog::on_deadline`] is wanted.
+    pub fn deadline(&self) -> Option<MonotonicTime> {
+        MonotonicTime::earliest([self.writes.deadline(), self.writes.throttle.resumes_at])
+            .filter(|_| self.health.is_good())
+    }
+
+    /// Starts the background sync of `flush.ms` if it is due, and ends a pause between writes.
+    ///
+    /// Errors: any takes the log offline.
+    pub fn on_deadline(
+        &mut self,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<(), StorageError> {
+        self.health.check()?;
+        if self.writes.throttle.resumes_at.take_if(|at| *at <= io.now()).is_some() {
+            self.segments.background.wake();
+        }
+        if self.writes.deadline().is_none_or(|deadline| deadline > io.now()) {
+            return Ok(());
+        }
+        let mut engine = Engine { io, next: next_operation };
+        let flushed = self.writes.flush_in_background(&mut engine, &mut self.segments);
+        flushed.map_err(|error| self.health.fail(error))
+    }
+
+    fn after_progress(&mut self) {
+        let durable_offset = self.writes.durable_offset;
+        self.writes.tail.trim(durable_offset);
+        self.segments.send_seals(durable_offset);
+    }
+
+    /// Switches between `page-cache` and `page-cache-flush`, for a topic's flush settings. Gives
+    /// `false`, and changes nothing, if the log or `config` is of another mode.
+    pub(crate) fn set_buffered_mode(&mut self, config: &LogConfig) -> bool {
+        let modes = [self.writes.plan.mode, config.durability];
+        if modes.iter().any(|mode| mode.is_synced() || mode.is_direct()) {
+            return false;
+        }
+        let was_unsynced = !self.writes.reaches_device();
+        self.writes.plan = Plan::new(config);
+        self.writes.commits.shares_errors |= self.writes.plan.shares_errors();
+        self.segments.set_syncs_prepared_name(self.writes.reaches_device());
+        if was_unsynced && self.writes.reaches_device() && self.has_files() {
+            let gate = if self.writes.in_flight() == 0 { Gate::Open } else { Gate::Writes };
+            let unsealed = self.segments.unsealed();
+            self.segments.background.push_barrier(gate, Task::SyncUnsealed(unsealed));
+        }
+        true
+    }
+}

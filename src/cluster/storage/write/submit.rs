@@ -1,0 +1,58 @@
+//! Operations of a log, numbered, on their way to the event loop.
+
+use std::thread;
+
+use bytes::Bytes;
+
+use crate::kafka::types::Sync;
+use crate::runtime::engine::{Io, OperationId, Write};
+
+use crate::cluster::storage::StorageError;
+use crate::cluster::storage::disk::faults::DiskFaults;
+use crate::cluster::storage::segments::Segments;
+
+/// The event loop, and the number that the next operation of the log gets.
+pub(in crate::cluster::storage) struct Engine<'a> {
+    pub(in crate::cluster::storage) io: &'a mut dyn Io,
+    pub(in crate::cluster::storage) next: &'a mut u64,
+}
+
+impl Engine<'_> {
+    pub(in crate::cluster::storage) fn next_operation(&mut self) -> OperationId {
+        let operation = OperationId(*self.next);
+        *self.next += 1;
+        operation
+    }
+
+    /// [`submit`] for a write to one of `segments`.
+    pub(in crate::cluster::storage) fn submit(
+        &mut self,
+        segments: &Segments,
+        write: Write,
+        more: Vec<Bytes>,
+        action: &'static str,
+    ) -> Result<Option<OperationId>, StorageError> {
+        let submitted = submit(self.io, segments.faults(), write, more);
+        submitted.map_err(|source| StorageError::io(action, &segments.active().path)(source))
+    }
+}
+
+/// Gives the operation to wait for; `None` if it was done inline. `more` follows the write's data.
+pub(in crate::cluster::storage) fn submit(
+    io: &mut dyn Io,
+    faults: Option<&DiskFaults>,
+    write: Write,
+    more: Vec<Bytes>,
+) -> std::io::Result<Option<OperationId>> {
+    let (operation, is_synced) = (write.operation, write.sync != Sync::None);
+    if let Some(refusal) = faults.and_then(|faults| faults.refusal(&write)) {
+        return Err(refusal);
+    }
+    let Some(result) = io.submit_vectored(write, more) else { return Ok(Some(operation)) };
+    result?;
+    // On this route a slow device keeps the shard; on the others the shard holds the completion back.
+    if let Some(delay) = faults.and_then(DiskFaults::sync_delay).filter(|_| is_synced) {
+        thread::sleep(delay);
+    }
+    Ok(None)
+}

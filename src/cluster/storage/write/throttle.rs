@@ -1,0 +1,90 @@
+//! Slows the writes of a page-cache log that outruns its drive, so that it does not stop for a
+//! whole segment at the limit on queued seals.
+//!
+//! Near that limit a pause follows each write. The resulting rate is the drive's, judged by how
+//! long a seal takes, times a factor that falls with the headroom. The backlog settles where the
+//! factor is one. A seal that is overdue lowers the rate while it runs, so the headroom lasts.
+
+use std::time::Duration;
+
+use crate::kafka::types::MonotonicTime;
+
+/// The latest seal has one part in this many of the mean. Derived: a seal that takes five times
+/// the usual time then only halves the rate of the next segment.
+const SEALS_AVERAGED: u32 = 4;
+
+/// Writes are slowed once less than this share of the headroom is left, so that a burst is not.
+/// Cited: Linux begins to throttle a writer halfway between its two limits on dirty pages.
+const SLOWED_BELOW: f64 = 0.5;
+/// They stay slowed until this share is free again, and settle at half of it. Fitted to nine logs
+/// flat out on a virtual disk, whose worst acknowledgement was three times as long with 0.5. Rerun
+/// `scripts/bench_stream.py --only max --modes page-cache` after a change.
+const RELEASED_AT: f64 = 0.9;
+
+/// How far a log is ahead of its seals.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::cluster::storage) struct Backlog {
+    pub(in crate::cluster::storage) segment_bytes: u64,
+    /// Segments that may still be written before the log has to stop.
+    pub(in crate::cluster::storage) headroom: f64,
+    /// The headroom just after a roll, when one seal is queued.
+    pub(in crate::cluster::storage) headroom_max: f64,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::cluster::storage) struct Throttle {
+    /// Since when the oldest queued seal has been the oldest.
+    sealing_since: Option<MonotonicTime>,
+    /// The number of seals that had finished by then.
+    finished: u64,
+    mean_seal: Option<Duration>,
+    is_slowing: bool,
+    /// The end of the pause after the last write.
+    pub(in crate::cluster::storage) resumes_at: Option<MonotonicTime>,
+}
+
+impl Throttle {
+    /// Whether it has seen no queued seal since the last one finished.
+    pub(in crate::cluster::storage) fn is_idle(&self) -> bool {
+        self.sealing_since.is_none()
+    }
+
+    /// Takes in the time and the numbers of seals. A finished seal ends the pause early.
+    pub(in crate::cluster::storage) fn observe(
+        &mut self,
+        now: MonotonicTime,
+        queued: usize,
+        finished: u64,
+    ) {
+        let count = finished - std::mem::replace(&mut self.finished, finished);
+        if let Some(since) = self.sealing_since.take_if(|_| count > 0) {
+            let latest = now.since(since) / count as u32;
+            let earlier = self.mean_seal.unwrap_or(latest);
+            self.mean_seal = Some((earlier * (SEALS_AVERAGED - 1) + latest) / SEALS_AVERAGED);
+        }
+        self.resumes_at.take_if(|at| *at <= now || count > 0);
+        if queued > 0 {
+            self.sealing_since.get_or_insert(now);
+        } else {
+            self.is_slowing = false;
+        }
+    }
+
+    /// Starts the pause that a write of `bytes` has earned, if any.
+    pub(in crate::cluster::storage) fn wrote(
+        &mut self,
+        now: MonotonicTime,
+        bytes: usize,
+        backlog: Backlog,
+    ) {
+        let Backlog { segment_bytes, headroom, headroom_max } = backlog;
+        let share = if self.is_slowing { RELEASED_AT } else { SLOWED_BELOW };
+        self.is_slowing = headroom < share * headroom_max;
+        let Some(since) = self.sealing_since.filter(|_| self.is_slowing) else { return };
+        let seal = now.since(since).max(self.mean_seal.unwrap_or_default());
+        // Headroom returns a segment at a time, so it cannot settle at less than one.
+        let factor = headroom.max(0.0) / (RELEASED_AT * headroom_max / 2.0).max(1.0);
+        let pause = seal.mul_f64((bytes as f64 / segment_bytes as f64 / factor).min(1.0));
+        self.resumes_at = (!pause.is_zero()).then(|| now.plus(pause));
+    }
+}

@@ -1,0 +1,63 @@
+//! The tables of workload keys and factors. The parsers, the JSON Schema, the key reference, report
+//! columns and cell names derive from them. No I/O.
+//!
+//! [`units`] and [`values`] define the allowed values, [`table`] declares a struct together with its
+//! table, and [`factor`] formats what varies between cells. Each [`Kind`] of experiment is a
+//! module: [`replication`], and [`rebalance`], which adds a consumer group. [`hosts`] describes the
+//! machines to run on.
+
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
+pub mod defaults;
+pub mod factor;
+pub mod hosts;
+pub mod rebalance;
+pub mod reference;
+pub mod replication;
+pub mod table;
+pub mod units;
+pub mod values;
+
+use factor::Factor;
+use rebalance::Rebalance;
+use replication::Replication;
+use replication::factors::Factors;
+use table::Row;
+
+/// A kind of experiment: its workload keys and the factors that distinguish its cells.
+pub trait Kind {
+    /// A cell's factors, as stored in a result.
+    type Factors: 'static;
+    /// The factors, in the order in which they appear in a cell's name.
+    const FACTORS: &'static [Factor<Self::Factors>];
+
+    /// The tables of a workload.
+    fn tables() -> Vec<TableRows>;
+}
+
+/// The factors of all kinds, in the order in which a cell's name has them.
+pub fn factors() -> impl Iterator<Item = &'static Factor<Factors>> {
+    Replication::FACTORS.iter().chain(replication::later_factors::FACTORS).chain(Rebalance::FACTORS)
+}
+
+/// The tables of all kinds of experiment. Rows of a shared table are merged.
+pub fn tables() -> Vec<TableRows> {
+    let mut tables = Replication::tables();
+    for table in Rebalance::tables() {
+        match tables.iter_mut().find(|known| known.name == table.name) {
+            Some(known) => known.rows.extend(table.rows),
+            None => tables.push(table),
+        }
+    }
+    tables
+}
+
+/// One table of a workload.
+pub struct TableRows {
+    /// Its name in a file.
+    pub name: &'static str,
+    /// A description of the table.
+    pub about: &'static str,
+    /// Its keys.
+    pub rows: Vec<Row>,
+}

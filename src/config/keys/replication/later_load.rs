@@ -1,0 +1,65 @@
+//! The keys of `[load]` that describe independent producers.
+//!
+//! They came after the fields of [`Load`](super::load::Load) were released, so they are stored with
+//! the cluster's [later settings](super::later_settings).
+
+#![allow(dead_code, reason = "`keys!` also declares what only node files need")]
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::samples::Samples;
+use crate::config::keys::table::{key, keys};
+use crate::config::keys::values::{bytes, choice, count, words};
+
+pub(crate) const PRODUCERS_MAX: u32 = 2_000;
+
+keys! {
+    /// The keys of `[load]` that are not fields of `Load`.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct LaterLoad in "load" {
+        /// Independent producers that each write to all partitions, and batch as Kafka's Java
+        /// client does. They need a fixed rate and no faults. With 0, the threads divide the partitions.
+        producers: u32 = key(0, count(0..=PRODUCERS_MAX.into()));
+        /// buffer.memory of each of the producers.
+        buffer_bytes: u64 = key(32 << 20, bytes(1 << 10..=1 << 40));
+        /// compression.type of the producers.
+        compression: Codec = key(Codec::None, choice(&Codec::ALL));
+        /// The producers draw their values from the lines of this file. matrix.record_bytes must be
+        /// their mean length.
+        payload_file: String = key(String::new(), words("a path"));
+        /// client.id of produce requests, if not ackmark-driver.
+        client_id: String = key(String::new(), words("up to 255 bytes"));
+    }
+    besides {
+        /// The content of `payload_file`.
+        samples: Option<Arc<Samples>> = None;
+    }
+}
+
+/// A value of `compression.type`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Codec {
+    #[default]
+    None,
+    Gzip,
+    Snappy,
+    Lz4,
+    Zstd,
+}
+
+impl Codec {
+    pub(crate) const ALL: [(&'static str, Codec); 5] = [
+        ("none", Codec::None),
+        ("gzip", Codec::Gzip),
+        ("snappy", Codec::Snappy),
+        ("lz4", Codec::Lz4),
+        ("zstd", Codec::Zstd),
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        Codec::ALL[self as usize].0
+    }
+}

@@ -1,0 +1,161 @@
+//! The keys of `[cluster]` that came after the fields of [`Cluster`] were released.
+//!
+//! Programs may build or destructure a `Cluster` in full, so it cannot gain a field, not even a
+//! private one. These keys are therefore stored in its one opaque member, [`Zones`], and read
+//! through [`Cluster::later_settings`]. A new key is one row below. The parser, the schema, the
+//! reference and results derive from it, and at its default it continues a history's series.
+
+#![allow(dead_code, reason = "`keys!` also declares what only node files need")]
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::cluster::Cluster;
+use super::later_load::LaterLoad;
+use super::preset::{PRESET, Preset};
+use super::zones::Zones;
+use crate::config::keys::table::{Row, Table, key, keys};
+use crate::config::keys::units::{Scalar, show_duration};
+use crate::config::keys::values::{Values, choice, count, time, words};
+use crate::kafka::types::{Engine, EngineKind, GroupCommit, WriteBack};
+
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+
+keys! {
+    /// The keys of `[cluster]` that are not fields of [`Cluster`].
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct LaterSettings in "cluster" {
+        /// default replicates as Kafka does, but groups commits and has smaller segments and no
+        /// metadata_append_linger. fast helps the synced modes most and keeps the guarantees of each
+        /// durability mode; keys that the workload sets override it.
+        preset: Preset = key(Preset::Default, choice(&Preset::ALL));
+        /// Round-trip time added between zones. Without zones, each broker is its own zone.
+        zone_rtt: Duration = key(Duration::ZERO, RoundTrip);
+        /// Each emulated round trip varies by up to this much, either way; at most zone_rtt.
+        zone_jitter: Duration = key(Duration::ZERO, RoundTrip);
+        /// The driver's zone under zone_rtt; own is one without brokers. By default the first of
+        /// zones, or own without them.
+        driver_zone: String = key(String::new(), words("one of zones (without them `broker-1`, …), or `own`"));
+        /// Round-trip time between brokers and controllers; with 0, zone_rtt applies.
+        controller_rtt: Duration = key(Duration::ZERO, RoundTrip);
+        /// remote-wal: local.retention.ms of the cells' topics. Comprehensive republishing into
+        /// another zone's bucket skips older segments; nothing is deleted.
+        local_retention: Option<Duration> = key(None, super::storage::TimeLimit);
+        /// Above 1, a leader streams records to a pipelined follower without waiting for its next
+        /// fetch, with up to this many times replica_fetch_bytes_max in flight. Not for remote-wal.
+        fetch_depth: usize = key(1, count(1..=1_024));
+        /// A bounded commit group is one write of about 1 MiB at most. A whole one takes a
+        /// partition's backlog, and under fsync the helper thread also makes its writes.
+        group_commit: GroupCommit = key(GroupCommit::Bounded, choice(&GroupCommit::ALL));
+        /// When page-cache segments go to the device: with a sync at their roll, as in Kafka, or
+        /// paced behind the appends before that sync.
+        write_back: WriteBack = key(WriteBack::AtRoll, choice(&WriteBack::ALL));
+    }
+    besides {
+        /// The engines that `cluster.engine` or `matrix.engine` names; empty if neither is set.
+        engines: Vec<Engine> = Vec::new();
+        /// What `matrix.preset` lists, if that is more than one.
+        presets: Vec<Preset> = Vec::new();
+        /// The presets' keys that the workload sets itself.
+        preset_overrides: Vec<&'static str> = Vec::new();
+        /// The later keys of `[load]`.
+        load: LaterLoad = LaterLoad::plain();
+    }
+}
+
+/// The keys of `[matrix]` that are not fields of [`Matrix`](super::matrix::Matrix).
+pub(crate) struct LaterMatrix;
+
+impl Table for LaterMatrix {
+    const NAME: &'static str = "matrix";
+    const KEYS: &'static [&'static str] = &[PRESET];
+
+    fn rows() -> Vec<Row> {
+        vec![Row::several(PRESET, "Values of cluster.preset to compare.", &LaterSettings::preset())]
+    }
+}
+
+static DEFAULTS: LazyLock<LaterSettings> = LazyLock::new(LaterSettings::plain);
+
+/// Holds nothing while every key has its default, so that a constant need not repeat the rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Holder(Option<Box<LaterSettings>>);
+
+impl Holder {
+    pub(super) const EMPTY: Holder = Holder(None);
+
+    pub(super) fn get(&self) -> &LaterSettings {
+        self.0.as_deref().unwrap_or(&DEFAULTS)
+    }
+}
+
+impl Cluster {
+    /// As `[cluster]` has them; a cell has its own `zone_rtt`.
+    pub(crate) fn later_settings(&self) -> &LaterSettings {
+        self.zones.later.get()
+    }
+
+    pub(crate) fn set_later_settings(&mut self, settings: LaterSettings) {
+        self.zones.later = Holder((settings != *DEFAULTS).then(|| Box::new(settings)));
+    }
+
+    pub(crate) fn set_engines(&mut self, engines: &[Engine]) {
+        let engines = engines.to_vec();
+        self.set_later_settings(LaterSettings { engines, ..self.later_settings().clone() });
+    }
+
+    /// The engine for which `Matrix::engines` has `kind` at `position`.
+    pub(crate) fn engine_at(&self, position: usize, kind: EngineKind) -> Engine {
+        Engine::of(kind, self.later_settings().engines.get(position).copied())
+    }
+
+    /// Replaces the zones. An assignment to the field would reset the later settings.
+    pub(crate) fn set_zones(&mut self, zones: Zones) {
+        let replaced = std::mem::replace(&mut self.zones, zones);
+        self.zones.later = replaced.later;
+    }
+}
+
+struct RoundTrip;
+
+impl Values for RoundTrip {
+    type Value = Duration;
+
+    fn read(&self, written: &Scalar) -> Result<Duration, String> {
+        match time().read(written)? {
+            duration if duration <= ROUND_TRIP_MAX => Ok(duration),
+            _ => Err(format!("must be {}", self.allowed())),
+        }
+    }
+
+    fn write(&self, value: &Duration) -> Scalar {
+        time().write(value)
+    }
+
+    fn schema(&self) -> Value {
+        time().schema()
+    }
+
+    fn allowed(&self) -> String {
+        format!("0 to {}", show_duration(ROUND_TRIP_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_settings_outlive_a_change_of_zones_and_their_defaults_leave_no_trace() {
+        let mut cluster = Cluster::plain();
+        cluster.set_later_settings(LaterSettings::plain());
+        assert_eq!(cluster.zones, Zones::NONE);
+        let local_retention = Some(Duration::from_secs(3));
+        cluster.set_later_settings(LaterSettings { local_retention, ..LaterSettings::plain() });
+        cluster.set_zones(Zones::of_hosts(vec!["a".to_owned()], "b".to_owned()));
+        assert_eq!(cluster.zones.home(), Some("b"));
+        assert_eq!(cluster.later_settings().local_retention, local_retention);
+    }
+}

@@ -1,0 +1,140 @@
+//! `cluster.preset`: other defaults for some keys of `[cluster]`.
+
+use super::cluster::Cluster;
+use super::later_settings::LaterSettings;
+use crate::config::keys::units::Scalar;
+use crate::kafka::types::DurabilityMode;
+
+/// What `fast` sets: a key, its value, and the durability modes in which it does.
+///
+/// Nothing here may weaken a guarantee. A run plans its space and its topics before any preset
+/// applies, so `segment_bytes`, `retention_bytes` and `shards` do not belong here.
+const FAST: &[(&str, &str, Modes)] = &[
+    ("fetch_pipeline", "pipelined", ALL),
+    ("fetch_depth", "64", ALL),
+    ("segment_preparation", "recycle", ALL),
+    ("group_commit", "whole", ALL),
+    ("write_back", "paced", |mode| mode == DurabilityMode::PageCache),
+];
+
+type Modes = fn(DurabilityMode) -> bool;
+const ALL: Modes = |_| true;
+
+/// The key's name in `[cluster]`, in `[matrix]` and among a cell's factors.
+pub(crate) const PRESET: &str = "preset";
+
+/// A set of defaults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Preset {
+    /// The brokers behave as Kafka's do.
+    Default,
+    /// The fastest settings with the same guarantees.
+    Fast,
+}
+
+impl Preset {
+    pub(crate) const ALL: [(&str, Preset); 2] =
+        [("default", Preset::Default), ("fast", Preset::Fast)];
+
+    pub(crate) fn name(self) -> &'static str {
+        Preset::ALL[self as usize].0
+    }
+
+    fn rows(self) -> &'static [(&'static str, &'static str, Modes)] {
+        match self {
+            Preset::Default => &[],
+            Preset::Fast => FAST,
+        }
+    }
+
+    /// The keys that it sets in any durability mode, sorted.
+    pub(crate) fn keys(self) -> Vec<&'static str> {
+        let mut keys = Vec::from_iter(self.rows().iter().map(|(key, ..)| *key));
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+}
+
+impl Cluster {
+    /// What `matrix.preset` lists, or else `cluster.preset`.
+    pub(crate) fn presets(&self) -> &[Preset] {
+        let LaterSettings { preset, presets, .. } = self.later_settings();
+        if presets.is_empty() { std::slice::from_ref(preset) } else { presets }
+    }
+
+    /// `presets` is not empty. `is_set` tells whether the workload gives a key a value itself.
+    pub(crate) fn set_presets(&mut self, presets: &[Preset], is_set: impl Fn(&str) -> bool) {
+        let keys = presets.iter().flat_map(|preset| preset.keys());
+        self.set_later_settings(LaterSettings {
+            preset: presets[0],
+            presets: if presets.len() > 1 { presets.to_vec() } else { Vec::new() },
+            preset_overrides: keys.filter(|key| is_set(key)).collect(),
+            ..self.later_settings().clone()
+        });
+    }
+
+    /// The settings that nodes run with under `preset` in `mode`.
+    pub(crate) fn with_preset(&self, preset: Preset, mode: DurabilityMode) -> Cluster {
+        let mut cluster = self.clone();
+        cluster.apply_preset(preset, mode);
+        cluster
+    }
+
+    /// Returns the keys that it changed, with their values. It leaves those that the file sets, and
+    /// those that a program has changed since.
+    pub(crate) fn apply_preset(
+        &mut self,
+        preset: Preset,
+        mode: DurabilityMode,
+    ) -> Vec<(&'static str, &'static str)> {
+        let mut later =
+            LaterSettings { preset, presets: Vec::new(), ..self.later_settings().clone() };
+        let mut changed = Vec::new();
+        for &(key, value, applies_to) in preset.rows() {
+            // Where no segment expires, recycling adds nothing to `fallocate` but its padding.
+            let is_futile = value == "recycle" && self.retention_bytes.is_none();
+            let value = if is_futile { "fallocate" } else { value };
+            let written = Scalar::Text(value.to_owned());
+            if applies_to(mode)
+                && !later.preset_overrides.contains(&key)
+                && (self.replace_default(key, &written) || later.replace_default(key, &written))
+            {
+                changed.push((key, value));
+            }
+        }
+        self.set_later_settings(later);
+        changed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::keys::defaults;
+    use crate::config::keys::replication::load::FlushTable;
+    use crate::config::keys::replication::matrix::Matrix;
+    use crate::config::keys::table::Table;
+
+    #[test]
+    fn every_row_is_valid_and_takes_effect() {
+        use DurabilityMode::{Direct, DirectDsync, DirectFsync, Fsync, PageCache, PageCacheFlush};
+        let flushing = PageCacheFlush(FlushTable::plain().flush());
+        for mode in [PageCache, flushing, Fsync, Direct, DirectFsync, DirectDsync] {
+            let rows = FAST.iter().filter(|(.., applies_to)| applies_to(mode));
+            let unlimited = Cluster::plain().apply_preset(Preset::Fast, mode);
+            assert!(unlimited.contains(&("segment_preparation", "fallocate")));
+            let mut cluster = Cluster { retention_bytes: Some(1 << 30), ..Cluster::plain() };
+            let changed = cluster.apply_preset(Preset::Fast, mode);
+            assert_eq!(changed, Vec::from_iter(rows.map(|(key, value, _)| (*key, *value))));
+            assert!(defaults::commit_routes(mode).contains(&cluster.commit_route.under(mode)));
+            assert_eq!(Cluster::plain().with_preset(Preset::Default, mode), Cluster::plain());
+        }
+        // Of the matrix's keys, a cell takes only these from its preset.
+        let of_cells = ["fetch_pipeline", "commit_pipeline_depth", "idle", "log_layout"];
+        for key in Preset::Fast.keys() {
+            assert!(!Matrix::KEYS.contains(&key) || of_cells.contains(&key), "{key}");
+            assert!(!["segment_bytes", "retention_bytes"].contains(&key), "{key}");
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Which zone each broker, controller and the driver is in, and how far apart they are.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::later_settings::Holder;
+use crate::config::keys::units::{self, Scalar};
+use crate::config::keys::values::Values;
+use crate::kafka::types::BrokerId;
+
+/// The `driver_zone` without brokers.
+pub(crate) const OWN_ZONE: &str = "own";
+const ALLOWED: &str = "must be names of zones with commas between them, such as \"a,b,c\"; letters, \
+                       digits, . _ and - make a name";
+
+/// A process of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Site {
+    Driver,
+    Broker(BrokerId),
+    /// A controller, by its zero-based index in id order.
+    Controller(usize),
+}
+
+/// The brokers' zones, in turn; empty if they have none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Zones {
+    names: Vec<String>,
+    /// The driver's zone, if it is not the first.
+    load: Option<String>,
+    /// Stored here for the cluster, which cannot gain a field: see [`super::later_settings`].
+    pub(super) later: Holder,
+}
+
+impl Zones {
+    /// No zones.
+    pub const NONE: Zones = Zones { names: Vec::new(), load: None, later: Holder::EMPTY };
+
+    /// The zones of a multi-host run. Brokers and controllers are assigned to `names` round-robin,
+    /// and the driver is in `load`.
+    pub fn of_hosts(names: Vec<String>, load: String) -> Zones {
+        Zones { names, load: Some(load), later: Holder::EMPTY }
+    }
+
+    /// The round trip that is added between brokers and controllers, if not that of their zones.
+    pub(crate) fn controller_rtt(&self) -> Duration {
+        self.later.get().controller_rtt
+    }
+
+    /// How much each emulated round trip varies.
+    pub(crate) fn jitter(&self) -> Duration {
+        self.later.get().zone_jitter
+    }
+
+    /// The zone of `site`. Without names, each broker is a zone and so is the driver.
+    pub(crate) fn name(&self, site: Site) -> String {
+        let (name, number) = match site {
+            Site::Driver => {
+                let chosen =
+                    Some(self.later.get().driver_zone.as_str()).filter(|it| !it.is_empty());
+                return chosen.or(self.first()).unwrap_or(OWN_ZONE).to_owned();
+            }
+            Site::Broker(id) => (self.of(id), i64::from(id.0)),
+            Site::Controller(index) => {
+                let mut distinct = Vec::new();
+                for name in &self.names {
+                    if !distinct.contains(&name.as_str()) {
+                        distinct.push(name.as_str());
+                    }
+                }
+                (distinct.into_iter().cycle().nth(index), index as i64 + 1)
+            }
+        };
+        name.map_or_else(|| format!("broker-{number}"), str::to_owned)
+    }
+
+    pub(crate) fn are_apart(&self, one: Site, other: Site) -> bool {
+        self.name(one) != self.name(other)
+    }
+
+    /// Whether `controller_rtt` sets the distance between two processes, instead of their zones.
+    pub(crate) fn has_controller_rtt(&self, one: Site, other: Site) -> bool {
+        let is_controller = |site| matches!(site, Site::Controller(_));
+        is_controller(one) != is_controller(other) && !self.controller_rtt().is_zero()
+    }
+
+    /// The round trip that is added between two processes in a cell with `zone_rtt`.
+    pub(crate) fn round_trip(&self, one: Site, other: Site, zone_rtt: Duration) -> Duration {
+        if self.has_controller_rtt(one, other) {
+            return self.controller_rtt();
+        }
+        if self.are_apart(one, other) { zone_rtt } else { Duration::ZERO }
+    }
+
+    /// The zone of broker `id`. Ids start at 1.
+    pub fn of(&self, id: BrokerId) -> Option<&str> {
+        let index = usize::try_from(id.0 - 1).ok()?.checked_rem(self.names.len())?;
+        self.names.get(index).map(String::as_str)
+    }
+
+    /// The driver's zone.
+    pub fn home(&self) -> Option<&str> {
+        let chosen = Some(self.later.get().driver_zone.as_str()).filter(|it| !it.is_empty());
+        self.load.as_deref().or(self.first().map(|first| chosen.unwrap_or(first)))
+    }
+
+    /// The zone of all `count` controllers; `None` unless they share one.
+    pub fn of_controllers(&self, count: usize) -> Option<&str> {
+        let is_one_zone = self.load.is_none() && self.names.iter().all(|it| *it == self.names[0]);
+        let first = self.first().filter(|_| count == 1 || is_one_zone);
+        first.map(|first| if self.controller_rtt().is_zero() { first } else { "controllers" })
+    }
+
+    fn first(&self) -> Option<&str> {
+        self.names.first().map(String::as_str)
+    }
+}
+
+/// Reads [`Zones`].
+pub struct ZoneNames;
+
+impl Values for ZoneNames {
+    type Value = Zones;
+
+    fn read(&self, written: &Scalar) -> Result<Zones, String> {
+        let text = units::text(written).map_err(|_| ALLOWED.to_owned())?;
+        if text.is_empty() {
+            return Ok(Zones::NONE);
+        }
+        let is_of_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+        let names: Vec<String> = text.split(',').map(|name| name.trim().to_owned()).collect();
+        match names.iter().all(|name| !name.is_empty() && name.chars().all(is_of_name)) {
+            true => Ok(Zones { names, ..Zones::NONE }),
+            false => Err(ALLOWED.to_owned()),
+        }
+    }
+
+    fn write(&self, value: &Zones) -> Scalar {
+        Scalar::Text(value.names.join(","))
+    }
+
+    fn schema(&self) -> Value {
+        json!({
+            "type": ["string", "array"],
+            "pattern": "^([A-Za-z0-9._-]+(, *[A-Za-z0-9._-]+)*)?$",
+            "items": { "type": "string", "pattern": "^[A-Za-z0-9._-]+$" },
+        })
+    }
+
+    fn allowed(&self) -> String {
+        "names with commas between them; empty for none".to_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn brokers_take_the_zones_in_turn() {
+        let read = |text: &str| ZoneNames.read(&Scalar::Text(text.to_owned()));
+        let zones = read("a, b").expect("two names");
+        let of = |id| zones.of(BrokerId(id));
+        assert_eq!([1, 2, 3].map(of), [Some("a"), Some("b"), Some("a")]);
+        assert_eq!(zones.home(), Some("a"));
+        assert_eq!(ZoneNames.write(&zones), Scalar::Text("a,b".to_owned()));
+        assert_eq!(read("").expect("none").of(BrokerId(1)), None);
+        for wrong in ["a,,b", ",", "a b", "a;b"] {
+            assert_eq!(read(wrong), Err(ALLOWED.to_owned()), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! Compares the log writer with fio on the same file pattern, in each mode. The target is at least
+//! 0.95 of fio's IOPS and at most 1.25 times its p99.
+//!
+//! Both run unthrottled at queue depth 1, and alternate so that drift affects them alike. Both
+//! write a new file with the mode's default preparation, as a broker does. fio uses io_uring for
+//! the direct modes and psync for the buffered ones. The log writer is a
+//! [`PartitionLog`](crate::cluster::storage::PartitionLog) on the `uring` engine, and its times include the
+//! header checks and the copy into the log's memory. glommio is shown without a target.
+//!
+//! Users choose the commit route, so a mode with an alternative to its default shows both, and the
+//! target applies to the better one. A helper thread costs two context switches, but keeps the
+//! shard's other work going during a sync, which fio does not need.
+
+mod render;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::path::Path;
+use std::time::Duration;
+
+use crate::analysis::statistics::median::median_of_rounds;
+use crate::cluster::storage::default_route;
+use crate::harness::machine::fio::{self, FioEnd, FioError, FioPattern};
+use crate::harness::machine::probe::{MODES, WRITE_BYTES};
+use crate::harness::machine::scratch::{Scratch, ScratchError};
+use crate::harness::machine::{
+    Contamination, DirectIoUnavailable, HostSample, NotEnoughSpace, direct_io, require_free_space,
+};
+use crate::kafka::types::{CommitRoute, DurabilityMode, EngineKind, Preparation};
+
+pub use render::render;
+pub use writer::WriterError;
+
+/// The lowest acceptable ratio to fio's IOPS.
+pub const IOPS_RATIO_MIN: f64 = 0.95;
+
+/// The highest acceptable ratio to fio's p99.
+pub const P99_RATIO_MAX: f64 = 1.25;
+
+/// How long each side of a pair is measured: enough for a thousand writes on a fast disk. A growing
+/// file may end earlier.
+const SIDE_DURATION: Duration = Duration::from_millis(350);
+
+/// Rounds on glommio, which is shown for reference and has no target.
+const GLOMMIO_ROUNDS: usize = if cfg!(feature = "glommio") { 2 } else { 0 };
+
+/// Writes of a round below which it has no 99th percentile: ten must lie beyond it.
+const P99_COUNT_MIN: u64 = 1_000;
+
+/// A file that grows: long enough to be over neither in a blink nor only after write-back begins.
+const GROWN_BYTES: u64 = 256 << 20;
+
+/// One side's figures in one cell: medians over the pairs.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Side {
+    /// Writes a second, each with its sync.
+    pub iops: f64,
+    /// Median of a write with its sync.
+    pub p50_ns: u64,
+    /// 99th percentile of a write with its sync. For fio, whose histograms of writes and syncs are
+    /// apart, that of their sum as independent draws. `None` if a round had fewer than 1 000 writes.
+    pub p99_ns: Option<u64>,
+}
+
+/// The results for one durability mode, write size and commit route.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct BenchCell {
+    /// The mode.
+    pub mode: DurabilityMode,
+    /// Length of one write.
+    pub write_bytes: usize,
+    /// How our commit groups reach the disk. The mode's default route comes first.
+    pub route: CommitRoute,
+    /// The log writer under `uring`.
+    pub uring: Side,
+    /// fio's figures.
+    pub fio: Side,
+    /// The log writer under `glommio`; with the default route only.
+    pub glommio: Option<Side>,
+    /// The log writer's IOPS on `uring` divided by fio's, as the median over the pairs.
+    pub iops_ratio: f64,
+    /// The same ratio for the p99; `None` if either side has too few samples.
+    pub p99_ratio: Option<f64>,
+}
+
+/// The results of the comparison with fio.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BenchFloor {
+    /// The cells, ordered by write size, mode and route.
+    pub cells: Vec<BenchCell>,
+    /// Rounds of ours, fio and glommio in each cell.
+    pub pairs: usize,
+    /// fio's version line.
+    pub fio_version: String,
+    /// Interference on the host during the measurement.
+    pub contamination: Contamination,
+}
+
+/// The comparison could not be made.
+#[derive(Debug, thiserror::Error)]
+pub enum BenchFloorError {
+    /// Zero pairs were requested.
+    #[error("pairs = 0: must be at least 1, and at least 5 for the bar to count")]
+    NoPairs,
+    /// The direct modes cannot run there.
+    #[error(transparent)]
+    Direct(#[from] DirectIoUnavailable),
+    /// There is not enough free space for the files.
+    #[error(transparent)]
+    Space(#[from] NotEnoughSpace),
+    /// The scratch folder could not be created.
+    #[error(transparent)]
+    Scratch(#[from] ScratchError),
+    /// fio gave no result.
+    #[error(transparent)]
+    Fio(#[from] FioError),
+    /// The log writer's measurement failed.
+    #[error(transparent)]
+    Writer(#[from] WriterError),
+}
+
+/// Compares all modes at both lengths in `directory`: some twenty seconds for each pair. All files lie
+/// in one folder there, which is removed afterwards, on error too.
+pub fn run(directory: &Path, pairs: usize) -> Result<BenchFloor, BenchFloorError> {
+    if pairs == 0 {
+        return Err(BenchFloorError::NoPairs);
+    }
+    let fio_version = fio::version().ok_or(FioError::NotInstalled)?;
+    direct_io(directory)?;
+    require_free_space(directory, 3 * GROWN_BYTES)?;
+    let scratch = Scratch::create(directory)?;
+    let host = HostSample::sample();
+    let mut cells = Vec::new();
+    for write_bytes in WRITE_BYTES {
+        for mode in MODES {
+            cells.extend(Cell { folder: scratch.path(), mode, write_bytes }.measure(pairs)?);
+        }
+    }
+    let contamination = HostSample::sample().since(&host);
+    Ok(BenchFloor { cells, pairs, fio_version, contamination })
+}
+
+impl BenchCell {
+    /// Describes each missed target.
+    pub fn shortfalls(&self) -> Vec<String> {
+        let (kibibytes, route) = (self.write_bytes >> 10, self.route.name());
+        let name = format!("{} {kibibytes} KiB by {route}", self.mode);
+        let mut shortfalls = Vec::new();
+        if self.iops_ratio < IOPS_RATIO_MIN {
+            let ratio = self.iops_ratio;
+            shortfalls.push(format!("{name}: IOPS {ratio:.2}x, at least {IOPS_RATIO_MIN}x"));
+        }
+        match self.p99_ratio {
+            Some(ratio) if ratio <= P99_RATIO_MAX => {}
+            Some(ratio) => {
+                shortfalls.push(format!("{name}: p99 {ratio:.2}x, at most {P99_RATIO_MAX}x"));
+            }
+            None => shortfalls.push(format!("{name}: too few writes for a p99")),
+        }
+        shortfalls
+    }
+}
+
+impl BenchFloor {
+    /// Describes each missed target. For each mode and write size, only the best route counts.
+    pub fn shortfalls(&self) -> Vec<String> {
+        let same =
+            |a: &BenchCell, b: &BenchCell| (a.mode, a.write_bytes) == (b.mode, b.write_bytes);
+        let least = |routes: &[BenchCell]| {
+            routes.iter().map(BenchCell::shortfalls).min_by_key(Vec::len).unwrap_or_default()
+        };
+        self.cells.chunk_by(same).flat_map(least).collect()
+    }
+}
+
+/// One cell to be measured.
+struct Cell<'a> {
+    folder: &'a Path,
+    mode: DurabilityMode,
+    write_bytes: usize,
+}
+
+impl Cell<'_> {
+    fn measure(&self, pairs: usize) -> Result<Vec<BenchCell>, BenchFloorError> {
+        let job = self.fio_job();
+        if ends_in_memory(self.mode) {
+            // A run that does not count: the pages of the first file may be new to the machine,
+            // those of all later ones were just freed by the one before.
+            run_fio(&job)?;
+        }
+        let routes = routes(self.mode);
+        let mut uring = vec![Vec::new(); routes.len()];
+        let (mut fio, mut glommio) = (Vec::new(), Vec::new());
+        for round in 0..pairs {
+            for (route, sides) in routes.iter().zip(&mut uring) {
+                sides.push(self.log_writer(EngineKind::Uring, *route)?);
+            }
+            fio.push(run_fio(&job)?);
+            if round < GLOMMIO_ROUNDS {
+                glommio.push(self.log_writer(EngineKind::Glommio, routes[0])?);
+            }
+        }
+        let cell = |(index, uring): (usize, &Vec<Side>)| BenchCell {
+            mode: self.mode,
+            write_bytes: self.write_bytes,
+            route: routes[index],
+            iops_ratio: median_of_rounds(
+                pairs_of(uring, &fio).map(|(our, their)| our.iops / their.iops),
+            ),
+            p99_ratio: p99_ratio(uring, &fio),
+            uring: medians(uring),
+            fio: medians(&fio),
+            glommio: (index == 0 && !glommio.is_empty()).then(|| medians(&glommio)),
+        };
+        Ok(uring.iter().enumerate().map(cell).collect())
+    }
+
+    fn log_writer(&self, engine: EngineKind, route: CommitRoute) -> Result<Side, WriterError> {
+        writer::measure(&writer::Job {
+            folder: &self.folder.join("log"),
+            engine,
+            mode: self.mode,
+            route,
+            write_bytes: self.write_bytes,
+            pass_bytes: GROWN_BYTES,
+            duration: SIDE_DURATION,
+        })
+    }
+
+    fn fio_job(&self) -> FioPattern {
+        FioPattern {
+            path: self.folder.join("fio"),
+            mode: self.mode,
+            write_bytes: self.write_bytes,
+            file_bytes: GROWN_BYTES,
+            end: FioEnd::FileGrown,
+            rate_per_second: None,
+        }
+    }
+}
+
+/// The default route, and blocking calls on the shard's own thread.
+fn routes(mode: DurabilityMode) -> Vec<CommitRoute> {
+    match default_route(mode) {
+        CommitRoute::Inline => vec![CommitRoute::Inline],
+        route => vec![route, CommitRoute::Inline],
+    }
+}
+
+fn ends_in_memory(mode: DurabilityMode) -> bool {
+    mode == DurabilityMode::PageCache
+}
+
+/// A grown file is removed right after, so that the next one, of either side, gets its pages.
+fn run_fio(job: &FioPattern) -> Result<Side, FioError> {
+    let result = fio::run_prepared(job, Preparation::default_for(job.mode), SIDE_DURATION)?;
+    let _ = std::fs::remove_file(&job.path);
+    let quantile = |quantile| result.total.quantile_ns(quantile);
+    let is_deep = result.write.count() >= P99_COUNT_MIN;
+    Ok(Side {
+        iops: result.iops,
+        p50_ns: quantile(0.5).unwrap_or(0),
+        p99_ns: quantile(0.99).filter(|_| is_deep),
+    })
+}
+
+fn pairs_of<'a>(
+    ours: &'a [Side],
+    theirs: &'a [Side],
+) -> impl Iterator<Item = (&'a Side, &'a Side)> {
+    ours.iter().zip(theirs)
+}
+
+fn p99_ratio(ours: &[Side], theirs: &[Side]) -> Option<f64> {
+    let ratio = |(our, their): (&Side, &Side)| Some(our.p99_ns? as f64 / their.p99_ns? as f64);
+    let ratios: Option<Vec<f64>> = pairs_of(ours, theirs).map(ratio).collect();
+    ratios.map(median_of_rounds)
+}
+
+fn medians(sides: &[Side]) -> Side {
+    let p99_ns: Option<Vec<f64>> =
+        sides.iter().map(|side| side.p99_ns.map(|ns| ns as f64)).collect();
+    Side {
+        iops: median_of_rounds(sides.iter().map(|side| side.iops)),
+        p50_ns: median_of_rounds(sides.iter().map(|side| side.p50_ns as f64)) as u64,
+        p99_ns: p99_ns.map(|values| median_of_rounds(values) as u64),
+    }
+}

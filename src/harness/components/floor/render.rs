@@ -1,0 +1,68 @@
+//! The comparison for a person, ending with the verdict.
+
+use super::{BenchCell, BenchFloor, GLOMMIO_ROUNDS, IOPS_RATIO_MIN, P99_RATIO_MAX, Side};
+use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
+
+/// The table, what it was measured with, and `floor: PASS` or `floor: SHORT (...)` as last line.
+pub fn render(bench: &BenchFloor) -> String {
+    let mut table = Table::new(&["mode", "length", "route"])
+        .numbers(&["uring IOPS", "p50", "p99"])
+        .numbers(&["fio IOPS", "p50", "p99", "IOPS x fio", "p99 x fio"])
+        .numbers(&["glommio IOPS", "p50", "p99", "IOPS x fio"]);
+    bench.cells.iter().for_each(|cell| table.push(row(cell)));
+    let blocks = [table.into(), Block::Note(notes(bench)), Block::Headline(verdict(bench))];
+    document::text(&blocks, UNLIMITED)
+}
+
+fn row(cell: &BenchCell) -> Vec<String> {
+    let mut row = vec![
+        cell.mode.name().to_owned(),
+        format!("{} KiB", cell.write_bytes >> 10),
+        cell.route.name().to_owned(),
+    ];
+    row.extend(figures(&cell.uring));
+    row.extend(figures(&cell.fio));
+    let ratio = |ratio: Option<f64>| shown(ratio.map(|ratio| format!("{ratio:.2}")));
+    row.extend([Some(cell.iops_ratio), cell.p99_ratio].map(ratio));
+    if let Some(glommio) = &cell.glommio {
+        row.extend(figures(glommio));
+        row.push(ratio(Some(glommio.iops / cell.fio.iops)));
+    }
+    row
+}
+
+fn figures(side: &Side) -> [String; 3] {
+    let microseconds = |ns: u64| format!("{:.1}", ns as f64 / 1e3);
+    let p99 = shown(side.p99_ns.map(microseconds));
+    [format!("{:.0}", side.iops), microseconds(side.p50_ns), p99]
+}
+
+/// A figure the sample is too small for is `n/a`.
+fn shown(figure: Option<String>) -> String {
+    figure.unwrap_or_else(|| "n/a".to_owned())
+}
+
+fn notes(bench: &BenchFloor) -> String {
+    let steal = match bench.contamination.steal_percent {
+        Some(percent) => format!("{percent:.1} %"),
+        None => "unknown".to_owned(),
+    };
+    format!(
+        "One write at a time; microseconds; medians of {} interleaved rounds, glommio's of \
+         {}; ratios are medians over the pairs.\n\
+         Bar (uring, the better route of a mode): IOPS at least {IOPS_RATIO_MIN} of fio's, p99 at most \
+         {P99_RATIO_MAX} times fio's. {}; its write and sync times are added as independent.\nCPU \
+         time stolen by the hypervisor: {steal}",
+        bench.pairs,
+        bench.pairs.min(GLOMMIO_ROUNDS),
+        bench.fio_version,
+    )
+}
+
+fn verdict(bench: &BenchFloor) -> String {
+    let shortfalls = bench.shortfalls();
+    match shortfalls.is_empty() {
+        true => "floor: PASS".to_owned(),
+        false => format!("floor: SHORT ({})", shortfalls.join("; ")),
+    }
+}

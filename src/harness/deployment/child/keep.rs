@@ -1,0 +1,255 @@
+//! A node on another host: the line to it, and the keeper at the line's other end.
+//!
+//! The line is the standard input of an `ssh`. Its first words are the node's file; then come beats,
+//! signals and the node's own orders, each a line. A keeper that hears nothing takes the connection for
+//! lost, whether it was closed or went silent, and ends its node. The run's data goes with
+//! the last connection to the host: see `lease`.
+
+use std::fs;
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::{Path, PathBuf};
+use std::process::{Child as Process, ChildStdin, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::thread;
+use std::time::Duration;
+
+use rustix::io::Errno;
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
+use crate::harness::machine::{OomKills, ProcessUse};
+use crate::runtime::measure::threads;
+
+use super::lease::{self, Lease};
+use super::{end, end_with_parent, nat, signal};
+
+/// The interval between heartbeats.
+const BEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a keeper waits without input before it considers the connection lost.
+pub const SILENCE_MAX: Duration = Duration::from_secs(15);
+
+/// The heartbeat line, which only shows that the connection is alive.
+pub(in crate::harness::deployment) const BEAT: &str = ":";
+/// The prefix of a usage request and its response. The request's number follows and, in the
+/// response, a space and JSON.
+pub(super) const USE: &str = ":use ";
+/// The prefix of a signal command, which the signal's number follows.
+pub(in crate::harness::deployment) const SIGNAL: &str = ":signal ";
+/// Kills the node and empties its data directory. The response is the same line, or the error.
+pub(in crate::harness::deployment) const REPLACE_DISK: &str = ":replace-disk";
+/// The last message of a keeper or monitor that gave the connection up.
+pub(in crate::harness::deployment) const LOST: &str = "the connection is lost";
+
+/// The nodes' subfolder in a host's run folder.
+pub const NODES: &str = "nodes";
+
+/// The command that makes the keeper send signal `number` to its node.
+pub(super) fn signal_line(number: libc::c_int) -> String {
+    format!("{SIGNAL}{number}")
+}
+
+/// A child's standard input, which closes on drop.
+#[derive(Debug)]
+pub(super) struct Line(Option<Arc<Mutex<ChildStdin>>>);
+
+impl Line {
+    /// Wraps a child's standard input. With `kept`, the child is a keeper, which is sent that file
+    /// and then heartbeats.
+    ///
+    /// # Errors
+    /// The child is gone, or a thread cannot be spawned.
+    pub(super) fn to(stdin: Option<ChildStdin>, kept: Option<&str>) -> io::Result<Line> {
+        let line = Line(stdin.map(|stdin| Arc::new(Mutex::new(stdin))));
+        if let (Some(file), Some(stdin)) = (kept, &line.0) {
+            line.say(&serde_json::Value::from(file).to_string())?;
+            let beaten = Arc::downgrade(stdin);
+            threads::start("beats", move || beat(&beaten))?;
+        }
+        Ok(line)
+    }
+
+    /// Closes the child's standard input.
+    pub(super) fn close(&mut self) {
+        self.0 = None;
+    }
+
+    /// Sends a line to the child.
+    ///
+    /// # Errors
+    /// The pipe is closed.
+    pub(super) fn say(&self, words: &str) -> io::Result<()> {
+        let stdin = self.0.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
+        say(&mut held(stdin), words)
+    }
+}
+
+fn held(stdin: &Mutex<ChildStdin>) -> MutexGuard<'_, ChildStdin> {
+    stdin.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn say(stdin: &mut ChildStdin, words: &str) -> io::Result<()> {
+    stdin.write_all(format!("{words}\n").as_bytes())
+}
+
+/// Sends heartbeats until the pipe is closed or breaks.
+fn beat(stdin: &Weak<Mutex<ChildStdin>>) {
+    while let Some(line) = stdin.upgrade() {
+        if say(&mut held(&line), BEAT).is_err() {
+            return;
+        }
+        drop(line);
+        thread::sleep(BEAT_INTERVAL);
+    }
+}
+
+/// A keeper's parameters.
+#[derive(Clone, Debug)]
+pub struct Keeper {
+    /// This program.
+    pub executable: PathBuf,
+    /// `controller` or `broker`.
+    pub role: String,
+    /// The node's name, such as `broker-1`.
+    pub name: String,
+    /// The run's folder on this host.
+    pub run: PathBuf,
+    /// The node's folder among [`NODES`].
+    pub folder: PathBuf,
+    /// The heartbeat timeout: [`SILENCE_MAX`], except in tests.
+    pub silence_max: Duration,
+}
+
+pub(in crate::harness::deployment) enum Event {
+    Said(String),
+    /// The line was closed.
+    Closed,
+    /// The node has ended.
+    Ended,
+}
+
+impl Keeper {
+    /// Reads the node's file from standard input, starts the node and supervises it until it exits.
+    /// Returns the status to exit with.
+    ///
+    /// Call it on the main thread: the kernel kills the node when the calling thread ends.
+    ///
+    /// # Errors
+    /// A file cannot be created, or the process cannot be spawned.
+    pub fn keep(&self) -> io::Result<u8> {
+        let mut first = String::new();
+        io::stdin().lock().read_line(&mut first)?;
+        let file: String = serde_json::from_str(&first)?;
+        let folder = self.run.join(NODES).join(&self.folder);
+        fs::create_dir_all(&folder)?;
+        let lease = Lease::take(&self.run)?;
+        let (file, public) = match nat::translate(&file) {
+            Some((translated, public)) => (translated, Some(public)),
+            None => (file, None),
+        };
+        let config = folder.join(&self.name).with_extension("toml");
+        fs::write(&config, file)?;
+        let oom_kills = OomKills::counted();
+        let mut node = self.start(&config, public.is_some())?;
+        if let Some((output, public)) = node.stdout.take().zip(public) {
+            let forward = move || nat::forward(BufReader::new(output), io::stdout(), public);
+            threads::start("output of the node", forward)?;
+        }
+        let (tells, told) = mpsc::channel();
+        listen(tells.clone())?;
+        watch(node.id(), tells)?;
+        let is_lost = self.serve(&mut node, &told);
+        if is_lost {
+            // Both fail only when it is gone already.
+            let _ = node.kill();
+            let _ = node.wait();
+            let _ = writeln!(io::stderr(), "{}: {LOST}", self.name);
+            drop(lease);
+            lease::remove_if_unused(&self.run);
+            return Ok(1);
+        }
+        let status = node.wait()?;
+        Ok(self.explained(status, oom_kills))
+    }
+
+    fn start(&self, config: &Path, pipes_output: bool) -> io::Result<Process> {
+        let mut command = Command::new(&self.executable);
+        command.arg(&self.role).arg("--config").arg(config).arg("--stop-with-stdin");
+        command.stdin(Stdio::piped()).process_group(0);
+        command.stdout(if pipes_output { Stdio::piped() } else { Stdio::inherit() });
+        end_with_parent(&mut command, libc::SIGKILL);
+        command.spawn()
+    }
+
+    /// Forwards commands until the node exits. Returns true if the connection was lost first.
+    fn serve(&self, node: &mut Process, told: &Receiver<Event>) -> bool {
+        loop {
+            let line = match told.recv_timeout(self.silence_max) {
+                Ok(Event::Said(line)) => line,
+                Ok(Event::Ended) => return false,
+                Ok(Event::Closed) | Err(_) => return true,
+            };
+            if line == BEAT {
+            } else if let Some(number) = line.strip_prefix(USE) {
+                let used = serde_json::to_string(&ProcessUse::of(node.id()));
+                let mut out = io::stdout().lock();
+                // A failed write means that the driver is gone, which the reader will detect.
+                let _ = writeln!(out, "{USE}{number} {}", used.unwrap_or_default())
+                    .and_then(|()| out.flush());
+            } else if line == REPLACE_DISK {
+                let data = self.run.join(NODES).join(&self.folder).join(&self.name);
+                let emptied = node
+                    .kill()
+                    .and_then(|()| node.wait())
+                    .and_then(|_| fs::remove_dir_all(&data).and_then(|()| fs::create_dir(&data)));
+                let response = emptied.map_or_else(|error| error.to_string(), |()| line);
+                let _ = writeln!(io::stdout(), "{response}");
+                return false;
+            } else if let Some(number) = line.strip_prefix(SIGNAL) {
+                if let Ok(number) = number.parse() {
+                    // The child has not been reaped, so its pid cannot have been reused.
+                    signal(node.id(), number);
+                    if number == libc::SIGKILL {
+                        // SIGKILL will end the node eventually. Its data is kept for its restart.
+                        return false;
+                    }
+                }
+            } else if let Some(stdin) = &mut node.stdin {
+                // The write fails if the node is exiting.
+                let _ = say(stdin, &line);
+            }
+        }
+    }
+
+    /// Returns the node's exit status as the keeper's. Death by a signal is also explained in a
+    /// message, since a status cannot express it.
+    fn explained(&self, status: ExitStatus, before: OomKills) -> u8 {
+        if let Some(number) = status.signal() {
+            let how = end::explain(status, false, before, OomKills::counted());
+            let _ = writeln!(io::stderr(), "{} {how}", self.name);
+            return u8::try_from(128 + number).unwrap_or(u8::MAX);
+        }
+        status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
+    }
+}
+
+/// Forwards the lines of standard input to `tells`.
+pub(in crate::harness::deployment) fn listen(tells: Sender<Event>) -> io::Result<()> {
+    let listen = move || {
+        let lines = io::stdin().lock().lines().map_while(Result::ok);
+        // The receiver is dropped once the node has exited.
+        lines.map(Event::Said).chain([Event::Closed]).try_for_each(|event| tells.send(event))
+    };
+    threads::start("line", listen).map(drop)
+}
+
+/// Watches for the exit of child `pid` without reaping it.
+fn watch(pid: u32, tells: Sender<Event>) -> io::Result<()> {
+    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidData)?;
+    let watch = move || {
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        while matches!(waitid(WaitId::Pid(pid), options), Err(Errno::INTR)) {}
+        tells.send(Event::Ended)
+    };
+    threads::start("end of the node", watch).map(drop)
+}

@@ -1,0 +1,63 @@
+//! A child's standard output, split into the node's lines and its keeper's usage reports.
+
+use std::cell::Cell;
+use std::io::{self, BufRead, BufReader};
+use std::process::ChildStdout;
+use std::sync::mpsc::{self, Receiver};
+use std::time::Duration;
+
+use crate::harness::machine::ProcessUse;
+use crate::runtime::measure::threads;
+
+use super::banner;
+use super::keep::{Line, USE};
+
+#[derive(Debug)]
+pub(super) struct Stdout {
+    /// The node's lines.
+    pub(super) lines: Receiver<String>,
+    /// The keeper's responses to usage requests, each prefixed with its request's number.
+    usage: Receiver<String>,
+    last_request: Cell<u64>,
+}
+
+impl Stdout {
+    /// Reads `output` on a thread, so that the child never blocks on a full pipe.
+    ///
+    /// # Errors
+    /// The thread cannot be started.
+    pub(super) fn read(output: Option<ChildStdout>, skips_banner: bool) -> io::Result<Stdout> {
+        let (line_sender, lines) = mpsc::channel();
+        let (usage_sender, usage) = mpsc::channel();
+        threads::start("child stdout", move || {
+            let Some(output) = output else { return };
+            let mut output = BufReader::new(output);
+            if skips_banner {
+                banner::skip(&mut output);
+            }
+            for line in output.lines().map_while(Result::ok) {
+                // The receivers may be gone.
+                let _ = match line.strip_prefix(USE) {
+                    Some(response) => usage_sender.send(response.to_owned()),
+                    None => line_sender.send(line),
+                };
+            }
+        })?;
+        Ok(Stdout { lines, usage, last_request: Cell::new(0) })
+    }
+
+    /// Requests the node's resource usage from the keeper at the other end of `line`.
+    pub(super) fn usage(&self, line: &Line, timeout: Duration) -> Option<ProcessUse> {
+        let number = self.last_request.get() + 1;
+        self.last_request.set(number);
+        line.say(&format!("{USE}{number}")).ok()?;
+        loop {
+            let response = self.usage.recv_timeout(timeout).ok()?;
+            let (request, usage) = response.split_once(' ')?;
+            // Other responses belong to requests that timed out.
+            if request.parse() == Ok(number) {
+                return serde_json::from_str(usage).ok();
+            }
+        }
+    }
+}

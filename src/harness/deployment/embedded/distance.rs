@@ -1,0 +1,101 @@
+//! The emulated network of a local cluster: who delays which connection.
+//!
+//! The driver and this program's nodes delay their own connections, by the routes they are given.
+//! Kafka's nodes cannot, so they reach each other through the relay.
+
+use std::ffi::OsString;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Plan;
+use crate::config::defaults::CONTROLLER_NODE_ID;
+use crate::config::workload::{Site, Zones};
+use crate::harness::faults::relay::{End, Relay};
+use crate::kafka::types::BrokerId;
+use crate::runtime::measure::delay::{
+    Delay, Holds, Installed, Link, OTHER_BUCKETS, Route, Setting,
+};
+
+#[derive(Debug)]
+pub(crate) struct Distance {
+    pub(crate) zones: Zones,
+    zone_rtt: Duration,
+    /// The brokers' advertised addresses, in id order.
+    brokers: Vec<SocketAddr>,
+    driver: Installed,
+    relayed: Vec<Arc<Link>>,
+}
+
+impl Distance {
+    /// `None` on other hosts, whose network is real.
+    pub(super) fn of(plan: &Plan<'_>) -> Option<Box<Distance>> {
+        plan.hosts.is_none().then(|| {
+            Box::new(Distance {
+                zones: plan.settings.zones.clone(),
+                zone_rtt: plan.variant.zone_rtt,
+                brokers: Vec::new(),
+                driver: Installed::default(),
+                relayed: Vec::new(),
+            })
+        })
+    }
+
+    pub(super) fn is_zero(&self) -> bool {
+        self.zone_rtt.is_zero() && self.zones.controller_rtt().is_zero()
+    }
+
+    /// Takes note of the brokers' addresses, and delays this process's connections to them.
+    pub(super) fn set_brokers(&mut self, advertised: Vec<SocketAddr>) {
+        self.brokers = advertised;
+        self.driver = Installed::new(&self.routes(Site::Driver, &[]));
+    }
+
+    /// The link delay arguments of the node at `from`, which reaches the controllers at these
+    /// addresses.
+    pub(super) fn arguments(&self, from: Site, controllers: &[SocketAddr]) -> Vec<OsString> {
+        self.routes(from, controllers).into_iter().flat_map(Route::arguments).collect()
+    }
+
+    /// Has `relay` delay the connections between the brokers and the one controller.
+    pub(super) fn delay_in(&mut self, relay: &Relay) {
+        let ids = (1..).map(BrokerId).take(self.brokers.len());
+        let mut nodes = Vec::from_iter(ids.map(|id| (id, Site::Broker(id))));
+        nodes.push((BrokerId(CONTROLLER_NODE_ID), Site::Controller(0)));
+        for (index, &(id, site)) in nodes.iter().enumerate() {
+            for &(other, other_site) in &nodes[..index] {
+                let link = Arc::new(Link::new(self.delay(site, other_site)));
+                relay.set_link(End::Node(id), End::Node(other), &link);
+                self.relayed.push(link);
+            }
+        }
+    }
+
+    /// How long this process has held frames so far, by where.
+    pub(crate) fn holds(&self) -> [(String, Holds); 2] {
+        let mut relayed = Holds::default();
+        self.relayed.iter().for_each(|link| link.add_to(&mut relayed));
+        [("the driver".to_owned(), self.driver.holds()), ("the relay".to_owned(), relayed)]
+    }
+
+    fn delay(&self, one: Site, other: Site) -> Delay {
+        let round_trip = self.zones.round_trip(one, other, self.zone_rtt);
+        let setting = match self.zones.has_controller_rtt(one, other) {
+            true => Setting::ControllerRtt,
+            false => Setting::ZoneRtt,
+        };
+        Delay { round_trip, jitter: self.zones.jitter(), setting }
+    }
+
+    fn routes(&self, from: Site, controllers: &[SocketAddr]) -> Vec<Route> {
+        let brokers = (1..).map(BrokerId).map(Site::Broker).zip(&self.brokers);
+        let peers = brokers.chain((0..).map(Site::Controller).zip(controllers));
+        let routes = peers.map(|(to, &address)| Route { address, delay: self.delay(from, to) });
+        let buckets = matches!(from, Site::Broker(_)).then(|| {
+            let (round_trip, jitter) = (self.zone_rtt, self.zones.jitter());
+            let delay = Delay { round_trip, jitter, setting: Setting::ZoneRtt };
+            Route { address: OTHER_BUCKETS, delay }
+        });
+        routes.chain(buckets).filter(|route| !route.delay.round_trip.is_zero()).collect()
+    }
+}

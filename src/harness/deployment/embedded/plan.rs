@@ -1,0 +1,113 @@
+//! A cluster's launch parameters and its nodes' addresses.
+
+use std::fs;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use super::ClusterError;
+use crate::config::cells::ClusterVariant;
+use crate::config::workload::{Cluster as Settings, GroupExperiment, Workload};
+use crate::harness::deployment::child::reserve_addresses;
+use crate::harness::deployment::hosts::Hosts;
+use crate::harness::deployment::kafka::Jars;
+use crate::harness::deployment::layout;
+use crate::harness::deployment::node_files::{BROKER_ADDRESS, CONTROLLER_ADDRESS};
+use crate::kafka::types::{DurabilityMode, EngineKind};
+
+/// A cluster's launch parameters.
+#[derive(Clone, Debug)]
+pub struct Plan<'a> {
+    /// This program.
+    pub executable: &'a Path,
+    /// The cluster's own folder; made here, must not exist.
+    pub folder: PathBuf,
+    /// The workload's cluster settings.
+    pub settings: &'a Settings,
+    /// Event loop of the brokers. `Uring` means `epoll` if that is the first engine of `settings`.
+    pub engine: EngineKind,
+    /// Durability mode of the brokers.
+    pub durability: DurabilityMode,
+    /// The other settings that the matrix varies.
+    pub variant: ClusterVariant,
+    /// Whether connections run through the harness's relay, so that links can be cut.
+    pub relayed: bool,
+    /// Whether brokers accept commands that make their disks fail.
+    pub fault_control: bool,
+    /// Whether brokers serve KIP-848 groups.
+    pub reconciles: bool,
+    /// Size of the loop disk each broker gets, so that its page cache can be lost; `None` for none.
+    pub loop_disk_bytes: Option<u64>,
+    /// If set, the nodes serve metrics on the ports after this one.
+    pub metrics: Option<SocketAddr>,
+    /// If set, Kafka's nodes are started from these jars instead of ackmark's. They use the plan's
+    /// folder and settings.
+    pub kafka: Option<&'a Jars>,
+    /// The remote hosts of the nodes, if any. The local folder then holds the nodes' output.
+    pub hosts: Option<&'a Hosts>,
+}
+
+impl<'a> Plan<'a> {
+    /// The cluster of a workload's first cell, without fault injection or metrics.
+    pub fn plain(workload: &'a Workload, executable: &'a Path, folder: PathBuf) -> Plan<'a> {
+        let cell = workload.cells()[0];
+        Plan {
+            executable,
+            folder,
+            settings: &workload.cluster,
+            engine: cell.engine,
+            durability: cell.durability,
+            variant: cell.cluster,
+            relayed: false,
+            fault_control: false,
+            reconciles: workload.group.as_ref().is_some_and(GroupExperiment::reconciles),
+            loop_disk_bytes: None,
+            metrics: None,
+            kafka: None,
+            hosts: None,
+        }
+    }
+
+    /// The data directory of node `name` as its file gives it: absolute, or relative to the folder.
+    pub(in crate::harness::deployment) fn data_dir(&self, name: &str) -> PathBuf {
+        layout::data_dir(self.settings, &self.folder, name)
+    }
+
+    /// Makes the cluster's folder in every data directory. Returns the brokers' data directories.
+    pub(super) fn create_folders(&self) -> Result<Box<[PathBuf]>, ClusterError> {
+        fs::create_dir(&self.folder)
+            .map_err(|source| ClusterError::Files { path: self.folder.clone(), source })?;
+        for directory in &self.settings.more_data_dirs {
+            let path = layout::mirrored(&self.folder, directory);
+            fs::create_dir_all(&path).map_err(|source| ClusterError::Files { path, source })?;
+        }
+        Ok((1..=self.settings.brokers).map(|id| self.data_dir(&format!("broker-{id}"))).collect())
+    }
+
+    /// The brokers' listen addresses.
+    pub(in crate::harness::deployment) fn broker_seats(&self) -> io::Result<Vec<SocketAddr>> {
+        let count = self.settings.brokers;
+        match self.hosts {
+            Some(hosts) => Ok(hosts.broker_seats(count)),
+            None => reserve_addresses(BROKER_ADDRESS, count),
+        }
+    }
+
+    /// The controllers' listen addresses.
+    pub(in crate::harness::deployment) fn controller_seats(&self) -> io::Result<Vec<SocketAddr>> {
+        let count = self.settings.controllers;
+        match self.hosts {
+            Some(hosts) => Ok(hosts.controller_seats(count)),
+            None => reserve_addresses(CONTROLLER_ADDRESS, count),
+        }
+    }
+
+    /// Where node `number`, which listens at `seat`, serves metrics: brokers by id, then the controllers.
+    pub fn metrics_of(&self, number: usize, seat: SocketAddr) -> Option<SocketAddr> {
+        let run = self.metrics?;
+        let port = u16::try_from(number).ok().and_then(|number| run.port().checked_add(number))?;
+        // The run's address is this machine's.
+        let ip = if self.hosts.is_some() { seat.ip() } else { run.ip() };
+        Some(SocketAddr::new(ip, port))
+    }
+}

@@ -1,0 +1,321 @@
+//! A cluster that the run does not start: Kafka, ackmark or another product with the same protocol.
+//!
+//! Validate-only requests find out which topic settings it accepts: see [`External::ask`].
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::kafka::types::cold::ColdSort;
+use crate::kafka::types::{BrokerId, DurabilityMode, ErrorCode};
+use crate::load::client::access::Access;
+use crate::load::client::blocking::{Client, ClientError};
+use crate::load::client::endpoint::{Endpoint, METADATA_DELAY};
+use crate::load::client::run_topics::RunTopics;
+use crate::load::client::topics::{assigned, creatable, validate_topic, would_be_created};
+use crate::load::client::write_limit::WriteLimit;
+
+use super::kafka;
+
+/// A topic setting that no cluster has.
+const BOGUS_KEY: &str = "ackmark.nobody.has.this";
+const FLUSH_INTERVAL_KEY: &str = "flush.ms";
+const RETENTION_TIME_KEY: &str = "retention.ms";
+const CLEANUP_KEY: &str = "cleanup.policy";
+const RETENTION_MS: u32 = 3_600_000;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a broker that responded is used without another check.
+const LIVENESS_INTERVAL: Duration = Duration::from_millis(250);
+
+type Setting = (String, String);
+
+/// A running cluster, and the topic settings that it accepts.
+#[derive(Clone, Debug)]
+pub struct External {
+    bootstrap: SocketAddr,
+    access: Access,
+    /// Each broker with its resolved address.
+    brokers: Vec<(Endpoint, SocketAddr)>,
+    /// The broker that responded last, and when.
+    live: Arc<Mutex<(SocketAddr, Instant)>>,
+    left_out: Vec<Setting>,
+    added_settings: Vec<Setting>,
+    topics: RunTopics,
+    assignment: Vec<Vec<BrokerId>>,
+    /// The error and the message with which it refused to validate the run's first topic.
+    refusal: Option<(ErrorCode, Option<String>)>,
+    write_limit: Option<Arc<WriteLimit>>,
+}
+
+impl External {
+    /// The cluster at `bootstrap`, for topics with `settings`. Each setting that Kafka does not have is
+    /// validated in a topic named after `name`. It is known unless that fails with INVALID_CONFIG, or a
+    /// bogus setting passes too.
+    ///
+    /// # Errors
+    /// [`ClientError`].
+    pub fn ask(
+        (bootstrap, access): (SocketAddr, &Access),
+        name: &str,
+        settings: &[(String, String)],
+    ) -> Result<External, ClientError> {
+        let asked: Vec<Setting> = settings.iter().filter(|it| !is_kafka_s(it)).cloned().collect();
+        let bogus = (BOGUS_KEY.to_owned(), "true".to_owned());
+        let all = [&asked[..], &[bogus]].concat();
+        let codes = would_be_created((bootstrap, access), name, &all, REQUEST_TIMEOUT)?;
+        Ok(External {
+            bootstrap,
+            access: access.clone(),
+            brokers: Vec::new(),
+            live: Arc::new(Mutex::new((bootstrap, Instant::now()))),
+            left_out: unknown(asked, &codes),
+            added_settings: Vec::new(),
+            topics: RunTopics::default(),
+            assignment: Vec::new(),
+            refusal: None,
+            write_limit: None,
+        })
+    }
+
+    /// Connects to every broker, so that a wrong advertised address is reported before any topic
+    /// exists, and the run can go on without the bootstrap broker.
+    pub(crate) fn with_brokers(self) -> Result<External, ClientError> {
+        let mut client =
+            Client::connect_as(&self.access, &self.bootstrap.to_string(), REQUEST_TIMEOUT)?;
+        let started = Instant::now();
+        let brokers = client.reach_brokers().or_else(|error| {
+            thread::sleep(METADATA_DELAY.checked_sub(started.elapsed()).ok_or(error)?);
+            client.reach_brokers()
+        })?;
+        Ok(External { brokers, ..self })
+    }
+
+    /// Has Kafka's topics flush as `durability` requires. ackmark's brokers get it at their start.
+    pub(crate) fn with_flushes(self, durability: DurabilityMode) -> External {
+        let added_settings = match durability {
+            DurabilityMode::PageCacheFlush(flush) => vec![
+                (kafka::FLUSH_KEY.to_owned(), flush.messages.to_string()),
+                (FLUSH_INTERVAL_KEY.to_owned(), flush.interval.as_millis().to_string()),
+            ],
+            mode if mode.is_synced() => vec![(kafka::FLUSH_KEY.to_owned(), "1".to_owned())],
+            _ => Vec::new(),
+        };
+        External { added_settings, ..self }
+    }
+
+    /// Lets the records of a topic that is left behind expire. A limit in bytes would keep the active
+    /// segments.
+    pub(crate) fn with_expiry(mut self) -> External {
+        self.added_settings.push((RETENTION_TIME_KEY.to_owned(), RETENTION_MS.to_string()));
+        self
+    }
+
+    /// Overrides a default of compaction, under which Kafka refuses records without a key.
+    pub(crate) fn without_compaction(mut self) -> External {
+        self.added_settings.push((CLEANUP_KEY.to_owned(), "delete".to_owned()));
+        self
+    }
+
+    pub(crate) fn with_write_limit(self, limit: Arc<WriteLimit>) -> External {
+        External { write_limit: Some(limit), ..self }
+    }
+
+    /// Leaves out the fewest of Kafka's settings that make the cluster's topic policy accept a topic
+    /// with `settings` and `shape` (partitions, replication factor). Keeps `assignment` if the
+    /// cluster accepts that too.
+    pub(crate) fn within_policy(
+        mut self,
+        name: &str,
+        shape: (i32, i16),
+        settings: &[Setting],
+        assignment: Vec<Vec<BrokerId>>,
+    ) -> Result<External, ClientError> {
+        let known = settings.iter().filter(|(key, _)| self.knows(key));
+        let mut wanted: Vec<Setting> = known.chain(&self.added_settings).cloned().collect();
+        let broker = (self.bootstrap, &self.access);
+        let validate = |settings: &[Setting], assignment: &[Vec<BrokerId>]| {
+            validate_topic(
+                broker,
+                assigned(creatable(name, shape, settings), assignment),
+                REQUEST_TIMEOUT,
+            )
+        };
+        let rejected = rejected(&wanted, |settings| Ok(validate(settings, &[])?.0))?;
+        wanted.retain(|setting| !rejected.contains(setting));
+        // A service that forbids assignments may also close the connection on one.
+        if !assignment.is_empty()
+            && matches!(validate(&wanted, &assignment), Ok((ErrorCode::None, _)))
+        {
+            self.assignment = assignment;
+        } else {
+            self.refusal =
+                Some(validate(&wanted, &[])?).filter(|(error, _)| *error != ErrorCode::None);
+        }
+        self.added_settings.retain(|setting| !rejected.contains(setting));
+        self.left_out.extend(rejected);
+        Ok(self)
+    }
+
+    /// The replica lists that a new topic's partitions take in turn. If empty, the cluster chooses.
+    pub(crate) fn assignment(&self) -> &[Vec<BrokerId>] {
+        &self.assignment
+    }
+
+    /// The error that creating the run's first topic would meet.
+    pub(crate) fn refusal(&self) -> Option<ClientError> {
+        let (error, message) = self.refusal.clone()?;
+        Some(ClientError::Refused { what: "the topic was refused".to_owned(), error, message })
+    }
+
+    pub(crate) fn write_limit(&self) -> Option<Arc<WriteLimit>> {
+        self.write_limit.clone()
+    }
+
+    /// The brokers that were running when the run began.
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        self.brokers.iter().map(|(broker, _)| broker.clone()).collect()
+    }
+
+    /// Topic settings to add to those of every cell.
+    pub(crate) fn added_settings(&self) -> &[Setting] {
+        &self.added_settings
+    }
+
+    /// The resolved addresses of [`External::endpoints`].
+    pub(crate) fn broker_addresses(&self) -> Vec<SocketAddr> {
+        self.brokers.iter().map(|(_, address)| *address).collect()
+    }
+
+    /// A broker that responds: the one used last, else another. If none does, the one used last.
+    pub(crate) fn live_broker(&self) -> SocketAddr {
+        let mut live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
+        let (last, checked) = *live;
+        if self.brokers.is_empty() || checked.elapsed() < LIVENESS_INTERVAL {
+            return last;
+        }
+        let others = self.brokers.iter().map(|(broker, _)| broker.address.clone());
+        let servers: Vec<String> = [last.to_string()].into_iter().chain(others).collect();
+        let client = Client::bootstrap(&self.access, &servers.join(","), REQUEST_TIMEOUT / 2);
+        *live = (client.map_or(last, |client| client.peer()), Instant::now());
+        live.0
+    }
+
+    /// The same cluster, with new topics recorded in `topics`.
+    pub(crate) fn with_topics(self, topics: &RunTopics) -> External {
+        External { topics: topics.clone(), ..self }
+    }
+
+    /// The full name of a topic that the run is about to create. The run id makes it unique.
+    pub(crate) fn topic(&self, name: &str, run_id: &str) -> String {
+        self.topics.add(&format!("{name}-{run_id}"))
+    }
+
+    /// The broker that the run first connected to.
+    pub fn bootstrap(&self) -> SocketAddr {
+        self.bootstrap
+    }
+
+    /// Encryption and login.
+    pub fn access(&self) -> &Access {
+        &self.access
+    }
+
+    /// Whether its topics accept the setting `key`.
+    pub fn knows(&self, key: &str) -> bool {
+        self.left_out.iter().all(|(unknown, _)| unknown != key)
+    }
+
+    /// Whether it refused a setting that Kafka has.
+    pub(crate) fn has_topic_policy(&self) -> bool {
+        self.left_out.iter().any(is_kafka_s)
+    }
+
+    /// The settings that it does not accept.
+    pub fn left_out(&self) -> &[(String, String)] {
+        &self.left_out
+    }
+}
+
+fn is_kafka_s((key, _): &Setting) -> bool {
+    let more = [
+        kafka::RETENTION_KEY,
+        RETENTION_TIME_KEY,
+        kafka::FLUSH_KEY,
+        FLUSH_INTERVAL_KEY,
+        CLEANUP_KEY,
+    ];
+    kafka::TOPIC_KEYS.iter().chain(&more).any(|known| known == key)
+}
+
+/// The smallest set of Kafka's settings without which `validate` accepts `wanted`. Empty if leaving
+/// out settings does not help: creating the topic then reports the cluster's own message.
+fn rejected(
+    wanted: &[Setting],
+    validate: impl Fn(&[Setting]) -> Result<ErrorCode, ClientError>,
+) -> Result<Vec<Setting>, ClientError> {
+    let optional: Vec<&Setting> = wanted.iter().filter(|setting| is_kafka_s(setting)).collect();
+    let mut subsets: Vec<u32> = (0..1 << optional.len()).collect();
+    subsets.cold_sort_by_key(|subset| subset.count_ones());
+    for subset in subsets {
+        let chosen = optional.iter().enumerate().filter(|(bit, _)| subset & (1 << bit) != 0);
+        let without: Vec<Setting> = chosen.map(|(_, setting)| (*setting).clone()).collect();
+        let rest: Vec<Setting> =
+            wanted.iter().filter(|it| !without.contains(it)).cloned().collect();
+        match validate(&rest)? {
+            ErrorCode::None => return Ok(without),
+            ErrorCode::PolicyViolation | ErrorCode::InvalidConfig | ErrorCode::InvalidRequest => {}
+            _ => break,
+        }
+    }
+    Ok(Vec::new())
+}
+
+/// The settings of `asked` that the cluster does not know. The last of `codes` is for the bogus one.
+fn unknown(asked: Vec<(String, String)>, codes: &[ErrorCode]) -> Vec<(String, String)> {
+    let tells_apart = codes.last() == Some(&ErrorCode::InvalidConfig);
+    let pairs = asked.into_iter().zip(codes);
+    let is_unknown = |code: &ErrorCode| !tells_apart || *code == ErrorCode::InvalidConfig;
+    pairs.filter(|(_, code)| is_unknown(code)).map(|(setting, _)| setting).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn left_out(codes: [ErrorCode; 3]) -> Vec<String> {
+        let asked = ["a", "b"].map(|key| (key.to_owned(), "1".to_owned())).to_vec();
+        unknown(asked, &codes).into_iter().map(|(key, _)| key).collect()
+    }
+
+    #[test]
+    fn what_is_refused_as_a_setting_is_left_out_and_nothing_else() {
+        use ErrorCode::{InvalidConfig, InvalidReplicationFactor, None};
+        assert_eq!(left_out([None, InvalidConfig, InvalidConfig]), ["b"]);
+        assert_eq!(left_out([InvalidConfig; 3]), ["a", "b"]);
+        assert!(left_out([InvalidReplicationFactor, None, InvalidConfig]).is_empty());
+    }
+
+    #[test]
+    fn only_the_settings_that_a_policy_rejects_are_left_out() {
+        let [min_isr, unclean] = kafka::TOPIC_KEYS;
+        let wanted = [min_isr, unclean, "flush.messages"].map(|key| (key.into(), "1".into()));
+        let left_out = |forbidden: &[&str], required: &[&str]| -> Vec<String> {
+            let policy = |settings: &[Setting]| {
+                let has = |name: &&str| settings.iter().any(|(key, _)| key == name);
+                let passes = !forbidden.iter().any(has) && required.iter().all(has);
+                Ok(if passes { ErrorCode::None } else { ErrorCode::PolicyViolation })
+            };
+            rejected(&wanted, policy).unwrap().into_iter().map(|(key, _)| key).collect()
+        };
+        assert!(left_out(&[], &[]).is_empty());
+        assert_eq!(left_out(&[unclean], &[min_isr]), [unclean]);
+        assert_eq!(left_out(&["flush.messages", unclean], &[]), [unclean, "flush.messages"]);
+        assert!(left_out(&[unclean], &["cleanup.policy"]).is_empty());
+    }
+
+    #[test]
+    fn a_cluster_that_takes_anything_is_told_nothing_of_ours() {
+        assert_eq!(left_out([ErrorCode::None; 3]), ["a", "b"]);
+    }
+}

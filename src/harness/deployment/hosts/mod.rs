@@ -1,0 +1,336 @@
+//! Other machines that nodes run on.
+//!
+//! Each has a folder for the run, with this program and the nodes' own folders. A node is started
+//! and kept over an ssh connection of its own (`child::keep`). One more connection per host lasts
+//! for the whole run and serves requests (`monitor`). `login` makes the connections, and `reach`
+//! checks the network.
+
+pub(super) mod login;
+mod reach;
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use std::{fmt, fs, thread};
+
+use serde::de::DeserializeOwned;
+
+use self::login::{Login, quoted};
+use super::child::Launch;
+use super::child::keep::NODES;
+use super::embedded::Plan;
+use super::layout;
+use super::monitor::agent::HostRequest;
+use super::monitor::remote::{Pending, Remote};
+use super::node_files::events_file;
+use crate::config::hosts::{Host, HostFile};
+use crate::config::workload::Cluster as Settings;
+use crate::harness::machine::host_facts::HostFacts;
+use crate::kafka::types::BrokerId;
+use crate::runtime::measure::threads;
+
+/// The offset of the controllers' ports from the brokers'.
+const CONTROLLER_PORTS_AFTER: u16 = 100;
+/// How long a run waits for a host whose connection was lost.
+const OUTAGE_MAX: Duration = Duration::from_secs(60);
+const OUTAGE_POLL: Duration = Duration::from_millis(200);
+
+/// A host cannot be used.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("host {host}: cannot {doing}: {why}")]
+pub struct HostError {
+    host: String,
+    doing: String,
+    why: String,
+}
+
+impl HostError {
+    pub(super) fn new(host: &str, doing: &str, why: impl fmt::Display) -> HostError {
+        HostError { host: host.to_owned(), doing: doing.to_owned(), why: why.to_string() }
+    }
+}
+
+/// The hosts of a run, with this program on each. Dropping the last clone removes the run's folders.
+#[derive(Clone, Debug)]
+pub struct Hosts {
+    shared: Arc<Shared>,
+    /// Added to every port; reserved while a clone has it.
+    port_offset: Arc<u16>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    /// The name of the run's folder in each data directory.
+    folder: String,
+    machines: Vec<Machine>,
+    ports: Mutex<Ports>,
+}
+
+#[derive(Debug, Default)]
+struct Ports {
+    reserved: Vec<Weak<u16>>,
+    /// The addresses that passed the reachability check.
+    reached: BTreeSet<SocketAddr>,
+}
+
+/// One host of a run.
+#[derive(Debug)]
+pub(crate) struct Machine {
+    login: Login,
+    pub(crate) remote: Remote,
+    pub(crate) facts: HostFacts,
+    is_behind_nat: AtomicBool,
+}
+
+impl Machine {
+    pub(crate) fn host(&self) -> &Host {
+        &self.login.host
+    }
+}
+
+impl Shared {
+    fn ports(&self) -> MutexGuard<'_, Ports> {
+        self.ports.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn clear(&self) -> Vec<String> {
+        let closing = Vec::from_iter(self.machines.iter().map(|it| it.remote.close()));
+        closing.iter().filter_map(|it| Some(it.recv().ok()?.err()?.to_string())).collect()
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}
+
+impl Hosts {
+    /// Makes the run's folder on each host, and copies the program into it.
+    ///
+    /// # Errors
+    /// [`HostError`] of the first that fails; then nothing is left on the others.
+    pub fn prepare(file: &HostFile, executable: &Path, run_id: &str) -> Result<Hosts, HostError> {
+        let folder = format!("ackmark-run-{run_id}");
+        let mut shared = Shared { folder, machines: Vec::new(), ports: Mutex::default() };
+        let mut pending = Vec::new();
+        for host in &file.hosts {
+            let login = Login::new(host, file.ssh_config.as_deref(), &shared.folder);
+            let remote = Remote::start(login.clone(), executable.to_owned())?;
+            pending.push(remote.send(&HostRequest::Facts));
+            let (facts, is_behind_nat) = Default::default();
+            shared.machines.push(Machine { login, remote, facts, is_behind_nat });
+        }
+        for (machine, facts) in shared.machines.iter_mut().zip(pending) {
+            machine.facts = facts.wait()?;
+        }
+        Ok(Hosts { shared: Arc::new(shared), port_offset: Arc::new(0) })
+    }
+
+    /// Removes all that the run has made there. Returns a message for what is left.
+    pub fn clear(&self) -> Vec<String> {
+        self.shared.clear()
+    }
+
+    /// The hosts, in the order of the host file.
+    pub(crate) fn machines(&self) -> &[Machine] {
+        &self.shared.machines
+    }
+
+    /// The name of the run's folder in each data directory.
+    pub(crate) fn folder(&self) -> &str {
+        &self.shared.folder
+    }
+
+    /// Sends `request` to all hosts at once.
+    pub(crate) fn send(&self, request: &HostRequest) -> Vec<Pending> {
+        self.machines().iter().map(|machine| machine.remote.send(request)).collect()
+    }
+
+    /// The response of each host. A lost connection also shows in [`Hosts::warnings`].
+    pub(crate) fn each<T: DeserializeOwned>(&self, request: &HostRequest) -> Vec<Option<T>> {
+        self.send(request).into_iter().map(|pending| pending.wait().ok()).collect()
+    }
+
+    /// As [`Hosts::each`], for a request without a result. `doing` completes "cannot …".
+    pub(crate) fn all(&self, doing: &str, request: &HostRequest) -> Result<(), HostError> {
+        self.send(request).into_iter().try_for_each(|pending| pending.wait_for(doing))
+    }
+
+    /// A warning for each host whose connection was lost.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.machines().iter().filter_map(|machine| machine.remote.warning())
+    }
+
+    /// These hosts for one more cluster, on ports that no running one has. Waits for hosts that
+    /// were lost lately, and checks that the nodes can reach each other.
+    pub(crate) fn reserve(
+        &self,
+        settings: &Settings,
+        stop: &AtomicBool,
+    ) -> Result<Hosts, HostError> {
+        for Machine { remote, .. } in self.machines() {
+            while let Err(error) = remote.send(&HostRequest::Ping).wait::<()>() {
+                let is_recent = !remote.lost_for().is_zero() && remote.lost_for() < OUTAGE_MAX;
+                if !is_recent || stop.load(Ordering::Relaxed) {
+                    return Err(error);
+                }
+                thread::sleep(OUTAGE_POLL);
+            }
+        }
+        let mut ports = self.shared.ports();
+        ports.reserved.retain(|it| it.strong_count() > 0);
+        let taken = Vec::from_iter(ports.reserved.iter().filter_map(|it| Some(*it.upgrade()?)));
+        let mut offsets =
+            (0..CONTROLLER_PORTS_AFTER).step_by(settings.brokers.max(settings.controllers));
+        let port_offset = Arc::new(offsets.find(|it| !taken.contains(it)).ok_or_else(|| {
+            HostError::new(&self.machines()[0].host().ssh, "start a cluster", "no ports are left")
+        })?);
+        ports.reserved.push(Arc::downgrade(&port_offset));
+        drop(ports);
+        let reserved = Hosts { shared: Arc::clone(&self.shared), port_offset };
+        reserved.check_reachable(settings)?;
+        Ok(reserved)
+    }
+
+    /// The host of the broker at `index`, from 0, and which of its data directories the broker has.
+    pub(crate) fn place(&self, index: usize) -> (&Machine, usize) {
+        let machines = self.machines();
+        let machine = &machines[index % machines.len()];
+        (machine, index / machines.len() % machine.login.folders.len())
+    }
+
+    fn place_of(&self, id: BrokerId) -> (&Machine, usize) {
+        self.place(usize::try_from(id.0 - 1).unwrap_or(0))
+    }
+
+    /// Where `count` brokers listen.
+    pub(super) fn broker_seats(&self, count: usize) -> Vec<SocketAddr> {
+        self.seats(count, 0)
+    }
+
+    /// Where `count` controllers listen.
+    pub(super) fn controller_seats(&self, count: usize) -> Vec<SocketAddr> {
+        self.seats(count, CONTROLLER_PORTS_AFTER)
+    }
+
+    fn seats(&self, count: usize, after: u16) -> Vec<SocketAddr> {
+        let hosts = self.machines().iter().map(Machine::host).cycle().take(count);
+        let ports = after + *self.port_offset..;
+        hosts.zip(ports).map(|(host, n)| SocketAddr::new(host.address, host.port + n)).collect()
+    }
+
+    /// How the node that listens at `seat` is started, a member of `plan`; its `file` is
+    /// sent with it, its error output is kept in `log`.
+    pub(super) fn launch(
+        &self,
+        seat: SocketAddr,
+        (plan, role, name): (&Plan<'_>, &str, &str),
+        file: &str,
+        log: PathBuf,
+    ) -> Launch {
+        let machines = self.machines();
+        let is_its = |machine: &&Machine| machine.host().address == seat.ip();
+        let login = &machines.iter().find(is_its).unwrap_or(&machines[0]).login;
+        let slot =
+            layout::slots(plan.settings, machines.len()).into_iter().find(|it| it.name == name);
+        let directory = slot.as_ref().map_or(0, |slot| slot.directory(login.folders.len()));
+        let mut command = format!(
+            "keep {role} {name} --run {} --folder={}",
+            quoted(&login.folders[directory]),
+            quoted(Path::new(&format!("{}{name}", prefix(&plan.folder)))),
+        );
+        if let Some(slot) = slot.filter(|_| plan.settings.pin) {
+            command += &format!(" --pin {} {} {}", slot.rank, slot.brokers, plan.variant.shards);
+        }
+        login.launch(name, &command, file, log)
+    }
+
+    /// Copies the ISR events of the `brokers` of a stopped cluster into its folder here, and removes
+    /// its data there. Returns a message for each failure.
+    pub fn collect(&self, cluster: &Path, brokers: usize) -> Vec<String> {
+        let mut complaints = self.fetch_events(cluster, brokers);
+        complaints.extend(self.remove(cluster).err().map(|error| error.to_string()));
+        complaints
+    }
+
+    /// The first part of [`Hosts::collect`].
+    pub(crate) fn fetch_events(&self, cluster: &Path, brokers: usize) -> Vec<String> {
+        let fetch = |id: BrokerId| -> Result<(), HostError> {
+            let (machine, folder) = self.place_of(id);
+            let path = Path::new(&format!("{}broker-{id}", prefix(cluster))).join(events_file(id));
+            let doing = format!("read the ISR events of broker {id}");
+            let events: String =
+                machine.remote.send(&HostRequest::Read { folder, path }).wait_for(&doing)?;
+            fs::write(cluster.join(events_file(id)), events)
+                .map_err(|error| HostError::new(&machine.host().ssh, &doing, error))
+        };
+        let ids = (1..).map(BrokerId).take(brokers);
+        ids.filter_map(|id| Some(fetch(id).err()?.to_string())).collect()
+    }
+
+    /// Removes the data of a stopped cluster.
+    pub(crate) fn remove(&self, cluster: &Path) -> Result<(), HostError> {
+        self.all("remove the nodes' data", &HostRequest::Remove { prefix: prefix(cluster) })
+    }
+
+    /// Has this program on each host measure the round trips to the brokers of `bootstrap`. Returns
+    /// its output by the first broker there. A host behind NAT that cannot reach itself is left out.
+    ///
+    /// # Errors
+    /// [`HostError`], with its error output.
+    pub fn links(&self, bootstrap: SocketAddr) -> Result<Vec<(BrokerId, Vec<u8>)>, HostError> {
+        let doing = "measure the round trips to the brokers";
+        thread::scope(|scope| {
+            let mut running = Vec::new();
+            for Machine { login, .. } in self.machines() {
+                let script = format!("{} links {bootstrap}", login.program());
+                let measure = move || login.run(doing, &script, Stdio::null());
+                let started = threads::start_in(scope, "links", measure);
+                running.push(started.map_err(|it| HostError::new(&login.host.ssh, doing, it))?);
+            }
+            let mut links = Vec::new();
+            for ((id, machine), thread) in (1..).zip(self.machines()).zip(running) {
+                match thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
+                    Err(_) if machine.is_behind_nat.load(Ordering::Relaxed) => {}
+                    output => links.push((BrokerId(id), output?)),
+                }
+            }
+            Ok(links)
+        })
+    }
+
+    /// Has this program on the host of broker `id` answer `question` about that broker's logs.
+    ///
+    /// # Errors
+    /// [`HostError`], with its error output.
+    pub fn read_log(
+        &self,
+        (cluster, id): (&Path, BrokerId),
+        question: &[u8],
+    ) -> Result<Vec<u8>, HostError> {
+        let (Machine { login, .. }, folder) = self.place_of(id);
+        let name = format!("broker-{id}");
+        let node = login.folders[folder].join(NODES).join(format!("{}{name}", prefix(cluster)));
+        let script = format!("{} read-log {}", login.program(), quoted(&node.join(name)));
+        let doing = format!("read the log of broker {id}");
+        let failed = |error: io::Error| HostError::new(&login.host.ssh, &doing, error);
+        let (theirs, mut ours) = io::pipe().map_err(failed)?;
+        // The input fits the pipe's buffer, so this write does not block.
+        ours.write_all(question).map_err(failed)?;
+        drop(ours);
+        login.run(&doing, &script, theirs.into())
+    }
+}
+
+/// How the remote folders of a cluster's nodes begin, given its folder here, `…/RUN/CLUSTER`.
+/// Several runs may share their hosts.
+pub(crate) fn prefix(cluster: &Path) -> String {
+    let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    format!("{}.{}.", cluster.parent().map(name).unwrap_or_default(), name(cluster))
+}

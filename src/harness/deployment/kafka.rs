@@ -1,0 +1,364 @@
+//! Apache Kafka's own nodes: a controller and brokers as Java processes, in the folder of an
+//! experiment's cluster (spec/kafka-wire.md 3).
+//!
+//! What a workload says of its cluster they are told by Kafka's names; the rest is Kafka's default,
+//! but for what a small heap or a lone host asks for. Who starts when is [`super::embedded`]'s.
+
+use std::ffi::OsString;
+use std::fs;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use crate::config::defaults::CONTROLLER_NODE_ID;
+use crate::config::setup::brokers::SHARED;
+use crate::config::workload::Cluster as Settings;
+use crate::kafka::types::BrokerId;
+
+use super::child::{Launch, end_with_parent};
+use super::embedded::ClusterError;
+use super::layout;
+
+/// 16 bytes as Kafka writes UUIDs.
+const CLUSTER_ID: &str = "YWNrbWFyay1rYWZrYS0wMQ";
+/// The controller holds little metadata here.
+const CONTROLLER_HEAP_BYTES: u64 = 256 << 20;
+/// What Kafka's start script gives a node, besides the heap.
+const NODE_OPTIONS: [&str; 5] = [
+    "-XX:+UseG1GC",
+    "-XX:MaxGCPauseMillis=20",
+    "-XX:InitiatingHeapOccupancyPercent=35",
+    "-XX:+ExplicitGCInvokesConcurrent",
+    "-Djava.awt.headless=true",
+];
+/// For a tool that is over in two seconds.
+pub(crate) const TOOL_OPTIONS: [&str; 3] =
+    ["-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+/// A Java process that was stopped by SIGTERM in an orderly way ends so.
+const STOPPED_STATUS: i32 = 128 + libc::SIGTERM;
+/// Settings of topics that every Kafka has.
+pub const TOPIC_KEYS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
+/// The size above which a partition's oldest segments are deleted.
+pub(crate) const RETENTION_KEY: &str = "retention.bytes";
+/// After how many records of a topic its log is flushed, before they are acknowledged.
+pub const FLUSH_KEY: &str = "flush.messages";
+/// Has a node say where it listens once it serves, as this program's nodes do; all else it says is
+/// on standard error.
+const LOGGING: &str = r#"status = error
+appender.ready.type = Console
+appender.ready.name = ready
+appender.ready.target = SYSTEM_OUT
+appender.ready.layout.type = PatternLayout
+appender.ready.layout.pattern = {"listening":"${sys:ackmark.listen}"}%n
+appender.ready.filter.started.type = RegexFilter
+appender.ready.filter.started.regex = .*Kafka Server started.*
+appender.ready.filter.started.onMatch = ACCEPT
+appender.ready.filter.started.onMismatch = DENY
+appender.words.type = Console
+appender.words.name = words
+appender.words.target = SYSTEM_ERR
+appender.words.layout.type = PatternLayout
+appender.words.layout.pattern = %d %p %c: %m%n
+rootLogger.level = WARN
+rootLogger.appenderRef.words.ref = words
+logger.server.name = kafka.server.KafkaRaftServer
+logger.server.level = INFO
+logger.server.appenderRef.ready.ref = ready
+"#;
+
+/// A folder with Kafka's jars, and those that it needs.
+#[derive(Clone, Debug)]
+pub struct Jars {
+    folder: PathBuf,
+    version: String,
+}
+
+impl Jars {
+    /// Those in `folder`.
+    ///
+    /// # Errors
+    /// [`ClusterError::NoKafka`] if Kafka is not among them.
+    pub fn find(folder: &Path) -> Result<Jars, ClusterError> {
+        let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+        let names: Vec<OsString> = entries.map(|entry| entry.file_name()).collect();
+        let jars = || names.iter().filter_map(|name| name.to_str()?.strip_suffix(".jar"));
+        // The broker's jar has Scala's version in its name: `kafka_2.13-4.1.2.jar`.
+        let brokers = jars().filter_map(|jar| Some(jar.strip_prefix("kafka_")?.split_once('-')?.1));
+        let version = brokers.map(str::to_owned).find(|version| {
+            jars().any(|jar| jar.strip_prefix("kafka-clients-") == Some(version.as_str()))
+        });
+        let missing = || ClusterError::NoKafka { folder: folder.to_owned() };
+        Ok(Jars { folder: folder.to_owned(), version: version.ok_or_else(missing)? })
+    }
+
+    /// Of Kafka, such as `4.1.2`.
+    pub fn version(&self) -> &str {
+        &self.version
+    }
+
+    pub(crate) fn class_path(&self) -> PathBuf {
+        self.folder.join("*")
+    }
+}
+
+/// The nodes of one cluster.
+pub(super) struct Nodes<'a> {
+    pub(super) jars: &'a Jars,
+    /// The cluster's own.
+    pub(super) folder: &'a Path,
+    pub(super) settings: &'a Settings,
+    /// Where the controller is to listen.
+    pub(super) controller: SocketAddr,
+    /// Where brokers reach it, if through the relay.
+    pub(super) controller_door: Option<SocketAddr>,
+}
+
+impl Nodes<'_> {
+    /// Writes what all nodes read.
+    pub(super) fn write_shared(&self) -> Result<(), ClusterError> {
+        write(&self.logging(), LOGGING)
+    }
+
+    /// Formats the controller's directory, which is waited for.
+    pub(super) fn controller(&self) -> Result<Launch, ClusterError> {
+        let listen = self.controller;
+        let mut own = vec![
+            ("process.roles", "controller".to_owned()),
+            ("listeners", format!("CONTROLLER://{listen}")),
+            // With the ELR on, the controller's value is the cluster's.
+            ("min.insync.replicas", self.settings.min_isr.to_string()),
+        ];
+        own.extend(
+            self.controller_door
+                .map(|door| ("advertised.listeners", format!("CONTROLLER://{door}"))),
+        );
+        let (name, id) = ("controller", BrokerId(CONTROLLER_NODE_ID));
+        let file = self.write_properties(name, id, &own)?;
+        self.format(&file)?;
+        Ok(self.launch(name, &file, listen, CONTROLLER_HEAP_BYTES))
+    }
+
+    /// Other brokers reach it at the relay's `door`, if there is one.
+    pub(super) fn broker(
+        &self,
+        id: BrokerId,
+        listen: SocketAddr,
+        door: Option<SocketAddr>,
+    ) -> Result<Launch, ClusterError> {
+        let mut own = vec![("process.roles", "broker".to_owned())];
+        let clients = format!("PLAINTEXT://{listen}");
+        match door {
+            None => own.extend([
+                ("listeners", clients),
+                ("inter.broker.listener.name", "PLAINTEXT".to_owned()),
+            ]),
+            // The door leads to `listen`, so followers share the clients' network threads either way.
+            Some(door) => own.extend([
+                ("listeners", format!("{clients},RELAYED://{}:0", listen.ip())),
+                ("advertised.listeners", format!("{clients},RELAYED://{door}")),
+                ("inter.broker.listener.name", "RELAYED".to_owned()),
+            ]),
+        }
+        own.extend(self.settings.zones.of(id).map(|zone| ("broker.rack", zone.to_owned())));
+        own.extend(
+            self.settings.kafka_properties.iter().map(|(key, value)| (&**key, value.clone())),
+        );
+        let name = format!("broker-{id}");
+        let file = self.write_properties(&name, id, &own)?;
+        // All that formatting gives a broker; a Java process for each takes seconds.
+        let data_dir = self.data_dir(&name);
+        fs::create_dir(&data_dir)
+            .map_err(|source| ClusterError::Files { path: data_dir.clone(), source })?;
+        let properties = format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={id}\n");
+        write(&data_dir.join("meta.properties"), &properties)?;
+        Ok(self.launch(&name, &file, listen, self.settings.kafka_heap_bytes))
+    }
+
+    fn data_dir(&self, name: &str) -> PathBuf {
+        self.folder.join(layout::data_dir(self.settings, self.folder, name))
+    }
+
+    fn logging(&self) -> PathBuf {
+        self.folder.join("log4j2.properties")
+    }
+
+    fn write_properties(
+        &self,
+        name: &str,
+        id: BrokerId,
+        own: &[(&str, String)],
+    ) -> Result<PathBuf, ClusterError> {
+        let data_dir = self.data_dir(name);
+        let node = [("node.id", id.to_string()), ("log.dirs", data_dir.display().to_string())];
+        let mut shared = self.shared();
+        // Kafka takes values for these that the workload's own keys do not.
+        shared.retain(|(key, _)| {
+            !(SHARED.iter().any(|it| it.0 == *key) && own.iter().any(|it| it.0 == *key))
+        });
+        let lines = own.iter().chain(&node).chain(&shared);
+        let text: String = lines.clone().map(|(key, value)| format!("{key}={value}\n")).collect();
+        let file = self.folder.join(format!("{name}.properties"));
+        let mut seen = std::collections::BTreeSet::new();
+        if let Some(key) = lines.map(|(key, _)| key).find(|key| !seen.insert(*key)) {
+            let problem =
+                format!("cluster.kafka_properties must not set {key}, which the run sets");
+            return Err(ClusterError::Files { path: file, source: io::Error::other(problem) });
+        }
+        write(&file, &text)?;
+        Ok(file)
+    }
+
+    fn shared(&self) -> Vec<(&'static str, String)> {
+        let settings = self.settings;
+        let replication_factor = settings.replication_factor.to_string();
+        let ms = |time: std::time::Duration| time.as_millis().to_string();
+        let text = str::to_owned;
+        let deletion_delay =
+            |default: &str| settings.retention_bytes.map_or(default, |_| "1000").to_owned();
+        vec![
+            (
+                "controller.quorum.bootstrap.servers",
+                self.controller_door.unwrap_or(self.controller).to_string(),
+            ),
+            ("controller.listener.names", text("CONTROLLER")),
+            (
+                "listener.security.protocol.map",
+                text("CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,RELAYED:PLAINTEXT"),
+            ),
+            ("controller.quorum.append.linger.ms", ms(settings.metadata_append_linger)),
+            ("broker.heartbeat.interval.ms", ms(settings.heartbeat_interval)),
+            ("broker.session.timeout.ms", ms(settings.session_timeout)),
+            ("log.segment.bytes", settings.segment_bytes.to_string()),
+            // By default segments outlive retention.bytes by up to six minutes.
+            ("log.retention.check.interval.ms", deletion_delay("300000")),
+            ("log.initial.task.delay.ms", deletion_delay("30000")),
+            // Freeing a finished cell's files would stall the disk during a later cell.
+            ("log.segment.delete.delay.ms", deletion_delay("86400000")),
+            ("message.max.bytes", settings.message_bytes_max.to_string()),
+            ("replica.lag.time.max.ms", ms(settings.replica_lag_time_max)),
+            ("replica.fetch.wait.max.ms", ms(settings.replica_fetch_wait_max)),
+            ("replica.fetch.backoff.ms", ms(settings.replica_fetch_backoff)),
+            ("replica.fetch.max.bytes", settings.replica_fetch_bytes_max.to_string()),
+            ("auto.create.topics.enable", text("false")),
+            // 128 MiB by default, which comes out of the heap.
+            ("log.cleaner.dedupe.buffer.size", (8 << 20).to_string()),
+            // Internal topics of 50 partitions would be most of what a small cluster does.
+            ("offsets.topic.num.partitions", text("1")),
+            ("offsets.topic.replication.factor", replication_factor.clone()),
+            ("transaction.state.log.num.partitions", text("1")),
+            ("transaction.state.log.replication.factor", replication_factor.clone()),
+            ("share.coordinator.state.topic.num.partitions", text("1")),
+            ("share.coordinator.state.topic.replication.factor", replication_factor),
+            ("group.initial.rebalance.delay.ms", text("0")),
+            // Brokers start before the controller's directory is formatted.
+            ("initial.broker.registration.timeout.ms", text("300000")),
+        ]
+    }
+
+    fn launch(&self, name: &str, properties: &Path, listen: SocketAddr, heap_bytes: u64) -> Launch {
+        let mut logging = OsString::from("-Dlog4j2.configurationFile=");
+        logging.push(self.logging());
+        let mut arguments: Vec<OsString> = NODE_OPTIONS.iter().map(OsString::from).collect();
+        arguments.extend([
+            format!("-Xms{}m", heap_bytes >> 20).into(),
+            format!("-Xmx{}m", heap_bytes >> 20).into(),
+            logging,
+            format!("-Dackmark.listen={listen}").into(),
+            "-cp".into(),
+            self.jars.class_path().into(),
+            "kafka.Kafka".into(),
+            properties.into(),
+        ]);
+        Launch {
+            name: name.to_owned(),
+            executable: PathBuf::from("java"),
+            arguments,
+            log: properties.with_extension("log"),
+            takes_orders: false,
+            stopped_status: STOPPED_STATUS,
+            kept: None,
+        }
+    }
+
+    fn format(&self, properties: &Path) -> Result<(), ClusterError> {
+        let mut java = Command::new("java");
+        java.args(TOOL_OPTIONS)
+            .arg("-cp")
+            .arg(self.jars.class_path())
+            .args(["kafka.tools.StorageTool", "format", "--standalone"])
+            .args(["--cluster-id", CLUSTER_ID, "--config"])
+            .arg(properties)
+            .args(["--feature", "eligible.leader.replicas.version=1"])
+            .stdin(Stdio::null());
+        end_with_parent(&mut java, libc::SIGKILL);
+        let output = java.output().map_err(ClusterError::Java)?;
+        if output.status.success() {
+            return Ok(());
+        }
+        let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        Err(ClusterError::Java(io::Error::other(format!("format the controller: {said}"))))
+    }
+}
+
+fn write(file: &Path, text: &str) -> Result<(), ClusterError> {
+    fs::write(file, text).map_err(|source| ClusterError::Files { path: file.to_owned(), source })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::workload::Workload;
+
+    #[test]
+    fn a_folder_without_kafka_is_named_with_what_fetches_it() {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let error = Jars::find(folder.path()).expect_err("it is empty").to_string();
+        assert!(error.contains(&folder.path().display().to_string()), "{error}");
+        assert!(error.contains("`make kafka`"), "{error}");
+        for name in ["slf4j-api-2.0.17.jar", "kafka-clients-4.1.2.jar", "kafka_2.13-4.1.2.jar"] {
+            assert!(Jars::find(folder.path()).is_err(), "before {name}");
+            fs::write(folder.path().join(name), "").expect("a writable folder");
+        }
+        assert_eq!(Jars::find(folder.path()).expect("it is there").version(), "4.1.2");
+    }
+
+    /// Equal session timeouts are what makes two failovers comparable.
+    #[test]
+    fn a_broker_is_told_the_workload_s_settings_by_kafka_s_names() {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let text = "name = \"n\"\n[cluster]\nsession_timeout = \"2s\"\nheartbeat_interval = \"200ms\"\nzones = \"a\"\n\
+                    kafka_heap_bytes = '2GiB'\nkafka_properties = 'num.io.threads=4, a = b'";
+        let workload = Workload::from_text(Path::new("n.toml"), text).expect("a good one");
+        let jars = Jars { folder: PathBuf::from("jars"), version: String::new() };
+        let nodes = Nodes {
+            jars: &jars,
+            folder: folder.path(),
+            settings: &workload.cluster,
+            controller: SocketAddr::from(([127, 0, 0, 100], 9093)),
+            controller_door: None,
+        };
+        let listen = SocketAddr::from(([127, 0, 0, 101], 9092));
+        let launch = nodes.broker(BrokerId(1), listen, None).expect("a writable folder");
+        let file = folder.path().join("broker-1.properties");
+        assert_eq!(launch.arguments.last(), Some(&file.clone().into_os_string()));
+        assert!(launch.arguments.contains(&"-Xmx2048m".into()), "{launch:?}");
+        let kafka_properties = vec![("log.dirs".to_owned(), "elsewhere".to_owned())];
+        let settings = &Settings { kafka_properties, ..Settings::plain() };
+        Nodes { settings, ..nodes }.broker(BrokerId(2), listen, None).expect_err("the run sets it");
+        let told = fs::read_to_string(file).expect("it was written");
+        let lines: Vec<&str> = told.lines().collect();
+        for line in [
+            "node.id=1",
+            "listeners=PLAINTEXT://127.0.0.101:9092",
+            "controller.quorum.bootstrap.servers=127.0.0.100:9093",
+            "broker.session.timeout.ms=2000",
+            "broker.heartbeat.interval.ms=200",
+            "broker.rack=a",
+            "num.io.threads=4",
+            "a=b",
+        ] {
+            assert!(lines.contains(&line), "no {line} in\n{told}");
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The cluster under test.
+//!
+//! | | [`embedded`] | embedded [`kafka`] | [`external`] |
+//! |---|---|---|---|
+//! | started | for each block of cells | likewise, in Java | by the user, or with [`kept`] |
+//! | topic settings | all | Kafka's | those it accepts |
+//! | observed through | timestamps, metrics, metadata log | metadata log | timestamps, if sent |
+//! | audited | log files, processes, device | processes, device | no |
+//! | faults | all | process faults | none |
+//!
+//! Reading order: `child` (a node's process), `member` (its restarts), `node_files` (its
+//! configuration), [`embedded`], [`hosts`] (remote nodes), [`kafka`], [`rest`] (pausing a cluster
+//! between rounds), [`kept`], [`external`].
+
+pub mod child;
+pub mod embedded;
+pub mod external;
+pub mod hosts;
+pub mod kafka;
+pub mod kept;
+pub(crate) mod layout;
+pub mod member;
+pub(crate) mod monitor;
+pub mod node_files;
+pub mod rest;
+
+use std::net::SocketAddr;
+
+use self::child::ChildError;
+use self::embedded::Cluster;
+use self::external::External;
+use crate::kafka::types::SystemKind;
+use crate::load::client::access::Access;
+
+/// A running system.
+#[derive(Debug)]
+pub enum System {
+    /// A cluster that this process started, of ackmark's or Kafka's nodes.
+    Embedded(Cluster),
+    /// An existing cluster that ackmark does not manage.
+    External(External),
+}
+
+impl System {
+    /// A running broker to request metadata from.
+    pub fn bootstrap(&self) -> SocketAddr {
+        match self {
+            System::Embedded(cluster) => cluster.bootstrap(),
+            System::External(external) => external.live_broker(),
+        }
+    }
+
+    /// The settings with which clients connect.
+    pub fn access(&self) -> Access {
+        match self {
+            System::Embedded(_) => Access::default(),
+            System::External(external) => external.access().clone(),
+        }
+    }
+
+    /// Whether topics accept the setting `key`.
+    pub fn knows(&self, key: &str) -> bool {
+        match self {
+            System::Embedded(cluster) => cluster.knows(key),
+            System::External(external) => external.knows(key),
+        }
+    }
+
+    /// The cluster, if its processes, files and metadata log are accessible.
+    pub fn seen(&self) -> Option<&Cluster> {
+        match self {
+            System::Embedded(cluster) => Some(cluster),
+            System::External(_) => None,
+        }
+    }
+
+    /// The cluster, if its log files can be audited, which requires ackmark's own nodes.
+    pub fn audited(&self) -> Option<&Cluster> {
+        self.seen().filter(|cluster| cluster.system() == SystemKind::Ackmark)
+    }
+
+    /// The cluster, if faults can be injected into it.
+    pub fn seen_mut(&mut self) -> Option<&mut Cluster> {
+        match self {
+            System::Embedded(cluster) => Some(cluster),
+            System::External(_) => None,
+        }
+    }
+
+    /// Whether all nodes still run that are meant to, as far as can be seen.
+    ///
+    /// # Errors
+    /// As [`Cluster::check_running`].
+    pub fn check_running(&mut self) -> Result<(), ChildError> {
+        self.seen_mut().map_or(Ok(()), Cluster::check_running)
+    }
+
+    /// Stops what was started here. Returns a warning for each unclean exit.
+    pub fn stop(self) -> Vec<String> {
+        match self {
+            System::Embedded(cluster) => cluster.stop(),
+            System::External(_) => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,313 @@
+//! Performs the driver's operations and measurements on a remote host, other than running nodes.
+
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, iter};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::harness::deployment::child::keep::NODES;
+use crate::harness::deployment::child::nat;
+use crate::harness::machine::bare::writer::BareLoad;
+use crate::harness::machine::cpu::topology::{Affinities, process_cpus};
+use crate::harness::machine::host_facts::{HostFacts, Space};
+use crate::harness::machine::owned_folder::remove_tree;
+use crate::harness::machine::probes::sequential;
+use crate::harness::machine::samplers::demand::Demand;
+use crate::harness::machine::samplers::interference::{Observation, RunProcesses};
+use crate::harness::machine::samplers::monitor::{Monitor, Request};
+use crate::harness::machine::{cpu_time, direct_io, drop_cached, flushers, write_back};
+use crate::runtime::measure::clock;
+use crate::runtime::measure::threads::Periodic;
+
+/// Allows for two lost SYNs.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(2);
+
+/// A `folder` is an index into the host's data directories. A `prefix` selects the nodes' folders
+/// whose names begin with it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum HostRequest {
+    Ping,
+    Devices(Request),
+    /// Responds with [`HostFacts`].
+    Facts,
+    /// Responds with an optional [`Space`].
+    Space {
+        folder: usize,
+    },
+    /// Responds with the reason why there is no O_DIRECT, if there is none.
+    NoDirect {
+        folder: usize,
+    },
+    /// Listens at `address` and greets each connection. The response says whether the address is on
+    /// no local interface.
+    Listen {
+        address: SocketAddr,
+        greeting: String,
+    },
+    CloseListeners,
+    /// As [`connect`].
+    Connect {
+        address: SocketAddr,
+        greeting: String,
+    },
+    /// Starts an [`Observation`], a full one if the run's processes are given.
+    Observe(Option<RunProcesses>),
+    /// Responds with its result.
+    Observed,
+    /// Starts [`flushers`] for the brokers.
+    Flush {
+        prefix: String,
+    },
+    /// Stops the flushers, and writes back the rest.
+    WriteBack,
+    /// Responds with the [`Affinities`] of the running nodes.
+    Affinities {
+        prefix: String,
+    },
+    /// Responds with [`NodesUse`].
+    Use {
+        prefix: String,
+    },
+    /// Responds with the text of a file below a folder's nodes; empty if it is not there.
+    Read {
+        folder: usize,
+        path: PathBuf,
+    },
+    DropCached {
+        prefix: String,
+    },
+    Remove {
+        prefix: String,
+    },
+    /// As [`sequential::Sequential::run`].
+    Sequential {
+        folders: Vec<usize>,
+        probe: sequential::Sequential,
+    },
+    /// As [`BareLoad::run`].
+    Bare {
+        folders: Vec<usize>,
+        load: BareLoad,
+    },
+}
+
+/// What the nodes of a host have used so far.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct NodesUse {
+    /// On the host's clock.
+    pub(crate) at: Duration,
+    pub(crate) used: Vec<(String, Duration)>,
+    pub(crate) threads: Vec<(String, Demand)>,
+}
+
+pub(super) struct Agent {
+    /// The run's folder in each data directory.
+    folders: Vec<PathBuf>,
+    devices: Monitor,
+    listeners: Periodic,
+    flushers: Periodic,
+    observation: Option<Observation>,
+}
+
+impl Agent {
+    pub(super) fn new(folders: Vec<PathBuf>) -> Agent {
+        Agent {
+            devices: Monitor::new(folders.clone()),
+            folders,
+            listeners: Periodic::default(),
+            flushers: Periodic::default(),
+            observation: None,
+        }
+    }
+
+    /// Stops everything except the device monitor, which it returns.
+    pub(super) fn into_devices(self) -> Monitor {
+        self.devices
+    }
+
+    pub(super) fn handle(&mut self, request: HostRequest) -> Result<Value, String> {
+        self.respond(request).map_err(|error| error.to_string())
+    }
+
+    fn respond(&mut self, request: HostRequest) -> io::Result<Value> {
+        Ok(match request {
+            HostRequest::Ping => Value::Null,
+            HostRequest::Devices(it) => self.devices.handle(&it).map_err(io::Error::other)?,
+            HostRequest::Facts => json!(HostFacts::capture(self.directory(0)?)),
+            HostRequest::Space { folder } => json!(Space::of(self.directory(folder)?)),
+            HostRequest::NoDirect { folder } => {
+                json!(direct_io(self.directory(folder)?).err().map(|it| it.to_string()))
+            }
+            HostRequest::Listen { address, greeting } => self.listen(address, greeting)?.into(),
+            HostRequest::CloseListeners => {
+                self.listeners = Periodic::default();
+                Value::Null
+            }
+            HostRequest::Connect { address, greeting } => json!(connect(address, &greeting)),
+            HostRequest::Observe(run) => {
+                self.observation = Some(match run {
+                    Some(run) => Observation::full(&self.folders, Some(run), false)?,
+                    None => Observation::totals(),
+                });
+                Value::Null
+            }
+            HostRequest::Observed => json!(self.observation.take().map(Observation::finish)),
+            HostRequest::Flush { prefix } => {
+                self.flushers = flushers::start(self.entries(&format!("{prefix}broker-")))?;
+                Value::Null
+            }
+            HostRequest::WriteBack => {
+                self.flushers = Periodic::default();
+                self.folders.iter().try_for_each(|folder| write_back(folder))?;
+                Value::Null
+            }
+            HostRequest::Affinities { prefix } => {
+                let cpus = |(name, pid): (String, u32)| Some((name, process_cpus(pid)?));
+                json!(Affinities::of(self.nodes(&prefix)?.into_iter().filter_map(cpus)))
+            }
+            HostRequest::Use { prefix } => json!(nodes_use(&self.nodes(&prefix)?)),
+            HostRequest::Read { folder, path } => {
+                match fs::read(self.nodes_folder(folder)?.join(path)) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => "".into(),
+                    read => json!(String::from_utf8_lossy(&read?)),
+                }
+            }
+            HostRequest::DropCached { prefix } => {
+                self.folders.iter().try_for_each(|folder| write_back(folder))?;
+                self.entries(&prefix).iter().try_for_each(|folder| drop_cached(folder))?;
+                Value::Null
+            }
+            HostRequest::Remove { prefix } => {
+                self.entries(&prefix).iter().try_for_each(remove_tree)?;
+                Value::Null
+            }
+            HostRequest::Sequential { folders, probe } => {
+                json!(probe.run(&self.scratch(&folders)?)?)
+            }
+            HostRequest::Bare { folders, load } => json!(load.run(&self.scratch(&folders)?)?),
+        })
+    }
+
+    fn folder(&self, index: usize) -> io::Result<&Path> {
+        self.folders.get(index).map(PathBuf::as_path).ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
+    /// The data directory itself.
+    fn directory(&self, index: usize) -> io::Result<&Path> {
+        self.folder(index)?.parent().ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
+    fn nodes_folder(&self, index: usize) -> io::Result<PathBuf> {
+        Ok(self.folder(index)?.join(NODES))
+    }
+
+    /// Folders for the files of probes, among those of the nodes.
+    fn scratch(&self, folders: &[usize]) -> io::Result<Vec<PathBuf>> {
+        let made = |index: &usize| {
+            let folder = self.nodes_folder(*index)?.join(SCRATCH);
+            fs::create_dir_all(&folder).map(|()| folder)
+        };
+        folders.iter().map(made).collect()
+    }
+
+    /// Each once, also if a data directory is listed twice.
+    fn entries(&self, prefix: &str) -> Vec<PathBuf> {
+        let all = self.folders.iter().filter_map(|it| fs::read_dir(it.join(NODES)).ok()).flatten();
+        let chosen =
+            all.flatten().filter(|it| it.file_name().to_string_lossy().starts_with(prefix));
+        let mut paths = Vec::from_iter(chosen.map(|it| it.path()));
+        paths.sort();
+        paths.dedup();
+        paths
+    }
+
+    /// Name and id of each process that is `ackmark ROLE --config FOLDER/NAME.toml`.
+    fn nodes(&self, prefix: &str) -> io::Result<Vec<(String, u32)>> {
+        let folders = self.entries(prefix);
+        let node = |entry: fs::DirEntry| {
+            let pid = entry.file_name().to_str()?.parse().ok()?;
+            let command = fs::read_to_string(entry.path().join("cmdline")).ok()?;
+            let file = Path::new(command.split('\0').skip_while(|it| *it != "--config").nth(1)?);
+            folders.iter().find(|folder| file.starts_with(folder))?;
+            Some((file.file_stem()?.to_str()?.to_owned(), pid))
+        };
+        Ok(fs::read_dir("/proc")?.flatten().filter_map(node).collect())
+    }
+
+    fn listen(&mut self, address: SocketAddr, greeting: String) -> io::Result<bool> {
+        let bound = nat::bindable(address);
+        let listener = TcpListener::bind(bound)?;
+        listener.set_nonblocking(true)?;
+        self.listeners.add("reachability", ACCEPT_PAUSE, move |_| {
+            for (mut stream, _) in iter::from_fn(|| listener.accept().ok()) {
+                // The other side reports a failure.
+                let _ = stream.write_all(greeting.as_bytes());
+            }
+        })?;
+        Ok(bound != address)
+    }
+}
+
+/// The prefix of the probes' files.
+pub(crate) const SCRATCH: &str = "scratch";
+
+fn nodes_use(nodes: &[(String, u32)]) -> NodesUse {
+    NodesUse {
+        at: Duration::from_nanos(clock::now().0),
+        used: nodes
+            .iter()
+            .filter_map(|(name, pid)| Some((name.clone(), cpu_time(*pid)?)))
+            .collect(),
+        threads: nodes.iter().map(|(name, pid)| (name.clone(), Demand::of(*pid))).collect(),
+    }
+}
+
+/// Why the listener that sends `greeting` is not reached at `address`, if it is not.
+pub(crate) fn connect(address: SocketAddr, greeting: &str) -> Option<String> {
+    let mut stream = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
+        Ok(stream) => stream,
+        Err(error) => return Some(error.to_string()),
+    };
+    let mut received = vec![0; greeting.len()];
+    let read = stream
+        .set_read_timeout(Some(CONNECT_TIMEOUT))
+        .and_then(|()| stream.read_exact(&mut received));
+    (read.is_err() || received != greeting.as_bytes())
+        .then(|| "another machine or program accepts connections there".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+    use crate::harness::deployment::child::reserve_addresses;
+
+    #[test]
+    fn only_the_expected_listener_counts_as_reached() {
+        let address = reserve_addresses(Ipv4Addr::new(127, 0, 0, 102), 1).unwrap()[0];
+        let mut agent = Agent::new(Vec::new());
+        assert!(!agent.listen(address, "broker-1".to_owned()).unwrap());
+        assert_eq!(connect(address, "broker-1"), None);
+        assert!(connect(address, "broker-2").unwrap().starts_with("another machine"));
+        agent.handle(HostRequest::CloseListeners).unwrap();
+        assert!(connect(address, "broker-1").is_some());
+    }
+
+    #[test]
+    fn a_prefix_selects_the_nodes_of_one_cluster() {
+        let root = tempfile::tempdir().unwrap();
+        let nodes = root.path().join(NODES);
+        for name in ["block-1.broker-1", "block-1.controller", "block-10.broker-1"] {
+            fs::create_dir_all(nodes.join(name)).unwrap();
+        }
+        let mut agent = Agent::new(vec![root.path().to_owned(); 2]);
+        agent.handle(HostRequest::Remove { prefix: "block-1.".to_owned() }).unwrap();
+        assert_eq!(agent.entries(""), [nodes.join("block-10.broker-1")]);
+    }
+}

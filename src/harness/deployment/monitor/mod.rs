@@ -1,0 +1,80 @@
+//! The connection to a host's [`Monitor`]: a call on this host, JSON lines over ssh to another.
+//!
+//! [`remote`] is the driver's end of such a connection. At the other end, [`serve`] passes each
+//! request to the [`agent`].
+
+pub(crate) mod agent;
+pub(crate) mod remote;
+
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use self::agent::{Agent, HostRequest};
+use self::remote::Remote;
+use super::child::keep::{self, BEAT, Event, LOST, SIGNAL, SILENCE_MAX};
+use super::child::lease::{self, Lease};
+use crate::harness::machine::samplers::monitor::{Monitor, Request};
+
+/// How long the run's folders are kept for a driver that reconnects.
+const GRACE: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(crate) enum Connection {
+    Local(Monitor),
+    Remote(Remote),
+}
+
+impl Connection {
+    pub(crate) fn call<T: DeserializeOwned>(&mut self, request: Request) -> io::Result<T> {
+        match self {
+            Connection::Local(monitor) => {
+                Ok(serde_json::from_value(monitor.handle(&request).map_err(io::Error::other)?)?)
+            }
+            Connection::Remote(remote) => {
+                remote.send(&HostRequest::Devices(request)).wait().map_err(io::Error::other)
+            }
+        }
+    }
+}
+
+/// The remote end: serves standard input until the driver ends it. If the connection is lost, waits
+/// until no other holds the run's `folders`, and removes them.
+pub(crate) fn serve(folders: &[PathBuf]) -> io::Result<()> {
+    let leases: Vec<Lease> = folders.iter().map(|it| Lease::take(it)).collect::<Result<_, _>>()?;
+    let mut agent = Agent::new(folders.to_vec());
+    let Err(error) = respond(&mut agent) else { return Ok(()) };
+    // The connection may still be open, and the driver waiting on it.
+    let _ = writeln!(io::stdout(), "{LOST}");
+    // The ballast stays for as long as the run goes on over another connection.
+    let _devices = agent.into_devices();
+    thread::sleep(GRACE);
+    drop(leases);
+    folders.iter().for_each(|folder| lease::remove_once_unused(folder));
+    Err(error)
+}
+
+fn respond(agent: &mut Agent) -> io::Result<()> {
+    let (sender, lines) = mpsc::channel();
+    keep::listen(sender)?;
+    let next = || match lines.recv_timeout(SILENCE_MAX) {
+        Ok(Event::Said(line)) => Ok(line),
+        _ => Err(io::Error::other(LOST)),
+    };
+    // Skips the line that would carry a node's file.
+    next()?;
+    loop {
+        let line = next()?;
+        if line.starts_with(SIGNAL) {
+            return Ok(());
+        }
+        if line != BEAT {
+            writeln!(io::stdout(), "{}", json!(agent.handle(serde_json::from_str(&line)?)))?;
+        }
+    }
+}

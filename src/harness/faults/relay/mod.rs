@@ -1,0 +1,351 @@
+//! A TCP relay for the connections between nodes and from clients to brokers. Each direction of a
+//! link can be cut or delayed separately.
+//!
+//! A cut link passes no bytes and no new connections, and neither end is notified. Bytes in flight
+//! arrive once it is restored, as retransmitted packets would. Resets and the effect of lost ACKs
+//! on the window are not emulated.
+//!
+//! A *door* is a relay port that forwards to one node. Each broker has its own door to a
+//! controller, which identifies the caller. A broker's door is shared, so there the client id of
+//! the first request does.
+//!
+//! The relay also emulates the network delay between Kafka's nodes.
+
+use std::collections::{HashMap, VecDeque};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::{oneshot, watch};
+use tokio::time::sleep;
+
+use crate::kafka::types::{BrokerId, MonotonicTime};
+use crate::runtime::measure::delay::{Hold, Link, Timer};
+use crate::runtime::measure::{clock, threads};
+
+/// The relay's ports (doors) have their own loopback address, so that no outgoing connection takes
+/// one.
+const DOORS_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 200);
+/// Bytes read at a time.
+const CHUNK_BYTES: usize = 64 << 10;
+/// Chunks buffered per connection and direction before the sender gets backpressure.
+const CHUNKS_MAX: usize = 256;
+/// What precedes the node id in a node's client id: in this program's brokers, then in Kafka's
+/// replica fetchers, Raft clients and channels to the controller.
+const NODE_CLIENT_IDS: [&str; 4] = ["ackmark-broker-", "broker-", "raft-client-", ""];
+/// Length prefix, API key, version, correlation id, length of the client id.
+const HEAD_BYTES: usize = 14;
+/// No node or driver uses a longer client id.
+const CLIENT_ID_BYTES_MAX: usize = 256;
+/// The API keys that begin a connection of heartbeats: BrokerRegistration, BrokerHeartbeat.
+const HEARTBEAT_APIS: [[u8; 2]; 2] = [[0, 62], [0, 63]];
+/// The position of a request's API key, after the length prefix.
+const API_KEY: std::ops::Range<usize> = 4..6;
+/// The delay before retrying a refused connection.
+const DIAL_AGAIN: Duration = Duration::from_millis(20);
+const DIAL_ATTEMPTS: u32 = 3;
+/// The listen backlog.
+const BACKLOG: u32 = 1024;
+
+/// An endpoint of a relayed connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum End {
+    /// A broker or a controller: node ids are unique.
+    Node(BrokerId),
+    /// All clients, such as the driver.
+    Clients,
+}
+
+/// The faults that apply to one direction of a link.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LinkState {
+    /// Whether all traffic is blocked.
+    pub is_cut: bool,
+    /// Whether a broker's heartbeat connection to a controller is blocked. It also carries the
+    /// registration and ISR proposals, but not the metadata log.
+    pub cuts_heartbeats: bool,
+    /// Everything arrives this much later.
+    pub delay: Duration,
+}
+
+/// The switches of all directed links, shared between the harness and the relay's thread.
+#[derive(Clone, Default)]
+struct Switches(Arc<Mutex<Links>>);
+
+/// The links, keyed by sender and receiver.
+type Links = HashMap<(End, End), Switch>;
+
+#[derive(Default)]
+struct Switch {
+    state: watch::Sender<LinkState>,
+    /// Times the delays; without a distance it has none of its own.
+    link: Arc<Link>,
+}
+
+impl Switches {
+    fn with<T>(&self, from: End, to: End, act: impl FnOnce(&mut Switch) -> T) -> T {
+        let mut links = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        act(links.entry((from, to)).or_default())
+    }
+
+    fn watch(&self, from: End, to: End) -> (watch::Receiver<LinkState>, Arc<Link>) {
+        self.with(from, to, |switch| (switch.state.subscribe(), Arc::clone(&switch.link)))
+    }
+}
+
+struct Door {
+    from: Option<End>,
+    to: End,
+    address: SocketAddr,
+    /// Bound and not listening: keeps the port while the door is closed.
+    _reserved: TcpSocket,
+    /// Set while the door is open; dropping it closes the door.
+    open: Option<(SocketAddr, tokio::task::AbortHandle)>,
+}
+
+/// The relay. Dropping it closes every door and connection.
+pub struct Relay {
+    /// A handle to the event loop, which runs on a thread of its own until `_running` is dropped.
+    runtime: tokio::runtime::Handle,
+    _running: oneshot::Sender<()>,
+    switches: Switches,
+    doors: Vec<Door>,
+}
+
+impl std::fmt::Debug for Relay {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Relay of {} doors", self.doors.len())
+    }
+}
+
+impl Relay {
+    /// Starts a relay without ports on its own thread.
+    ///
+    /// # Errors
+    /// The thread or its event loop cannot be created.
+    pub fn start() -> io::Result<Relay> {
+        // The thread is spawned here, because the runtime panics if it cannot spawn its own.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let handle = runtime.handle().clone();
+        let (running, ended) = oneshot::channel::<()>();
+        threads::start("relay", move || drop(runtime.block_on(ended)))?;
+        Ok(Relay {
+            runtime: handle,
+            _running: running,
+            switches: Switches::default(),
+            doors: Vec::new(),
+        })
+    }
+
+    /// Reserves a port (a door) that forwards to `to`, for `from` alone or for all callers. It
+    /// refuses connections until [`Relay::lead`] sets the target.
+    ///
+    /// # Errors
+    /// No port is available.
+    pub fn door(&mut self, from: Option<End>, to: End) -> io::Result<SocketAddr> {
+        let reserved = bind(SocketAddr::from((DOORS_ADDRESS, 0)))?;
+        let address = reserved.local_addr()?;
+        self.doors.push(Door { from, to, address, _reserved: reserved, open: None });
+        Ok(address)
+    }
+
+    /// Forwards the ports of `to` to `target`. Without a target they are closed, and connections
+    /// are refused.
+    ///
+    /// # Errors
+    /// A socket operation failed.
+    pub fn lead(&mut self, to: End, target: Option<SocketAddr>) -> io::Result<()> {
+        for door in self.doors.iter_mut().filter(|door| door.to == to) {
+            if door.open.as_ref().map(|(target, _)| *target) == target {
+                continue;
+            }
+            if let Some((_, accepting)) = door.open.take() {
+                accepting.abort();
+            }
+            let Some(target) = target else { continue };
+            let _entered = self.runtime.enter();
+            let listener = bind(door.address)?.listen(BACKLOG)?;
+            let passage =
+                Passage { switches: self.switches.clone(), from: door.from, to: door.to, target };
+            let accepting = self.runtime.spawn(accept(listener, passage));
+            door.open = Some((target, accepting.abort_handle()));
+        }
+        Ok(())
+    }
+
+    /// Where clients reach `to` through the relay.
+    pub fn address(&self, to: End) -> Option<SocketAddr> {
+        self.doors.iter().find(|door| door.to == to && door.from.is_none()).map(|door| door.address)
+    }
+
+    /// Changes the link from `from` to `to`: the bytes that `from` sends, whichever end opened the
+    /// connection.
+    pub fn switch(&self, from: End, to: End, change: impl FnOnce(&mut LinkState)) {
+        self.switches.with(from, to, |switch| switch.state.send_modify(change));
+    }
+
+    /// Connections that are made between the two from now on cross `link`.
+    pub(crate) fn set_link(&self, one: End, other: End, link: &Arc<Link>) {
+        for (from, to) in [(one, other), (other, one)] {
+            self.switches.with(from, to, |switch| switch.link = Arc::clone(link));
+        }
+    }
+}
+
+/// Binds with SO_REUSEPORT, so that a door's placeholder socket and its listener can share a port.
+fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    // With port 0, SO_REUSEPORT is set after the bind, or the kernel might pick another door's
+    // port.
+    socket.set_reuseport(address.port() != 0)?;
+    socket.bind(address)?;
+    socket.set_reuseport(true)?;
+    Ok(socket)
+}
+
+/// The state shared by the connections through one relay port.
+#[derive(Clone)]
+struct Passage {
+    switches: Switches,
+    from: Option<End>,
+    to: End,
+    target: SocketAddr,
+}
+
+async fn accept(listener: TcpListener, passage: Passage) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => drop(tokio::spawn(carry(stream, passage.clone()))),
+            // File descriptors may have run out.
+            Err(_) => sleep(DIAL_AGAIN).await,
+        }
+    }
+}
+
+/// Relays one connection until it closes.
+async fn carry(mut caller: TcpStream, passage: Passage) {
+    let Passage { switches, from, to, target } = passage;
+    let mut first = Vec::new();
+    let from = match from {
+        Some(from) => from,
+        None => match identify(&mut caller, &mut first).await {
+            Ok(from) => from,
+            Err(_) => return,
+        },
+    };
+    let (mut there, mut back) = (switches.watch(from, to), switches.watch(to, from));
+    // A TCP handshake needs both directions of the link.
+    let passes = |link: &LinkState| !link.is_cut;
+    if there.0.wait_for(passes).await.is_err() || back.0.wait_for(passes).await.is_err() {
+        return;
+    }
+    let Some(callee) = dial(target).await else { return };
+    // Disables Nagle's algorithm, which would delay responses.
+    let _ = (caller.set_nodelay(true), callee.set_nodelay(true));
+    let (caller_reads, caller_writes) = caller.into_split();
+    let (callee_reads, callee_writes) = callee.into_split();
+    // The end of either direction ends both: no peer uses half-close.
+    tokio::select! {
+        () = pump(caller_reads, callee_writes, there, first) => {}
+        () = pump(callee_reads, caller_writes, back, Vec::new()) => {}
+    }
+}
+
+/// Reads the head of the first request into `first`; the client id in it identifies the caller.
+async fn identify(caller: &mut TcpStream, first: &mut Vec<u8>) -> io::Result<End> {
+    first.resize(HEAD_BYTES, 0);
+    caller.read_exact(first).await?;
+    let length = i16::from_be_bytes([first[HEAD_BYTES - 2], first[HEAD_BYTES - 1]]);
+    let length = usize::try_from(length).unwrap_or(0);
+    if length > CLIENT_ID_BYTES_MAX {
+        return Ok(End::Clients);
+    }
+    first.resize(HEAD_BYTES + length, 0);
+    caller.read_exact(&mut first[HEAD_BYTES..]).await?;
+    Ok(caller_named(&first[HEAD_BYTES..]))
+}
+
+fn caller_named(client_id: &[u8]) -> End {
+    let client_id = std::str::from_utf8(client_id).unwrap_or_default();
+    let name = client_id.split_once("-fetcher-").map_or(client_id, |(broker, _)| broker);
+    let number = NODE_CLIENT_IDS.iter().find_map(|prefix| name.strip_prefix(prefix)?.parse().ok());
+    number.map_or(End::Clients, |id| End::Node(BrokerId(id)))
+}
+
+async fn dial(target: SocketAddr) -> Option<TcpStream> {
+    for _ in 0..DIAL_ATTEMPTS {
+        if let Ok(stream) = TcpStream::connect(target).await {
+            return Some(stream);
+        }
+        sleep(DIAL_AGAIN).await;
+    }
+    None
+}
+
+/// Carries one direction until it ends. Chunks wait in `queue` until they are due and the link is
+/// not cut.
+async fn pump(
+    mut reads: OwnedReadHalf,
+    mut writes: OwnedWriteHalf,
+    (mut state, link): (watch::Receiver<LinkState>, Arc<Link>),
+    first: Vec<u8>,
+) {
+    let mut queue: VecDeque<(Hold, Vec<u8>)> = VecDeque::new();
+    let mut timer = Timer::default();
+    // The first bytes show whether this is a heartbeat connection.
+    let mut is_of_heartbeats = None;
+    if !first.is_empty() {
+        is_of_heartbeats = Some(begins_heartbeats(&first));
+        queue.push_back((link.depart(clock::now(), state.borrow().delay), first));
+    }
+    let mut buffer = vec![0; CHUNK_BYTES];
+    let mut has_ended = false;
+    while !(has_ended && queue.is_empty()) {
+        let LinkState { is_cut, cuts_heartbeats, delay } = *state.borrow_and_update();
+        let is_cut = is_cut || cuts_heartbeats && is_of_heartbeats == Some(true);
+        let due = queue.front().map(|(hold, _)| hold.until);
+        let is_instant = delay.is_zero() && link.is_instant();
+        let has_due = due.is_some() && !is_cut;
+        tokio::select! {
+            biased;
+            changed = state.changed() => if changed.is_err() { return },
+            slept = timer.sleep_until(due.unwrap_or(MonotonicTime::ZERO)), if has_due => {
+                let Some((hold, bytes)) = queue.pop_front() else { continue };
+                if slept.is_err() || writes.write_all(&bytes).await.is_err() {
+                    return;
+                }
+                // After the write, which a direct connection would not need.
+                link.arrive(hold, clock::now());
+            }
+            read = reads.read(&mut buffer), if !is_cut && !has_ended && queue.len() < CHUNKS_MAX => {
+                if let Ok(read @ 1..) = read {
+                    is_of_heartbeats.get_or_insert_with(|| begins_heartbeats(&buffer[..read]));
+                }
+                let is_held = cuts_heartbeats && is_of_heartbeats == Some(true);
+                match read {
+                    Ok(0) | Err(_) => has_ended = true,
+                    Ok(read) if queue.is_empty() && is_instant && !is_held => {
+                        if writes.write_all(&buffer[..read]).await.is_err() {
+                            return;
+                        }
+                    }
+                    Ok(read) => {
+                        queue.push_back((link.depart(clock::now(), delay), buffer[..read].to_vec()));
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Whether a connection's first bytes are those of a broker that registers or sends heartbeats.
+fn begins_heartbeats(first: &[u8]) -> bool {
+    first.get(API_KEY).is_some_and(|key| HEARTBEAT_APIS.iter().any(|api| api == key))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,141 @@
+//! Live progress of a run: a terminal view or plain lines, and metrics over HTTP.
+//!
+//! Reading order: `state` (accumulates updates, without I/O), `lines` and `view` (formatting),
+//! [`terminal`] (setup and restore), `metrics`. These run on their own threads; the run only sends
+//! updates ([`crate::harness::runner::progress`]).
+
+mod lines;
+mod metrics;
+#[cfg_attr(not(feature = "tui"), allow(dead_code, reason = "the view reads most of the state"))]
+mod state;
+#[cfg_attr(not(feature = "tui"), path = "no_terminal.rs")]
+pub mod terminal;
+#[cfg(feature = "tui")]
+mod view;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::Instant;
+
+use crossbeam::channel::{self, Receiver, RecvTimeoutError, Sender};
+
+use crate::harness::runner::progress::{Progress, SNAPSHOT_INTERVAL, Update};
+use crate::runtime::measure::exporter;
+use crate::runtime::measure::threads::stand_back;
+
+use self::state::State;
+use self::terminal::Terminal;
+
+/// How a run is to be shown.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The workload's name.
+    pub workload: String,
+    /// The number of cell measurements in the run, including repeats.
+    pub steps: usize,
+    /// Plain lines even on a terminal.
+    pub plain: bool,
+    /// Where to serve metrics, if anywhere; port 0 picks one.
+    pub metrics_listen: Option<SocketAddr>,
+}
+
+/// Why a run cannot be shown as asked.
+#[derive(Debug, thiserror::Error)]
+pub enum LiveError {
+    /// The address for metrics cannot be had.
+    #[error("--metrics-listen {address}: cannot listen there")]
+    Metrics {
+        /// The requested address.
+        address: SocketAddr,
+        /// The underlying I/O error.
+        #[source]
+        source: io::Error,
+    },
+    /// The host has no thread to spare.
+    #[error("cannot start a thread")]
+    Thread(#[source] io::Error),
+}
+
+/// A run's live display. Dropping it shows the pending updates and restores the terminal.
+#[derive(Debug)]
+pub struct Live {
+    updates: Sender<Update>,
+    is_watched: bool,
+    metrics: Option<SocketAddr>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Live {
+    /// Starts the display.
+    ///
+    /// # Errors
+    /// [`LiveError`]; then the terminal is as it was.
+    pub fn start(settings: &Settings) -> Result<Live, LiveError> {
+        let state = State::new(&settings.workload, settings.steps, Instant::now());
+        let state = Arc::new(Mutex::new(state));
+        let serve = |address| {
+            let state = state.clone();
+            exporter::spawn(address, move || metrics::render(&held(&state)))
+                .map_err(|source| LiveError::Metrics { address, source })
+        };
+        let metrics = settings.metrics_listen.map(serve).transpose()?;
+        held(&state).metrics = metrics;
+        let terminal = if settings.plain { None } else { Terminal::take() };
+        let is_watched = terminal.is_some() || metrics.is_some();
+        let (updates, told) = channel::unbounded();
+        let show = move || show(&told, &state, terminal);
+        let thread = thread::Builder::new().name("live".to_owned()).spawn(show);
+        let thread = Some(thread.map_err(LiveError::Thread)?);
+        Ok(Live { updates, is_watched, metrics, thread })
+    }
+
+    /// The run's side.
+    pub fn progress(&self) -> Progress {
+        Progress::new(self.updates.clone(), self.is_watched)
+    }
+
+    /// Where metrics are served.
+    pub fn metrics(&self) -> Option<SocketAddr> {
+        self.metrics
+    }
+}
+
+impl Drop for Live {
+    fn drop(&mut self) {
+        let _ = self.updates.send(Update::Finished);
+        if let Some(thread) = self.thread.take() {
+            // A panicked thread has already printed its message and restored the terminal.
+            let _ = thread.join();
+        }
+    }
+}
+
+fn show(told: &Receiver<Update>, state: &Mutex<State>, mut terminal: Option<Terminal>) {
+    stand_back();
+    let mut next_frame = Instant::now();
+    loop {
+        match told.recv_deadline(next_frame) {
+            Ok(Update::Finished) | Err(RecvTimeoutError::Disconnected) => break,
+            Ok(update) => {
+                let mut state = held(state);
+                if terminal.is_none() {
+                    lines::show(&update, state.steps);
+                }
+                state.apply(update, Instant::now());
+            }
+            Err(RecvTimeoutError::Timeout) => {
+                next_frame = Instant::now() + SNAPSHOT_INTERVAL;
+                if let Some(terminal) = &mut terminal {
+                    terminal.draw(&held(state));
+                }
+            }
+        }
+    }
+}
+
+/// The state is plain data: one that a panic left half-changed is still worth showing.
+fn held(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}

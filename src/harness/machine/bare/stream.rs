@@ -1,0 +1,374 @@
+//! What this machine can replicate without a broker: for each partition, a leader and two followers
+//! that only receive frames over loopback, verify their CRC-32C, forward them and store them.
+//!
+//! Each replica has a thread that receives and one that writes, so a commit group is whatever arrived
+//! during the previous write. Acknowledgements pass through memory, and a log is one file that never
+//! rolls. Both favour the reference. Synced and direct files are fallocated, and overwritten only
+//! with [`Load::lap_bytes`].
+
+use std::collections::VecDeque;
+use std::fs::{self, File};
+use std::io::{self, IoSlice, IoSliceMut, Read, Seek, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
+use std::{iter, thread};
+
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use serde::Serialize;
+
+use super::relay::connection;
+use crate::harness::machine::probes::aligned_bytes::AlignedBytes;
+use crate::harness::machine::process::cpu_time;
+use crate::kafka::types::crc::crc32c;
+use crate::kafka::types::{DurabilityMode, MonotonicTime};
+use crate::runtime::engine::helper::start_write_back;
+use crate::runtime::measure::histogram::LatencyHistogram;
+use crate::runtime::measure::{clock, threads};
+
+const REPLICAS: usize = 3;
+const BLOCK_BYTES: usize = 4096;
+const CRC_BYTES: usize = 4;
+/// Sent and not yet stored by all replicas, per partition.
+const WINDOW_BYTES: usize = 8 << 20;
+const FRAME_BYTES_MAX: usize = 256 << 10;
+const READ_BYTES_MAX: usize = 1 << 20;
+/// The step of write-back, as under `write_back = "paced"`.
+const WRITE_BACK_BYTES: u64 = 1 << 20;
+/// A paced frame holds about this much of the load, as a batch does that lingers so long.
+const FRAME_S: f64 = 1e-3;
+/// The rate for which the files of an unpaced load are allocated.
+const UNPACED_BYTES_PER_S: f64 = 2e9;
+
+/// What the producers send.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Load {
+    pub(crate) mode: DurabilityMode,
+    /// At least 1.
+    pub(crate) partitions: usize,
+    /// Over all partitions; `None` keeps the windows full.
+    pub(crate) bytes_per_s: Option<f64>,
+    /// A log is written back as it grows, and overwritten once it has this length. A sync comes
+    /// first, since a page that is overwritten while dirty would reach the drive only once.
+    pub(crate) lap_bytes: Option<u64>,
+    pub(crate) warmup: Duration,
+    pub(crate) duration: Duration,
+}
+
+/// The measured part of a run. Latency runs from a frame's due time until all replicas have stored it.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct Figures {
+    frames: u64,
+    mb_per_s: f64,
+    /// CPU seconds of the whole process for each produced GB.
+    cpu_s_per_gb: Option<f64>,
+    p50_ms: Option<f64>,
+    p90_ms: Option<f64>,
+    p99_ms: Option<f64>,
+}
+
+/// A replica has stored so many more frames.
+struct Commit {
+    replica: usize,
+    frames: usize,
+    at: MonotonicTime,
+}
+
+/// Shared between a replica's two threads while it is forwarded and written.
+type Frame<'a> = Arc<&'a mut [u8]>;
+
+struct Replica {
+    log: File,
+    /// Holds a whole window, so that receiving never waits for a buffer.
+    memory: AlignedBytes,
+}
+
+impl Load {
+    /// Runs it with unlinked logs in `directory`.
+    pub(crate) fn run(&self, directory: &Path) -> io::Result<Figures> {
+        self.replicate(&mut self.create_replicas(directory)?)
+    }
+
+    fn frame_bytes(&self) -> usize {
+        let paced = |rate: f64| (rate * FRAME_S / self.partitions as f64).ceil() as usize;
+        let bytes = self.bytes_per_s.map_or(FRAME_BYTES_MAX, paced);
+        bytes.next_multiple_of(BLOCK_BYTES).min(FRAME_BYTES_MAX)
+    }
+
+    fn create_replicas(&self, directory: &Path) -> io::Result<Vec<Replica>> {
+        let (logs, space) = (REPLICAS * self.partitions, statvfs(directory)?);
+        let seconds = (self.warmup + self.duration).as_secs_f64();
+        let bytes = self.bytes_per_s.unwrap_or(UNPACED_BYTES_PER_S) * seconds;
+        let allocated = (bytes as u64 / self.partitions as u64)
+            .min(space.f_bavail * space.f_frsize / 2 / logs as u64);
+        let flags = match self.mode {
+            DurabilityMode::DirectDsync => libc::O_DIRECT | libc::O_DSYNC,
+            mode if mode.is_direct() => libc::O_DIRECT,
+            _ => 0,
+        };
+        let create = |_| -> io::Result<Replica> {
+            let path = crate::harness::machine::scratch::trial_path(directory);
+            let log = File::options().write(true).create_new(true).custom_flags(flags).open(&path);
+            // An open that is refused for O_DIRECT leaves the file too.
+            let removed = fs::remove_file(&path);
+            let log = log?;
+            removed?;
+            if self.mode.is_synced() || self.mode.is_direct() {
+                fallocate(&log, FallocateFlags::empty(), 0, allocated.max(1))?;
+                log.sync_all()?;
+            }
+            let mut memory = AlignedBytes::zeroed(WINDOW_BYTES + READ_BYTES_MAX);
+            // The page faults come before the load.
+            memory.as_mut_slice().fill(1);
+            Ok(Replica { log, memory })
+        };
+        (0..logs).map(create).collect()
+    }
+
+    fn replicate(&self, replicas: &mut [Replica]) -> io::Result<Figures> {
+        let (mut latency, mut stored_frames) = (LatencyHistogram::new(), 0);
+        let (failed, failures) = channel::<()>();
+        let cpu = thread::scope(|scope| -> io::Result<_> {
+            let partitions = replicas.chunks_mut(REPLICAS).map(|replicas| {
+                let failed = failed.clone();
+                threads::start_in(scope, "bare producer", move || {
+                    self.run_partition(replicas).inspect_err(|_| {
+                        let _ = failed.send(());
+                    })
+                })
+            });
+            let partitions = partitions.collect::<io::Result<Vec<_>>>()?;
+            // A failure ends the wait.
+            let cpu_after =
+                |wait| failures.recv_timeout(wait).err().and_then(|_| cpu_time(std::process::id()));
+            let cpu = cpu_after(self.warmup)
+                .and_then(|before| cpu_after(self.duration)?.checked_sub(before));
+            for partition in partitions {
+                let (own, frames) =
+                    partition.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+                latency.merge(&own);
+                stored_frames += frames;
+            }
+            Ok(cpu)
+        })?;
+        let megabytes = (stored_frames * self.frame_bytes()) as f64 / 1e6;
+        let [p50_ms, p90_ms, p99_ms] =
+            [0.5, 0.9, 0.99].map(|it| latency.value_at_quantile(it).map(|ns| ns as f64 / 1e6));
+        let mb_per_s = megabytes / self.duration.as_secs_f64();
+        let cpu_s_per_gb =
+            cpu.filter(|_| stored_frames > 0).map(|cpu| cpu.as_secs_f64() * 1e3 / megabytes);
+        Ok(Figures { frames: latency.count(), mb_per_s, cpu_s_per_gb, p50_ms, p90_ms, p99_ms })
+    }
+
+    /// Every thread ends once the socket or the queue before it is closed.
+    fn run_partition(&self, replicas: &mut [Replica]) -> io::Result<(LatencyHistogram, usize)> {
+        let (reports, commits) = channel();
+        let produced = thread::scope(|scope| {
+            let (leader, first, second) = (connection()?, connection()?, connection()?);
+            let links =
+                [(leader.1, vec![first.0, second.0]), (first.1, vec![]), (second.1, vec![])];
+            for (index, (replica, (from, followers))) in replicas.iter_mut().zip(links).enumerate()
+            {
+                let Replica { log, memory } = replica;
+                let (to_writer, frames) = channel();
+                let (of_receiver, of_writer) = (reports.clone(), reports.clone());
+                let free = memory.as_mut_slice().chunks_exact_mut(self.frame_bytes()).collect();
+                threads::start_in(scope, "bare receiver", move || {
+                    if let Err(error) = self.receive(&from, &followers, free, &to_writer) {
+                        let _ = of_receiver.send(Err(error));
+                    }
+                })?;
+                threads::start_in(scope, "bare writer", move || {
+                    if let Err(error) = self.store(index, log, &frames, &of_writer) {
+                        let _ = of_writer.send(Err(error));
+                    }
+                })?;
+            }
+            self.produce(leader.0, &commits)
+        });
+        // A replica's own error explains a broken connection.
+        produced.map_err(|error| match error.kind() {
+            io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset => {
+                commits.try_iter().find_map(Result::err).unwrap_or(error)
+            }
+            _ => error,
+        })
+    }
+
+    /// Returns the latency of the frames due in the measured part, and how many were stored in it.
+    fn produce(
+        &self,
+        mut leader: TcpStream,
+        commits: &Receiver<io::Result<Commit>>,
+    ) -> io::Result<(LatencyHistogram, usize)> {
+        clock::use_finest_timers()?;
+        let frame_bytes = self.frame_bytes();
+        let mut frame = AlignedBytes::random(frame_bytes, clock::now().0);
+        let period_s = self.bytes_per_s.map(|rate| (frame_bytes * self.partitions) as f64 / rate);
+        let (mut latency, mut stored_frames) = (LatencyHistogram::new(), 0);
+        let (mut in_flight, mut ends) = (VecDeque::new(), [0; REPLICAS]);
+        let start = clock::now();
+        let measured = start.plus(self.warmup)..start.plus(self.warmup + self.duration);
+        for sent in 0_usize.. {
+            let paced = |period_s: f64| start.plus(Duration::from_secs_f64(period_s * sent as f64));
+            let due = period_s.map_or_else(clock::now, paced);
+            let is_over = due >= measured.end;
+            let window = if is_over { 1 } else { WINDOW_BYTES / frame_bytes };
+            // Commits carry their own time, so they can wait until the window is full.
+            while in_flight.len() >= window {
+                let Commit { replica, frames, at } = commits.recv().map_err(io::Error::other)??;
+                ends[replica] += frames;
+                let uncommitted = sent - ends.into_iter().fold(sent, usize::min);
+                for due in in_flight.drain(..in_flight.len() - uncommitted) {
+                    stored_frames += usize::from(measured.contains(&at));
+                    if due >= measured.start {
+                        latency.record(at.since(due));
+                    }
+                }
+            }
+            if is_over {
+                break;
+            }
+            let (crc, body) = frame.as_mut_slice().split_at_mut(CRC_BYTES);
+            body[..size_of::<usize>()].copy_from_slice(&sent.to_le_bytes());
+            crc.copy_from_slice(&crc32c(body).to_le_bytes());
+            thread::sleep(due.since(clock::now()));
+            leader.write_all(frame.as_slice())?;
+            in_flight.push_back(due);
+        }
+        Ok((latency, stored_frames))
+    }
+
+    /// Reuses the buffers that were freed last, which the CPU's caches still hold.
+    fn receive<'a>(
+        &self,
+        mut from: &TcpStream,
+        followers: &[TcpStream],
+        mut free: VecDeque<&'a mut [u8]>,
+        writer: &Sender<Vec<Frame<'a>>>,
+    ) -> io::Result<()> {
+        let frame_bytes = self.frame_bytes();
+        let mut writing: VecDeque<Frame<'a>> = VecDeque::new();
+        loop {
+            let written = writing.iter().take_while(|it| Arc::strong_count(it) == 1).count();
+            for buffer in writing.drain(..written).rev().filter_map(Arc::into_inner) {
+                free.push_front(buffer);
+            }
+            let buffers = free.iter_mut().take(READ_BYTES_MAX / frame_bytes);
+            let length =
+                from.read_vectored(&mut Vec::from_iter(buffers.map(|it| IoSliceMut::new(it))))?;
+            if length == 0 {
+                return Ok(());
+            }
+            let last = (length - 1) / frame_bytes;
+            from.read_exact(&mut free[last][length - last * frame_bytes..])?;
+            let frames = Vec::from_iter(free.drain(..=last).map(Arc::new));
+            if frames.iter().any(|it| it[..CRC_BYTES] != crc32c(&it[CRC_BYTES..]).to_le_bytes()) {
+                return Err(io::Error::other("a frame has a wrong checksum"));
+            }
+            writer.send(frames.clone()).map_err(|_| io::ErrorKind::BrokenPipe)?;
+            followers.iter().try_for_each(|follower| write_frames(follower, &frames))?;
+            writing.extend(frames);
+        }
+    }
+
+    fn store(
+        &self,
+        replica: usize,
+        mut log: &File,
+        received: &Receiver<Vec<Frame<'_>>>,
+        commits: &Sender<io::Result<Commit>>,
+    ) -> io::Result<()> {
+        let mut position = 0;
+        for first in received {
+            let group = Vec::from_iter(iter::once(first).chain(received.try_iter()).flatten());
+            write_frames(log, &group)?;
+            if self.mode.is_synced() && self.mode != DurabilityMode::DirectDsync {
+                log.sync_data()?;
+            }
+            if let Some(lap_bytes) = self.lap_bytes {
+                let start = position;
+                position += (group.len() * self.frame_bytes()) as u64;
+                if position >= lap_bytes {
+                    log.sync_data()?;
+                    log.rewind()?;
+                    position = 0;
+                } else if start / WRITE_BACK_BYTES < position / WRITE_BACK_BYTES {
+                    start_write_back(log, position - position % WRITE_BACK_BYTES);
+                }
+            }
+            let commit = Commit { replica, frames: group.len(), at: clock::now() };
+            // The buffers must be free before the window moves.
+            drop(group);
+            commits.send(Ok(commit)).map_err(|_| io::ErrorKind::BrokenPipe)?;
+        }
+        Ok(())
+    }
+}
+
+fn write_frames(mut to: impl Write, frames: &[Frame<'_>]) -> io::Result<()> {
+    let mut slices = Vec::from_iter(frames.iter().map(|frame| IoSlice::new(frame)));
+    let mut rest = slices.as_mut_slice();
+    while !rest.is_empty() {
+        match to.write_vectored(rest)? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => IoSlice::advance_slices(&mut rest, written),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 101 frames of 100 KiB, which is more than a window.
+    const LOAD: Load = Load {
+        mode: DurabilityMode::PageCache,
+        partitions: 1,
+        bytes_per_s: Some(100e6),
+        lap_bytes: None,
+        warmup: Duration::from_millis(3),
+        duration: Duration::from_millis(100),
+    };
+
+    #[test]
+    fn every_replica_stores_every_frame_in_order() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut replicas = LOAD.create_replicas(folder.path()).unwrap();
+        assert_eq!(folder.path().read_dir().unwrap().count(), 0);
+        let paths = ["a", "b", "c"].map(|name| folder.path().join(name));
+        for (replica, path) in replicas.iter_mut().zip(&paths) {
+            replica.log = File::create(path).unwrap();
+        }
+        assert_eq!(LOAD.replicate(&mut replicas).unwrap().frames, 98);
+        let logs = paths.map(|path| fs::read(path).unwrap());
+        assert!(logs[0] == logs[1] && logs[0] == logs[2]);
+        assert!(logs[0].chunks(100 << 10).map(|frame| frame[CRC_BYTES]).eq(0..101));
+    }
+
+    #[test]
+    fn a_recycled_log_grows_no_further_than_a_group_past_its_lap() {
+        let (folder, load) =
+            (tempfile::tempdir().unwrap(), Load { lap_bytes: Some(1 << 20), ..LOAD });
+        let mut replicas = load.create_replicas(folder.path()).unwrap();
+        assert_eq!(load.replicate(&mut replicas).unwrap().frames, 98);
+        for Replica { log, .. } in replicas {
+            assert!((1 << 20..9 << 20).contains(&log.metadata().unwrap().len()));
+        }
+    }
+
+    #[test]
+    fn a_failed_write_ends_the_run_with_its_error() {
+        let folder = tempfile::tempdir().unwrap();
+        for failing in 0..REPLICAS {
+            let mut replicas = LOAD.create_replicas(folder.path()).unwrap();
+            replicas[failing].log = File::open(folder.path()).unwrap();
+            let error = LOAD.replicate(&mut replicas).unwrap_err();
+            assert_eq!(error.raw_os_error(), Some(libc::EBADF), "{error}");
+        }
+    }
+}

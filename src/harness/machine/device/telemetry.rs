@@ -1,0 +1,223 @@
+//! What is sampled from a device during a cell: its I/O counters, temperature and throttling.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::stack::{Sysfs, file_name, whole_device};
+use super::{DeviceCounters, device_node};
+use crate::harness::machine::{system_calls, text};
+
+const SECTOR_BYTES: u64 = 512;
+// Zero-based fields of /sys/block/NAME/stat.
+const SECTORS_READ: usize = 2;
+const BUSY_MS: usize = 9;
+const QUEUED_MS: usize = 10;
+
+/// A device's directories in sysfs, resolved once.
+#[derive(Debug)]
+pub(crate) struct Sensors {
+    whole: PathBuf,
+    /// Where requests to the whole device are counted.
+    paths: Vec<PathBuf>,
+    /// The bottom of its stack.
+    drives: Vec<PathBuf>,
+}
+
+/// Counters since boot.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Reading {
+    pub(crate) writes: u64,
+    pub(crate) written_bytes: u64,
+    pub(crate) read_bytes: u64,
+    pub(crate) flushes: Option<u64>,
+    /// Time with a request in flight, per drive.
+    pub(crate) busy_ms: Vec<u64>,
+    /// Sum of the times of all requests.
+    pub(crate) queued_ms: u64,
+    pub(crate) health: Health,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Health {
+    /// Of the hottest drive.
+    pub(crate) celsius: Option<f64>,
+    /// Rises while a drive throttles or is above its warning temperature. It has no unit.
+    pub(crate) throttling: Option<u64>,
+}
+
+/// The directories of this machine's drives.
+pub(in crate::harness::machine) fn all_drives() -> Vec<PathBuf> {
+    Sysfs::mounted().all_drives()
+}
+
+impl Sensors {
+    /// `None` if `directory` has no block device of its own.
+    pub(crate) fn below(directory: &Path) -> Option<Sensors> {
+        Sensors::of(Sysfs::mounted(), &device_node(directory)?)
+    }
+
+    fn of(sysfs: Sysfs<'_>, node: &Path) -> Option<Sensors> {
+        let (whole, _) = whole_device(node);
+        let drives = Vec::from_iter(sysfs.drives(&whole)?);
+        Some(Sensors { paths: sysfs.paths(&whole), drives, whole })
+    }
+
+    pub(crate) fn name(&self) -> String {
+        file_name(&self.whole)
+    }
+
+    pub(crate) fn drives(&self) -> &[PathBuf] {
+        &self.drives
+    }
+
+    /// The directories of the whole device and of all below it.
+    pub(in crate::harness::machine) fn layers(&self) -> Vec<PathBuf> {
+        Sysfs::mounted().layers(&self.whole)
+    }
+
+    /// The lowest devices that count each of its bytes once. They count its neighbours' too.
+    pub(in crate::harness::machine) fn lowest_volumes(&self) -> Vec<PathBuf> {
+        Sysfs::mounted().lowest_volumes(&self.whole)
+    }
+
+    pub(in crate::harness::machine) fn drive_names(&self) -> Vec<String> {
+        self.drives.iter().map(|drive| file_name(drive)).collect()
+    }
+
+    /// Of the drives below it, however small the volume: a drive's cache depends on its own size.
+    pub(crate) fn capacity_bytes(&self) -> Option<u64> {
+        let size = |node: &PathBuf| Some(text::read_number(node.join("size"))? * SECTOR_BYTES);
+        let is_stacked = self.drives.iter().any(|drive| !self.paths.contains(drive));
+        if is_stacked { self.drives.iter().map(size).sum() } else { size(&self.whole) }
+    }
+
+    /// `None` if the kernel keeps no statistics. Reading the health sends each drive an admin command.
+    pub(crate) fn read(&self, with_health: bool) -> Option<Reading> {
+        // Only the drives' flag is reliable: dm on Linux 6.1 counts with `iostats` off.
+        if self.drives.iter().any(|it| text::read_flag(it.join("queue/iostats")) == Some(false)) {
+            return None;
+        }
+        let (paths, drives) = (stats(&self.paths)?, stats(&self.drives)?);
+        let sent = DeviceCounters::total(self.paths.iter().cloned())?;
+        Some(Reading {
+            writes: sent.writes,
+            written_bytes: sent.written_bytes,
+            read_bytes: paths.iter().map(|stat| stat[SECTORS_READ] * SECTOR_BYTES).sum(),
+            flushes: DeviceCounters::total(self.drives.iter().cloned())?.flushes,
+            busy_ms: drives.iter().map(|stat| stat[BUSY_MS]).collect(),
+            queued_ms: drives.iter().map(|stat| stat[QUEUED_MS]).sum(),
+            health: if with_health { self.health(Path::new("/dev")) } else { Health::default() },
+        })
+    }
+
+    fn health(&self, dev: &Path) -> Health {
+        let of = |drive: &PathBuf| {
+            let controller = drive.join("device");
+            smart(&controller, dev)
+                .unwrap_or_else(|| Health { celsius: hwmon(&controller), throttling: None })
+        };
+        let all: Vec<Health> = self.drives.iter().map(of).collect();
+        Health {
+            celsius: all.iter().filter_map(|one| one.celsius).reduce(f64::max),
+            throttling: all.iter().map(|one| one.throttling).sum(),
+        }
+    }
+}
+
+fn stats(devices: &[PathBuf]) -> Option<Vec<Vec<u64>>> {
+    let read = |device: &PathBuf| {
+        let stat = text::read(device.join("stat"))?;
+        let fields: Vec<u64> = stat.split_whitespace().map_while(|it| it.parse().ok()).collect();
+        (fields.len() > QUEUED_MS).then_some(fields)
+    };
+    devices.iter().map(read).collect()
+}
+
+/// Needs no privilege. Older kernels attach the sensor to the PCI device.
+fn hwmon(controller: &Path) -> Option<f64> {
+    let parents = [controller.to_owned(), controller.join("device/hwmon")];
+    let mut entries = parents.iter().flat_map(fs::read_dir).flatten().flatten();
+    let millidegrees = entries.find_map(|entry| text::read(entry.path().join("temp1_input")))?;
+    Some(millidegrees.parse::<f64>().ok()? / 1e3)
+}
+
+/// Needs `CAP_SYS_ADMIN`.
+fn smart(controller: &Path, dev: &Path) -> Option<Health> {
+    let name = Some(file_name(&controller.canonicalize().ok()?));
+    let file = File::open(dev.join(name.filter(|name| name.starts_with("nvme"))?)).ok()?;
+    system_calls::nvme_smart_log(&file).map(|page| parse_smart(&page))
+}
+
+fn parse_smart(page: &[u8; 512]) -> Health {
+    // Minutes above the warning and critical temperatures; transitions to, and seconds in, light and
+    // heavy throttling.
+    const THERMAL_COUNTERS: [usize; 6] = [192, 196, 216, 220, 224, 228];
+    let counter = |at: usize| u64::from(u32::from_le_bytes([0, 1, 2, 3].map(|n| page[at + n])));
+    let kelvin = u16::from_le_bytes([page[1], page[2]]);
+    Health {
+        celsius: (kelvin > 0).then(|| f64::from(kelvin) - 273.15),
+        throttling: Some(THERMAL_COUNTERS.into_iter().map(counter).sum()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::harness::machine::tests::sysfs_tree;
+
+    fn read(name: &str, more: &str) -> (Option<Reading>, Health) {
+        let recorded = include_str!("../../../../fixtures/sysfs/linux-6.1.txt");
+        let tree = sysfs_tree(&format!("{recorded}{more}"));
+        let sysfs = Sysfs(tree.path());
+        let sensors = Sensors::of(sysfs, &sysfs.by_name(name).unwrap()).unwrap();
+        (sensors.read(false), sensors.health(tree.path()))
+    }
+
+    #[test]
+    fn a_multipath_namespace_is_read_on_its_paths() {
+        let reading = read("nvme0n1", "").0.unwrap();
+        assert_eq!((reading.read_bytes, reading.written_bytes), (876 * 512, 28_760 * 512));
+        assert_eq!((reading.busy_ms, reading.queued_ms), (vec![0, 884], 997));
+    }
+
+    #[test]
+    fn what_is_unreadable_is_unknown_not_zero() {
+        let off = "class/block/nvme8n1/queue/iostats = 0";
+        assert_eq!(read("nvme8n1", off), (None, Health::default()));
+        for sensor in ["hwmon3", "device/hwmon/hwmon3"] {
+            let line = format!("class/block/nvme8n1/device/{sensor}/temp1_input = 49850");
+            assert_eq!(read("nvme8n1", &line).1, Health { celsius: Some(49.85), throttling: None });
+        }
+    }
+
+    #[test]
+    fn the_smart_log_gives_temperature_and_throttling() {
+        let mut page = [0; 512];
+        assert_eq!(parse_smart(&page), Health { celsius: None, throttling: Some(0) });
+        page[1..3].copy_from_slice(&353_u16.to_le_bytes());
+        // The temperature sensors lie between the counters.
+        page[200..216].fill(0xff);
+        (page[216], page[225]) = (2, 1);
+        let health = parse_smart(&page);
+        assert_eq!((health.celsius.map(f64::round), health.throttling), (Some(80.0), Some(258)));
+    }
+
+    #[test]
+    fn only_a_drive_without_statistics_makes_a_reading_unknown() {
+        let root = tempfile::tempdir().unwrap();
+        let device = |name: &str, iostats: &str| {
+            let path = root.path().join(name);
+            fs::create_dir_all(path.join("queue")).unwrap();
+            fs::write(path.join("queue/iostats"), iostats).unwrap();
+            fs::write(path.join("stat"), "7 ".repeat(17)).unwrap();
+            path
+        };
+        for (iostats, flushes) in [("1", Some(7)), ("0", None)] {
+            let (whole, drive) = (device("dm-0", "0"), device("nvme0n1", iostats));
+            let sensors = Sensors { paths: vec![whole.clone()], drives: vec![drive], whole };
+            assert_eq!(sensors.read(false).and_then(|reading| reading.flushes), flushes);
+        }
+    }
+}

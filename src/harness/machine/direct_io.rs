@@ -1,0 +1,86 @@
+//! Whether O_DIRECT on a directory reaches a device, by the check the brokers make too
+//! ([`crate::cluster::storage::direct_io`]), with refusals that a person can act on.
+
+use std::path::{Path, PathBuf};
+
+use super::filesystem::{StorageClass, kind_of};
+use super::scratch;
+use super::system_calls;
+
+pub use crate::cluster::storage::DirectIo;
+use crate::cluster::storage::{self, StorageError};
+
+/// Why O_DIRECT in a directory is unavailable, or would not reach a device.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{}: O_DIRECT is not available: {reason}: use durability page-cache or fsync, or a directory \
+     on a block device; see docs/troubleshooting.md",
+    directory.display()
+)]
+pub struct DirectIoUnavailable {
+    /// The directory.
+    pub directory: PathBuf,
+    /// The reason. It is part of the message, so it is not also the error's source.
+    pub reason: DirectIoReason,
+}
+
+/// The reason in a [`DirectIoUnavailable`].
+#[derive(Debug, thiserror::Error)]
+pub enum DirectIoReason {
+    /// The file system is in memory, even if `open` accepts O_DIRECT.
+    #[error("it is on {0}: no device behind it")]
+    Memory(&'static str),
+    /// The file is reached through a protocol, not on a local device.
+    #[error("it is on {0}: its writes may not reach a device")]
+    Remote(&'static str),
+    /// What the check found, with the kind of file system.
+    #[error("{found} ({kind})")]
+    Refused {
+        /// A description of the finding.
+        found: String,
+        /// Its name, or its magic number.
+        kind: String,
+    },
+    /// The check could not be made.
+    #[error("{operation} failed: {source}")]
+    Failed {
+        /// The operation that failed.
+        operation: &'static str,
+        /// The underlying I/O error.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The storage layer's trial of direct I/O failed.
+    #[error(transparent)]
+    Trial(#[from] StorageError),
+}
+
+/// Checks that O_DIRECT works in `directory` and reaches a device, with a trial write.
+pub fn direct_io(directory: &Path) -> Result<DirectIo, DirectIoUnavailable> {
+    check(directory)
+        .map_err(|reason| DirectIoUnavailable { directory: directory.to_owned(), reason })
+}
+
+fn check(directory: &Path) -> Result<DirectIo, DirectIoReason> {
+    let operation = "reading its file system";
+    let status = system_calls::file_system_status(directory)
+        .map_err(|source| DirectIoReason::Failed { operation, source })?;
+    let kind = kind_of(status.magic);
+    refuse_by_kind(kind)?;
+    storage::direct_io(&scratch::trial_path(directory))?.map_err(|found| {
+        let magic = || format!("magic {:#x}", status.magic);
+        let kind = kind.map_or_else(magic, |(name, _)| name.to_owned());
+        DirectIoReason::Refused { found, kind }
+    })
+}
+
+/// Rejects the file system types that never have their own block device.
+pub(super) fn refuse_by_kind(
+    kind: Option<(&'static str, StorageClass)>,
+) -> Result<(), DirectIoReason> {
+    match kind {
+        Some((name, StorageClass::Memory)) => Err(DirectIoReason::Memory(name)),
+        Some((name, StorageClass::Remote)) => Err(DirectIoReason::Remote(name)),
+        _ => Ok(()),
+    }
+}

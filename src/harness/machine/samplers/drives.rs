@@ -1,0 +1,124 @@
+//! Reads what the drives below some directories did, and what processes gave them to do.
+//! `measure::authorship` decides from that whose bytes they wrote.
+
+use std::path::{Path, PathBuf};
+
+use super::files::{Files, numbers, value};
+use crate::harness::machine::device::telemetry::{Sensors, all_drives};
+use crate::harness::machine::text;
+use crate::runtime::measure::stalls::sample::Drives;
+
+const SECTOR_BYTES: u64 = 512;
+
+#[derive(Debug, Default)]
+pub(super) struct DriveSet {
+    /// The directories in /sys of the drives that keep statistics.
+    drives: Vec<PathBuf>,
+    /// As [`Sensors::lowest_volumes`].
+    volumes: Vec<PathBuf>,
+    /// `MAJOR:MINOR` of the devices on which a control group may limit the writes.
+    pub(super) numbers: Vec<String>,
+}
+
+impl DriveSet {
+    pub(super) fn below(directories: &[impl AsRef<Path>]) -> DriveSet {
+        let mut set = DriveSet::default();
+        for sensors in directories.iter().filter_map(|directory| Sensors::below(directory.as_ref()))
+        {
+            set.numbers
+                .extend(sensors.layers().iter().filter_map(|node| text::read(node.join("dev"))));
+            let counts =
+                |drive: &&PathBuf| text::read_flag(drive.join("queue/iostats")) != Some(false);
+            set.drives.extend(sensors.drives().iter().filter(counts).cloned());
+            set.volumes.extend(sensors.lowest_volumes());
+        }
+        for nodes in [&mut set.drives, &mut set.volumes] {
+            nodes.sort_unstable();
+            nodes.dedup();
+        }
+        set
+    }
+
+    /// The machine's other drives.
+    pub(super) fn rest(&self) -> DriveSet {
+        let mut drives = all_drives();
+        drives.retain(|drive| !self.drives.contains(drive));
+        DriveSet { volumes: drives.clone(), drives, numbers: Vec::new() }
+    }
+
+    pub(super) fn overlaps(&self, other: &DriveSet) -> bool {
+        self.drives.iter().any(|drive| other.drives.contains(drive))
+    }
+
+    pub(super) fn writes_in_flight(&self, files: &mut Files) -> Option<u64> {
+        let writes = |drive: &PathBuf| Some(numbers::<2>(files.read(&drive.join("inflight"))?)[1]);
+        self.drives.iter().map(writes).sum()
+    }
+
+    /// Leaves `charged_bytes` to the caller. `None` without a drive.
+    pub(super) fn read(&self, files: &mut Files) -> Option<Drives> {
+        let mut total = |nodes: &[PathBuf]| {
+            let mut sum = None;
+            for node in nodes {
+                add_stat(sum.get_or_insert_default(), files.read(&node.join("stat"))?);
+            }
+            sum
+        };
+        let (drives, volumes) = (total(&self.drives)?, total(&self.volumes)?);
+        Some(Drives {
+            busy_ns: drives.busy_ns / self.drives.len() as u64,
+            volume_bytes: volumes.written_bytes,
+            ..drives
+        })
+    }
+}
+
+/// What a process has dirtied or written directly, from its `io` file.
+pub(super) fn charged_bytes(io: &str) -> Option<u64> {
+    Some(value(io, "write_bytes:")?.saturating_sub(value(io, "cancelled_write_bytes:")?))
+}
+
+/// The machine's pages that are dirty or under write-back, from /proc/meminfo.
+pub(super) fn dirty_bytes(memory: &str) -> Option<u64> {
+    Some((value(memory, "Dirty:")? + value(memory, "Writeback:")?) << 10)
+}
+
+/// The fields are those of the kernel's `block/stat.rst`.
+fn add_stat(sum: &mut Drives, stat: &str) {
+    let fields: [u64; 17] = numbers(stat);
+    sum.reads += fields[0];
+    sum.read_bytes += fields[2] * SECTOR_BYTES;
+    sum.writes += fields[4];
+    sum.written_bytes += fields[6] * SECTOR_BYTES;
+    sum.in_flight += fields[8];
+    sum.discarded_bytes += fields[13] * SECTOR_BYTES;
+    for (ns, field) in [
+        (&mut sum.write_ns, 7),
+        (&mut sum.busy_ns, 9),
+        (&mut sum.discard_ns, 14),
+        (&mut sum.flush_ns, 16),
+    ] {
+        *ns = ns.wrapping_add(fields[field].wrapping_mul(1_000_000));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn drives_add_up_also_without_discard_and_flush_fields() {
+        let mut sum = Drives::default();
+        add_stat(&mut sum, "0 0 0 0 0 0 2 0 3 0 0 0 0 4 5 0 6");
+        add_stat(&mut sum, "0 0 0 0 0 0 2 0 1 0 0");
+        let expected = Drives {
+            in_flight: 4,
+            written_bytes: 2048,
+            discarded_bytes: 2048,
+            discard_ns: 5_000_000,
+            flush_ns: 6_000_000,
+            ..Drives::default()
+        };
+        assert_eq!(sum, expected);
+    }
+}

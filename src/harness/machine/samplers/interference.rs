@@ -1,0 +1,303 @@
+//! What others took from this host during a measurement: CPU time, disk bandwidth, and time in
+//! which nothing ran. Complements [`super::contamination`], which has the kernel's own totals.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::drives::{DriveSet, charged_bytes, dirty_bytes};
+use super::files::{Files, value};
+use crate::harness::machine::{HostSample, text};
+use crate::runtime::measure::authorship::Written;
+use crate::runtime::measure::stalls::sample::Drives;
+use crate::runtime::measure::threads;
+
+/// Long enough not to keep a CPU out of its idle states.
+const TIMER_PERIOD: Duration = Duration::from_millis(10);
+/// Fitted: at full speed the shorter period would cost two virtual CPUs 0.5 % of their work.
+const FLAT_OUT_TIMER_PERIOD: Duration = Duration::from_millis(200);
+/// `USER_HZ` on every architecture that has io_uring, except Alpha.
+const TICKS_PER_S: f64 = 100.0;
+const PF_KTHREAD: u64 = 0x0020_0000;
+
+/// The processes of a run on several hosts, which are not children of the one that watches.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RunProcesses {
+    /// The name of the folders that hold the copies of this program.
+    pub(crate) folder: String,
+    /// The driver's process id, if it runs on this kernel.
+    pub(crate) driver: Option<u32>,
+}
+
+/// The kernel's totals from its start until [`Observation::finish`], and optionally what other
+/// processes did.
+#[derive(Debug)]
+pub(crate) struct Observation {
+    before: HostSample,
+    watch: Option<Watch>,
+}
+
+#[derive(Debug)]
+struct Watch {
+    /// Ours, and the machine's others.
+    drives: [DriveSet; 2],
+    run: Option<RunProcesses>,
+    started: Instant,
+    before: Snapshot,
+    running: Sender<()>,
+    timer: JoinHandle<Duration>,
+}
+
+#[derive(Debug, Default)]
+struct Snapshot {
+    /// Without kernel threads, which mostly do our own I/O.
+    processes: BTreeMap<u32, Process>,
+    /// User time of the whole host. It includes processes that are hidden from this one.
+    user_ticks: u64,
+    cpus: usize,
+    drives: Option<Drives>,
+    /// What the machine's other drives have written, and what no drive has yet.
+    elsewhere_bytes: u64,
+    dirty_bytes: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Process {
+    name: String,
+    /// This process, a child of it, or one of its [`RunProcesses`].
+    is_own: bool,
+    /// Both include the children that it has waited for.
+    ticks: u64,
+    written_bytes: u64,
+}
+
+impl RunProcesses {
+    /// All of ssh counts: sshd inherits the totals of the nodes that end.
+    fn include(&self, pid: u32, name: &str) -> bool {
+        // A zombie has no executable.
+        let is_copy = || {
+            fs::read_link(format!("/proc/{pid}/exe"))
+                .ok()
+                .is_none_or(|file| file.parent().is_some_and(|it| it.ends_with(&self.folder)))
+        };
+        self.driver == Some(pid) || name.starts_with("ssh") || (name == "ackmark" && is_copy())
+    }
+}
+
+impl Observation {
+    /// Only the kernel's totals.
+    pub(crate) fn totals() -> Observation {
+        Observation { before: HostSample::sample(), watch: None }
+    }
+
+    /// Also other processes, their writes to the devices of `directories`, and a timer.
+    pub(crate) fn full(
+        directories: &[impl AsRef<Path>],
+        run: Option<RunProcesses>,
+        is_flat_out: bool,
+    ) -> io::Result<Observation> {
+        let period = if is_flat_out { FLAT_OUT_TIMER_PERIOD } else { TIMER_PERIOD };
+        let directories = Vec::from_iter(directories.iter().map(|it| it.as_ref()));
+        Ok(Observation {
+            before: HostSample::sample(),
+            watch: Some(Watch::start(&directories, run, period)?),
+        })
+    }
+
+    /// A repeat's `contamination`.
+    pub(crate) fn finish(self) -> Value {
+        let mut contamination = HostSample::sample().since(&self.before).to_json();
+        if let Some(watch) = self.watch {
+            watch.finish(&mut contamination);
+        }
+        contamination
+    }
+}
+
+impl Watch {
+    fn start(
+        directories: &[&Path],
+        run: Option<RunProcesses>,
+        period: Duration,
+    ) -> io::Result<Watch> {
+        let own = DriveSet::below(directories);
+        let rest = own.rest();
+        let drives = [own, rest];
+        let (running, ended) = mpsc::channel::<()>();
+        let before = Snapshot::take(&drives, run.as_ref());
+        let timer = threads::start("host timer", move || {
+            let (mut latest, mut from) = (Duration::ZERO, Instant::now());
+            while ended.recv_timeout(period) == Err(RecvTimeoutError::Timeout) {
+                latest = latest.max(from.elapsed().saturating_sub(period));
+                from = Instant::now();
+            }
+            latest.max(from.elapsed().saturating_sub(period))
+        })?;
+        Ok(Watch { drives, run, started: Instant::now(), before, running, timer })
+    }
+
+    /// Adds what it saw to `contamination`, a JSON object.
+    fn finish(self, contamination: &mut Value) {
+        drop(self.running);
+        let late = self.timer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let seconds = self.started.elapsed().as_secs_f64();
+        let after = Snapshot::take(&self.drives, self.run.as_ref());
+        let cpus = after.other_ticks(&self.before) as f64 / TICKS_PER_S / seconds;
+        let written = after.other_bytes(&self.before) as f64 / seconds;
+        contamination["timer_late_us"] = json!(late.as_micros() as u64);
+        contamination["other_cpu_percent"] = json!((100.0 * cpus / after.cpus as f64).round());
+        contamination["other_cpu_process"] = json!(after.largest(&self.before, |it| it.ticks));
+        contamination["other_write_bytes_per_s"] = json!(written.round());
+        contamination["other_write_process"] =
+            json!(after.largest(&self.before, |it| it.written_bytes));
+    }
+}
+
+impl Snapshot {
+    fn take([own, rest]: &[DriveSet; 2], run: Option<&RunProcesses>) -> Snapshot {
+        let read = |entry: fs::DirEntry| {
+            let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
+            let stat = fs::read(entry.path().join("stat")).ok()?;
+            let mut process = Process::parse(&String::from_utf8_lossy(&stat), std::process::id())?;
+            process.is_own |= run.is_some_and(|run| run.include(pid, &process.name));
+            let io = text::read(entry.path().join("io")).unwrap_or_default();
+            // Our deletions may cancel what was dirtied before the watch began.
+            let bytes =
+                if process.is_own { value(&io, "write_bytes:") } else { charged_bytes(&io) };
+            process.written_bytes = bytes.unwrap_or(0);
+            Some((pid, process))
+        };
+        let stat = text::read("/proc/stat").unwrap_or_default();
+        let user = stat.split_whitespace().skip(1).take(2).filter_map(|it| it.parse::<u64>().ok());
+        let mut files = Files::new();
+        let [drives, elsewhere] = [own, rest].map(|set| set.read(&mut files));
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        Snapshot {
+            processes: entries.filter_map(read).collect(),
+            user_ticks: user.sum(),
+            cpus: stat.lines().skip(1).filter(|line| line.starts_with("cpu")).count().max(1),
+            drives,
+            elsewhere_bytes: elsewhere.map_or(0, |drives| drives.written_bytes),
+            dirty_bytes: files.read(Path::new("/proc/meminfo")).and_then(dirty_bytes).unwrap_or(0),
+        }
+    }
+
+    /// A process that ended is still in the total, as part of its parent.
+    fn increase(&self, earlier: &Snapshot, is_own: bool, of: fn(&Process) -> u64) -> u64 {
+        let total = |snapshot: &Snapshot| -> u64 {
+            snapshot.processes.values().filter(|it| it.is_own == is_own).map(of).sum()
+        };
+        total(self).saturating_sub(total(earlier))
+    }
+
+    /// The larger of two lower bounds: what visible processes used, and user time beyond ours.
+    fn other_ticks(&self, earlier: &Snapshot) -> u64 {
+        let [own, visible] = [true, false].map(|it| self.increase(earlier, it, |it| it.ticks));
+        visible.max(self.user_ticks.saturating_sub(earlier.user_ticks + own))
+    }
+
+    /// The writes of visible processes went to our drives as far as they went nowhere else.
+    fn other_bytes(&self, earlier: &Snapshot) -> u64 {
+        let [own, visible] =
+            [true, false].map(|it| self.increase(earlier, it, |it| it.written_bytes));
+        let elsewhere = self.elsewhere_bytes.saturating_sub(earlier.elsewhere_bytes)
+            + self.dirty_bytes.saturating_sub(earlier.dirty_bytes);
+        let witnessed = visible.saturating_sub(elsewhere);
+        earlier
+            .drives
+            .zip(self.drives)
+            .map_or(0, |(then, now)| Written::between(&then, &now, own, witnessed).others)
+    }
+
+    /// The name of the other process that used most, if any used some.
+    fn largest(&self, earlier: &Snapshot, of: fn(&Process) -> u64) -> Option<&str> {
+        let others = self.processes.iter().filter(|(_, it)| !it.is_own);
+        let used = others.map(|(pid, it)| {
+            (of(it).saturating_sub(earlier.processes.get(pid).map_or(0, of)), it.name.as_str())
+        });
+        used.max().filter(|(used, _)| *used > 0).map(|(_, name)| name)
+    }
+}
+
+impl Process {
+    /// From `/proc/PID/stat`, whose second field is a name of any characters; `None` for a kernel
+    /// thread.
+    fn parse(stat: &str, own_pid: u32) -> Option<Process> {
+        let (head, rest) = stat.rsplit_once(") ")?;
+        let (pid, name) = head.split_once(" (")?;
+        let fields: Vec<&str> = rest.split(' ').collect();
+        let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
+        (field(9)? & PF_KTHREAD == 0).then_some(Process {
+            name: name.replace(char::is_control, "?"),
+            is_own: pid.parse() == Ok(own_pid) || field(4)? == u64::from(own_pid),
+            ticks: (14..=17).map(field).sum::<Option<u64>>()?,
+            written_bytes: 0,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn snapshot(processes: &[(u32, &str, u64, u64)], user_ticks: u64, megabytes: u64) -> Snapshot {
+        let process = |&(pid, name, ticks, written): &(u32, &str, u64, u64)| {
+            let is_own = name == "ackmark";
+            (pid, Process { name: name.to_owned(), is_own, ticks, written_bytes: written << 20 })
+        };
+        let processes = processes.iter().map(process).collect();
+        let drives =
+            Drives { volume_bytes: megabytes << 20, writes: 4 * megabytes, ..Drives::default() };
+        Snapshot { processes, user_ticks, cpus: 2, drives: Some(drives), ..Snapshot::default() }
+    }
+
+    #[test]
+    fn a_name_may_hold_anything_and_kernel_threads_are_left_out() {
+        let stat = |flags: u64| format!("9 (a) (b\n) S 7 1 1 0 -1 {flags} 0 0 0 0 1 20 300 4000 0");
+        let process = Process::parse(&stat(0), 7).expect("a process");
+        assert_eq!((process.name.as_str(), process.is_own, process.ticks), ("a) (b?", true, 4321));
+        assert!(!Process::parse(&stat(0), 8).expect("a process").is_own);
+        assert_eq!(Process::parse(&stat(PF_KTHREAD), 7), None);
+    }
+
+    #[test]
+    fn a_remote_run_consists_of_its_copies_its_driver_and_ssh() {
+        let (pid, program) = (std::process::id(), std::env::current_exe().unwrap());
+        let own = program.parent().unwrap().file_name().unwrap().to_str().unwrap();
+        let run = |folder: &str, driver| RunProcesses { folder: folder.to_owned(), driver };
+        assert!(run(own, None).include(pid, "ackmark") && !run(own, None).include(pid, "make"));
+        assert!(!run("another", None).include(pid, "ackmark"));
+        assert!(run("another", Some(pid)).include(pid, "renamed"));
+        assert!(run("another", None).include(pid, "sshd-session"));
+    }
+
+    #[test]
+    fn other_processes_are_counted_whether_visible_or_not() {
+        let before = snapshot(&[(1, "ackmark", 10, 0), (2, "make", 5, 0), (3, "cc", 90, 0)], 0, 0);
+        let reaped = snapshot(&[(1, "ackmark", 40, 100), (2, "make", 102, 50)], 30, 110);
+        assert_eq!((reaped.other_ticks(&before), reaped.other_bytes(&before) >> 20), (7, 10));
+        assert_eq!(reaped.largest(&before, |it| it.ticks), Some("make"));
+        let hidden = snapshot(&[(1, "ackmark", 40, 100), (2, "make", 95, 0)], 80, 200);
+        assert_eq!((hidden.other_ticks(&before), hidden.other_bytes(&before) >> 20), (50, 62));
+        assert_eq!(hidden.largest(&before, |it| it.written_bytes), None);
+    }
+
+    #[test]
+    fn the_journal_of_our_syncs_is_ours_without_flushes_and_beside_a_writer_elsewhere() {
+        let before = snapshot(&[], 0, 0);
+        for (backup, elsewhere, dirty, others) in [(0, 0, 0, 0), (80, 50, 30, 0), (80, 20, 0, 60)] {
+            // Each sync of one page takes two more writes, of five pages together.
+            let mut after =
+                snapshot(&[(1, "ackmark", 0, 100), (2, "backup", 0, backup)], 0, 600 + others);
+            after.drives.as_mut().unwrap().writes = 3 * 25_600;
+            (after.elsewhere_bytes, after.dirty_bytes) = (elsewhere << 20, dirty << 20);
+            assert_eq!(after.other_bytes(&before), others << 20);
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The probe of one data directory at the start of a run.
+
+use std::io;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::Sensors;
+use crate::harness::machine::filesystem::device_number;
+use crate::harness::machine::probes::pattern::{Pattern, PatternFile};
+use crate::harness::machine::scratch::trial_path;
+use crate::harness::machine::{
+    DeviceFacts, FilesystemFacts, Samples, system_calls, text, try_flushes,
+};
+use crate::kafka::types::{DurabilityMode, Preparation};
+
+/// Each write size is timed until this duration or the write limit is reached.
+const PROBE_TIME: Duration = Duration::from_millis(200);
+const PROBE_WRITES: u64 = 32;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Directory {
+    /// The file system's device number.
+    pub(crate) filesystem: Option<(u32, u32)>,
+    pub(crate) free_bytes: u64,
+    pub(crate) total_bytes: u64,
+    /// Kernel name of the whole block device.
+    pub(crate) device: Option<String>,
+    /// Kernel names of the drives below it.
+    pub(crate) drives: Vec<String>,
+    pub(crate) capacity_bytes: Option<u64>,
+    pub(crate) drops_flushes: bool,
+    /// Whether the file system allocates new blocks for every write.
+    pub(crate) copies_on_write: bool,
+    /// Why trial syncs were not shown to reach the medium.
+    pub(crate) doubt: Option<String>,
+    /// The facts to store in the result.
+    pub(crate) facts: Value,
+}
+
+impl Directory {
+    /// Finds only the file system and the drives of `folder`, which takes no trial file.
+    pub(crate) fn locate(folder: &Path) -> Directory {
+        let (status, sensors) =
+            (system_calls::file_system_status(folder).ok(), Sensors::below(folder));
+        Directory {
+            filesystem: device_number(folder),
+            free_bytes: status.map_or(0, |it| it.free_bytes),
+            total_bytes: status.map_or(0, |it| it.total_bytes),
+            device: sensors.as_ref().map(Sensors::name),
+            drives: sensors.as_ref().map(Sensors::drive_names).unwrap_or_default(),
+            ..Directory::default()
+        }
+    }
+
+    /// `folder` is the run's own in the directory.
+    pub(crate) fn probe(folder: &Path, flushes: bool, speed: bool) -> Directory {
+        let mut filesystem = FilesystemFacts::capture(folder);
+        filesystem.directory.pop();
+        let (device, sensors) = (DeviceFacts::capture(folder), Sensors::below(folder));
+        let capacity_bytes = sensors.as_ref().and_then(Sensors::capacity_bytes);
+        let mut facts = json!({
+            "filesystem": filesystem.to_json(),
+            "device": text::json(device.as_ref().map(DeviceFacts::to_json)),
+            "capacity_bytes": text::json(capacity_bytes),
+        });
+        if speed {
+            let time = |bytes| text::json(synced_write_ns(folder, bytes).ok().flatten());
+            facts["synced_write_p50_ns"] = json!({ "4KiB": time(4 << 10), "1MiB": time(1 << 20) });
+        }
+        Directory {
+            capacity_bytes,
+            drops_flushes: device.is_some_and(|device| device.drops_flushes()),
+            copies_on_write: filesystem.copies_on_write(),
+            doubt: if flushes { try_flushes(folder) } else { None },
+            facts,
+            ..Directory::locate(folder)
+        }
+    }
+
+    /// Whether two directories of one host compete for a drive.
+    pub(crate) fn overlaps(&self, other: &Directory) -> bool {
+        self.filesystem == other.filesystem
+            || self.drives.iter().any(|it| other.drives.contains(it))
+    }
+}
+
+/// Median of a write and its fdatasync. The file stays until the run ends: removing it could send
+/// discards during the first cell.
+fn synced_write_ns(folder: &Path, write_bytes: usize) -> io::Result<Option<u64>> {
+    let mut file = PatternFile::create(Pattern {
+        path: trial_path(folder),
+        mode: DurabilityMode::Fsync,
+        preparation: Preparation::Fallocate,
+        write_bytes,
+        file_bytes: PROBE_WRITES * write_bytes as u64,
+    })?;
+    let started = Instant::now();
+    let writes = (0..PROBE_WRITES).take_while(|done| *done < 3 || started.elapsed() < PROBE_TIME);
+    let times: io::Result<Samples> = writes.map(|_| Ok(file.write_next()?.total())).collect();
+    Ok(times?.median_ns())
+}

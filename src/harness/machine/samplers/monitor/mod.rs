@@ -1,0 +1,131 @@
+//! Probes, preconditions and samples the data directories of one host.
+//!
+//! Requests and responses are serialisable, so the same code serves this host and, through
+//! `deployment::monitor`, remote ones.
+
+mod ballast;
+mod directory;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use self::ballast::Ballast;
+pub(crate) use self::ballast::BallastPlan;
+pub(crate) use self::directory::Directory;
+pub(crate) use crate::harness::machine::device::telemetry::Reading;
+use crate::harness::machine::device::telemetry::Sensors;
+use crate::harness::machine::{DeviceCounters, SyncPath, text, write_back};
+use crate::kafka::types::DurabilityMode;
+
+/// `folder` is an index into the monitor's folders.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// Responds with a [`Directory`].
+    Probe { folder: usize, flushes: bool, speed: bool },
+    /// Starts writing ballast.
+    Precondition { folder: usize, plan: BallastPlan },
+    /// Responds with the bytes of ballast still to be written.
+    Remaining,
+    /// Writes all dirty data back.
+    WriteBack,
+    /// Responds with a [`Sample`].
+    Sample { with_health: bool },
+    /// Responds as [`SyncPath::doubt`].
+    Doubt { folder: usize, is_dsync: bool, needed: u64, writes: u64, flushes: Option<u64> },
+}
+
+/// A host at one instant.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Sample {
+    /// Dirty or under write-back, on all file systems.
+    pub(crate) dirty_bytes: Option<u64>,
+    /// Each device's reading, by kernel name.
+    pub(crate) devices: BTreeMap<String, Reading>,
+}
+
+/// Dropping it frees the ballast.
+#[derive(Debug)]
+pub(crate) struct Monitor {
+    folders: Vec<PathBuf>,
+    devices: BTreeMap<String, Sensors>,
+    ballast: Vec<Ballast>,
+}
+
+impl Monitor {
+    /// `folders` are the run's own, one in each data directory.
+    pub(crate) fn new(folders: Vec<PathBuf>) -> Monitor {
+        let sensors = folders.iter().filter_map(|folder| Sensors::below(folder));
+        let devices = sensors.map(|sensors| (sensors.name(), sensors)).collect();
+        Monitor { folders, devices, ballast: Vec::new() }
+    }
+
+    pub(crate) fn handle(&mut self, request: &Request) -> Result<Value, String> {
+        self.respond(request).map_err(|error| error.to_string())
+    }
+
+    fn respond(&mut self, request: &Request) -> std::io::Result<Value> {
+        let path = |index: usize| self.folders.get(index).ok_or(std::io::ErrorKind::NotFound);
+        Ok(match *request {
+            Request::Probe { folder, flushes, speed } => {
+                json!(Directory::probe(path(folder)?, flushes, speed))
+            }
+            Request::Precondition { folder, plan } => {
+                self.ballast.push(Ballast::start(path(folder)?, plan)?);
+                Value::Null
+            }
+            Request::Remaining if self.ballast.is_empty() => {
+                return Err(std::io::Error::other("the connection was lost while it was written"));
+            }
+            Request::Remaining => {
+                let each = self.ballast.iter_mut().map(Ballast::remaining_bytes);
+                each.sum::<std::io::Result<u64>>()?.into()
+            }
+            Request::WriteBack => {
+                self.folders.iter().try_for_each(|folder| write_back(folder))?;
+                Value::Null
+            }
+            Request::Sample { with_health } => json!(self.sample(with_health)),
+            Request::Doubt { folder, is_dsync, needed, writes, flushes } => {
+                let mode =
+                    if is_dsync { DurabilityMode::DirectDsync } else { DurabilityMode::Fsync };
+                let sent = DeviceCounters {
+                    writes,
+                    flushes,
+                    written_bytes: 0,
+                    write_time: Duration::ZERO,
+                    flush_time: None,
+                };
+                SyncPath::capture(path(folder)?).doubt(mode, needed, Some(&sent)).into()
+            }
+        })
+    }
+
+    fn sample(&self, with_health: bool) -> Sample {
+        let read =
+            |(name, sensors): (&String, &Sensors)| Some((name.clone(), sensors.read(with_health)?));
+        Sample {
+            dirty_bytes: text::read("/proc/meminfo").as_deref().and_then(dirty_bytes),
+            devices: self.devices.iter().filter_map(read).collect(),
+        }
+    }
+}
+
+fn dirty_bytes(meminfo: &str) -> Option<u64> {
+    let kibibytes = |key| text::field(meminfo, key)?.strip_suffix(" kB")?.parse::<u64>().ok();
+    Some((kibibytes("Dirty")? + kibibytes("Writeback")?) * 1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_under_write_back_count_as_dirty() {
+        let meminfo = "Dirty:     300 kB\nWritebackTmp:  7 kB\nWriteback:  20 kB";
+        assert_eq!((dirty_bytes(meminfo), dirty_bytes("")), (Some(320 * 1024), None));
+    }
+}

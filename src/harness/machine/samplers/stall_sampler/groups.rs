@@ -1,0 +1,127 @@
+//! The limits and counters of a process's control groups and their ancestors, in version 1 or 2.
+
+use std::path::{Path, PathBuf};
+
+use crate::harness::machine::limits::cgroup_directories;
+use crate::harness::machine::samplers::contamination::parse_throttled;
+use crate::harness::machine::samplers::files::{Files, value};
+
+#[derive(Default)]
+pub(super) struct Groups {
+    /// The text of /proc/PID/cgroup, from which the paths follow.
+    pub(super) membership: String,
+    cpu_stats: Vec<PathBuf>,
+    byte_limits: Vec<PathBuf>,
+    request_limits: Vec<PathBuf>,
+    memory_events: Vec<PathBuf>,
+    memory_pressure: Option<PathBuf>,
+}
+
+impl Groups {
+    pub(super) fn new(membership: &str) -> Groups {
+        let groups = Groups::among(&|controller| cgroup_directories(membership, controller));
+        Groups { membership: membership.to_owned(), ..groups }
+    }
+
+    /// `directories` lists a controller's groups, from the process's own upwards.
+    fn among(directories: &dyn Fn(&str) -> Vec<PathBuf>) -> Groups {
+        let existing = |files: &[(&str, &str)]| {
+            let paths = files.iter().flat_map(|&(controller, name)| {
+                directories(controller).into_iter().map(move |group| group.join(name))
+            });
+            Vec::from_iter(paths.filter(|path| path.exists()))
+        };
+        let quotas = existing(&[("", "cpu.max"), ("cpu", "cpu.cfs_quota_us")]);
+        Groups {
+            membership: String::new(),
+            cpu_stats: quotas.iter().map(|quota| quota.with_file_name("cpu.stat")).collect(),
+            byte_limits: existing(&[("", "io.max"), ("blkio", "blkio.throttle.write_bps_device")]),
+            request_limits: existing(&[("blkio", "blkio.throttle.write_iops_device")]),
+            memory_events: existing(&[
+                // An ancestor's `memory.events` also counts the limits of all its other children.
+                ("", "memory.events.local"),
+                ("memory", "memory.failcnt"),
+                ("memory", "memory.memsw.failcnt"),
+            ]),
+            memory_pressure: existing(&[("", "memory.pressure")]).into_iter().next(),
+        }
+    }
+
+    pub(super) fn throttled_ns(&self, files: &mut Files) -> Option<u64> {
+        let stats = self.cpu_stats.iter().filter_map(|path| files.read(path).map(str::to_owned));
+        parse_throttled(stats).map(|time| time.as_nanos() as u64)
+    }
+
+    /// The lowest limit on `devices` in bytes per second, or `u64::MAX` if only requests are limited.
+    pub(super) fn write_limit(&self, devices: &[String], files: &mut Files) -> Option<u64> {
+        let mut lowest = |paths: &[PathBuf]| {
+            paths.iter().filter_map(|path| write_limit(files.read(path)?, devices)).min()
+        };
+        lowest(&self.byte_limits).or_else(|| lowest(&self.request_limits).map(|_| u64::MAX))
+    }
+
+    pub(super) fn memory_limit_hits(&self, files: &mut Files) -> u64 {
+        self.memory_events.iter().filter_map(|path| limit_hits(files.read(path)?)).sum()
+    }
+
+    /// Version 1 has only the whole machine's pressure.
+    pub(super) fn memory_wait_ns(&self, files: &mut Files) -> Option<u64> {
+        let path = self.memory_pressure.as_deref().unwrap_or(Path::new("/proc/pressure/memory"));
+        let (_, total_us) = files.read(path)?.lines().next()?.split_once("total=")?;
+        Some(total_us.parse::<u64>().ok()? * 1_000)
+    }
+}
+
+/// Reads `io.max`, or a write limit's file of version 1.
+fn write_limit(rules: &str, devices: &[String]) -> Option<u64> {
+    let rules = rules.lines().filter_map(|line| line.split_once(' '));
+    let own = rules.filter(|(device, _)| devices.iter().any(|number| number == device));
+    let bytes_per_s = |limit: &str| match limit.split_once('=').unwrap_or(("wbps", limit)) {
+        ("wbps", amount) => amount.parse().ok(),
+        ("wiops", amount) if amount != "max" => Some(u64::MAX),
+        _ => None,
+    };
+    own.flat_map(|(_, limits)| limits.split(' ')).filter_map(bytes_per_s).min()
+}
+
+/// Reads `memory.events.local`, or a `failcnt` of version 1.
+fn limit_hits(events: &str) -> Option<u64> {
+    events.parse().ok().or_else(|| Some(value(events, "high ")? + value(events, "max ")?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_write_limit_on_the_brokers_device_counts() {
+        for (rules, expected) in [
+            ("8:0 10\n7:1 1000", Some(1000)),
+            ("7:10 1000", None),
+            ("7:1 rbps=5 wbps=900 riops=max wiops=100", Some(900)),
+            ("7:1 rbps=max wbps=max riops=max wiops=100", Some(u64::MAX)),
+            ("7:1 rbps=5 wbps=max riops=max wiops=max", None),
+        ] {
+            assert_eq!(write_limit(rules, &["7:1".to_owned()]), expected, "{rules}");
+        }
+    }
+
+    #[test]
+    fn both_versions_count_how_often_memory_reached_a_limit() {
+        assert_eq!(["7", "low 1\nhigh 20\nmax 300\noom 4"].map(limit_hits), [Some(7), Some(320)]);
+    }
+
+    #[test]
+    fn a_parents_memory_limit_counts_and_a_siblings_does_not() {
+        let slice = tempfile::tempdir().unwrap();
+        let own = slice.path().join("own");
+        std::fs::create_dir(&own).unwrap();
+        for (file, hits) in
+            [("own/memory.events.local", 1), ("memory.events.local", 20), ("memory.events", 321)]
+        {
+            std::fs::write(slice.path().join(file), format!("high 0\nmax {hits}")).unwrap();
+        }
+        let groups = Groups::among(&|_| vec![own.clone(), slice.path().to_owned()]);
+        assert_eq!(groups.memory_limit_hits(&mut Files::new()), 21);
+    }
+}

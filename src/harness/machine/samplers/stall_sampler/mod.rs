@@ -1,0 +1,313 @@
+//! Samples the threads, control groups and drives of the local brokers while a stall lasts.
+//!
+//! Between stalls the thread only polls the finders' signals and takes an occasional baseline. It
+//! reads nothing but /proc and /sys, needs no privilege, and works while the brokers cannot.
+
+mod groups;
+mod pauses;
+mod target;
+
+use std::cmp::Reverse;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use self::pauses::PauseWatch;
+use self::target::Target;
+use super::contamination::parse_cpu_line;
+use super::drives::dirty_bytes;
+use super::files::{Files, value};
+use crate::kafka::types::{BrokerId, MonotonicTime};
+use crate::runtime::measure::stalls::attribution::Evidence;
+use crate::runtime::measure::stalls::finder::Finders;
+use crate::runtime::measure::stalls::sample::Sample;
+use crate::runtime::measure::stalls::thinning::Thinning;
+use crate::runtime::measure::{clock, threads};
+
+/// The budget of so much time can be spent at once.
+const SAVINGS_MAX: Duration = Duration::from_secs(2);
+/// Bounds the memory to about 10 MB. Beyond it, the shortest stalls lose their samples.
+const THREAD_SAMPLES_MAX: usize = 100_000;
+/// The unit of /proc/stat.
+const TICK_NS: u64 = 10_000_000;
+/// Fitted: memory is low if less than one part in so many is available.
+const LOW_MEMORY_PARTS: u64 = 10;
+
+/// How closely a load is watched. Each wake-up takes CPU time from it.
+#[derive(Clone, Copy)]
+pub(crate) struct Effort {
+    /// The sleep of the threads that watch for pauses.
+    sleep: Duration,
+    /// The sampler's sleep between stalls, and the shortest gap between samples.
+    poll: Duration,
+    /// The gap between samples grows with the stall, up to this. No budget makes it longer.
+    gap_max: Duration,
+    baseline_every: Duration,
+    /// Samples may take one part in so many of one CPU's time.
+    time_per_cost: u32,
+}
+
+impl Effort {
+    /// Derived: it sees half of the shortest stall that is sampled.
+    pub(crate) const PACED: Effort = Effort {
+        sleep: Duration::from_millis(4),
+        poll: Duration::from_millis(5),
+        gap_max: Duration::from_millis(100),
+        baseline_every: Duration::from_millis(250),
+        time_per_cost: 50,
+    };
+    /// Fitted to take less than 1 % of the CPU time of a run on two virtual CPUs.
+    pub(crate) const FLAT_OUT: Effort = Effort {
+        sleep: Duration::from_millis(100),
+        poll: Duration::from_millis(100),
+        gap_max: Duration::from_millis(500),
+        baseline_every: Duration::from_secs(1),
+        time_per_cost: 500,
+    };
+}
+
+/// A broker on this host.
+pub(crate) struct LocalBroker {
+    pub(crate) id: BrokerId,
+    pub(crate) pid: u32,
+    /// Those of its logs and its journal.
+    pub(crate) directories: Vec<PathBuf>,
+}
+
+/// Dropping it ends its threads.
+pub(crate) struct StallSampler {
+    running: Sender<()>,
+    thread: JoinHandle<Vec<Sample>>,
+    pauses: PauseWatch,
+    effort: Effort,
+    drive_sharers: Vec<Vec<BrokerId>>,
+}
+
+impl StallSampler {
+    pub(crate) fn start(
+        brokers: &[LocalBroker],
+        finders: Arc<Finders>,
+        effort: Effort,
+    ) -> io::Result<Self> {
+        let targets = Target::all(brokers);
+        let drive_sharers = targets.iter().map(Target::sharers).collect();
+        let budget = Budget::new(effort);
+        let sampler = Sampler { targets, finders, files: Files::new(), budget };
+        let (running, ended) = mpsc::channel();
+        let thread = threads::start("stall sampler", move || sampler.run(effort, &ended))?;
+        Ok(StallSampler {
+            running,
+            thread,
+            pauses: PauseWatch::start(effort.sleep)?,
+            effort,
+            drive_sharers,
+        })
+    }
+
+    /// The evidence still lacks what the brokers report.
+    pub(crate) fn finish(self) -> Evidence {
+        drop(self.running);
+        let (pauses, crowded) =
+            self.pauses.finish().map(|[pauses, crowded]| (pauses, crowded)).unzip();
+        Evidence {
+            pauses,
+            crowded: crowded.unwrap_or_default(),
+            samples: self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            drive_sharers: self.drive_sharers,
+            misses_short_pauses: self.effort.sleep > Effort::PACED.sleep,
+            ..Evidence::default()
+        }
+    }
+}
+
+struct Sampler {
+    targets: Vec<Target>,
+    finders: Arc<Finders>,
+    files: Files,
+    budget: Budget,
+}
+
+impl Sampler {
+    fn run(mut self, effort: Effort, ended: &Receiver<()>) -> Vec<Sample> {
+        let Effort { poll, gap_max, baseline_every, .. } = effort;
+        let (first, _) = self.take(Duration::ZERO, false);
+        let (mut kept, mut baseline) = (Kept::default(), None);
+        let (mut stalled_since, mut sampled) = (None, MonotonicTime::ZERO);
+        let (mut gap, mut due) = (poll, clock::now().plus(poll));
+        while ended.recv_timeout(gap) == Err(RecvTimeoutError::Timeout) {
+            let now = clock::now();
+            let late = now.since(due);
+            let is_stalled = self.finders.poll(now) || late > poll;
+            let mut busy = Duration::ZERO;
+            if is_stalled || stalled_since.is_some() {
+                if stalled_since.is_none() {
+                    kept.stalls.push(Vec::new());
+                }
+                let (sample, cost) = self.take(late, false);
+                baseline.take().into_iter().chain([sample]).for_each(|sample| kept.push(sample));
+                stalled_since = is_stalled.then_some(stalled_since.unwrap_or(now));
+                (sampled, busy) = (now, cost);
+            } else if now.since(sampled) >= baseline_every {
+                let (sample, cost) = self.take(late, true);
+                if let Some(earlier) = baseline.replace(sample) {
+                    kept.push_baseline(earlier);
+                }
+                (sampled, busy) = (now, cost);
+            }
+            let stalled = now.since(stalled_since.unwrap_or(now));
+            gap = (stalled / 4).max(self.budget.wait(now)).clamp(poll, gap_max);
+            // Being held up while sampling is lateness too.
+            due = now.plus(busy + gap);
+        }
+        let (last, _) = self.take(clock::now().since(due), false);
+        let mut all = kept.baselines;
+        all.extend(kept.stalls.into_iter().flatten().chain(baseline).chain([first, last]));
+        all.sort_unstable_by_key(|sample| sample.at_ns);
+        all
+    }
+
+    /// A sample, and the CPU time that it took.
+    fn take(&mut self, late: Duration, is_baseline: bool) -> (Sample, Duration) {
+        let Sampler { targets, finders, files, budget } = self;
+        let (used, now) = (clock::thread_cpu_time(), clock::now());
+        files.next_round();
+        let process = |target: &mut Target| {
+            if !is_baseline {
+                target.refresh(now, files);
+            }
+            target.sample(finders, is_baseline, files)
+        };
+        let processes = targets.iter_mut().map(process).collect();
+        let cpus = files.read(Path::new("/proc/stat")).and_then(parse_cpu_line);
+        let memory = files.read(Path::new("/proc/meminfo")).unwrap_or_default();
+        let kibibytes = value(memory, "MemAvailable:").zip(value(memory, "MemTotal:"));
+        let sample = Sample {
+            at_ns: now.0,
+            late_ns: late.as_nanos() as u64,
+            is_baseline,
+            stolen_ns: cpus.map(|(_, stolen)| stolen * TICK_NS),
+            dirty_bytes: dirty_bytes(memory),
+            is_memory_low: kibibytes
+                .is_some_and(|(available, total)| available < total / LOW_MEMORY_PARTS),
+            processes,
+        };
+        let cost = clock::thread_cpu_time().saturating_sub(used);
+        budget.spend(now, cost);
+        (sample, cost)
+    }
+}
+
+/// A token bucket for the CPU time of samples.
+struct Budget {
+    effort: Effort,
+    /// When the samples so far will have been earned.
+    earned: MonotonicTime,
+}
+
+impl Budget {
+    fn new(effort: Effort) -> Budget {
+        Budget { effort, earned: MonotonicTime::ZERO }
+    }
+
+    fn spend(&mut self, now: MonotonicTime, cost: Duration) {
+        let price = (cost * self.effort.time_per_cost).min(self.effort.gap_max);
+        self.earned = self.earned.max(now).plus(price);
+    }
+
+    /// The time until the next sample is affordable.
+    fn wait(&self, now: MonotonicTime) -> Duration {
+        self.earned.since(now.plus(SAVINGS_MAX))
+    }
+}
+
+/// The samples of each stall, with the baseline before it.
+#[derive(Default)]
+struct Kept {
+    stalls: Vec<Vec<Sample>>,
+    size: usize,
+    /// An even sample of the other baselines, for the stalls that end before they are sampled.
+    baselines: Vec<Sample>,
+    thinning: Thinning,
+}
+
+impl Kept {
+    fn push_baseline(&mut self, sample: Sample) {
+        let most = THREAD_SAMPLES_MAX / 4 / size(std::slice::from_ref(&sample)).max(1);
+        self.thinning.offer(sample, &mut self.baselines, most);
+    }
+
+    fn push(&mut self, sample: Sample) {
+        let mut current = self.stalls.pop().unwrap_or_default();
+        if self.size >= THREAD_SAMPLES_MAX {
+            self.shrink(&mut current);
+        }
+        self.size += size(std::slice::from_ref(&sample));
+        current.push(sample);
+        self.stalls.push(current);
+    }
+
+    /// Thins out the long stalls, and drops the shortest until half of the room is free.
+    fn shrink(&mut self, current: &mut Vec<Sample>) {
+        const ENOUGH: usize = 64;
+        for stall in self.stalls.iter_mut().chain([&mut *current]).filter(|it| it.len() > ENOUGH) {
+            let last = stall.pop();
+            *stall = std::mem::take(stall).into_iter().step_by(2).chain(last).collect();
+        }
+        self.stalls.sort_unstable_by_key(|stall| {
+            let first = stall.iter().find(|sample| !sample.is_baseline);
+            Reverse(first.zip(stall.last()).map(|(a, b)| b.at_ns - a.at_ns + a.late_ns))
+        });
+        self.size = size(current);
+        self.stalls.retain(|stall| {
+            let has_room = self.size < THREAD_SAMPLES_MAX / 2;
+            self.size += if has_room { size(stall) } else { 0 };
+            has_room
+        });
+        self.stalls.sort_unstable_by_key(|stall| stall.first().map(|sample| sample.at_ns));
+    }
+}
+
+fn size(samples: &[Sample]) -> usize {
+    samples.iter().flat_map(|sample| &sample.processes).map(|it| 1 + it.threads.len()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::measure::stalls::sample::Process;
+
+    #[test]
+    fn endless_stalls_are_sampled_within_the_budget_unless_that_would_blind_the_sampler() {
+        let samples_in_100_s = |cost_us| {
+            let (mut budget, mut samples) = (Budget::new(Effort::PACED), 0);
+            for now in (10_000..110_000).map(|ms| MonotonicTime(ms * 1_000_000)) {
+                if budget.wait(now).is_zero() {
+                    budget.spend(now, Duration::from_micros(cost_us));
+                    samples += 1;
+                }
+            }
+            samples
+        };
+        assert_eq!([400, 50_000].map(samples_in_100_s), [5_100, 1_020]);
+    }
+
+    #[test]
+    fn memory_is_bounded_and_the_longest_stall_keeps_its_samples() {
+        let (mut kept, mut times) = (Kept::default(), 0..);
+        for length in [2, 50].into_iter().chain([3; 1000]).chain([3000]) {
+            if length == 3000 {
+                assert!(kept.stalls.iter().any(|stall| stall.len() == 50));
+            }
+            kept.stalls.push(Vec::new());
+            for at_ns in times.by_ref().take(length) {
+                let processes = vec![Process::default(); 100];
+                kept.push(Sample { at_ns, processes, ..Sample::default() });
+            }
+        }
+        let all = kept.stalls.concat();
+        assert!(size(&all) <= THREAD_SAMPLES_MAX && all.is_sorted_by_key(|it| it.at_ns));
+    }
+}

@@ -1,0 +1,113 @@
+//! Finds the periods in which the machine did not run, with threads that only sleep.
+//!
+//! A sleeper wakes late if its timer fired late, or if it then waited for a CPU. The scheduler
+//! counts the second, so the rest is a pause. This needs no real-time priority.
+
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::sync::{Arc, Weak};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use crate::harness::machine::samplers::files::numbers;
+use crate::runtime::engine::affinity;
+use crate::runtime::measure::stalls::spans::Spans;
+use crate::runtime::measure::{clock, threads};
+
+/// Derived: a driver and three brokers use each of so many CPUs, so a pause of any one counts.
+const SMALL_MACHINE_CPUS: usize = 4;
+/// On a larger machine only so many CPUs are woken, and a pause must stop them all.
+const LARGE_MACHINE_SLEEPERS: usize = 2;
+/// Derived: a CPU leaves its deepest idle state in less.
+const LATE_MIN_NS: u64 = 1_000_000;
+
+/// Dropping it ends the threads.
+pub(super) struct PauseWatch {
+    running: Arc<()>,
+    sleepers: Vec<JoinHandle<Option<[Spans; 2]>>>,
+    watches_every_cpu: bool,
+}
+
+impl PauseWatch {
+    pub(super) fn start(period: Duration) -> io::Result<PauseWatch> {
+        let mut cpus = affinity::allowed_cpus().unwrap_or_default();
+        let watches_every_cpu = cpus.len() <= SMALL_MACHINE_CPUS;
+        if !watches_every_cpu {
+            cpus.truncate(LARGE_MACHINE_SLEEPERS);
+        }
+        let running = Arc::new(());
+        let start = |cpu| {
+            let running = Arc::downgrade(&running);
+            threads::start("pause watch", move || sleep_on(cpu, period, &running))
+        };
+        let sleepers = cpus.into_iter().map(start).collect::<io::Result<_>>()?;
+        Ok(PauseWatch { running, sleepers, watches_every_cpu })
+    }
+
+    /// The pauses, and the sleepers' waits for a CPU. `None` if the kernel does not count those, or
+    /// refuses to pin a thread.
+    pub(super) fn finish(self) -> Option<[Spans; 2]> {
+        drop(self.running);
+        self.sleepers.iter().for_each(|sleeper| sleeper.thread().unpark());
+        let each = self
+            .sleepers
+            .into_iter()
+            .map(|sleeper| sleeper.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        each.collect::<Option<Vec<_>>>()?.into_iter().reduce(|all, one| {
+            [0, 1].map(|kind| match self.watches_every_cpu {
+                true => all[kind].iter().chain(one[kind].iter()).collect(),
+                false => all[kind].intersection(&one[kind]),
+            })
+        })
+    }
+}
+
+fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<[Spans; 2]> {
+    affinity::confine_to(&[cpu]).ok()?;
+    clock::use_finest_timers().ok()?;
+    let schedstat = File::open("/proc/thread-self/schedstat").ok()?;
+    let counters = || {
+        let mut bytes = [0; 64];
+        let length = schedstat.read_at(&mut bytes, 0).ok()?;
+        let [_, queued_ns, turns] = numbers(str::from_utf8(&bytes[..length]).ok()?);
+        (turns > 0).then_some([queued_ns, turns])
+    };
+    let (mut pauses, mut crowded, mut before) = (Vec::new(), Vec::new(), counters()?);
+    while running.strong_count() > 0 {
+        let from_ns = clock::now().0;
+        thread::park_timeout(period);
+        let (slept_ns, after) = (from_ns..clock::now().0, counters()?);
+        let [queued_ns, turns] = [0, 1].map(|field| after[field].saturating_sub(before[field]));
+        if queued_ns >= LATE_MIN_NS {
+            crowded.push(slept_ns.end.saturating_sub(queued_ns)..slept_ns.end);
+        }
+        pauses.extend(pause(slept_ns, period.as_nanos() as u64, queued_ns, turns));
+        before = after;
+    }
+    Some([pauses, crowded].map(Spans::from_iter))
+}
+
+/// The pause within one sleep. A thread that took several `turns` on its CPU was stopped, throttled
+/// or blocked in between, while the machine ran.
+fn pause(slept_ns: Range<u64>, period_ns: u64, queued_ns: u64, turns: u64) -> Option<Range<u64>> {
+    let due_ns = slept_ns.start + period_ns;
+    let late_ns = slept_ns.end.saturating_sub(due_ns + queued_ns);
+    // On average, a long pause began half a period before the timer was due.
+    (late_ns >= LATE_MIN_NS && turns <= 1)
+        .then(|| due_ns - late_ns.min(period_ns / 2)..due_ns + late_ns)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_wait_for_a_cpu_nor_a_stopped_process_is_a_pause() {
+        const MS: u64 = 1_000_000;
+        let found = |queued_ms: u64, turns| pause(0..34 * MS, 4 * MS, queued_ms * MS, turns);
+        assert_eq!([found(0, 1), found(10, 1)], [Some(2 * MS..34 * MS), Some(2 * MS..24 * MS)]);
+        assert_eq!([found(30, 1), found(0, 2)], [None, None]);
+    }
+}

@@ -1,0 +1,222 @@
+//! Whether io_uring may be used, and which ways of setting up a ring this kernel takes.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use io_uring::IoUring;
+use serde_json::{Value, json};
+
+use super::limits::{Limit, LimitFacts};
+use super::text;
+
+/// Entries of a trial ring: as many as the engines ask for.
+const TRIAL_ENTRIES: u32 = 256;
+/// What the kernel charges for such a ring: 64 bytes a submission, 16 each of twice as many
+/// completions, an index, and page ends.
+const RING_KIBIBYTES: usize = 32;
+/// The kernel releases the locked memory of a closed ring in the background, within this time.
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
+const RELEASE_POLL: Duration = Duration::from_millis(20);
+/// glommio's own lower bound.
+const GLOMMIO_KIBIBYTES: u64 = 512;
+
+/// Which setup flags this kernel takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UringFacts {
+    /// IORING_SETUP_COOP_TASKRUN (Linux 5.19).
+    pub coop_taskrun: bool,
+    /// IORING_SETUP_SINGLE_ISSUER (Linux 6.0).
+    pub single_issuer: bool,
+    /// IORING_SETUP_DEFER_TASKRUN, which needs `single_issuer` (Linux 6.1).
+    pub defer_taskrun: bool,
+}
+
+/// Why no ring could be set up.
+#[derive(Debug, thiserror::Error)]
+pub enum UringUnavailable {
+    /// EPERM or EACCES: the sysctl, a seccomp filter or a security module forbids it.
+    #[error(
+        "io_uring is forbidden here {}, or use engine epoll; see docs/troubleshooting.md",
+        cause_and_remedy(sysctl, source)
+    )]
+    Forbidden {
+        /// The sysctl's value, or `unknown`.
+        sysctl: String,
+        /// The error from io_uring_setup.
+        #[source]
+        source: io::Error,
+    },
+    /// The kernel has no io_uring, or one without a required feature, or a seccomp filter hides it.
+    #[error(
+        "io_uring is missing or too old here (kernel {release}): use Linux 5.11 or later with a \
+         seccomp profile that allows it, or engine epoll; see docs/troubleshooting.md"
+    )]
+    Missing {
+        /// The kernel's release, or `unknown`.
+        release: String,
+        /// The error from io_uring_setup.
+        #[source]
+        source: io::Error,
+    },
+    /// ENOMEM: rings count against the user's locked-memory limit.
+    #[error(
+        "io_uring_setup found no memory for {rings} rings: locked memory (RLIMIT_MEMLOCK) is \
+         limited to {limit} bytes for all processes of this user, {} KiB are needed: raise it with \
+         `ulimit -l {}` or LimitMEMLOCK; see docs/troubleshooting.md",
+        rings * ring_kibibytes(),
+        rings * ring_kibibytes()
+    )]
+    LockedMemory {
+        /// Rings that are needed at once.
+        rings: usize,
+        /// The soft limit in bytes, or `unknown`.
+        limit: String,
+        /// The error from io_uring_setup.
+        #[source]
+        source: io::Error,
+    },
+    /// glommio starts no executor below its own bound, whatever the kernel charges.
+    #[error(
+        "engine glommio: locked memory (RLIMIT_MEMLOCK) is limited to {limit} bytes, {} KiB are \
+         needed: raise it with `ulimit -l {}` or LimitMEMLOCK; see docs/troubleshooting.md",
+        GLOMMIO_KIBIBYTES,
+        GLOMMIO_KIBIBYTES
+    )]
+    Glommio {
+        /// The soft limit.
+        limit: Limit,
+    },
+    /// Anything else.
+    #[error("io_uring_setup failed")]
+    Other(#[source] io::Error),
+}
+
+/// Sets up `rings` rings at once, as the engines do, to see whether, and how, io_uring may be used.
+pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
+    let all: io::Result<Vec<IoUring>> = (0..rings).map(|_| trial_ring_once_released()).collect();
+    all.map_err(|source| {
+        let limit = LimitFacts::capture().locked_memory.map(|limit: Limit| limit.to_string());
+        classify(source, sysctl(), text::read("/proc/sys/kernel/osrelease"), limit, rings)
+    })?;
+    let works = |build: io::Result<IoUring>| build.is_ok();
+    Ok(UringFacts {
+        coop_taskrun: works(IoUring::builder().setup_coop_taskrun().build(TRIAL_ENTRIES)),
+        single_issuer: works(IoUring::builder().setup_single_issuer().build(TRIAL_ENTRIES)),
+        defer_taskrun: works(
+            IoUring::builder().setup_single_issuer().setup_defer_taskrun().build(TRIAL_ENTRIES),
+        ),
+    })
+}
+
+/// A ring is two mappings, each of whole pages.
+fn ring_kibibytes() -> usize {
+    RING_KIBIBYTES.max(2 * (crate::runtime::engine::direct_write::page_bytes().unwrap_or(0) >> 10))
+}
+
+/// Does not count the rings of an earlier trial or cluster against the limit.
+fn trial_ring_once_released() -> io::Result<IoUring> {
+    let deadline = Instant::now() + RELEASE_TIMEOUT;
+    loop {
+        match trial_ring() {
+            Err(error)
+                if error.raw_os_error() == Some(libc::ENOMEM) && Instant::now() < deadline =>
+            {
+                std::thread::sleep(RELEASE_POLL);
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+/// Waiting with a timeout is the newest feature that is required. It is probed, not inferred from
+/// the version, because distributions backport features.
+fn trial_ring() -> io::Result<IoUring> {
+    let ring = IoUring::new(TRIAL_ENTRIES)?;
+    if !ring.params().is_feature_ext_arg() {
+        return Err(io::Error::new(io::ErrorKind::Unsupported, "no IORING_FEAT_EXT_ARG"));
+    }
+    Ok(ring)
+}
+
+/// Whether a soft limit of locked memory is what glommio asks for.
+///
+/// # Errors
+/// [`UringUnavailable::Glommio`].
+pub fn require_locked_memory(limit: Option<Limit>) -> Result<(), UringUnavailable> {
+    match limit {
+        Some(limit) if limit < Limit::At(GLOMMIO_KIBIBYTES << 10) => {
+            Err(UringUnavailable::Glommio { limit })
+        }
+        _ => Ok(()),
+    }
+}
+
+fn cause_and_remedy(sysctl: &str, source: &io::Error) -> String {
+    if matches!(sysctl, "1" | "2") {
+        format!("(kernel.io_uring_disabled = {sysctl}): set that sysctl to 0")
+    } else if source.raw_os_error() == Some(libc::EACCES) {
+        "by a security module such as SELinux: allow it in the policy".to_owned()
+    } else {
+        "by a seccomp filter, as in most containers: allow it in the profile".to_owned()
+    }
+}
+
+fn sysctl() -> Option<String> {
+    text::read("/proc/sys/kernel/io_uring_disabled")
+}
+
+pub(super) fn classify(
+    source: io::Error,
+    sysctl: Option<String>,
+    release: Option<String>,
+    limit: Option<String>,
+    rings: usize,
+) -> UringUnavailable {
+    match source.raw_os_error() {
+        Some(libc::EPERM | libc::EACCES) => {
+            UringUnavailable::Forbidden { sysctl: text::shown(sysctl), source }
+        }
+        // ENOSYS, or a missing feature.
+        _ if source.kind() == io::ErrorKind::Unsupported => {
+            UringUnavailable::Missing { release: text::shown(release), source }
+        }
+        Some(libc::ENOMEM) => {
+            UringUnavailable::LockedMemory { rings, limit: text::shown(limit), source }
+        }
+        _ => UringUnavailable::Other(source),
+    }
+}
+
+/// The outcome of [`uring_available`] as a JSON object, with the sysctl and the errno beside it.
+pub(super) fn to_json(outcome: &Result<UringFacts, UringUnavailable>) -> Value {
+    let facts = outcome.as_ref().ok();
+    let errno = match outcome {
+        Ok(_) => Value::from(0),
+        Err(error) => text::json(error.io_error().and_then(io::Error::raw_os_error)),
+    };
+    let is_denied = matches!(
+        outcome,
+        Err(UringUnavailable::Forbidden { .. } | UringUnavailable::Missing { .. })
+    );
+    json!({
+        "available": facts.is_some(),
+        "denied": is_denied,
+        "setup_errno": errno,
+        "sysctl_io_uring_disabled": text::json(sysctl()),
+        "coop_taskrun": text::json(facts.map(|facts| facts.coop_taskrun)),
+        "single_issuer": text::json(facts.map(|facts| facts.single_issuer)),
+        "defer_taskrun": text::json(facts.map(|facts| facts.defer_taskrun)),
+    })
+}
+
+impl UringUnavailable {
+    fn io_error(&self) -> Option<&io::Error> {
+        match self {
+            UringUnavailable::Glommio { .. } => None,
+            UringUnavailable::Forbidden { source, .. }
+            | UringUnavailable::Missing { source, .. }
+            | UringUnavailable::LockedMemory { source, .. }
+            | UringUnavailable::Other(source) => Some(source),
+        }
+    }
+}

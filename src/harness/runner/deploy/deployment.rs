@@ -1,0 +1,50 @@
+//! Where the clusters of a run are deployed.
+
+use std::path::Path;
+
+use crate::config::cells::Block;
+use crate::harness::deployment::external::External;
+use crate::harness::deployment::hosts::Hosts;
+
+use crate::harness::runner::plan::subject::LaunchOptions;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Deployment<'a> {
+    /// Clusters that the run starts itself, locally or on remote hosts.
+    Managed { launch: &'a LaunchOptions, folder: &'a Path, hosts: Option<&'a Hosts> },
+    /// A running cluster that the run neither starts nor stops.
+    External(&'a External),
+}
+
+impl<'a> Deployment<'a> {
+    /// The blocks of a round. On an external cluster each cell is its own block, so that one failed
+    /// cell does not fail the others.
+    pub(crate) fn blocks(&self, blocks: Vec<Block>) -> Vec<Block> {
+        match self {
+            Deployment::Managed { .. } => blocks,
+            Deployment::External(_) => {
+                let alone = |block: Block| {
+                    let cells = block.cells.clone().into_iter();
+                    cells.map(move |cell| Block { cells: vec![cell], ..block.clone() })
+                };
+                blocks.into_iter().flat_map(alone).collect()
+            }
+        }
+    }
+
+    /// The nodes' data directory, if they run on this machine.
+    pub(crate) fn data_dir(&self) -> Option<&Path> {
+        match self {
+            Deployment::Managed { launch, hosts: None, .. } => Some(&launch.data_dir),
+            Deployment::Managed { .. } | Deployment::External(_) => None,
+        }
+    }
+
+    /// The machines that nodes were started on, if not this one.
+    pub(crate) fn hosts(&self) -> Option<&'a Hosts> {
+        match self {
+            Deployment::Managed { hosts, .. } => *hosts,
+            Deployment::External(_) => None,
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! What a result records of an external cluster, so that it is not compared with another one.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::load::client::access::Access;
+use crate::load::client::blocking::{Client, ClientError};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The `cluster` table of the result's environment.
+pub(crate) fn of(bootstrap: SocketAddr, access: &Access) -> Result<Value, ClientError> {
+    let bootstrap = bootstrap.to_string();
+    let metadata =
+        Client::connect_as(access, &bootstrap, REQUEST_TIMEOUT)?.metadata(Some(Vec::new()))?;
+    let brokers = metadata.brokers.iter().map(|it| format!("{}:{}", it.host.as_str(), it.port));
+    let mut brokers = Vec::from_iter(brokers);
+    brokers.sort_unstable();
+    let id = metadata.cluster_id.as_ref().map(|id| id.as_str());
+    Ok(json!({ "bootstrap": bootstrap, "id": id, "brokers": brokers, "tls": access.tls.is_some() }))
+}

@@ -1,0 +1,214 @@
+//! Probes the disks of remote hosts, and describes the hosts in a result.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
+
+use crate::analysis::results::schema::RunResult;
+use crate::config::hosts::HostFile;
+use crate::config::workload::Cluster as Settings;
+use crate::harness::deployment::hosts::{HostError, Hosts, Machine};
+use crate::harness::deployment::monitor::agent::HostRequest;
+use crate::harness::machine::bare::writer::{BareLoad, ReplicaWrites};
+use crate::harness::machine::cpu::topology::Topology;
+use crate::harness::machine::host_facts::{HostFacts, Space, kernel_id};
+use crate::harness::machine::probes::sequential::{Sequential, Written};
+use crate::harness::machine::samplers::monitor::{Directory, Request};
+use crate::harness::machine::{Environment, Warning};
+use crate::harness::runner::run::RunError;
+
+/// The driver's disk is not used in a remote run, so these facts about it are omitted.
+const DISK_FACTS: [&str; 4] = ["filesystem", "device", "direct_io", "fingerprint"];
+
+/// Hosts that several sessions share, with a replica for each broker.
+#[derive(Debug)]
+pub(crate) struct SharedHosts {
+    pub(crate) file: HostFile,
+    pub(crate) hosts: Hosts,
+    replicas: usize,
+}
+
+impl SharedHosts {
+    /// Copies the executable to each host.
+    pub(crate) fn open(
+        file: &HostFile,
+        executable: &Path,
+        replicas: usize,
+    ) -> Result<SharedHosts, RunError> {
+        let hosts = Hosts::prepare(file, executable, &uuid::Uuid::new_v4().to_string())?;
+        Ok(SharedHosts { file: file.clone(), hosts, replicas })
+    }
+
+    fn places(&self) -> impl Iterator<Item = (&Machine, usize)> {
+        (0..self.replicas).map(|index| self.hosts.place(index))
+    }
+
+    /// The facts about each replica's host.
+    pub(crate) fn facts(&self) -> Vec<&HostFacts> {
+        self.places().map(|(machine, _)| &machine.facts).collect()
+    }
+
+    /// Whether two of the replicas' hosts, or one and the driver's machine, are really one machine.
+    pub(crate) fn overlap(&self) -> bool {
+        let hosts = self.hosts.machines().iter().take(self.replicas);
+        let kernels = Vec::from_iter(hosts.map(|it| it.facts.kernel.as_str()).chain([kernel_id()]));
+        (0..kernels.len()).any(|at| kernels[..at].contains(&kernels[at]))
+    }
+
+    /// Each replica's kernel and data directory.
+    pub(crate) fn directories(&self) -> Result<Vec<(&str, Directory)>, RunError> {
+        let probe = |folder| Request::Probe { folder, flushes: false, speed: false };
+        let mut all = Vec::new();
+        for (machine, folder) in self.places() {
+            let directory = machine.remote.send(&HostRequest::Devices(probe(folder))).wait()?;
+            all.push((machine.facts.kernel.as_str(), directory));
+        }
+        Ok(all)
+    }
+
+    /// Why O_DIRECT cannot be measured, if so.
+    pub(crate) fn no_direct(&self) -> Result<Option<String>, RunError> {
+        for (machine, folder) in self.places() {
+            let pending = machine.remote.send(&HostRequest::NoDirect { folder });
+            if let Some(why) = pending.wait::<Option<String>>()? {
+                return Ok(Some(format!("host {}: {why}", machine.host().ssh)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The free space in the fullest data directory.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        self.places().filter_map(|place| Some(space(place)?.free_bytes)).min()
+    }
+
+    /// Runs `probe` in the directories of `replicas`, and returns their results in that order.
+    pub(crate) fn sequential(
+        &self,
+        probe: Sequential,
+        replicas: &[usize],
+    ) -> Result<Vec<Written>, RunError> {
+        Ok(self.at_once(replicas, |folders| HostRequest::Sequential { folders, probe })?)
+    }
+
+    pub(crate) fn bare(&self, load: BareLoad) -> Result<Vec<ReplicaWrites>, RunError> {
+        let replicas = Vec::from_iter(0..self.replicas);
+        Ok(self.at_once(&replicas, |folders| HostRequest::Bare { folders, load })?)
+    }
+
+    /// Sends each host the `request` for its directories of `replicas`, which are in ascending order.
+    /// Returns a response for each of those.
+    fn at_once<T: DeserializeOwned>(
+        &self,
+        replicas: &[usize],
+        request: impl Fn(Vec<usize>) -> HostRequest,
+    ) -> Result<Vec<T>, HostError> {
+        let send = |machine: &Machine| {
+            let is_own = |replica: &usize| std::ptr::eq(self.hosts.place(*replica).0, machine);
+            let own = Vec::from_iter(replicas.iter().copied().filter(is_own));
+            let folders = own.iter().map(|replica| self.hosts.place(*replica).1).collect();
+            (!own.is_empty()).then(|| (own, machine.remote.send(&request(folders))))
+        };
+        let mut responses = BTreeMap::new();
+        for (own, pending) in Vec::from_iter(self.hosts.machines().iter().filter_map(send)) {
+            let each: Vec<T> = pending.wait_for("write to its data directory")?;
+            responses.extend(own.into_iter().zip(each));
+        }
+        Ok(responses.into_values().collect())
+    }
+
+    pub(crate) fn write_back(&self) -> Result<(), RunError> {
+        Ok(self.hosts.all("sync its data directories", &HostRequest::WriteBack)?)
+    }
+
+    /// Evicts the probes' files from the page cache.
+    pub(crate) fn drop_cached(&self) -> Result<(), RunError> {
+        let prefix = crate::harness::deployment::monitor::agent::SCRATCH.to_owned();
+        Ok(self.hosts.all("drop its cached files", &HostRequest::DropCached { prefix })?)
+    }
+
+    /// Deletes the files of all probes and nodes. None may be running.
+    pub(crate) fn delete(&self) -> Result<(), RunError> {
+        Ok(self.hosts.all("delete the data", &HostRequest::Remove { prefix: String::new() })?)
+    }
+}
+
+/// The space in a remote data directory, or `None` if the host does not report it.
+pub(crate) fn space((machine, folder): (&Machine, usize)) -> Option<Space> {
+    machine.remote.send(&HostRequest::Space { folder }).wait::<Option<Space>>().ok().flatten()
+}
+
+/// Replaces the environment and warnings of the `driver`'s machine with those of the hosts. The
+/// first broker's host takes its place; `hosts` lists them all, and `driver` keeps the driver's.
+pub(crate) fn describe(
+    result: &mut RunResult,
+    hosts: &Hosts,
+    driver: &Environment,
+    cluster: &Settings,
+) {
+    let count = hosts.machines().len();
+    let nodes = |index: usize| {
+        [cluster.brokers, cluster.controllers].map(|all| (index..all).step_by(count).count())
+    };
+    let used =
+        hosts.machines().iter().enumerate().map(|(at, it)| (it, nodes(at).iter().sum::<usize>()));
+    let used: Vec<(&Machine, usize)> = used.filter(|(_, nodes)| *nodes > 0).collect();
+
+    let mut environment = used[0].0.facts.environment.clone();
+    let mut own: Map<String, Value> = result.environment.as_object().cloned().unwrap_or_default();
+    own.retain(|key, _| !DISK_FACTS.contains(&key.as_str()));
+    environment["data_directories"] = own.remove("data_directories").unwrap_or_default();
+    environment["driver"] = own.into();
+    let described = |(machine, _): &(&Machine, usize)| {
+        let mut facts = machine.facts.environment.clone();
+        facts["address"] = json!(machine.host().address);
+        facts
+    };
+    environment["hosts"] = used.iter().map(described).collect();
+    result.environment = environment;
+
+    let mut warnings = host_warnings(&used, cluster.pin);
+    let own = Topology::capture();
+    result.warnings.retain(|it| !own.warnings(cluster.pin).contains(it));
+    warnings.extend(own.warnings(false).iter().map(|it| format!("{it} (on the driver's machine)")));
+    for warning in driver.warnings(1).into_iter().filter(|it| *it != Warning::DebugBuild) {
+        result.warnings.retain(|it| *it != warning.to_string());
+        if matches!(warning, Warning::CpuQuota { .. } | Warning::Governor { .. }) {
+            warnings.push(format!("{warning} (on the driver's machine)"));
+        }
+    }
+    let names = Vec::from_iter(used.iter().map(|(it, _)| it.host().ssh.as_str())).join(", ");
+    warnings.push(format!(
+        "the nodes ran on {names}: floors were not measured, and a controller's decisions are timed \
+         by its wall clock"
+    ));
+    result.warnings.extend(warnings.into_iter().chain(hosts.warnings()));
+}
+
+/// Each warning once, with the hosts that have it. `used` has each host's number of nodes.
+fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<String> {
+    let mut by_text: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (machine, _) in used {
+        let facts = &machine.facts;
+        let sharing = Vec::from_iter(used.iter().filter(|(it, _)| it.facts.kernel == facts.kernel));
+        let has_driver = facts.kernel == kernel_id();
+        let process_count =
+            sharing.iter().map(|(_, nodes)| nodes).sum::<usize>() + usize::from(has_driver);
+        let mut warnings = facts.warnings.clone();
+        warnings.extend(facts.topology.warnings(is_pinned));
+        if facts.cpus < process_count as f64 {
+            let cpu_count = (facts.cpus as usize).max(1);
+            warnings.push(Warning::Oversubscribed { cpu_count, process_count }.to_string());
+        }
+        if sharing.len() > 1 || has_driver {
+            let with = if has_driver { "the driver's machine" } else { "each other" };
+            warnings.push(format!("hosts share their kernel, and so CPUs and drives, with {with}"));
+        }
+        for warning in warnings {
+            by_text.entry(warning).or_default().push(&machine.host().ssh);
+        }
+    }
+    by_text.into_iter().map(|(text, hosts)| format!("{text} (on {})", hosts.join(", "))).collect()
+}

@@ -1,0 +1,52 @@
+//! The replica assignment of every cell's topic where brokers are at a distance.
+//!
+//! A controller starts each new topic at another broker. Cells would then differ in the leader's
+//! distance to the controller and to the driver, which no factor names.
+
+use crate::config::workload::{Cluster, Site};
+use crate::kafka::types::BrokerId;
+
+/// One replica list per broker, each spanning as many zones as it can. The first is led from outside
+/// the first controller's zone, as most partitions of a real cluster are.
+pub(super) fn assignment(cluster: &Cluster) -> Vec<Vec<BrokerId>> {
+    let zone = |id: &BrokerId| cluster.zones.name(Site::Broker(*id));
+    let in_zone_of = |id: &BrokerId, others: &[BrokerId]| {
+        others.iter().filter(|other| zone(other) == zone(id)).count()
+    };
+    let by_id = Vec::from_iter((1..).map(BrokerId).take(cluster.brokers));
+    // Zones alternate, so that brokers get equal numbers of followers. Broker 1, which is beside
+    // the first controller, stays first.
+    let mut brokers = by_id.clone();
+    brokers.sort_by_cached_key(|id| in_zone_of(id, &by_id[..id.0 as usize]));
+    let led_by = |position: usize| {
+        let (mut left, mut replicas) = (brokers.clone(), Vec::new());
+        left.rotate_left(position);
+        while replicas.len() < cluster.replication_factor
+            && let Some(index) = (0..left.len()).min_by_key(|&it| in_zone_of(&left[it], &replicas))
+        {
+            replicas.push(left.remove(index));
+        }
+        replicas
+    };
+    (1..=brokers.len()).map(led_by).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::workload::Workload;
+
+    #[test]
+    fn every_broker_leads_and_the_first_leader_is_away_from_the_controller() {
+        for (keys, expected) in [
+            ("", &[[2, 3], [3, 1], [1, 2]][..]),
+            ("zones = 'a,a,b'", &[[3, 2], [2, 3], [1, 3]]),
+            ("zones = 'a,a,b,b'\nbrokers = 4", &[[3, 2], [2, 4], [4, 1], [1, 3]]),
+        ] {
+            let text = format!("name = 't'\n[cluster]\nreplication_factor = 2\n{keys}");
+            let cluster = Workload::from_text("t.toml".as_ref(), &text).unwrap().cluster;
+            let expected = Vec::from_iter(expected.iter().map(|ids| ids.map(BrokerId).to_vec()));
+            assert_eq!(assignment(&cluster), expected, "{keys}");
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Runs the driver for one cell of a block, with or without faults.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::assignment::assignment;
+use super::subscribers::Subscribers;
+use super::{BlockRun, Run};
+use crate::config::workload::{Group, Load, Partitioner};
+use crate::harness::deployment::System;
+use crate::harness::deployment::embedded::ClusterError;
+use crate::harness::machine::samplers::stall_sampler::{Effort, LocalBroker, StallSampler};
+use crate::harness::runner::deploy::deployment::Deployment;
+use crate::harness::runner::inject::{self, LoadOutcome};
+use crate::harness::runner::observe::stalls::ObservedStalls;
+use crate::harness::runner::reason::with_sources;
+use crate::harness::runner::run::RunError;
+use crate::kafka::types::{Acks, ErrorCode};
+use crate::load::client::cluster_view::unfenced;
+use crate::load::driver::error::DriverError;
+use crate::load::driver::load::LoadMode;
+use crate::load::driver::options::Options;
+use crate::load::driver::outcome::CellOutcome;
+use crate::load::driver::run::observe_cell;
+use crate::load::driver::spec::CellSpec;
+use crate::load::driver::tap::Tap;
+use crate::load::driver::{self, Phase};
+use crate::runtime::engine::allowed_cpus;
+use crate::runtime::measure::evidence::LoadEvidence;
+use crate::runtime::measure::stalls::finder::Finders;
+
+/// How long to retry topic creation while brokers are still registering.
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(20);
+const REGISTER_POLL: Duration = Duration::from_millis(20);
+/// The timeout of one request for the unfenced brokers.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl BlockRun<'_, '_> {
+    fn driver_options(&mut self) -> Options {
+        let workload = &self.run.settings.workload;
+        let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
+        let pin = is_local && workload.cluster.pin;
+        // With pinning, this thread is already confined to the driver's CPUs. Use the highest shard
+        // count of any cell, so that all cells get the same driver.
+        let shards = workload.matrix.shards.iter().copied().max().unwrap_or(1);
+        let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
+        let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
+        let mut options = Options::new(&workload.load, cpus.saturating_sub(taken), pin);
+        options.brokers = workload.cluster.brokers;
+        options.later = workload.later_load().clone();
+        options.topic = self.topic.clone().unwrap_or_default();
+        options.late_limit = self.method().late_limit;
+        if let System::External(external) = &self.system {
+            options.other_brokers = external.broker_addresses();
+            options.brokers = options.other_brokers.len().max(1);
+            options.assignment = external.assignment().to_vec();
+            options.write_limit = external.write_limit();
+        }
+        if workload.has_distance() || self.run.deployment.hosts().is_some() {
+            options.assignment = assignment(&workload.cluster);
+            self.await_unfenced(options.assignment.len());
+        }
+        options
+    }
+
+    /// A fenced broker would not get the leaderships that are assigned to it. The driver reports a
+    /// broker that has ended or never registers.
+    fn await_unfenced(&mut self, brokers: usize) {
+        let (bootstrap, deadline) = (self.system.bootstrap(), Instant::now() + REGISTER_TIMEOUT);
+        while unfenced(bootstrap, DESCRIBE_TIMEOUT).is_none_or(|ids| ids.len() < brokers)
+            && self.system.check_running().is_ok()
+            && !self.run.stop.load(Ordering::Relaxed)
+            && Instant::now() < deadline
+        {
+            thread::sleep(REGISTER_POLL);
+        }
+    }
+
+    /// Runs a measured cell with all its readers and faults.
+    pub(crate) fn load_and_inject(
+        &mut self,
+        spec: &CellSpec,
+        group: Option<Group>,
+    ) -> Result<LoadOutcome, RunError> {
+        let load = &self.run.settings.workload.load;
+        let mut tap = Tap::new(load.backlog_bytes > 0);
+        let wait_limit = self.method().p99_limit.map(|limit| limit.saturating_sub(load.linger));
+        tap.stalls = Arc::new(Finders::new(wait_limit));
+        let tap = Arc::new(tap);
+        let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
+        let effort = match spec.load {
+            LoadMode::OpenLoop { .. } | LoadMode::ClosedLoop { .. } => Effort::PACED,
+            LoadMode::MaxThroughput => Effort::FLAT_OUT,
+        };
+        let start = || StallSampler::start(&self.local_brokers(), Arc::clone(&tap.stalls), effort);
+        let sampler =
+            (spec.acks != Acks::None).then(start).transpose().map_err(RunError::Thread)?;
+        let driven = Subscribers::new(load, spec, &tap, &self.system)
+            .on(&options.topic)
+            .beside(|| self.drive_under_faults(spec, options, group))?;
+        if let Some((sampler, watch)) = sampler.zip(self.watch.as_mut()) {
+            let (evidence, episodes) = (sampler.finish(), tap.stalls.take());
+            watch.stalls = Some(ObservedStalls { acks: spec.acks, episodes, evidence });
+        }
+        Ok(driven)
+    }
+
+    fn local_brokers(&self) -> Vec<LocalBroker> {
+        let Some(cluster) = self.system.seen() else { return Vec::new() };
+        let journal = &self.run.settings.workload.cluster.journal_directory;
+        let local = cluster.brokers().iter().filter_map(|broker| {
+            let directories = journal.iter().cloned().chain([cluster.data_dir(broker.id)]);
+            Some(LocalBroker {
+                id: broker.id,
+                pid: broker.pid()?,
+                directories: directories.collect(),
+            })
+        });
+        local.collect()
+    }
+
+    /// Runs a probe of the saturation search, with the subscriptions but without a backlog.
+    pub(crate) fn drive_probe(
+        &mut self,
+        spec: &CellSpec,
+    ) -> Result<(CellOutcome, LoadEvidence), RunError> {
+        let load = Load { backlog_bytes: 0, ..self.run.settings.workload.load.clone() };
+        let options = self.driver_options();
+        let tap = Arc::clone(&options.tap);
+        Subscribers::new(&load, spec, &tap, &self.system)
+            .beside(|| self.drive_with(spec, options).map(LoadOutcome::undisturbed))
+            .map(|driven| (driven.outcome, driven.load))
+    }
+
+    fn drive_under_faults(
+        &mut self,
+        spec: &CellSpec,
+        options: Options,
+        group: Option<Group>,
+    ) -> Result<LoadOutcome, RunError> {
+        let workload = &self.run.settings.workload;
+        if !(workload.faults.is_empty() && group.is_none())
+            && let Some(cluster) = self.system.seen_mut()
+        {
+            let experiment = (workload, group);
+            let Run { deployment, stop, progress, .. } = &*self.run;
+            if let Deployment::Managed { launch, .. } = deployment {
+                let executable = &launch.executable;
+                return inject::drive(
+                    cluster,
+                    (spec, &options),
+                    experiment,
+                    executable,
+                    stop,
+                    progress,
+                );
+            }
+        }
+        self.drive_with(spec, options).map(LoadOutcome::undisturbed)
+    }
+
+    /// Runs the driver. Retries topic creation while newly started brokers are registering.
+    pub(crate) fn drive(
+        &mut self,
+        spec: &CellSpec,
+    ) -> Result<(CellOutcome, LoadEvidence), RunError> {
+        let options = self.driver_options();
+        self.drive_with(spec, options)
+    }
+
+    /// As [`BlockRun::drive`], but even a few records reach all partitions.
+    pub(crate) fn drive_every_partition(
+        &mut self,
+        spec: &CellSpec,
+    ) -> Result<(CellOutcome, LoadEvidence), RunError> {
+        let mut options = Options { partitioner: Partitioner::RoundRobin, ..self.driver_options() };
+        options.later.producers = 0;
+        self.drive_with(spec, options)
+    }
+
+    fn drive_with(
+        &mut self,
+        spec: &CellSpec,
+        options: Options,
+    ) -> Result<(CellOutcome, LoadEvidence), RunError> {
+        let (cutoff, mut overload) = (self.cutoff.or(self.method().cutoff), self.method().overload);
+        let BlockRun { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
+        let deadline = Instant::now() + REGISTER_TIMEOUT;
+        let bootstrap = system.bootstrap();
+        let mut spec = spec.clone();
+        if let System::External(external) = &*system {
+            spec.topic_configs.extend_from_slice(external.added_settings());
+        }
+        let mut is_reported = false;
+        loop {
+            let halt = AtomicBool::new(false);
+            let mut show = |now: driver::Progress| {
+                cpu.look(system.seen(), &now);
+                if let Some((warmup, note)) = watch.as_mut().and_then(|it| it.observe(&now)) {
+                    options.warmup_ns.store(warmup.as_nanos() as u64, Ordering::Relaxed);
+                    progress.event(&note);
+                }
+                if now.phase == Phase::WarmUp {
+                    // Forgets a window that was discarded.
+                    cpu.restart();
+                }
+                progress.cell_goes_on(now);
+                // If a node exits during setup, the topic never becomes ready, so stop. Under load,
+                // continue and measure the effect.
+                let setting_up = matches!(now.phase, Phase::Describing | Phase::Connecting);
+                let running = system.check_running();
+                if let (Err(error), false) = (&running, is_reported) {
+                    progress.event(&with_sources(error));
+                    is_reported = true;
+                }
+                let lost = setting_up && running.is_err();
+                let is_cut_off = cutoff.is_some_and(|it| it.is_reached(&spec, &now))
+                    || overload.as_mut().is_some_and(|it| it.watch(&spec, &now));
+                halt.store(lost || is_cut_off || stop.load(Ordering::Relaxed), Ordering::Relaxed);
+            };
+            let error = match observe_cell(bootstrap, &spec, &options, &halt, &mut show) {
+                Ok(outcome) => return Ok(outcome),
+                Err(error) => error,
+            };
+            system.check_running().map_err(ClusterError::from)?;
+            let registering = matches!(
+                error,
+                DriverError::TopicRefused { code: ErrorCode::InvalidReplicationFactor, .. }
+            );
+            let is_over = Instant::now() > deadline || stop.load(Ordering::Relaxed);
+            if system.seen().is_none() || !registering || is_over {
+                return Err(error.into());
+            }
+            thread::sleep(REGISTER_POLL);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Decides when a paced load has clearly failed, so that a cluster is overloaded for seconds at most.
+//!
+//! One pause must not end a run, so each sign of failure has to last for several seconds in a row.
+
+use std::time::Duration;
+
+use crate::analysis::results::culprit::LATE_SHARE_MAX;
+use crate::analysis::results::observed::keeps_up;
+use crate::load::driver::load::LoadMode;
+use crate::load::driver::spec::CellSpec;
+use crate::load::driver::{Phase, Progress};
+
+/// The value is a convention. A pause of three seconds touches one second fewer.
+const SECONDS_IN_A_ROW: u32 = 5;
+/// Derived: it is twice what a verdict puts down to a passing stall.
+const BACKLOG_S_MIN: f64 = 1.0;
+/// A second is late if this share of its records is. The value is a convention.
+const LATE_SECOND_SHARE: f64 = 0.1;
+
+/// How far a load has got, in seconds of load.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Reading {
+    pub(crate) due_s: f64,
+    pub(crate) acknowledged_s: f64,
+    /// The records that were acknowledged after the limit.
+    pub(crate) late_s: f64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Overload {
+    pub(crate) limit: Option<Duration>,
+    stall_max: Duration,
+    last: Reading,
+    short_seconds: u32,
+    late_seconds: u32,
+    is_clear: bool,
+}
+
+impl Overload {
+    pub(crate) fn new(limit: Option<Duration>) -> Overload {
+        Overload { limit, ..Overload::default() }
+    }
+
+    /// The same, but a backlog of up to `stall_max` is no failure.
+    pub(crate) fn allowing(self, stall_max: Duration) -> Overload {
+        Overload { stall_max, ..self }
+    }
+
+    /// Takes a reading once a second, and returns whether a run of `planned_s` has clearly failed.
+    pub(crate) fn read(&mut self, now: Reading, planned_s: f64) -> bool {
+        let last = std::mem::replace(&mut self.last, now);
+        let due_s = now.due_s - last.due_s;
+        let is_short = !keeps_up((now.acknowledged_s - last.acknowledged_s) / due_s);
+        let is_late = now.late_s - last.late_s > LATE_SECOND_SHARE * due_s;
+        self.short_seconds = if is_short { self.short_seconds + 1 } else { 0 };
+        self.late_seconds = if is_late { self.late_seconds + 1 } else { 0 };
+        let is_behind =
+            now.due_s - now.acknowledged_s > BACKLOG_S_MIN.max(self.stall_max.as_secs_f64());
+        // However the rest of the run went, twice the allowed share would be late.
+        let is_lost = now.late_s > 2.0 * LATE_SHARE_MAX * planned_s;
+        self.is_clear |= (is_behind && self.short_seconds >= SECONDS_IN_A_ROW)
+            || (is_lost && self.late_seconds >= SECONDS_IN_A_ROW);
+        self.is_clear
+    }
+
+    /// As [`Overload::read`], for each of the driver's reports.
+    pub(super) fn watch(&mut self, spec: &CellSpec, now: &Progress<'_>) -> bool {
+        let (LoadMode::OpenLoop { rate, .. }, Phase::Measuring) = (spec.load, now.phase) else {
+            return false;
+        };
+        let due_s = now.elapsed.saturating_sub(spec.warmup).as_secs_f64();
+        if due_s < self.last.due_s + 1.0 {
+            return self.is_clear;
+        }
+        let acknowledged_s = now.records_acknowledged as f64 / rate.records_per_s();
+        let late_s =
+            acknowledged_s * self.limit.map_or(0.0, |limit| now.acknowledged.share_above(limit));
+        self.read(Reading { due_s, acknowledged_s, late_s }, spec.duration.as_secs_f64())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `each` gives what is acknowledged and what is late in a second.
+    fn ends_at(each: impl Fn(u32) -> (f64, f64)) -> Option<u32> {
+        let (mut overload, mut now) = (Overload::default(), Reading::default());
+        (1..=120).find(|second| {
+            let (acknowledged_s, late_s) = each(*second);
+            now.due_s += 1.0;
+            now.acknowledged_s += acknowledged_s;
+            now.late_s += late_s;
+            overload.read(now, 120.0)
+        })
+    }
+
+    #[test]
+    fn a_lasting_backlog_or_lateness_ends_a_run_within_seconds() {
+        assert_eq!(ends_at(|_| (0.5, 0.0)), Some(5));
+        assert_eq!(ends_at(|second| (if second > 100 { 0.85 } else { 1.0 }, 0.0)), Some(107));
+        assert_eq!(ends_at(|_| (1.0, 1.0)), Some(5));
+        assert_eq!(ends_at(|_| (1.0, 0.25)), Some(10));
+    }
+
+    #[test]
+    fn a_pause_or_a_few_late_records_do_not() {
+        let paused = |second| match second {
+            10..=12 => (0.0, 0.0),
+            13..=15 => (2.0, 2.0),
+            _ => (1.0, 0.0),
+        };
+        assert_eq!(ends_at(paused), None);
+        assert_eq!(ends_at(|_| (1.0, 0.02)), None);
+    }
+}

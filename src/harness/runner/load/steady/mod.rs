@@ -1,0 +1,238 @@
+//! Decides whether a cell's measurement window is in a steady state, and postpones it until it is.
+//!
+//! Level rounds are not enough: a drive that writes to its cache is level too. The window must also
+//! begin after every buffer was filled. No I/O and no clock.
+
+mod rounds;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use self::rounds::Totals;
+use crate::analysis::results::steady::{SteadyRound, SteadyState, SteadyWindow};
+use crate::config::cells::Cell;
+use crate::config::units::show_duration;
+use crate::config::workload::{Load, Workload};
+use crate::kafka::types::Acks;
+use crate::load::driver::outcome::CellOutcome;
+use crate::load::driver::{Phase, Progress};
+use crate::runtime::measure::histogram::LatencyHistogram;
+
+const ROUNDS: u32 = Load::STEADY_ROUNDS;
+/// The last round closes this early, so that the window can be moved before the load ends.
+const NOTICE: Duration = Duration::from_millis(400);
+/// The kernel's default `dirty_expire_centisecs`.
+const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
+
+const SEGMENT_ROLL: &str = "segment-roll";
+const WRITE_BACK: &str = "write-back";
+const RETENTION: &str = "retention";
+const DEVICE_CACHE: &str = "device-cache";
+const DEVICE_CAPACITY: &str = "device-capacity";
+
+/// The bytes written to a broker's device since the load began.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Written {
+    pub(crate) bytes: u64,
+    pub(crate) capacity_bytes: u64,
+}
+
+/// Tracks whether one repeat of a cell has reached a steady state.
+pub(crate) struct Judge<'a> {
+    workload: &'a Workload,
+    cell: Cell,
+    /// The start of the window, relative to the start of the load.
+    pub(crate) warmup: Duration,
+    pub(crate) window: Duration,
+    /// Records and time of the rounds that were discarded.
+    discarded: (u64, Duration),
+    rounds: Vec<SteadyRound>,
+    last: Totals,
+}
+
+impl<'a> Judge<'a> {
+    pub(crate) fn new(workload: &'a Workload, cell: &Cell) -> Judge<'a> {
+        let load = &workload.load;
+        let mut judge = Judge {
+            workload,
+            cell: *cell,
+            warmup: load.warmup,
+            window: if load.until_steady { ROUNDS * load.steady_round } else { load.duration },
+            discarded: (0, Duration::ZERO),
+            rounds: Vec::new(),
+            last: Totals::default(),
+        };
+        judge.move_to(load.warmup);
+        judge
+    }
+
+    /// The latest start at which the window still ends within the maximum duration.
+    fn latest(&self) -> Duration {
+        self.workload.load.warmup + self.workload.load.duration.saturating_sub(self.window)
+    }
+
+    fn move_to(&mut self, warmup: Duration) {
+        self.warmup = if warmup + self.window > self.latest() { self.latest() } else { warmup };
+        self.rounds.clear();
+        self.last = Totals { elapsed: self.warmup, ..Totals::default() };
+    }
+
+    /// The reason why this cell is not judged, if any.
+    fn exemption(&self) -> Option<String> {
+        let round = self.workload.load.steady_round;
+        if !self.workload.faults.is_empty() || self.cell.group.is_some() {
+            return Some("not judged with faults or a group".to_owned());
+        }
+        (self.window < ROUNDS * round)
+            .then(|| format!("shorter than {ROUNDS} rounds of {}", show_duration(round)))
+    }
+
+    /// Handles a progress update. If this discards the window and extends the warm-up, returns the
+    /// reason. `written` returns the device counters as of the given time ago.
+    pub(crate) fn observe(
+        &mut self,
+        now: &Progress<'_>,
+        written: impl FnOnce(Duration) -> Vec<Written>,
+    ) -> Option<String> {
+        let number = self.rounds.len() as u32 + 1;
+        let due = self.warmup + self.window.saturating_sub(NOTICE) * number / ROUNDS;
+        if now.phase != Phase::Measuring
+            || now.elapsed < due
+            || number > ROUNDS
+            || self.exemption().is_some()
+        {
+            return None;
+        }
+        let records = match self.cell.acks {
+            Acks::None => now.records_sent,
+            Acks::Leader | Acks::All => now.records_acknowledged,
+        };
+        let totals = Totals::new(now.elapsed, records, now.acknowledged);
+        self.rounds.push(totals.since(&self.last));
+        self.last = totals;
+        let age = now.elapsed - self.warmup;
+        let is_too_late = age + NOTICE / 2 > self.window;
+        if number < ROUNDS || self.warmup == self.latest() || is_too_late {
+            return None;
+        }
+        let reasons = self.reasons(records as f64 / age.as_secs_f64(), &written(age));
+        if reasons.is_empty() {
+            return None;
+        }
+        self.discarded = (self.discarded.0 + records, self.discarded.1 + age);
+        self.move_to(self.warmup + self.window);
+        Some(reasons.join("; "))
+    }
+
+    /// The thresholds, such as a segment roll, that the load has passed after `elapsed`. Warm-up
+    /// records are not counted, so they are estimated from the window's rate.
+    fn crossed(
+        &self,
+        elapsed: Duration,
+        records_per_s: f64,
+        devices: &[Written],
+    ) -> Vec<&'static str> {
+        let (cluster, mode) = (&self.workload.cluster, self.cell.durability);
+        let uncounted = elapsed.saturating_sub(self.discarded.1).as_secs_f64();
+        let records = self.discarded.0 as f64 + records_per_s * uncounted;
+        let bytes = (records * self.cell.record_bytes as f64) as u64;
+        let log_bytes = bytes / u64::from(self.cell.partitions);
+        let has_rolled = log_bytes > cluster.segment_bytes;
+        let stored: u64 = devices.iter().map(|device| device.bytes).sum();
+        // The counters include other processes, so they decide only once write-back is due.
+        let is_written_back = (has_rolled || elapsed > DIRTY_EXPIRY)
+            && 2 * stored > bytes * cluster.replication_factor as u64;
+        let cache_bytes = self.workload.load.device_cache_bytes;
+        // A broker without a replica never fills its device.
+        let loaded = devices.len().min(self.cell.partitions as usize * cluster.replication_factor);
+        let filled = |limit: &dyn Fn(u64) -> u64| {
+            devices.iter().filter(|it| it.bytes >= limit(it.capacity_bytes)).count()
+                >= loaded.max(1)
+        };
+        let all = [
+            (SEGMENT_ROLL, has_rolled),
+            (WRITE_BACK, mode.is_synced() || mode.is_direct() || is_written_back),
+            (
+                RETENTION,
+                cluster.retention_bytes.is_some_and(|it| log_bytes > it + cluster.segment_bytes),
+            ),
+            // An SLC cache holds at most a third of a TLC drive's capacity.
+            (DEVICE_CACHE, cache_bytes == 0 || filled(&|capacity| cache_bytes.min(capacity / 3))),
+            (DEVICE_CAPACITY, filled(&|capacity| capacity)),
+        ];
+        all.into_iter().filter_map(|(name, is_crossed)| is_crossed.then_some(name)).collect()
+    }
+
+    /// The reasons why the window is not steady. `devices` are the counters at its start.
+    fn reasons(&self, records_per_s: f64, devices: &[Written]) -> Vec<String> {
+        if self.rounds.len() < ROUNDS as usize {
+            return vec![
+                self.exemption().unwrap_or_else(|| "its rounds are incomplete".to_owned()),
+            ];
+        }
+        let tracks_latency = self.cell.pacing.arrival().is_some() && self.cell.acks != Acks::None;
+        let mut reasons = Vec::from_iter(rounds::unevenness(&self.rounds, tracks_latency));
+        let crossed = self.crossed(self.warmup, records_per_s, devices);
+        let mut missing = vec![SEGMENT_ROLL];
+        // Without device counters write-back cannot be confirmed, so the user's setting decides.
+        if !devices.is_empty() {
+            missing.push(WRITE_BACK);
+        }
+        missing.extend(self.workload.cluster.retention_bytes.map(|_| RETENTION));
+        missing.retain(|name| !crossed.contains(name));
+        if !missing.is_empty() {
+            reasons.push(format!("began before {}", missing.join(", ")));
+        }
+        if !crossed.contains(&DEVICE_CACHE) {
+            reasons.push(
+                match devices.is_empty() {
+                    true => "no device counters: set load.device_cache_bytes = 0 to judge without",
+                    false => "began before load.device_cache_bytes were written",
+                }
+                .to_owned(),
+            );
+        }
+        reasons
+    }
+
+    /// The verdict on the repeat, given the devices at the start and the end of its measured part.
+    pub(crate) fn verdict(
+        self,
+        repeat: usize,
+        outcome: &CellOutcome,
+        [before, after]: [Vec<Written>; 2],
+    ) -> SteadyState {
+        let rate = outcome.achieved_records_per_s;
+        let mut reasons = self.reasons(rate, &before);
+        let (acknowledged, committed) = (&outcome.acknowledged_latency, &outcome.committed_latency);
+        if !self.rounds.is_empty() && self.cell.acks == Acks::Leader {
+            reasons.extend(follower_lag(&acknowledged.response, &committed.response, self.window));
+        }
+        // A backlog that has grown for hours grows by little within one window.
+        if reasons.is_empty() && outcome.counts.records_unsent > 0 {
+            reasons.push("the rate was not sustained".to_owned());
+        }
+        let crossed = self.crossed(self.warmup + outcome.wall.min(self.window), rate, &after);
+        let window = SteadyWindow {
+            repeat,
+            warmup_s: self.warmup.as_secs_f64(),
+            rounds: self.rounds,
+            ..SteadyWindow::default()
+        };
+        SteadyState::new(window, &crossed, reasons)
+    }
+}
+
+/// Under `acks=1` a leader can be level while its followers fall behind.
+fn follower_lag(
+    acknowledged: &LatencyHistogram,
+    committed: &LatencyHistogram,
+    window: Duration,
+) -> Option<String> {
+    let median =
+        |of: &LatencyHistogram| Duration::from_nanos(of.value_at_quantile(0.5).unwrap_or(0));
+    let lags = median(committed) > median(acknowledged) + window / 20
+        || 100 * committed.count() < 99 * acknowledged.count();
+    lags.then(|| "followers were not seen to keep up".to_owned())
+}

@@ -1,0 +1,250 @@
+//! Warms up Kafka until its latency is level and its JIT compilers are idle. Level latency alone
+//! is not enough: on few CPUs the load starves the compilers, and Kafka stays evenly slow for minutes.
+
+use std::time::{Duration, Instant};
+
+use crate::analysis::results::steady::{NOT_LEVEL, STILL_COMPILING};
+use crate::config::cells::{Block, Cell};
+use crate::config::workload::Pacing;
+use crate::harness::deployment::member::Member;
+use crate::harness::machine::samplers::demand::Demand;
+use crate::kafka::types::{Acks, SystemKind};
+use crate::load::driver::error::DriverError;
+use crate::load::driver::spec::CellSpec;
+
+use super::BlockRun;
+use crate::harness::runner::plan::cell;
+use crate::harness::runner::run::RunError;
+
+/// Consecutive windows whose medians must agree.
+const WINDOWS: usize = 3;
+/// Largest ratio between those medians.
+const MEDIAN_RATIO_MAX: f64 = 1.1;
+/// After this many windows the run continues with a warning, and reports show no ratios.
+const WINDOWS_MAX: usize = 40;
+/// The window limit if windows are shorter than [`WINDOW_SHORT`], as under `--quick`.
+const SHORT_WINDOWS_MAX: usize = 16;
+const WINDOW_SHORT: Duration = Duration::from_secs(5);
+/// HotSpot's `C1 CompilerThread0` and `C2 CompilerThread0`.
+const COMPILER_THREADS: &str = " CompilerThre";
+/// Largest share of a window for which a compiler thread of a warm JVM is runnable. Each new topic
+/// causes some compilation; a thread with a backlog is runnable all the time.
+const COMPILING_MAX: f64 = 0.5;
+/// A new topic's first records wait for its followers to find it.
+const WINDOW_WARMUP: Duration = Duration::from_secs(1);
+
+/// What one window of load showed.
+#[derive(Default)]
+struct Window {
+    p50_ns: Option<u64>,
+    /// The share of the load's time for which the busiest compiler thread was runnable.
+    compiling: f64,
+    /// What all replicas wrote.
+    bytes: f64,
+}
+
+impl BlockRun<'_, '_> {
+    /// Runs each kind of cell once, then closed-loop windows until Kafka is warm. A cluster that
+    /// was warmed up in an earlier round gets one window.
+    pub(crate) fn warm_up_jvm(&mut self, block: &Block) -> Result<(), RunError> {
+        let window = self.run.settings.workload.load.level_window;
+        let has_stayed_warm = self.is_warm && self.method().stays_warm;
+        if block.system == SystemKind::Ackmark || window.is_zero() || has_stayed_warm {
+            return Ok(());
+        }
+        if !self.is_warm {
+            for (index, cell) in code_paths(&block.cells).iter().enumerate() {
+                let bytes = self.window_bytes(cell, cell.pacing.rate_per_s().unwrap_or(0) as f64);
+                let pacing = if self.may_write(2.0 * bytes) { cell.pacing } else { Pacing::Closed };
+                self.run_window(
+                    &Cell { pacing, ..*cell },
+                    format!("path-{}-{index}", self.repeat),
+                )?;
+            }
+        }
+        // The cell with the most requests per second, which drive compilation.
+        let request_rate_rank =
+            |cell: &&Cell| (!cell.durability.is_synced(), cell.acks == Acks::All);
+        let Some(cell) = block.cells.iter().max_by_key(request_rate_rank) else { return Ok(()) };
+        let pacing = match cell.pacing {
+            Pacing::Max => Pacing::Max,
+            _ => Pacing::Closed,
+        };
+        let windows_max = if window < WINDOW_SHORT { SHORT_WINDOWS_MAX } else { WINDOWS_MAX };
+        let mut medians_ns = Vec::new();
+        loop {
+            let topic = format!("level-{}-{}", self.repeat, medians_ns.len());
+            let Window { p50_ns, compiling, bytes } =
+                self.run_window(&Cell { pacing, ..*cell }, topic)?;
+            medians_ns.push(p50_ns);
+            if self.is_warm || self.run.is_stopped() {
+                return Ok(());
+            }
+            let Some(reason) = why_cold(&medians_ns, compiling) else { return Ok(()) };
+            let system = block.system.name();
+            let is_last = medians_ns.len() == windows_max;
+            if is_last || !self.may_write(bytes) {
+                let limit = if is_last { "load.level_window" } else { "--max-write" };
+                let words = format!("{system}: {reason}; raise {limit}, or use more CPUs");
+                self.run.progress.note(&words);
+                self.run.measurements.warnings.push(words);
+                return Ok(());
+            }
+            if medians_ns.len().is_multiple_of(WINDOWS) {
+                self.run.progress.note(&format!("warming {system} up: {reason}"));
+            }
+        }
+    }
+
+    /// What all replicas write in one window of `cell` at this rate.
+    fn window_bytes(&self, cell: &Cell, records_per_s: f64) -> f64 {
+        let workload = &self.run.settings.workload;
+        let seconds = (WINDOW_WARMUP + workload.load.level_window).as_secs_f64();
+        (workload.cluster.replication_factor * cell.record_bytes) as f64 * records_per_s * seconds
+    }
+
+    fn may_write(&self, bytes: f64) -> bool {
+        let written = self.run.slices.as_ref().map_or(0.0, |slices| slices.warm_up_bytes);
+        self.method().warm_up_bytes_max.is_none_or(|most| written + bytes <= most)
+    }
+
+    /// Empty for a cluster that this run did not start.
+    fn compilers(&self) -> Demand {
+        let brokers = self.system.seen().into_iter().flat_map(|cluster| cluster.brokers());
+        Demand::of_named(brokers.filter_map(Member::pid), COMPILER_THREADS)
+    }
+
+    /// Runs one window of `cell`'s load, which is not recorded.
+    fn run_window(&mut self, cell: &Cell, topic: String) -> Result<Window, RunError> {
+        if self.run.is_stopped() {
+            return Ok(Window::default());
+        }
+        let workload = &self.run.settings.workload;
+        // Give each broker one partition to lead.
+        let partitions = workload.cluster.brokers as u32;
+        let spec = cell::spec(workload, &Cell { partitions, ..*cell }, self.repeat)?;
+        let duration = workload.load.level_window;
+        let spec = CellSpec { topic, warmup: WINDOW_WARMUP, duration, ..spec };
+        let spec = self.fit(spec, cell.durability);
+        // A lack of space is reported before the cell that needs it.
+        let _ = self.run.make_room(2 * workload.planned_cell_bytes(cell));
+        let (compilers, began) = (self.compilers(), Instant::now());
+        let driven = self.drive(&spec);
+        let runnable = self.compilers().busiest_since(&compilers).unwrap_or_default();
+        let compiling = runnable.div_duration_f64(began.elapsed()).min(1.0);
+        self.delete_finished_topic(&spec.topic);
+        match driven {
+            Ok((outcome, _)) => {
+                let p50_ns = outcome.acknowledged_latency.response.value_at_quantile(0.5);
+                let bytes = self.window_bytes(cell, outcome.achieved_records_per_s);
+                if let Some(slices) = &mut self.run.slices {
+                    slices.warm_up_bytes += bytes;
+                }
+                Ok(Window { p50_ns, compiling, bytes })
+            }
+            Err(RunError::Driver(DriverError::Stopped)) => Ok(Window::default()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// The first cell of each durability mode and `acks`. The JVM compiles only the paths that have run.
+fn code_paths(cells: &[Cell]) -> Vec<Cell> {
+    let mut paths: Vec<Cell> = Vec::new();
+    for cell in cells {
+        if !paths.iter().any(|it| (it.durability, it.acks) == (cell.durability, cell.acks)) {
+            // A percentage of the saturation rate cannot be resolved yet.
+            let is_share = matches!(cell.pacing, Pacing::Share { .. });
+            paths.push(Cell {
+                pacing: if is_share { Pacing::Closed } else { cell.pacing },
+                ..*cell
+            });
+        }
+    }
+    paths
+}
+
+/// `None` if the system is warm. `compiling` is the busiest compiler's share of the last window.
+fn why_cold(medians_ns: &[Option<u64>], compiling: f64) -> Option<String> {
+    if !is_level(medians_ns) {
+        return Some(not_level(medians_ns));
+    }
+    let (windows, percent) = (medians_ns.len(), 100.0 * compiling);
+    (compiling > COMPILING_MAX).then(|| {
+        format!("after {windows} windows of load {STILL_COMPILING}, {percent:.0} % of the time")
+    })
+}
+
+/// Whether the medians of the last windows agree. A window without responses never agrees.
+fn is_level(medians_ns: &[Option<u64>]) -> bool {
+    let Some(first) = medians_ns.len().checked_sub(WINDOWS) else { return false };
+    let last: Option<Vec<u64>> = medians_ns[first..].iter().copied().collect();
+    let last = last.unwrap_or_default();
+    let (low, high) = (last.iter().min(), last.iter().max());
+    low.zip(high).is_some_and(|(&low, &high)| high as f64 <= low as f64 * MEDIAN_RATIO_MAX)
+}
+
+/// The warning for a cluster whose latency did not level off.
+fn not_level(medians_ns: &[Option<u64>]) -> String {
+    let last = medians_ns.iter().rev().take(WINDOWS).rev();
+    let shown = |p50: &Option<u64>| {
+        p50.map_or("no answer".to_owned(), |p50| format!("{:.3} ms", p50 as f64 / 1e6))
+    };
+    let last: Vec<String> = last.map(shown).collect();
+    let (windows, last) = (medians_ns.len(), last.join(", "));
+    format!("after {windows} windows of load {NOT_LEVEL}: {last}")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::config::workload::Workload;
+
+    #[test]
+    fn a_system_is_warm_once_three_windows_agree() {
+        let is_level = |medians_ns: &[u64]| {
+            is_level(&medians_ns.iter().copied().map(Some).collect::<Vec<_>>())
+        };
+        assert!(!is_level(&[]) && !is_level(&[100, 100]));
+        assert!(!is_level(&[900, 400, 200]));
+        assert!(!is_level(&[200, 110, 100]), "still falling");
+        assert!(is_level(&[900, 110, 105, 100]));
+        assert!(!is_level(&[100, 100, 100, 120]), "the last ones count");
+    }
+
+    #[test]
+    fn level_latency_is_not_warm_while_a_compiler_has_a_backlog() {
+        let level = [Some(100); 3];
+        assert_eq!(why_cold(&level, 0.1), None);
+        assert_eq!(
+            why_cold(&level, 0.97).as_deref(),
+            Some("after 3 windows of load its JIT compiler was still busy, 97 % of the time")
+        );
+        assert!(why_cold(&level[..2], 0.0).is_some_and(|it| it.contains(NOT_LEVEL)));
+    }
+
+    #[test]
+    fn each_mode_and_acks_is_run_once_at_a_known_rate() {
+        let text = "name = 'w'\n[matrix]\ndurability = ['page-cache', 'fsync']\n\
+                    acks = [1, 'all']\nrate = ['50%', '100/s']\n";
+        let workload = Workload::from_text(Path::new("w.toml"), text).unwrap();
+        let paths = code_paths(&workload.cells());
+        let kinds = Vec::from_iter(paths.iter().map(|it| (it.durability.is_synced(), it.acks)));
+        assert_eq!(kinds.len(), 4);
+        for is_synced in [false, true] {
+            assert!(kinds.contains(&(is_synced, Acks::Leader)), "{kinds:?}");
+            assert!(kinds.contains(&(is_synced, Acks::All)), "{kinds:?}");
+        }
+        assert!(paths.iter().all(|it| it.pacing == Pacing::Closed));
+    }
+
+    #[test]
+    fn a_system_that_answers_nothing_is_not_warm() {
+        assert!(!is_level(&[None, None, None]));
+        assert!(!is_level(&[Some(100), Some(100), None]));
+        let medians_ns = [Some(9), Some(1_000_000), None, Some(3_500_000)];
+        assert!(not_level(&medians_ns).ends_with("1.000 ms, no answer, 3.500 ms"));
+    }
+}

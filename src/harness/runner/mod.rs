@@ -1,0 +1,40 @@
+//! Runs a workload's cells on a cluster and builds the result. Clusters are in [`crate::harness::deployment`].
+//!
+//! A cell is one combination of the workload's factors, and a block is the cells that can share a
+//! cluster. `run::run_block` shows the steps in order, and each step is a module:
+//!
+//! 1. `plan` checks that the workload can run, and turns its cells into driver specifications.
+//! 2. `deploy` prepares the hosts, and starts and stops each block's cluster.
+//! 3. `load` warms the cluster up and runs the driver for each cell.
+//! 4. `inject` applies the workload's faults during the load.
+//! 5. `observe` samples hosts, devices and brokers around the load.
+//! 6. `audit` reads the replicas back and checks for lost records.
+//! 7. `result` collects the measurements and builds the result.
+//!
+//! `session` takes the same steps one repeat at a time, for the survey. [`progress`] feeds the live
+//! view.
+
+mod audit;
+mod deploy;
+mod deprecated;
+mod inject;
+mod load;
+mod observe;
+mod plan;
+pub mod progress;
+pub mod reason;
+mod result;
+pub mod run;
+pub(crate) mod session;
+
+pub use audit::replica_log;
+pub(crate) use deploy::remote;
+#[doc(hidden)]
+pub use deprecated::crew;
+pub use deprecated::{bench_controller, bench_floor};
+#[allow(deprecated, reason = "keeps released paths")]
+pub use deprecated::{child, cluster, drive, local_cluster};
+pub use load::member_hosts;
+pub(crate) use observe::interference;
+pub use observe::{floors, links, partitions};
+pub use plan::{cell, subject};

@@ -1,0 +1,178 @@
+//! Measures the CPU load of a cluster's processes during the measured part of a cell. Setup,
+//! warm-up and drain are excluded, since their cost does not depend on the rate.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::harness::deployment::embedded::Cluster;
+use crate::harness::deployment::hosts::{Hosts, prefix};
+use crate::harness::deployment::monitor::agent::{HostRequest, NodesUse};
+use crate::harness::deployment::monitor::remote::Pending;
+use crate::harness::machine::cpu_time;
+use crate::harness::machine::host_facts::kernel_id;
+use crate::harness::machine::samplers::demand::{Demand, idle_time};
+use crate::load::driver::{Phase, Progress};
+
+/// The first and last CPU time sample of every process within the measured part.
+#[derive(Debug, Default)]
+pub(crate) struct CpuUse {
+    first: Option<Sample>,
+    last: Option<Sample>,
+    samples_threads: bool,
+    /// The remote hosts, if threads are sampled.
+    hosts: Option<Hosts>,
+    /// The first and the latest sample request to each host.
+    requests: Vec<Vec<Pending>>,
+    /// The samples that each host returned.
+    remote: Vec<CpuUse>,
+}
+
+#[derive(Clone, Debug)]
+struct Sample {
+    /// The time since the load began.
+    at: Duration,
+    used: Vec<(String, Duration)>,
+    threads: Vec<(String, Demand)>,
+    /// The idle time of the driver's machine, if threads are sampled.
+    idle: Option<Duration>,
+}
+
+impl CpuUse {
+    /// Sampling threads reads a file for each, which would show in tail latencies.
+    pub(crate) fn new(samples_threads: bool, hosts: Option<&Hosts>) -> CpuUse {
+        let hosts = hosts.filter(|_| samples_threads).cloned();
+        CpuUse { samples_threads, hosts, ..CpuUse::default() }
+    }
+
+    /// Forgets the samples so far.
+    pub(crate) fn restart(&mut self) {
+        *self = CpuUse::new(self.samples_threads, self.hosts.as_ref());
+    }
+
+    /// Takes a sample if the cell is in its measured part. This costs two system calls per process,
+    /// on the load's thread.
+    pub(crate) fn look(&mut self, cluster: Option<&Cluster>, now: &Progress<'_>) {
+        if now.phase != Phase::Measuring {
+            return;
+        }
+        let driver = ("driver", std::process::id());
+        let processes = || cluster.into_iter().flat_map(Cluster::processes).chain([driver]);
+        let sampled = processes().filter(|_| self.samples_threads);
+        let threads = sampled.map(|(name, pid)| (name.to_owned(), Demand::of(pid))).collect();
+        let used =
+            processes().filter_map(|(name, pid)| Some((name.to_owned(), cpu_time(pid)?))).collect();
+        let idle = self.samples_threads.then(idle_time).flatten();
+        let sample = Sample { at: now.elapsed, used, threads, idle };
+        self.first.get_or_insert_with(|| sample.clone());
+        self.last = Some(sample);
+        if let Some((hosts, cluster)) = self.hosts.as_ref().zip(cluster) {
+            self.requests.truncate(1);
+            self.requests.push(hosts.send(&HostRequest::Use { prefix: prefix(cluster.folder()) }));
+        }
+    }
+
+    /// Waits for the hosts' samples, once the cell is over.
+    pub(crate) fn finish(&mut self) {
+        let sample = |pending: Pending| {
+            let NodesUse { at, used, threads } = pending.wait().ok()?;
+            Some(Sample { at, used, threads, idle: None })
+        };
+        let mut requests = std::mem::take(&mut self.requests).into_iter();
+        let pairs = requests.next().into_iter().flatten().zip(requests.flatten());
+        self.remote = pairs
+            .map(|(first, last)| CpuUse {
+                first: sample(first),
+                last: sample(last),
+                ..CpuUse::default()
+            })
+            .collect();
+    }
+
+    /// Adds what is known of the process `name` to its entry in a result.
+    pub(crate) fn add_to(&self, name: &str, process: &mut Value) {
+        let all = self.by_kernel();
+        let Some((kernel, _, own)) = all.iter().find(|(_, _, it)| it.cpus(name).is_some()) else {
+            return;
+        };
+        process["measured_cpus"] = own.cpus(name).into();
+        if let Some(share) = own.busiest_thread(name) {
+            process["busiest_thread_runnable"] = share.into();
+        }
+        if let Some(share) = own.machine_busy() {
+            process["machine_busy_share"] = share.into();
+        }
+        let mut shares: BTreeMap<&str, f64> = BTreeMap::new();
+        for (kernel, cpus, host) in &all {
+            let names = host.last.iter().flat_map(|it| &it.used);
+            *shares.entry(*kernel).or_default() +=
+                names.filter_map(|(name, _)| host.cpus(name)).sum::<f64>() / cpus;
+        }
+        // With a single machine, the share can be derived from the environment.
+        if shares.len() > 1 {
+            process["host_cpu_share"] = shares[*kernel].into();
+        }
+    }
+
+    /// This machine and each host: its kernel, its CPUs and its samples.
+    fn by_kernel(&self) -> Vec<(&str, f64, &CpuUse)> {
+        let machines = self.hosts.iter().flat_map(Hosts::machines).zip(&self.remote);
+        let remote =
+            machines.map(|(it, samples)| (it.facts.kernel.as_str(), it.facts.cpus, samples));
+        let cpus = std::thread::available_parallelism().map_or(1.0, |count| count.get() as f64);
+        let mut all = Vec::from_iter(remote);
+        all.push((kernel_id(), cpus, self));
+        all
+    }
+
+    /// The average number of CPUs that process `name` used between the first and last sample.
+    pub(crate) fn cpus(&self, name: &str) -> Option<f64> {
+        let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
+        let of = |sample: &Sample| {
+            sample.used.iter().find(|(known, _)| known == name).map(|(_, used)| *used)
+        };
+        let used = of(last)?.checked_sub(of(first)?)?;
+        let passed = last.at.checked_sub(first.at).filter(|passed| !passed.is_zero())?;
+        Some(used.as_secs_f64() / passed.as_secs_f64())
+    }
+
+    /// The share of the machine's CPU time that was not idle. Unlike the processes' own times, it
+    /// includes the kernel threads that do their I/O.
+    fn machine_busy(&self) -> Option<f64> {
+        let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
+        let idle = last.idle?.saturating_sub(first.idle?);
+        Some((1.0 - idle.div_duration_f64(last.at.checked_sub(first.at)?)).max(0.0))
+    }
+
+    /// The share of the sampled time in which the busiest thread of `name` was runnable.
+    fn busiest_thread(&self, name: &str) -> Option<f64> {
+        let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
+        let [then, now] =
+            [first, last].map(|it| it.threads.iter().find(|(known, _)| known == name));
+        let runnable = now?.1.busiest_since(&then?.1)?;
+        let passed = last.at.checked_sub(first.at).filter(|passed| !passed.is_zero())?;
+        Some(runnable.div_duration_f64(passed).min(1.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sample(at_ms: u64, used_ms: u64) -> Sample {
+        let used = vec![("broker-1".to_owned(), Duration::from_millis(used_ms))];
+        Sample { at: Duration::from_millis(at_ms), used, threads: Vec::new(), idle: None }
+    }
+
+    #[test]
+    fn what_was_used_between_two_looks_is_told_by_the_second() {
+        let between = |first, last| {
+            CpuUse { first: Some(first), last: Some(last), ..CpuUse::default() }.cpus("broker-1")
+        };
+        assert_eq!(between(sample(500, 70), sample(2_500, 570)), Some(0.25));
+        assert_eq!(between(sample(500, 70), sample(500, 70)), None, "one look tells nothing");
+        assert_eq!(between(sample(500, 70), sample(900, 10)), None, "another process by that name");
+        assert_eq!(CpuUse::default().cpus("broker-1"), None);
+    }
+}

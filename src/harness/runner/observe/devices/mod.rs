@@ -1,0 +1,258 @@
+//! Maps a run's nodes to local or remote devices, and probes those devices.
+
+mod flushes;
+mod precondition;
+pub(crate) mod recording;
+mod summary;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::config::workload::Workload;
+use crate::harness::deployment::child::ChildError;
+use crate::harness::deployment::embedded::ClusterError;
+use crate::harness::deployment::layout::{self, Slot};
+use crate::harness::deployment::monitor::Connection;
+use crate::harness::machine::samplers::monitor::{Directory, Monitor, Request};
+use crate::harness::runner::deploy::deployment::Deployment;
+use crate::harness::runner::load::Run;
+use crate::harness::runner::plan::subject::RunFolder;
+use crate::harness::runner::run::RunError;
+
+pub(crate) use precondition::precondition;
+
+/// Stands for `cluster.journal_directory` among the users of a device.
+const JOURNALS: &str = "journals";
+
+/// Empty for an external cluster. Dropping it frees the ballast and removes the folders it made.
+#[derive(Default)]
+pub(crate) struct Devices {
+    hosts: Vec<Host>,
+    folders: Vec<RunFolder>,
+}
+
+#[derive(Clone)]
+struct Host {
+    /// `None` for the local host.
+    name: Option<String>,
+    connection: Arc<Mutex<Connection>>,
+    volumes: Vec<Volume>,
+}
+
+/// A data directory that is in use.
+#[derive(Clone, Default)]
+struct Volume {
+    /// The directory's index in requests to the monitor.
+    folder: usize,
+    path: String,
+    nodes: Vec<String>,
+    brokers: usize,
+    probe: Directory,
+}
+
+impl Volume {
+    fn is_journals(&self) -> bool {
+        self.nodes == [JOURNALS]
+    }
+}
+
+impl Host {
+    fn new(name: Option<String>, connection: Connection) -> Host {
+        Host { name, connection: Arc::new(Mutex::new(connection)), volumes: Vec::new() }
+    }
+
+    fn call<T: DeserializeOwned>(&self, request: &Request) -> io::Result<T> {
+        self.connection.lock().unwrap_or_else(PoisonError::into_inner).call(*request)
+    }
+
+    /// The name of a device or directory, unique among hosts.
+    fn qualified(&self, name: &str) -> String {
+        self.name.as_ref().map_or(name.to_owned(), |host| format!("{host}:{name}"))
+    }
+
+    /// Assigns `slots` to `directories`; returns a warning for each directory that gets none.
+    fn assign(&mut self, directories: &[&Path], slots: &[&Slot]) -> Vec<String> {
+        let mut unused = Vec::new();
+        for (folder, directory) in directories.iter().enumerate() {
+            let here = || slots.iter().filter(|slot| slot.directory(directories.len()) == folder);
+            let path = self.qualified(&directory.to_string_lossy());
+            let nodes: Vec<String> = here().map(|slot| slot.name.clone()).collect();
+            if nodes.is_empty() {
+                unused.push(format!(
+                    "{path} is not used: there are more data directories than nodes"
+                ));
+                continue;
+            }
+            let brokers = here().filter(|slot| slot.is_broker).count();
+            self.volumes.push(Volume { folder, path, nodes, brokers, ..Volume::default() });
+        }
+        unused
+    }
+
+    /// Describes each group of brokers that share a drive.
+    fn shared(&self, brokers: usize) -> Vec<String> {
+        let mut groups = Vec::new();
+        let mut rest: Vec<&Volume> = self.volumes.iter().filter(|it| it.brokers > 0).collect();
+        while let Some(&first) = rest.first() {
+            let group = rest.extract_if(.., |other| other.probe.overlaps(&first.probe));
+            groups.push((group.map(|it| it.brokers).sum::<usize>(), "brokers", first));
+        }
+        let journals = self.volumes.iter().filter(|it| it.is_journals());
+        groups.extend(journals.map(|volume| (brokers, "brokers' journals", volume)));
+        let words = |(count, what, volume): (usize, &str, &Volume)| {
+            let device = volume.probe.device.as_ref().map(|name| self.qualified(name));
+            format!("{count} {what} on {}", device.as_ref().unwrap_or(&volume.path))
+        };
+        groups.into_iter().filter(|(count, ..)| *count > 1).map(words).collect()
+    }
+}
+
+/// Makes the run's folders in the further data directories and probes all of them.
+pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
+    let Deployment::Managed { launch, folder, hosts } = run.deployment else { return Ok(()) };
+    let workload = &run.settings.workload;
+    let cluster = &workload.cluster;
+    let mut devices = Devices::default();
+    let mut warnings = Vec::new();
+    if let Some(hosts) = hosts {
+        let slots = layout::slots(cluster, hosts.machines().len());
+        for (index, machine) in hosts.machines().iter().enumerate() {
+            let (remote, connection) = (machine.host(), Connection::Remote(machine.remote.clone()));
+            let mut host = Host::new(Some(remote.address.to_string()), connection);
+            let slots: Vec<&Slot> = slots.iter().filter(|slot| slot.host == index).collect();
+            warnings.extend(host.assign(&remote.directories(), &slots));
+            devices.hosts.push(host);
+        }
+    } else {
+        let mut folders = vec![folder.to_owned()];
+        for directory in cluster.more_data_dirs.iter().chain(&cluster.journal_directory) {
+            folders.push(devices.make_folder(directory, folder)?);
+        }
+        let mut host = Host::new(None, Connection::Local(Monitor::new(folders)));
+        let directories = launch.data_dirs(workload);
+        warnings.extend(host.assign(&directories, &Vec::from_iter(&layout::slots(cluster, 1))));
+        host.volumes.extend(cluster.journal_directory.iter().map(|directory| Volume {
+            folder: directories.len(),
+            path: directory.display().to_string(),
+            nodes: vec![JOURNALS.to_owned()],
+            ..Volume::default()
+        }));
+        devices.hosts.push(host);
+    }
+    // The floors time a single local directory.
+    let speed = launch.floors && (hosts.is_some() || devices.volumes().count() > 1);
+    devices.probe(workload, speed)?;
+    warnings.iter().for_each(|warning| run.progress.note(warning));
+    if speed && hosts.is_none() {
+        warnings.push(format!("the floors are those of {} only", launch.data_dir.display()));
+    }
+    let shared: Vec<String> =
+        devices.hosts.iter().flat_map(|it| it.shared(cluster.brokers)).collect();
+    if cluster.replication_factor > 1 && !shared.is_empty() {
+        warnings.push(format!("replicas share a device: {}", shared.join(", ")));
+    }
+    run.measurements.warnings.extend(warnings);
+    run.measurements.power_loss_doubt = devices.trial_doubt();
+    if let Some(doubt) = &run.measurements.power_loss_doubt {
+        run.progress.note(&format!("syncs are not shown to survive power loss: {doubt}"));
+    }
+    run.measurements.devices = devices;
+    Ok(())
+}
+
+impl Devices {
+    fn volumes(&self) -> impl Iterator<Item = (&Host, &Volume)> {
+        self.hosts.iter().flat_map(|host| host.volumes.iter().map(move |volume| (host, volume)))
+    }
+
+    /// For each directory that commit groups are written to, whether its file system copies on write.
+    pub(crate) fn copy_on_write(&self, has_journal: bool) -> Vec<bool> {
+        let volumes = || self.volumes().map(|(_, volume)| volume);
+        let is_apart = has_journal && volumes().any(Volume::is_journals);
+        let is_written =
+            |volume: &&Volume| if is_apart { volume.is_journals() } else { volume.brokers > 0 };
+        volumes().filter(is_written).map(|volume| volume.probe.copies_on_write).collect()
+    }
+
+    /// Creates a folder in `directory` with the same name as the run's `first` folder.
+    fn make_folder(&mut self, directory: &Path, first: &Path) -> Result<PathBuf, RunError> {
+        let path = directory.join(first.file_name().unwrap_or_default());
+        match RunFolder::at(path.clone()) {
+            Ok(folder) => self.folders.push(folder),
+            // The directory was named twice.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(source) => {
+                return Err(RunError::DataDirectory { directory: directory.to_owned(), source });
+            }
+        }
+        Ok(path)
+    }
+
+    fn probe(&mut self, workload: &Workload, speed: bool) -> Result<(), ClusterError> {
+        let flushes = workload.matrix.durabilities.iter().any(|mode| mode.is_synced());
+        for host in &mut self.hosts {
+            for volume in std::mem::take(&mut host.volumes) {
+                let name = format!("the probe of {}", volume.path);
+                let probe = host
+                    .call(&Request::Probe { folder: volume.folder, flushes, speed })
+                    .map_err(|source| ChildError::Start { name, source })?;
+                host.volumes.push(Volume { probe, ..volume });
+            }
+        }
+        Ok(())
+    }
+
+    /// Flushes all data directories. Errors are ignored: the next cell's brokers use the same file
+    /// systems and will report them.
+    pub(crate) fn write_back(&self) {
+        for host in &self.hosts {
+            let _ = host.call::<()>(&Request::WriteBack);
+        }
+    }
+
+    /// `environment` with the probe of each data directory.
+    pub(crate) fn added_to(&self, mut environment: Value) -> Value {
+        let described = |(_, volume): (&Host, &Volume)| {
+            let mut facts = volume.probe.facts.clone();
+            facts["path"] = json!(volume.path);
+            facts["nodes"] = json!(volume.nodes);
+            facts
+        };
+        environment["data_directories"] = self.volumes().map(described).collect();
+        environment
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One broker in each volume, given by device and drives.
+    pub(super) fn host(volumes: &[(&str, &[&str])]) -> Host {
+        let volume = |(minor, (device, drives)): (u32, &(&str, &[&str]))| Volume {
+            brokers: 1,
+            probe: Directory {
+                filesystem: Some((259, minor)),
+                device: Some((*device).to_owned()),
+                drives: drives.iter().map(|name| (*name).to_owned()).collect(),
+                ..Directory::default()
+            },
+            ..Volume::default()
+        };
+        Host {
+            volumes: (0..).zip(volumes).map(volume).collect(),
+            ..Host::new(None, Connection::Local(Monitor::new(Vec::new())))
+        }
+    }
+
+    #[test]
+    fn logical_volumes_of_one_drive_share_it() {
+        assert!(host(&[("a", &["a"]), ("b", &["b"])]).shared(2).is_empty());
+        let volumes = host(&[("dm-0", &["a"]), ("b", &["b"]), ("dm-1", &["c", "a"])]);
+        assert_eq!(volumes.shared(3), ["2 brokers on dm-0"]);
+    }
+}

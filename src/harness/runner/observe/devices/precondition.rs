@@ -1,0 +1,74 @@
+//! `--precondition`: fills and overwrites the brokers' file systems before the first cell.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::thread;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::Host;
+use crate::config::workload::{Pacing, Workload};
+use crate::harness::deployment::embedded::ClusterError;
+use crate::harness::machine::samplers::monitor::{BallastPlan, Request};
+use crate::harness::runner::load::Run;
+
+const POLL: Duration = Duration::from_millis(100);
+
+/// Returns early if the run is stopped. The ballast stays until the run ends.
+pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
+    let workload = &run.settings.workload;
+    let Some(limit_bytes) = workload.cluster.precondition_bytes else { return Ok(()) };
+    let failed = |what: String, source| ClusterError::Files { path: what.into(), source };
+    let mut plans = Vec::new();
+    for (index, host) in run.measurements.devices.hosts.iter_mut().enumerate() {
+        let mut filesystems = BTreeSet::new();
+        let loaded = host.volumes.iter_mut().filter(|it| it.brokers > 0 || it.is_journals());
+        for volume in loaded.filter(|it| filesystems.insert(it.probe.filesystem)) {
+            let what = format!("ballast in {}", volume.path);
+            let plan = BallastPlan::new(&volume.probe, reserved_bytes(workload), limit_bytes)
+                .map_err(|problem| failed(what.clone(), io::Error::other(problem)))?;
+            let size = volume.probe.total_bytes as f64;
+            let fill = 1.0 - (volume.probe.free_bytes - plan.ballast_bytes) as f64 / size;
+            run.progress.event(&format!(
+                "preconditioning {}: writing {:.2} GB, which wears the drive; it will be {:.0} % full",
+                volume.path,
+                plan.written_bytes as f64 / 1e9,
+                100.0 * fill
+            ));
+            volume.probe.facts["preconditioning"] = json!(plan);
+            volume.probe.facts["preconditioning"]["fill"] = fill.into();
+            plans.push((index, volume.folder, plan, what));
+        }
+    }
+    let hosts = &run.measurements.devices.hosts;
+    let busy: BTreeSet<usize> = plans.iter().map(|(host, ..)| *host).collect();
+    let total: u64 = plans.iter().map(|(_, _, plan, _)| plan.written_bytes).sum();
+    for (host, folder, plan, what) in plans {
+        let started = hosts[host].call::<()>(&Request::Precondition { folder, plan });
+        started.map_err(|source| failed(what, source))?;
+    }
+    let remaining = |host: &Host| {
+        host.call::<u64>(&Request::Remaining).map_err(|it| failed(host.qualified("ballast"), it))
+    };
+    let mut reported = 0;
+    while reported < 100 && !run.is_stopped() {
+        thread::sleep(POLL);
+        let left = busy.iter().map(|host| remaining(&hosts[*host])).sum::<Result<u64, _>>()?;
+        let percent = 100 - (100 * left).div_ceil(total.max(1));
+        if percent > reported {
+            run.progress.note(&format!("preconditioning: {percent} %"));
+            reported = percent;
+        }
+    }
+    Ok(())
+}
+
+/// Room for two clusters; a share of an unknown saturation counts as an unpaced load.
+fn reserved_bytes(workload: &Workload) -> u64 {
+    let mut most = workload.clone();
+    for pacing in most.matrix.pacings.iter_mut().filter(|it| it.percent().is_some()) {
+        *pacing = Pacing::Max;
+    }
+    most.planned_bytes().saturating_mul(2).saturating_add(workload.planned_journal_bytes())
+}

@@ -1,0 +1,292 @@
+//! Measures floors: the lowest latency that this machine allows. They are measured before the first
+//! cell and after the last, at the cells' rates and on similarly prepared files. Batch sizes are
+//! known only afterwards, so a cell with multi-record batches uses only the second measurement.
+
+pub(crate) mod distance;
+mod objects;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::analysis::results::measured::Measured;
+use crate::analysis::results::schema;
+use crate::config::cells::{Cell, ClusterVariant};
+use crate::config::workload::{Pacing, Workload};
+use crate::harness::machine::floor::formula;
+use crate::harness::machine::scratch::Scratch;
+use crate::harness::machine::{FloorError, FloorSettings, Floors};
+use crate::kafka::types::cold::ColdCollect;
+use crate::kafka::types::{
+    BrokerId, DurabilityMode, LogLayout, Preparation, Replication, StorePlace, SystemKind,
+};
+
+use self::objects::{ObjectFloor, ObjectSettings};
+
+/// No sync keeps up with this rate, so a higher one would only prolong the measurement.
+const RATE_PER_S_MAX: u32 = 4_000;
+/// Bounds on the time spent on each component of a floor, per measurement.
+const PART_MIN: Duration = Duration::from_millis(100);
+const PART_MAX: Duration = Duration::from_secs(1);
+/// Share of a cell's measured time spent on each part.
+const PART_DIVISOR: u32 = 10;
+
+/// One floor measurement per rate and record size. Closed-loop and unpaced cells have no rate, and
+/// so no floor.
+#[derive(Debug, Default)]
+pub struct RunFloors {
+    by_pace: Vec<(Files, Floors)>,
+    /// By cell index; empty before the cells have run.
+    batching: Vec<Option<Batching>>,
+    /// One for each kind of object that followers read.
+    objects: Vec<ObjectFloor>,
+}
+
+/// The files that a cell's acknowledgements wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Files {
+    /// Segment files; `None` selects the durability mode's default preparation.
+    Segments(Option<Preparation>),
+    /// The journal, which is filled once and then overwritten.
+    Journal,
+}
+
+impl Files {
+    fn of(workload: &Workload, cell: &Cell) -> Files {
+        match (cell.system, workload.storage_method(cell)) {
+            (_, (LogLayout::Journal, _)) => Files::Journal,
+            (SystemKind::Kafka, (_, preparation)) => Files::Segments(Some(preparation)),
+            (SystemKind::Ackmark, _) => {
+                Files::Segments(workload.cluster_of(cell).segment_preparation)
+            }
+        }
+    }
+
+    fn preparation(self, mode: DurabilityMode) -> Preparation {
+        match self {
+            Files::Segments(chosen) => match chosen.unwrap_or(Preparation::default_for(mode)) {
+                // A floor's file is written once, like a log's before retention begins.
+                Preparation::Recycle => Preparation::Fallocate,
+                preparation => preparation,
+            },
+            Files::Journal => Preparation::ZeroFill,
+        }
+    }
+}
+
+/// How a cell's records were batched. Rounded down to three significant bits: the floor stays a
+/// lower bound, and similar cells share one measurement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Batching {
+    records: u64,
+    batches_per_s: u64,
+}
+
+impl Batching {
+    /// `None` below two records a batch.
+    fn new(records: u64, batches: u64, seconds: f64) -> Option<Batching> {
+        let coarse = |value: u64| value - value % (1 << value.ilog2().saturating_sub(2));
+        let records = records.checked_div(batches).filter(|records| *records > 1)?;
+        let batches_per_s = ((batches as f64 / seconds) as u64).max(1);
+        Some(Batching { records: coarse(records), batches_per_s: coarse(batches_per_s) })
+    }
+
+    fn observed(repeats: &[Measured]) -> Option<Batching> {
+        Batching::new(
+            repeats.iter().map(|repeat| repeat.counts.sent_records).sum(),
+            repeats.iter().map(|repeat| repeat.counts.sent_batches).sum(),
+            repeats.iter().map(|repeat| repeat.measured_s).sum(),
+        )
+    }
+}
+
+impl RunFloors {
+    /// Measures all parts that the cells of `workload` need, in `directory`, until `stop` is set.
+    ///
+    /// # Errors
+    /// [`FloorError`]
+    pub fn measure(
+        workload: &Workload,
+        directory: &Path,
+        stop: &AtomicBool,
+    ) -> Result<RunFloors, FloorError> {
+        RunFloors::measure_observed(workload, &[], directory, stop)
+    }
+
+    /// As [`RunFloors::measure`], with the batch sizes of each cell's `repeats`.
+    pub(crate) fn measure_observed(
+        workload: &Workload,
+        repeats: &[Vec<Measured>],
+        directory: &Path,
+        stop: &AtomicBool,
+    ) -> Result<RunFloors, FloorError> {
+        let batching: Vec<_> = repeats.iter().map(|repeats| Batching::observed(repeats)).collect();
+        let mut settings: Vec<((Files, FloorSettings), Vec<DurabilityMode>)> = Vec::new();
+        let mut objects: Vec<ObjectSettings> = Vec::new();
+        for cell in workload.cells() {
+            let Some(pace) = settings_of(workload, &cell, &batching) else { continue };
+            let object = ObjectSettings::of(workload, &cell, pace.part_duration);
+            objects.extend(object.filter(|object| !objects.contains(object)));
+            let key = (Files::of(workload, &cell), pace);
+            match settings.iter_mut().find(|(known, _)| *known == key) {
+                Some((_, modes)) if modes.contains(&cell.durability) => {}
+                Some((_, modes)) => modes.push(cell.durability),
+                None => settings.push((key, vec![cell.durability])),
+            }
+        }
+        let mut by_pace = Vec::new();
+        for ((files, pace), modes) in settings {
+            let journals = workload.cluster.journal_directory.as_deref();
+            let directory = journals.filter(|_| files == Files::Journal).unwrap_or(directory);
+            let preparation = |mode| files.preparation(mode);
+            by_pace.push((
+                files,
+                Floors::measure_prepared(directory, pace, &modes, preparation, stop)?,
+            ));
+        }
+        let object = |settings| {
+            let scratch = Scratch::create(directory)?;
+            let place = match &workload.cluster.buckets {
+                Some(url) => StorePlace::S3(url.in_run(scratch.path())),
+                None => StorePlace::Folder(scratch.path().to_owned()),
+            };
+            let zone = workload.cluster.zones.of(BrokerId(1));
+            ObjectFloor::measure(settings, place, zone).map_err(|source| FloorError::Io {
+                part: "an object".to_owned(),
+                directory: directory.to_owned(),
+                source,
+            })
+        };
+        let objects = objects.into_iter().take_while(|_| !stop.load(Ordering::Relaxed));
+        Ok(RunFloors {
+            by_pace,
+            batching,
+            objects: objects.map(object).collect::<Result<_, FloorError>>()?,
+        })
+    }
+
+    /// Both measurements' samples pooled.
+    pub fn merged(self, later: RunFloors) -> RunFloors {
+        let pooled = |(files, after): (Files, Floors)| match self.find(files, after.settings) {
+            Some(before) => (files, before.clone().merged(after)),
+            None => (files, after),
+        };
+        let by_pace = later.by_pace.into_iter().map(pooled).collect();
+        let objects = self.objects.into_iter().zip(later.objects);
+        RunFloors {
+            by_pace,
+            batching: later.batching,
+            objects: objects.map(|(before, after)| before.merged(after)).collect(),
+        }
+    }
+
+    fn find(&self, files: Files, settings: FloorSettings) -> Option<&Floors> {
+        let found =
+            self.by_pace.iter().find(|(own, floors)| (*own, floors.settings) == (files, settings));
+        found.map(|(_, floors)| floors)
+    }
+
+    /// The lower bound on the acknowledgement latency of `cell`. Its ratio is left unset.
+    pub fn of(&self, workload: &Workload, cell: &Cell) -> Option<schema::Floor> {
+        let settings = settings_of(workload, cell, &self.batching)?;
+        let floors = self.find(Files::of(workload, cell), settings)?;
+        let mode = cell.durability;
+        let parts = [
+            ("round_trip", floors.round_trip_ns()),
+            ("followers_round_trip", floors.followers_round_trip_ns()),
+            ("page_cache_write", floors.page_cache_write_ns()),
+            ("durable_alone", floors.durable_ns(mode, false)),
+            ("durable_together", floors.durable_ns(mode, true)),
+        ];
+        let known = |(name, value): (&str, Option<u64>)| Some((name.to_owned(), value?));
+        let floor = schema::Floor {
+            formula: formula(mode, cell.acks).to_owned(),
+            parts_ns: parts.into_iter().filter_map(known).cold_collect::<BTreeMap<_, _>>(),
+            floor_ns: floors.bound_ns(mode, cell.acks)?,
+            ratio: None,
+        };
+        match ObjectSettings::of(workload, cell, settings.part_duration) {
+            Some(object) => self.with_object(floor, object, &cell.cluster),
+            None => Some(floor),
+        }
+    }
+
+    /// Adds the object store's share to `floor`: half the upload interval, a PUT, the notification
+    /// of the brokers if there is one, and a GET.
+    fn with_object(
+        &self,
+        mut floor: schema::Floor,
+        settings: ObjectSettings,
+        cluster: &ClusterVariant,
+    ) -> Option<schema::Floor> {
+        let object = self.objects.iter().find(|object| object.settings == settings)?;
+        let parts = [
+            ("object_open", u64::try_from(cluster.upload_interval.as_nanos() / 2).ok()?),
+            ("put", object.put.median_ns()?),
+            ("get", object.get.median_ns()?),
+        ];
+        if cluster.replication == Replication::RemoteWalTopic {
+            let [round_trip, write] = ["followers_round_trip", "page_cache_write"];
+            floor.floor_ns += floor.parts_ns.get(round_trip)? + 2 * floor.parts_ns.get(write)?;
+            floor.formula = format!("{} + R(followers) + 2W", floor.formula);
+        }
+        floor.floor_ns += parts.iter().map(|(_, part_ns)| part_ns).sum::<u64>();
+        floor.parts_ns.extend(parts.map(|(name, part_ns)| (name.to_owned(), part_ns)));
+        floor.formula = format!("{} + I/2 + P + G", floor.formula);
+        Some(floor)
+    }
+
+    /// Everything measured: one entry per pace, then one per kind of object.
+    pub fn to_json(&self) -> Vec<Value> {
+        let objects = self.objects.iter().map(ObjectFloor::to_json);
+        let pace = |(files, floors): &(Files, Floors)| {
+            let mut json = floors.to_json();
+            for (index, durable) in floors.durable.iter().enumerate() {
+                json["durable"][index]["preparation"] =
+                    files.preparation(durable.mode).name().into();
+            }
+            json
+        };
+        self.by_pace.iter().map(pace).chain(objects).collect()
+    }
+}
+
+fn settings_of(
+    workload: &Workload,
+    cell: &Cell,
+    batching: &[Option<Batching>],
+) -> Option<FloorSettings> {
+    let Pacing::Open { rate_per_s, .. } = cell.pacing else { return None };
+    let observed = batching.get(cell.index).copied().flatten();
+    let Batching { records, batches_per_s } =
+        observed.unwrap_or(Batching { records: 1, batches_per_s: rate_per_s });
+    Some(FloorSettings {
+        rate_per_second: u32::try_from(batches_per_s).unwrap_or(u32::MAX).min(RATE_PER_S_MAX),
+        record_bytes: cell.record_bytes * records as usize,
+        broker_count: workload.cluster.replication_factor,
+        part_duration: (workload.load.duration / PART_DIVISOR).clamp(PART_MIN, PART_MAX),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_floor_has_the_cell_s_batch_size_and_files() {
+        let text = "name = 't'\n[cluster]\nsegment_preparation = 'growing'\n[matrix]\n\
+                    durability = ['fsync']\nlog_layout = ['segments', 'journal']";
+        let workload = Workload::from_text(Path::new("t.toml"), text).expect("a good workload");
+        let batching = [Batching::new(42_000, 2_000, 2.0), Batching::new(2_000, 1_900, 2.0)];
+        let floor = |cell: &Cell| {
+            let settings = settings_of(&workload, cell, &batching).expect("an open loop");
+            let preparation = Files::of(&workload, cell).preparation(cell.durability);
+            (settings.record_bytes, settings.rate_per_second, preparation.name())
+        };
+        let floors: Vec<_> = workload.cells().iter().map(floor).collect();
+        assert_eq!(floors, [(20 << 10, 896, "growing"), (1 << 10, 1_000, "zero-fill")]);
+    }
+}

@@ -1,0 +1,98 @@
+//! The devices, the stalls and the steady state of a cell, repeat by repeat.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::devices::recording::Recording;
+use super::stalls::ObservedStalls;
+use crate::analysis::results::client_view::ClientView;
+use crate::analysis::results::devices::{self, DeviceUse, TimeSeries};
+use crate::analysis::results::schema;
+use crate::analysis::results::steady::SteadyState;
+use crate::harness::runner::load::steady::Judge;
+use crate::kafka::types::MonotonicTime;
+use crate::load::driver::Progress;
+use crate::load::driver::outcome::CellOutcome;
+use crate::runtime::measure::clock;
+
+/// The observers of the current repeat.
+pub(crate) struct Watch<'a> {
+    pub(crate) judge: Judge<'a>,
+    pub(crate) recording: Recording,
+    /// Set once the load has ended, unless nothing is acknowledged.
+    pub(crate) stalls: Option<ObservedStalls>,
+}
+
+/// The device use and steady state of a cell's completed repeats.
+#[derive(Clone, Default)]
+pub(crate) struct MachineUse {
+    devices: Vec<DeviceUse>,
+    timeline: Vec<TimeSeries>,
+    steady_state: Option<SteadyState>,
+}
+
+impl Watch<'_> {
+    /// The new warm-up and a note for the user, if the window was discarded.
+    pub(crate) fn observe(&mut self, now: &Progress<'_>) -> Option<(Duration, String)> {
+        let reasons = self.judge.observe(now, |ago| {
+            let then = clock::now().0.saturating_sub(ago.as_nanos() as u64);
+            self.recording.written(MonotonicTime(then))
+        })?;
+        let note = format!("not steady after {:.0} s: {reasons}", now.elapsed.as_secs_f64());
+        Some((self.judge.warmup, note))
+    }
+
+    pub(crate) fn finish(self, repeat: usize, outcome: &CellOutcome, cell: &mut MachineUse) {
+        let from = outcome.measured_from;
+        let until = from.plus(outcome.wall.min(self.judge.window));
+        let (devices, timeline) = self.recording.summary(repeat, &(from..until));
+        devices.into_iter().for_each(|device| device.add_to(&mut cell.devices));
+        cell.timeline.extend(timeline);
+        let written = [from, until].map(|at| self.recording.written(at));
+        let mut verdict = self.judge.verdict(repeat, outcome, written);
+        if let Some((window, stalls)) = verdict.windows.first_mut().zip(self.stalls) {
+            stalls.add_to(window, from..until);
+        }
+        verdict.add_to(&mut cell.steady_state);
+    }
+}
+
+impl MachineUse {
+    /// Adds the counters from which a verdict tells what the drives sustain.
+    pub(crate) fn add_limits(
+        &mut self,
+        recording: &Recording,
+        repeat: usize,
+        load: &Range<MonotonicTime>,
+        write_back: Option<&Range<MonotonicTime>>,
+    ) {
+        let mut add = |span: &Range<MonotonicTime>, metric: &str, of: fn(DeviceUse) -> f64| {
+            self.timeline.extend(recording.series(repeat, span, metric, of));
+        };
+        add(load, devices::WRITES, |it| (it.writes as f64 / it.measured_s).round());
+        if let Some(span) = write_back {
+            add(span, devices::WRITE_BACK_WRITTEN, |it| it.written_bytes as f64);
+            add(span, devices::WRITE_BACK_WRITES, |it| it.writes as f64);
+        }
+    }
+
+    /// Adds `view` to the latest repeat.
+    pub(crate) fn add_view(&mut self, view: ClientView) {
+        if let Some(window) = self.steady_state.as_mut().and_then(|state| state.windows.last_mut())
+        {
+            window.client_view = Some(view);
+        }
+    }
+
+    pub(crate) fn apply(&self, cell: &mut schema::Cell, until_steady: bool) {
+        for device in self.devices.iter().filter(|device| device.throttled == Some(true)) {
+            cell.warnings.push(format!("{} throttled or overheated", device.name));
+        }
+        if until_steady && self.steady_state.as_ref().is_some_and(|it| !it.reasons.is_empty()) {
+            cell.warnings.push("no steady state was reached: the figures are a burst".to_owned());
+        }
+        cell.devices.clone_from(&self.devices);
+        cell.timeline.clone_from(&self.timeline);
+        cell.steady_state.clone_from(&self.steady_state);
+    }
+}

@@ -1,0 +1,56 @@
+//! The brokers' engine in a workload that names none, and what a result says about `epoll`.
+
+use std::time::Duration;
+
+use super::cell::HWM_GATE;
+use crate::config::workload::Workload;
+use crate::harness::deployment::external::External;
+use crate::harness::deployment::hosts::{Hosts, Machine};
+use crate::kafka::types::{Engine, SystemKind};
+use crate::load::client::traffic::statuses;
+use crate::runtime::engine::uring;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Unless `workload` names an engine, gives it `epoll` if a broker's host denies io_uring, or if an
+/// `external` cluster runs on it. Adds a note on any use of `epoll`, and returns that.
+pub(crate) fn resolve(
+    workload: &mut Workload,
+    hosts: Option<&Hosts>,
+    external: Option<&External>,
+) -> Option<String> {
+    let is_open =
+        !workload.names_engine() && workload.matrix.systems.contains(&SystemKind::Ackmark);
+    let denies = |host: &Machine| host.facts.environment["io_uring"]["denied"] == true;
+    let takes_epoll = is_open
+        && match (external, hosts) {
+            (Some(external), _) => runs_on_epoll(external),
+            (None, Some(hosts)) => {
+                hosts.machines().iter().take(workload.cluster.brokers).any(denies)
+            }
+            (None, None) => uring::is_denied(),
+        };
+    if takes_epoll {
+        workload.set_engines(&[Engine::Epoll]);
+    }
+    let users = match (workload.engines().any(|it| it == Engine::Epoll), uring::is_denied()) {
+        (false, false) => return None,
+        (false, true) => "the driver uses it",
+        (true, false) => "brokers use it, with helper threads for asynchronous writes",
+        (true, true) => {
+            "the driver and the brokers use it, with helper threads for asynchronous writes"
+        }
+    };
+    let is_denied = uring::is_denied() || (takes_epoll && external.is_none());
+    let cause = if is_denied { " (io_uring is denied)" } else { "" };
+    let note = format!("engine epoll{cause}: {users}");
+    workload.notes.push(note.clone());
+    Some(note)
+}
+
+fn runs_on_epoll(external: &External) -> bool {
+    external.knows(HWM_GATE)
+        && statuses(external.access(), external.bootstrap(), REQUEST_TIMEOUT)
+            .values()
+            .any(|status| status.get("engine").is_some_and(|it| it == Engine::Epoll.name()))
+}

@@ -1,0 +1,370 @@
+//! Selects the system under test and checks that the workload can run on it.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use crate::cluster::object_storage::StoreError;
+use crate::config::hosts::HostFile;
+use crate::config::workload::{Fault, Workload};
+use crate::harness::deployment::external::External;
+use crate::harness::deployment::kafka::Jars;
+use crate::harness::machine::owned_folder::OwnedFolder;
+use crate::harness::machine::{
+    DirectIoUnavailable, LimitFacts, NotEnoughSpace, UringUnavailable, direct_io,
+    require_locked_memory, uring_available,
+};
+use crate::kafka::types::{BrokerId, Engine, EngineKind, SystemKind};
+use crate::load::client::access::Access;
+use crate::load::client::blocking::ClientError;
+use crate::load::client::run_topics::RunTopics;
+use crate::runtime::engine::uring;
+
+use super::cell;
+
+/// The system under test.
+#[derive(Clone, Debug)]
+pub enum Subject {
+    /// The run starts a new cluster for each block.
+    Embedded(LaunchOptions),
+    /// An existing cluster, given by its bootstrap address and connection settings.
+    External(SocketAddr, Access),
+}
+
+/// Where and how nodes are started.
+#[derive(Clone, Debug)]
+pub struct LaunchOptions {
+    /// Holds the brokers' data; a folder is made in it and removed again.
+    pub data_dir: PathBuf,
+    /// The `ackmark` executable that runs each node.
+    pub executable: PathBuf,
+    /// Whether to measure the machine's latency floors before and after the cells.
+    pub floors: bool,
+    /// If set, the nodes serve metrics on the ports after this one.
+    pub metrics: Option<SocketAddr>,
+    /// Apache Kafka, for workloads that start it.
+    pub kafka: Option<Jars>,
+    /// Where nodes run, if not on this machine.
+    pub hosts: Option<HostFile>,
+}
+
+/// Why a workload cannot run on its subject.
+#[derive(Debug, thiserror::Error)]
+pub enum UnfitError {
+    /// The data directory is too small.
+    #[error(transparent)]
+    Space(#[from] NotEnoughSpace),
+    /// The data directory does not support O_DIRECT.
+    #[error("durability {mode} was requested, but {source}")]
+    Direct {
+        /// The first durability mode that needs O_DIRECT.
+        mode: &'static str,
+        /// Why O_DIRECT is unavailable.
+        source: DirectIoUnavailable,
+    },
+    /// The configured object store is not usable.
+    #[error("cluster.buckets: {0}")]
+    Buckets(#[from] StoreError),
+    /// An engine that was named needs io_uring, or the rings do not fit into locked memory.
+    #[error(transparent)]
+    Uring(#[from] UringUnavailable),
+    /// The workload varies a factor that is fixed when the external cluster starts.
+    #[error(
+        "matrix.{key} lists {count} values: must list the one that the brokers at {bootstrap} run \
+         with"
+    )]
+    SeveralClusters {
+        /// The factor, such as `engine`.
+        key: &'static str,
+        /// The number of values listed.
+        count: usize,
+        /// The cluster's bootstrap address.
+        bootstrap: String,
+    },
+    /// The workload varies a factor whose topic setting the cluster does not support.
+    #[error(
+        "matrix.{key} lists {count} values: must list one, because the cluster at {bootstrap} does \
+         not know the topic setting {setting}"
+    )]
+    Untold {
+        /// The factor.
+        key: &'static str,
+        /// The number of values listed.
+        count: usize,
+        /// The unsupported topic setting.
+        setting: &'static str,
+        /// The cluster's bootstrap address.
+        bootstrap: SocketAddr,
+    },
+    /// Consumer group experiments need a cluster that the run starts itself.
+    #[error("group: the cluster at {bootstrap} was started elsewhere; groups need `ackmark run`")]
+    Group {
+        /// The cluster's bootstrap address.
+        bootstrap: String,
+    },
+    /// The workload uses a feature that needs all nodes on one machine.
+    #[error("{what}: not supported with --hosts, {why}")]
+    Hosts {
+        /// The workload's key, and its value.
+        what: &'static str,
+        /// The reason.
+        why: &'static str,
+    },
+    /// Faults need a cluster that the run starts itself.
+    #[error("fault: the cluster at {bootstrap} was started elsewhere; faults need `ackmark run`")]
+    Faults {
+        /// The cluster's bootstrap address.
+        bootstrap: String,
+    },
+}
+
+#[doc(hidden)]
+pub use self::LaunchOptions as Premises;
+
+impl LaunchOptions {
+    /// Checks that `workload` can run in the data directory, before anything is started.
+    ///
+    /// # Errors
+    /// [`UnfitError`], naming the directory and what is missing.
+    pub(crate) fn check(&self, workload: &Workload) -> Result<(), UnfitError> {
+        self.check_support(workload)?;
+        // The space of hosts is checked once they are connected.
+        if self.hosts.is_none() {
+            super::space::require((self, None), workload, workload.planned_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Makes the checks of [`LaunchOptions::check`] other than for space.
+    pub(crate) fn check_support(&self, workload: &Workload) -> Result<(), UnfitError> {
+        if self.hosts.is_some() {
+            // A remote node reports what it lacks.
+            check_hosts(workload)?;
+            if !uring::is_denied() {
+                uring_available(1)?;
+            }
+            return Ok(());
+        }
+        let names_rings =
+            workload.names_engine() && workload.engines().any(|it| it != Engine::Epoll);
+        if names_rings || !uring::is_denied() {
+            // Each producer thread may have a consumer thread beside it.
+            uring_available(broker_rings(workload) + 2 * workload.load.threads)?;
+        }
+        if workload.matrix.engines.contains(&EngineKind::Glommio) {
+            require_locked_memory(LimitFacts::capture().locked_memory)?;
+        }
+        if let Some(mode) = workload.matrix.durabilities.iter().find(|mode| mode.is_direct()) {
+            let direct = |source| UnfitError::Direct { mode: mode.name(), source };
+            for directory in self.data_dirs(workload).into_iter().take(workload.cluster.brokers) {
+                direct_io(directory).map_err(direct)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// All local data directories, in order.
+    pub(crate) fn data_dirs<'a>(&'a self, workload: &'a Workload) -> Vec<&'a Path> {
+        let all = [&self.data_dir].into_iter().chain(&workload.cluster.more_data_dirs);
+        all.map(PathBuf::as_path).collect()
+    }
+}
+
+/// Whether `workload` can run on several hosts.
+fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
+    let matrix = &workload.matrix;
+    let has_store = matrix.replications.iter().any(|it| it.has_store());
+    let refused = [
+        (
+            matrix.systems.contains(&SystemKind::Kafka),
+            "matrix.system = \"kafka\"",
+            "which copies this program only",
+        ),
+        (
+            workload.cluster.journal_directory.is_some(),
+            "cluster.journal_directory",
+            "which keeps all files of a node in its host's data directory",
+        ),
+        (
+            !workload.cluster.more_data_dirs.is_empty(),
+            "a second --data",
+            "whose file lists each host's directories: data = [\"/mnt/a\", \"/mnt/b\"]",
+        ),
+        (workload.has_distance(), "zone_rtt or controller_rtt", "whose network is real"),
+        (workload.group.is_some(), "group", "whose members are measured by one clock"),
+        (
+            workload.faults.iter().any(Fault::is_of_network),
+            "fault.kind of a link",
+            "whose connections do not run through this machine",
+        ),
+        (
+            workload.faults.iter().any(Fault::is_page_cache_loss),
+            "fault.kind = \"page-cache-loss\"",
+            "which would have to mount loop devices there",
+        ),
+        (
+            has_store && workload.cluster.buckets.is_none(),
+            "matrix.replication",
+            "whose brokers share no folder: set cluster.buckets to an S3-compatible store",
+        ),
+    ];
+    match refused.into_iter().find(|(is_asked, ..)| *is_asked) {
+        Some((_, what, why)) => Err(UnfitError::Hosts { what, why }),
+        None => Ok(()),
+    }
+}
+
+/// The io_uring instances of one cluster: one per shard. Glommio's are checked separately.
+pub(crate) fn broker_rings(workload: &Workload) -> usize {
+    if workload.engines().all(|it| it == Engine::Epoll) {
+        return 0;
+    }
+    let shards = workload.matrix.shards.iter().max();
+    workload.cluster.brokers * shards.copied().unwrap_or(1)
+}
+
+/// Checks that `workload` can run against an external cluster. `bootstrap` is used in messages.
+///
+/// # Errors
+/// [`UnfitError::SeveralClusters`], [`UnfitError::Group`], [`UnfitError::Faults`].
+pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitError> {
+    let matrix = &workload.matrix;
+    let bootstrap = || bootstrap.to_owned();
+    for (key, count) in [
+        ("system", matrix.systems.len()),
+        ("preset", workload.cluster.presets().len()),
+        ("engine", matrix.engines.len()),
+        ("durability", matrix.durabilities.len()),
+        ("fetch_pipeline", matrix.fetch_pipelines.len()),
+        ("serve_followers", matrix.serve_followers.len()),
+        ("commit_pipeline_depth", matrix.commit_pipeline_depths.len()),
+        ("commit_delay", matrix.commit_delays.len()),
+        ("shards", matrix.shards.len()),
+        ("idle", matrix.idles.len()),
+        ("idle_partitions", matrix.idle_partitions.len()),
+        ("log_layout", matrix.log_layouts.len()),
+    ] {
+        if count > 1 {
+            return Err(UnfitError::SeveralClusters { key, count, bootstrap: bootstrap() });
+        }
+    }
+    if workload.group.is_some() {
+        return Err(UnfitError::Group { bootstrap: bootstrap() });
+    }
+    if workload.faults.is_empty() {
+        return Ok(());
+    }
+    Err(UnfitError::Faults { bootstrap: bootstrap() })
+}
+
+/// What a run asks of its topics on an external cluster, beyond its workload.
+#[derive(Debug, Default)]
+pub(crate) struct TopicWishes {
+    /// They keep their records for an hour.
+    pub(crate) expires: bool,
+    /// They set `cleanup.policy`, since the cluster's default may be to compact.
+    pub(crate) avoids_compaction: bool,
+    /// The replica lists that their partitions take in turn.
+    pub(crate) assignment: Vec<Vec<BrokerId>>,
+}
+
+/// Connects to the brokers of the cluster at `bootstrap`, and validates the workload's topic settings
+/// there. `run_id` makes the names unique.
+pub(crate) fn probe_external(
+    bootstrap: (SocketAddr, &Access),
+    workload: &Workload,
+    run_id: &str,
+    topics: &RunTopics,
+    wishes: TopicWishes,
+) -> Result<External, ClientError> {
+    let cells = workload.cells();
+    let first = cells.first();
+    let settings = first.map(|cell| cell::topic_configs(workload, cell)).unwrap_or_default();
+    let name = topics.validated_name(run_id);
+    let mut external = External::ask(bootstrap, &name, &settings)?.with_topics(topics);
+    if let Some(cell) = first.filter(|_| !external.knows(cell::HWM_GATE)) {
+        external = external.with_flushes(cell.durability);
+        if wishes.avoids_compaction {
+            external = external.without_compaction();
+        }
+    }
+    if wishes.expires {
+        external = external.with_expiry();
+    }
+    let partitions = first.map_or(1, |cell| cell.partitions as i32);
+    let shape = (partitions, workload.cluster.replication_factor as i16);
+    external.with_brokers()?.within_policy(&name, shape, &settings, wishes.assignment)
+}
+
+/// Checks that the cluster supports the topic setting of every factor that varies.
+///
+/// # Errors
+/// [`UnfitError::Untold`].
+pub(crate) fn check_factors(workload: &Workload, external: &External) -> Result<(), UnfitError> {
+    let matrix = &workload.matrix;
+    for (key, setting, count) in [
+        ("hwm_gate", cell::HWM_GATE, matrix.hwm_gates.len()),
+        ("isr_wait", cell::ISR_WAIT, matrix.isr_waits.len()),
+        ("isr_expand", cell::ISR_EXPAND, matrix.isr_expands.len()),
+    ] {
+        if count > 1 && !external.knows(setting) {
+            let bootstrap = external.bootstrap();
+            return Err(UnfitError::Untold { key, count, setting, bootstrap });
+        }
+    }
+    Ok(())
+}
+
+/// The warnings that a result from an external cluster carries.
+pub(crate) fn warnings(external: &External) -> Vec<String> {
+    let bootstrap = external.bootstrap();
+    let elsewhere = format!(
+        "the cluster at {bootstrap} was started elsewhere: settings that a cell's `observed` \
+         does not confirm are as this workload says, not as checked; the environment is the driver's"
+    );
+    let encrypted = external.access().tls.as_ref().map(|_| {
+        format!("connections to {bootstrap} are encrypted (TLS), which is part of every latency")
+    });
+    [elsewhere].into_iter().chain(encrypted).chain(left_out(external)).collect()
+}
+
+/// A warning that lists the topic settings the cluster rejected, if any.
+pub(crate) fn left_out(external: &External) -> Option<String> {
+    let settings: Vec<String> =
+        external.left_out().iter().map(|(key, value)| format!("{key} = {value}")).collect();
+    let bootstrap = external.bootstrap();
+    (!settings.is_empty()).then(|| {
+        format!(
+            "the cluster at {bootstrap} does not accept these topic settings, so they were left \
+             out and its defaults apply: {}",
+            settings.join(", ")
+        )
+    })
+}
+
+/// The run's own folder in the data directory, removed when the run is over.
+pub struct RunFolder(OwnedFolder);
+
+impl RunFolder {
+    /// Creates the folder in `data_dir`.
+    ///
+    /// # Errors
+    /// The I/O error if it cannot be created.
+    pub fn create(data_dir: &Path, run_id: &str) -> std::io::Result<RunFolder> {
+        RunFolder::at(data_dir.join(format!("ackmark-run-{run_id}")))
+    }
+
+    pub(crate) fn at(path: PathBuf) -> std::io::Result<RunFolder> {
+        OwnedFolder::create(path).map(RunFolder)
+    }
+
+    /// The folder's path.
+    pub fn path(&self) -> &Path {
+        self.0.path()
+    }
+}
+
+impl Drop for RunFolder {
+    fn drop(&mut self) {
+        self.0.release();
+    }
+}

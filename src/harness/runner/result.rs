@@ -1,0 +1,297 @@
+//! Collects a run's measurements and builds its result.
+
+use std::time::{Instant, SystemTime};
+
+use crate::analysis::results::measured::{self, Measured};
+use crate::analysis::results::observed::{self, evidence::Evidence};
+use crate::analysis::results::readers::{self, ReadersMeasured};
+use crate::analysis::results::storage::Storage;
+use crate::analysis::results::sweeps::{Saturation, mode, sweeps};
+use crate::analysis::results::{described, outages, schema, stalls, time};
+use crate::config::cells::Cell;
+use crate::config::workload::{Fault, Pacing, Workload};
+use crate::harness::deployment::child::ChildError;
+use crate::harness::machine::Environment;
+use crate::harness::machine::cpu::topology::Topology;
+use crate::kafka::types::BrokerId;
+use crate::runtime::measure::clock::BothClocks;
+use crate::runtime::measure::clocks::Sighting;
+use crate::runtime::measure::isr::IsrEvent;
+
+use super::audit;
+use super::observe::devices::Devices;
+use super::observe::floors::RunFloors;
+use super::observe::floors::distance::with_distance;
+use super::observe::machine::MachineUse;
+
+/// A smaller step of the wall clock could be the delay between two clock reads on a busy machine.
+const WALL_STEP_NOTED_NS: i128 = 50_000_000;
+
+/// The identity and starting conditions of a run.
+pub(crate) struct Origin<'a> {
+    pub(crate) workload: &'a Workload,
+    /// A random UUID.
+    pub(crate) run_id: &'a str,
+    /// Processes on this host: nodes and driver.
+    pub(crate) processes: usize,
+    pub(crate) started: (SystemTime, Instant),
+    /// Both clocks at the start, to detect a step of the wall clock.
+    pub(crate) clocks: BothClocks,
+}
+
+/// The measurements of a run so far.
+pub(crate) struct Measurements {
+    /// Each cell's repeats, in matrix order.
+    pub(crate) repeats: Vec<Vec<Measured>>,
+    /// Each cell's storage counters, for the repeats in which brokers reported them.
+    pub(crate) storage: Vec<Vec<Storage>>,
+    /// Indexed like `repeats`.
+    pub(crate) evidence: Vec<Vec<Evidence>>,
+    /// Indexed by cell.
+    pub(crate) machine: Vec<MachineUse>,
+    pub(crate) devices: Devices,
+    /// Indexed like `repeats`.
+    pub(crate) readers: Vec<Vec<ReadersMeasured>>,
+    /// The result of each saturation search, by mode.
+    saturations: Vec<(Cell, Saturation)>,
+    /// Per cell: why a repeat is missing.
+    pub(crate) failures: Vec<Option<String>>,
+    /// How the first node ended that was not asked to. It may have cost no cell a repeat.
+    pub(crate) death: Option<String>,
+    /// Why syncs in the data directory may not reach stable storage, if there is doubt.
+    pub(crate) power_loss_doubt: Option<String>,
+    /// The latest reading of each broker's clock.
+    pub(crate) clocks: Vec<(BrokerId, Sighting)>,
+    /// Whether to sample how busy each thread is.
+    pub(crate) samples_threads: bool,
+    /// How the cells are measured, unless each repeat creates a topic.
+    pub(crate) method: Option<&'static str>,
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Measurements {
+    pub(crate) fn new(workload: &Workload) -> Measurements {
+        let cells = workload.cells().len();
+        Measurements {
+            repeats: (0..cells).map(|_| Vec::new()).collect(),
+            storage: vec![Vec::new(); cells],
+            evidence: vec![Vec::new(); cells],
+            machine: vec![MachineUse::default(); cells],
+            devices: Devices::default(),
+            readers: vec![Vec::new(); cells],
+            saturations: Vec::new(),
+            failures: vec![None; cells],
+            death: None,
+            power_loss_doubt: None,
+            clocks: Vec::new(),
+            samples_threads: false,
+            method: None,
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Keeps `error` if it is a node's own end. A lost connection only costs a repeat.
+    pub(crate) fn note_death(&mut self, error: &ChildError) {
+        if matches!(error, ChildError::Ended { .. }) && !error.is_connection_lost() {
+            self.death.get_or_insert_with(|| error.to_string());
+        }
+    }
+
+    /// Whether nothing was measured yet.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.repeats.iter().all(Vec::is_empty)
+    }
+
+    /// The saturation found for the mode of `cell`, if it has been searched.
+    pub(crate) fn saturation(&self, cell: &Cell) -> Option<&Saturation> {
+        let mode = mode(cell);
+        self.saturations.iter().find(|(known, _)| *known == mode).map(|(_, found)| found)
+    }
+
+    pub(crate) fn add_saturation(&mut self, cell: &Cell, found: Saturation) {
+        self.saturations.push((mode(cell), found));
+    }
+
+    /// `cell` with its rate in records per second, as far as it is known.
+    pub(crate) fn resolved(&self, cell: &Cell) -> Cell {
+        let pacing = match cell.pacing {
+            Pacing::Share { percent, arrival, .. } => {
+                let saturation_per_s = self.saturation(cell).and_then(|found| found.rate_per_s);
+                Pacing::Share { percent, saturation_per_s, arrival }
+            }
+            known => known,
+        };
+        Cell { pacing, ..*cell }
+    }
+
+    /// Moves the events of its topic to repeat `repeat` of `cell`. Those that began after its load
+    /// stay in `events`: a later load or the shutdown caused them.
+    pub(crate) fn add_events(&mut self, cell: &Cell, repeat: usize, events: &mut Vec<IsrEvent>) {
+        let measured = self.repeats[cell.index].iter_mut();
+        if let Some(measured) = measured.rev().find(|measured| measured.repeat == repeat) {
+            let end_ns = measured.ended_ns.unwrap_or(u64::MAX);
+            measured.isr_events.extend(events.extract_if(.., |event| event.began_ns() <= end_ns));
+        }
+    }
+
+    /// Builds the result from the measurements so far. `interrupted` explains any missing repeats.
+    pub(crate) fn result(
+        &self,
+        origin: &Origin<'_>,
+        environment: &Environment,
+        floors: &RunFloors,
+        interrupted: bool,
+    ) -> schema::RunResult {
+        let (workload, started) = (origin.workload, origin.started);
+        let cell = |planned: &Cell| {
+            let repeats = &self.repeats[planned.index];
+            let topics =
+                self.evidence[planned.index].iter().filter_map(|it| it.topic.as_ref().ok());
+            let floor = floors.of(workload, planned).map(|floor| {
+                let crossings = topics.map(|topic| topic.crossings);
+                let has_store = planned.cluster.replication.has_store();
+                with_distance(floor, planned.acks, has_store, planned.cluster.zone_rtt, crossings)
+            });
+            let mut cell = measured::cell(workload, planned, repeats, floor);
+            cell.storage = Storage::merged(&self.storage[planned.index], &cell.counts);
+            observed::apply(workload, &mut cell, repeats, &self.evidence[planned.index]);
+            self.machine[planned.index].apply(&mut cell, workload.load.until_steady);
+            stalls::complete(&mut cell, planned.acks, repeats);
+            let evidence = &self.evidence[planned.index];
+            outages::apply(&mut cell, &workload.faults, planned.acks, repeats, evidence);
+            if let Some(method) = self.method {
+                cell.set_method(method);
+            }
+            readers::apply(&workload.load, &mut cell, &self.readers[planned.index]);
+            if !workload.faults.is_empty() {
+                cell.warnings.extend(audit::beyond_guarantee(workload, planned));
+            }
+            if let Some(reason) = &self.failures[planned.index] {
+                cell.status_reason = Some(reason.clone());
+            }
+            cell
+        };
+        let planned: Vec<Cell> = workload.cells().iter().map(|cell| self.resolved(cell)).collect();
+        let mut cells: Vec<schema::Cell> = planned.iter().map(cell).collect();
+        measured::compare_to_page_cache(&mut cells);
+        let doubts = measured::power_loss_doubts(&mut cells, self.power_loss_doubt.as_deref());
+        let partial = cells.iter().find(|cell| cell.status == schema::Status::Partial);
+        let slowdown = workload.load.injected_slowdown;
+        let injected = (slowdown > 0.0).then(|| {
+            format!(
+                "INJECTED SLOWDOWN: every acknowledgement was held back by {:.0} % of its latency on \
+                 purpose, so no figure here is one of this product",
+                100.0 * slowdown
+            )
+        });
+        let mut warnings: Vec<String> = doubts.into_iter().chain(injected).collect();
+        warnings.extend(workload.notes.iter().cloned());
+        warnings.extend(wall_step(BothClocks::read().wall_step_ns(&origin.clocks)));
+        let facts = environment.warnings(origin.processes);
+        warnings.extend(facts.iter().map(ToString::to_string));
+        warnings.extend(Topology::capture().warnings(workload.cluster.pin));
+        // Suggest pinning only where there are known to be enough cores; with too few it hurts.
+        let mut placements = self.evidence.iter().flatten().filter_map(|it| it.placement.as_ref());
+        if !workload.cluster.pin && placements.any(|it| it.cores >= it.cores_needed) {
+            warnings.push("broker threads are not pinned to CPUs".to_owned());
+        }
+        if workload.has_distance() {
+            warnings.push(
+                "distance is emulated on loopback by holding frames back; bandwidth, packet loss \
+                 and congestion control are not"
+                    .to_owned(),
+            );
+        }
+        if workload.faults.iter().any(Fault::is_of_network) {
+            warnings.push(
+                "network faults come from the harness's own TCP relay on loopback, not from packet \
+                 loss; every connection runs through it, so each latency holds its hops"
+                    .to_owned(),
+            );
+        }
+        if workload.faults.iter().any(Fault::is_page_cache_loss) {
+            warnings.push(
+                "page-cache loss: each broker's logs are on an ext4 of their own on a loop device \
+                 (direct I/O to a file in the data directory), cut by the file system's shutdown \
+                 ioctl; it loses what the kernel had not written, not the device's own cache"
+                    .to_owned(),
+            );
+        }
+        let storage = |fault: &Fault| fault.kind.is_of_storage() && !fault.is_page_cache_loss();
+        if workload.faults.iter().any(storage) {
+            warnings.push(
+                "disk faults are injected in the broker, at the call of each write or sync; the \
+                 device itself is well"
+                    .to_owned(),
+            );
+        }
+        if workload.faults.iter().any(|fault| fault.kind.is_of_buckets()) {
+            warnings.push(
+                "faults of buckets are injected in the brokers, before each request; the buckets \
+                 themselves are well"
+                    .to_owned(),
+            );
+        }
+        warnings.extend(self.warnings.iter().cloned());
+        schema::RunResult {
+            schema_version: schema::SCHEMA_VERSION,
+            tool: tool(),
+            run_id: origin.run_id.to_owned(),
+            started_at: time::rfc3339(started.0),
+            wall_time_s: (started.1.elapsed().as_secs_f64() * 1e3).round() / 1e3,
+            status: match (interrupted || self.death.is_some(), partial) {
+                (false, None) => schema::Status::Complete,
+                (true, _) | (_, Some(_)) => schema::Status::Partial,
+            },
+            status_reason: match interrupted {
+                true => Some(schema::INTERRUPTED.to_owned()),
+                false => partial
+                    .and_then(|cell| {
+                        Some(format!("{}: {}", cell.name, cell.status_reason.as_deref()?))
+                    })
+                    .or_else(|| self.death.clone()),
+            },
+            environment: self.devices.added_to(environment.to_json()),
+            floors: floors.to_json(),
+            workload: described::workload(workload),
+            sweeps: sweeps(workload, &planned, &cells, |mode| self.saturation(mode).cloned()),
+            cells,
+            warnings,
+        }
+    }
+}
+
+/// A warning if the wall clock was stepped during the run. Slewing is not detected.
+fn wall_step(step_ns: i128) -> Option<String> {
+    let seconds = step_ns as f64 / 1e9;
+    (step_ns.abs() >= WALL_STEP_NOTED_NS).then(|| {
+        format!(
+            "the wall clock was set by {seconds:+.3} s during the run (or the machine slept): record \
+             timestamps are not of one clock; latencies are, by the monotonic one"
+        )
+    })
+}
+
+/// The name, version and build of this program.
+pub fn tool() -> schema::Tool {
+    schema::Tool {
+        name: env!("CARGO_PKG_NAME").to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        commit: crate::kafka::types::commit::current().to_owned(),
+        build: if cfg!(debug_assertions) { "debug" } else { "release" }.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_step_of_the_wall_clock_is_told_with_its_size() {
+        assert_eq!(wall_step(0), None);
+        assert_eq!(wall_step(-20_000_000), None);
+        let back = wall_step(-3_600_000_000_000).expect("told");
+        assert!(back.contains("by -3600.000 s"), "{back}");
+        assert!(wall_step(250_000_000).expect("told").contains("by +0.250 s"));
+    }
+}

@@ -1,0 +1,314 @@
+//! A run that is advanced one repeat at a time, so that the repeats of several workloads can
+//! be interleaved and their number can follow a time budget. Floors are not measured.
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+
+use crate::analysis::results::measured::Measured;
+use crate::analysis::results::method::{STANDING_TOPIC, UNBROKEN_RUN};
+use crate::analysis::results::schema::RunResult;
+use crate::config::cells::{Block, Cell};
+use crate::config::workload::Workload;
+use crate::harness::deployment::embedded::ClusterError;
+use crate::harness::deployment::hosts::Hosts;
+pub(crate) use crate::harness::deployment::kafka::Jars;
+use crate::harness::machine::Environment;
+use crate::harness::machine::owned_folder::remove_tree;
+use crate::runtime::measure::clock::BothClocks;
+
+use super::deploy::deployment::Deployment;
+use super::deploy::remote::{self, SharedHosts};
+use super::load::Run;
+pub(crate) use super::load::overload::Overload;
+#[cfg(test)]
+pub(crate) use super::load::overload::Reading;
+use super::load::slices::Slices;
+#[cfg(test)]
+pub(crate) use super::load::slices::WRITTEN_BACK_DRAIN;
+pub(crate) use super::load::slices::{Cutoff, Method};
+use super::observe::floors::RunFloors;
+use super::observe::machine::MachineUse;
+use super::plan::subject::{LaunchOptions, RunFolder, Subject};
+use super::plan::{engines, space};
+use super::progress::Progress;
+use super::reason::with_sources;
+use super::result::{Measurements, Origin};
+use super::run::{RunError, Settings, run_block};
+
+/// What a survey asks of a session. Its tests put a simulated one behind it.
+pub(crate) trait Repeats {
+    /// Measures every cell once more, on the main thread. A repeat that `stop` cuts short is
+    /// discarded, unless it found wrong data or the method keeps it. Do not call it again
+    /// after a stop or an error.
+    fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError>;
+
+    /// Forgets what was measured, and gives the clusters that stand another load.
+    fn renew(&mut self, workload: Workload);
+
+    /// Stops the clusters that were kept. The next repeat starts new ones.
+    fn stop_clusters(&mut self);
+
+    /// How the first node ended that was not asked to.
+    fn death(&self) -> Option<&str>;
+
+    /// Each cell with its repeats so far.
+    fn cells(&self) -> Vec<(Cell, &[Measured])>;
+
+    /// For each long page-cache run, the time from the end of its load until its data was on disk.
+    fn write_backs(&self) -> &[Duration];
+
+    /// What all replicas wrote while Kafka was warmed up.
+    fn warm_up_bytes(&self) -> f64;
+
+    /// Its folder in each data directory. Their contents may be deleted while no cluster runs.
+    fn folders(&self) -> Vec<PathBuf>;
+
+    /// Stops the clusters unless they stay warm, and returns what was measured so far, if anything.
+    fn result(&mut self) -> Option<RunResult>;
+}
+
+/// Dropping it removes its data on this machine.
+pub(crate) struct Session {
+    /// Declared first, so that the clusters stop before their folders are removed.
+    slices: Slices,
+    settings: Settings,
+    launch: LaunchOptions,
+    hosts: Option<Hosts>,
+    folder: RunFolder,
+    journal_folder: Option<RunFolder>,
+    environment: Environment,
+    measurements: Measurements,
+    started: (SystemTime, Instant),
+    clocks: BothClocks,
+    repeats: usize,
+}
+
+impl Session {
+    /// Checks that `workload` can run here or on `hosts`, without starting anything. Space is
+    /// left to the caller, which deletes the data of its sessions.
+    pub(crate) fn check(
+        workload: &Workload,
+        launch: &LaunchOptions,
+        hosts: Option<&SharedHosts>,
+    ) -> Result<(), RunError> {
+        let Some(SharedHosts { file, hosts, .. }) = hosts else {
+            return Ok(launch.check_support(workload)?);
+        };
+        LaunchOptions { hosts: Some(file.clone()), ..launch.clone() }.check(workload)?;
+        hosts.reserve(&workload.cluster, &AtomicBool::new(false))?;
+        Ok(())
+    }
+
+    pub(crate) fn open(
+        mut workload: Workload,
+        launch: LaunchOptions,
+        method: Method,
+        hosts: Option<&SharedHosts>,
+    ) -> Result<Session, RunError> {
+        if let Some(hosts) = hosts {
+            workload.cluster.set_zones(hosts.file.zones());
+        }
+        engines::resolve(&mut workload, hosts.map(|it| &it.hosts), None);
+        let run_id = uuid::Uuid::new_v4().to_string();
+        let directory = &launch.data_dir;
+        let folder = RunFolder::create(directory, &run_id)
+            .map_err(|source| RunError::DataDirectory { directory: directory.clone(), source })?;
+        Session::check(&workload, &launch, hosts)?;
+        let mut measurements = Measurements::new(&workload);
+        let name = if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC };
+        measurements.method = method.warms_topics.then_some(name);
+        measurements.samples_threads = method.samples_threads;
+        let settings = Settings { workload, subject: Subject::Embedded(launch.clone()), run_id };
+        Ok(Session {
+            slices: Slices { method, ..Slices::default() },
+            environment: Environment::capture(directory),
+            journal_folder: if hosts.is_some() { None } else { space::journal_folder(&settings)? },
+            settings,
+            launch,
+            hosts: hosts.map(|it| it.hosts.clone()),
+            folder,
+            measurements,
+            started: (SystemTime::now(), Instant::now()),
+            clocks: BothClocks::read(),
+            repeats: 0,
+        })
+    }
+
+    fn has_wrong_data(&self) -> bool {
+        let is_wrong = |it: &Measured| it.check.iter().any(|check| !check.violations.is_empty());
+        self.measurements.repeats.iter().flatten().any(is_wrong)
+    }
+
+    /// Discards the current repeat, and restores `machine` as it was before the repeat.
+    fn discard(&mut self, machine: Vec<MachineUse>) {
+        let (measurements, repeat) = (&mut self.measurements, self.repeats);
+        measurements.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
+        measurements.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
+        measurements.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
+        measurements.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
+        measurements.machine = machine;
+    }
+
+    fn run_blocks(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
+        self.settings.workload.load.repeats = self.repeats + 1;
+        let Some(round) = self.settings.workload.rounds().pop() else { return Ok(()) };
+        self.run(&round.blocks, stop)
+    }
+
+    /// A repeat that loses the connection to a host is measured once more, on new clusters.
+    fn run(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
+        let (machine, write_backs) =
+            (self.measurements.machine.clone(), self.slices.write_backs.len());
+        match self.attempt(blocks, stop) {
+            Err(error) if error.is_connection_lost() && !self.has_wrong_data() => {
+                self.measurements.warnings.push(format!("a slice was repeated: {error}"));
+                self.discard(machine);
+                self.slices.write_backs.truncate(write_backs);
+                self.stop_clusters();
+                // The new clusters reuse these folder names, and fail to start if old data remains.
+                for cluster in fs::read_dir(self.folder.path()).into_iter().flatten().flatten() {
+                    let _ = self.hosts.as_ref().map(|hosts| hosts.remove(&cluster.path()));
+                    let _ = remove_tree(cluster.path());
+                }
+                self.attempt(blocks, stop)
+            }
+            outcome => outcome,
+        }
+    }
+
+    fn attempt(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
+        let repeat = self.repeats;
+        let outcome = self.with_run(stop, |run| {
+            if repeat == 0 {
+                super::observe::devices::attach(run)?;
+            }
+            for (index, block) in blocks.iter().enumerate() {
+                if !run.is_stopped() {
+                    run_block(run, block, index, repeat)?;
+                }
+            }
+            Ok(())
+        });
+        self.measurements.repeats.iter_mut().filter_map(|cell| cell.last_mut()).for_each(pack);
+        outcome
+    }
+
+    fn with_run<T>(&mut self, stop: &AtomicBool, act: impl FnOnce(&mut Run<'_>) -> T) -> T {
+        let mut progress = Progress::new(crossbeam::channel::unbounded().0, false);
+        let deployment = Deployment::Managed {
+            launch: &self.launch,
+            folder: self.folder.path(),
+            hosts: self.hosts.as_ref(),
+        };
+        let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.measurements);
+        act(&mut Run { slices: Some(&mut self.slices), ..run })
+    }
+}
+
+impl Repeats for Session {
+    fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
+        let repeat = self.repeats;
+        let machine = self.measurements.machine.clone();
+        let outcome = self.run_blocks(stop);
+        if let Err(RunError::Cluster(ClusterError::Child(error))) = &outcome {
+            self.measurements.note_death(error);
+        }
+        let is_kept = self.has_wrong_data() || self.slices.method.keeps_partial;
+        if stop.load(Ordering::Relaxed) && !is_kept {
+            self.discard(machine);
+            return Ok(());
+        }
+        self.repeats += 1;
+        if let Err(error) = &outcome {
+            let cells = self.measurements.repeats.iter().zip(&mut self.measurements.failures);
+            for (_, failure) in cells.filter(|(done, _)| done.len() <= repeat) {
+                *failure = Some(with_sources(error));
+            }
+        }
+        outcome
+    }
+
+    fn renew(&mut self, mut workload: Workload) {
+        engines::resolve(&mut workload, self.hosts.as_ref(), None);
+        let earlier = std::mem::replace(&mut self.measurements, Measurements::new(&workload));
+        // A warm-up that ended too early affects every later load.
+        (self.measurements.method, self.measurements.warnings) = (earlier.method, earlier.warnings);
+        let standing = std::mem::take(&mut self.slices.standing);
+        self.slices = Slices { method: self.slices.method, standing, ..Slices::default() };
+        (self.settings.workload, self.repeats) = (workload, 0);
+        self.started = (SystemTime::now(), Instant::now());
+    }
+
+    fn stop_clusters(&mut self) {
+        let standing = std::mem::take(&mut self.slices.standing);
+        self.with_run(&AtomicBool::new(false), |run| {
+            standing.into_iter().for_each(|cluster| run.stop_cluster(cluster));
+        });
+    }
+
+    fn death(&self) -> Option<&str> {
+        self.measurements.death.as_deref()
+    }
+
+    fn cells(&self) -> Vec<(Cell, &[Measured])> {
+        self.settings
+            .workload
+            .cells()
+            .into_iter()
+            .zip(self.measurements.repeats.iter().map(Vec::as_slice))
+            .collect()
+    }
+
+    fn write_backs(&self) -> &[Duration] {
+        &self.slices.write_backs
+    }
+
+    fn warm_up_bytes(&self) -> f64 {
+        self.slices.warm_up_bytes
+    }
+
+    fn folders(&self) -> Vec<PathBuf> {
+        let name = self.folder.path().file_name().unwrap_or_default();
+        let others = self.settings.workload.cluster.more_data_dirs.iter();
+        let own = others.chain([&self.launch.data_dir]).map(move |directory| directory.join(name));
+        own.chain(self.journal_folder.as_ref().map(|it| it.path().to_owned())).collect()
+    }
+
+    fn result(&mut self) -> Option<RunResult> {
+        if !self.slices.method.stays_warm {
+            self.stop_clusters();
+        }
+        if self.measurements.is_empty() {
+            return None;
+        }
+        self.settings.workload.load.repeats = self.repeats;
+        let workload = &self.settings.workload;
+        let nodes = workload.cluster.controllers + workload.cluster.brokers;
+        let origin = Origin {
+            workload,
+            run_id: &self.settings.run_id,
+            processes: if self.hosts.is_some() { 1 } else { nodes + 1 },
+            started: self.started,
+            clocks: self.clocks,
+        };
+        let mut result =
+            self.measurements.result(&origin, &self.environment, &RunFloors::default(), false);
+        if let Some(hosts) = &self.hosts {
+            remote::describe(&mut result, hosts, &self.environment, &workload.cluster);
+        }
+        Some(result)
+    }
+}
+
+/// Compacts the histograms, since a session keeps hundreds of repeats with about twenty each.
+fn pack(it: &mut Measured) {
+    it.stages.pack();
+    it.acknowledged.pack();
+    it.committed.pack();
+    it.consumed.pack();
+    it.acknowledged_service.pack();
+    it.schedule_lag.pack();
+    it.failed.pack();
+}

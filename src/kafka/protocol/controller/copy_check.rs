@@ -1,0 +1,175 @@
+//! Decides whether controllers may be rebuilt from a broker's copy of the metadata: only if no other
+//! broker has acted on a better one. Brokers report theirs whenever they connect.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::kafka::protocol::metadata::{ClusterMetadata, Lineage, MetadataMark};
+use crate::kafka::types::{BrokerId, MonotonicTime};
+
+/// The time left to brokers that the copy does not know. Derived: a broker tries each of three
+/// controllers more than three times in it.
+const UNKNOWN_BROKERS_WAIT: Duration = Duration::from_millis(500);
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum CopyVerdict {
+    /// More reports are likely.
+    Pending,
+    /// Too many brokers are missing, however long that lasts.
+    TooFew,
+    Accepted,
+    /// This broker has the best copy.
+    Refused(BrokerId),
+}
+
+#[derive(Debug)]
+pub(crate) struct CopyCheck<'a> {
+    copy: &'a ClusterMetadata,
+    lineage: Lineage,
+    /// The brokers that are unfenced in the copy, or that a partition may wait for.
+    needed: BTreeSet<BrokerId>,
+    reports: BTreeMap<BrokerId, Lineage>,
+    /// When the last broker reported for the first time.
+    last_news: MonotonicTime,
+    /// How long a majority waits for the other brokers.
+    patience: Duration,
+}
+
+impl<'a> CopyCheck<'a> {
+    pub(crate) fn new(copy: &'a ClusterMetadata, patience: Duration, now: MonotonicTime) -> Self {
+        let unfenced = copy.brokers().filter(|broker| !broker.fenced);
+        let mut needed: BTreeSet<BrokerId> = unfenced.map(|broker| broker.id).collect();
+        for (_, partition) in copy.partitions() {
+            needed.extend(
+                partition.isr.iter().chain(&partition.elr).chain(&partition.last_known_elr),
+            );
+        }
+        let (lineage, reports) = (copy.lineage(), BTreeMap::new());
+        CopyCheck { copy, lineage, needed, reports, last_news: now, patience }
+    }
+
+    /// Takes a broker's mark and [`Lineage::to_words`].
+    pub(crate) fn hear(
+        &mut self,
+        now: MonotonicTime,
+        broker: BrokerId,
+        mark: MetadataMark,
+        words: &[i32],
+    ) {
+        if self.reports.insert(broker, self.lineage.of_other(mark, words)).is_none() {
+            self.last_news = now;
+        }
+    }
+
+    /// The copy's brokers that have not reported.
+    pub(crate) fn missing(&self) -> Vec<BrokerId> {
+        let registered = self.copy.brokers().map(|broker| broker.id);
+        registered.filter(|broker| !self.reports.contains_key(broker)).collect()
+    }
+
+    /// The brokers that will ignore controllers which are rebuilt from the copy.
+    pub(crate) fn diverged(&self) -> Vec<BrokerId> {
+        let reports = self.reports.iter();
+        let diverged = reports.filter(|(_, report)| self.copy.divergence(report.mark()).is_some());
+        diverged.map(|(&broker, _)| broker).collect()
+    }
+
+    /// The broker with the best copy so far, if that is better than this one.
+    pub(crate) fn better(&self) -> Option<BrokerId> {
+        let all = Vec::from_iter(self.reports.values());
+        let (rank, broker) =
+            self.reports.iter().map(|(&id, report)| (report.rank(&all), id)).max()?;
+        (rank > self.lineage.rank(&all)).then_some(broker)
+    }
+
+    pub(crate) fn verdict(&self, now: MonotonicTime) -> CopyVerdict {
+        let is_complete = self.missing().is_empty();
+        let wait = if is_complete { UNKNOWN_BROKERS_WAIT } else { self.patience };
+        if now.since(self.last_news) < wait {
+            return CopyVerdict::Pending;
+        }
+        let heard = self.needed.iter().filter(|broker| self.reports.contains_key(broker)).count();
+        match self.better() {
+            Some(broker) => CopyVerdict::Refused(broker),
+            None if is_complete || 2 * heard > self.needed.len() => CopyVerdict::Accepted,
+            None => CopyVerdict::TooFew,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::CopyVerdict::{Accepted, Pending, Refused, TooFew};
+    use super::*;
+    use crate::kafka::protocol::controller::tests::world::registered;
+    use crate::kafka::protocol::metadata::{Record, Timeline};
+
+    fn with(metadata: &ClusterMetadata, records: &[Record]) -> ClusterMetadata {
+        let mut grown = metadata.clone();
+        records.iter().for_each(|record| grown.apply(grown.end_offset(), record).unwrap());
+        grown
+    }
+
+    fn grown(metadata: &ClusterMetadata, count: usize) -> ClusterMetadata {
+        with(metadata, &vec![Record::ClearElr { topic: None }; count])
+    }
+
+    fn taken_over(metadata: &ClusterMetadata, day: u32) -> ClusterMetadata {
+        let (start, began_ms) = (metadata.end_offset(), i64::from(day) * 86_400_000);
+        with(
+            metadata,
+            &[Timeline::new(day << 2).record(start), Timeline::time_record(start, began_ms)],
+        )
+    }
+
+    fn backup() -> ClusterMetadata {
+        let brokers = [1, 2, 3].map(|id| registered(BrokerId(id), false, false));
+        with(&taken_over(&ClusterMetadata::default(), 10), &brokers)
+    }
+
+    /// The verdict `seconds` after the brokers from 1 on have reported `copies`.
+    fn judge(copy: &ClusterMetadata, copies: &[&ClusterMetadata], seconds: u64) -> CopyVerdict {
+        let mut check = CopyCheck::new(copy, Duration::from_secs(9), MonotonicTime::ZERO);
+        for (id, lineage) in (1..).zip(copies.iter().map(|copy| copy.lineage())) {
+            check.hear(MonotonicTime::ZERO, BrokerId(id), lineage.mark(), &lineage.to_words());
+        }
+        check.verdict(MonotonicTime::ZERO.plus(Duration::from_secs(seconds)))
+    }
+
+    #[test]
+    fn only_the_end_of_the_original_branch_is_accepted_however_long_or_common_the_others_are() {
+        let backup = backup();
+        let restored = grown(&taken_over(&backup, 60), 50);
+        let emptied = grown(&taken_over(&ClusterMetadata::default(), 70), 50);
+        for original in [grown(&backup, 1), taken_over(&backup, 30)] {
+            for wrong in [&backup, &restored, &emptied] {
+                let copies = [wrong, &original, wrong];
+                assert_eq!(judge(wrong, &copies, 1), Refused(BrokerId(2)));
+                assert_eq!(judge(&original, &copies, 1), Accepted);
+            }
+        }
+    }
+
+    #[test]
+    fn a_majority_goes_on_after_a_while_and_a_minority_never() {
+        let copy = backup();
+        assert_eq!(judge(&copy, &[&copy, &copy], 8), Pending);
+        assert_eq!(judge(&copy, &[&copy, &copy], 9), Accepted);
+        assert_eq!(judge(&copy, &[&copy], 9999), TooFew);
+    }
+
+    #[test]
+    fn the_mark_of_an_earlier_release_is_enough_without_a_fork() {
+        let copy = taken_over(&backup(), 20);
+        for (other, is_better) in [
+            (backup(), false),
+            (copy.clone(), false),
+            (grown(&copy, 1), true),
+            (taken_over(&copy, 30), true),
+        ] {
+            let mut check = CopyCheck::new(&copy, Duration::ZERO, MonotonicTime::ZERO);
+            check.hear(MonotonicTime::ZERO, BrokerId(1), other.lineage().mark(), &[]);
+            assert_eq!(check.better().is_some(), is_better);
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Four requests about a partition that Kafka does not have. They need AlterPartition's fencing by
+//! broker and partition epoch, so they are sent as proposals that are invalid otherwise: with an
+//! empty ISR, or without a leader epoch.
+
+use super::cluster::Cluster;
+use super::election::Election;
+use super::partition_change::Targets;
+use crate::kafka::protocol::metadata::{ClusterMetadata, PartitionChange, Record};
+use crate::kafka::protocol::partition::IsrProposal;
+use crate::kafka::types::{
+    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch, TopicPartition,
+};
+
+/// A damaged log is deleted only while this many others are in sync: a single one may be damaged too.
+const OTHER_COPIES_MIN: usize = 2;
+
+/// The leader epoch of [`Notice::Unwritable`] and [`Notice::Handover`].
+const NO_EPOCH: LeaderEpoch = LeaderEpoch(-1);
+
+/// What such a proposal asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Notice {
+    /// Raise the partition epoch, so that a copy of the sender's proposal that is still on a closed
+    /// connection can no longer be committed.
+    Withdrawal,
+    /// The sender follows, and cannot read a part of its log.
+    Damage,
+    /// The sender follows, and cannot append what its leader has sent.
+    Unwritable,
+    /// The sender leads, and names in place of an ISR the replicas that may succeed it.
+    Handover,
+}
+
+impl Notice {
+    /// `None` for an ordinary proposal.
+    pub(crate) fn of(proposal: &IsrProposal) -> Option<Notice> {
+        match (proposal.isr.is_empty(), proposal.recovering, proposal.leader_epoch) {
+            (true, false, _) => Some(Notice::Withdrawal),
+            (true, true, NO_EPOCH) => Some(Notice::Unwritable),
+            (true, true, _) => Some(Notice::Damage),
+            (false, true, NO_EPOCH) => Some(Notice::Handover),
+            (false, ..) => None,
+        }
+    }
+
+    /// A [`Notice::Handover`] to the first of `successors` that can lead.
+    pub(crate) fn handover(
+        partition_epoch: PartitionEpoch,
+        successors: Vec<(BrokerId, Option<BrokerEpoch>)>,
+    ) -> IsrProposal {
+        IsrProposal { leader_epoch: NO_EPOCH, partition_epoch, isr: successors, recovering: true }
+    }
+
+    /// Any other notice as it is sent; it is valid only at these epochs.
+    pub(crate) fn at(
+        self,
+        leader_epoch: LeaderEpoch,
+        partition_epoch: PartitionEpoch,
+    ) -> IsrProposal {
+        let recovering = self != Notice::Withdrawal;
+        let leader_epoch = if self == Notice::Unwritable { NO_EPOCH } else { leader_epoch };
+        IsrProposal { leader_epoch, partition_epoch, isr: Vec::new(), recovering }
+    }
+
+    /// Whether the partition stays writable without the replica on `broker`, and redundant if that
+    /// one is damaged.
+    pub(crate) fn can_spare(
+        self,
+        metadata: &ClusterMetadata,
+        id: TopicPartition,
+        broker: BrokerId,
+    ) -> bool {
+        let Some((partition, topic)) = metadata.partition(id).zip(metadata.topic(id.topic)) else {
+            return false;
+        };
+        let others = partition.isr.iter().filter(|&&member| member != broker).count();
+        let min_isr = metadata.topic_config(&topic.name).min_isr;
+        let copies_min = if self == Notice::Damage { OTHER_COPIES_MIN } else { 1 };
+        partition.leader.is_some() && others >= min_isr.max(copies_min)
+    }
+}
+
+impl Cluster {
+    /// Acts on a notice. No ISR of the sender's is committed, so the response is always an error;
+    /// the sender learns the outcome from the metadata log.
+    pub(super) fn take_notice(
+        &mut self,
+        sender: BrokerId,
+        id: TopicPartition,
+        notice: Notice,
+        proposal: &IsrProposal,
+    ) -> ErrorCode {
+        let Some(partition) = self.metadata.partition(id) else {
+            return ErrorCode::UnknownTopicOrPartition;
+        };
+        let (partition_epoch, leads) = (proposal.partition_epoch, partition.leader == Some(sender));
+        match notice {
+            _ if partition_epoch > partition.partition_epoch => return ErrorCode::NotController,
+            _ if partition_epoch < partition.partition_epoch => {}
+            Notice::Withdrawal if leads => {
+                self.write(Record::PartitionChange(PartitionChange::none(id)));
+            }
+            Notice::Handover if leads => {
+                if self.hand_over(id, &proposal.isr).is_none() {
+                    return ErrorCode::IneligibleReplica;
+                }
+            }
+            Notice::Damage | Notice::Unwritable if !leads && partition.isr.contains(&sender) => {
+                self.relieve(id, sender, notice);
+            }
+            _ => return ErrorCode::InvalidRequest,
+        }
+        ErrorCode::InvalidUpdateVersion
+    }
+
+    /// The last leader stays in the ISR, so it leads again if its successor is fenced.
+    fn hand_over(
+        &mut self,
+        id: TopicPartition,
+        successors: &[(BrokerId, Option<BrokerEpoch>)],
+    ) -> Option<PartitionChange> {
+        let partition = self.metadata.partition(id)?;
+        let &(successor, _) = successors.iter().find(|&&(broker, epoch)| {
+            partition.isr.contains(&broker)
+                && self.is_online(partition, broker)
+                && epoch.is_none_or(|epoch| self.current_registration(broker, epoch).is_ok())
+        })?;
+        self.change_partition(id, Targets::of(partition, Election::Chosen(successor)), None)
+    }
+
+    /// Removes a faulty follower from the ISR if it can be spared.
+    fn relieve(&mut self, id: TopicPartition, faulty: BrokerId, notice: Notice) {
+        let Some(partition) = self.metadata.partition(id) else { return };
+        let Some(leader) = partition.leader else { return };
+        if !self.is_online(partition, leader) || !notice.can_spare(&self.metadata, id, faulty) {
+            return;
+        }
+        let mut targets = Targets::of(partition, Election::Chosen(leader));
+        targets.isr.retain(|&member| member != faulty);
+        if self.change_partition(id, targets, None).is_some_and(|change| change.leader.is_none()) {
+            // A new leader epoch fences the fetches that claim the log which is about to be deleted,
+            // and keeps the high watermark from waiting for a replica that was caught up until now.
+            let change =
+                PartitionChange { leader: Some(Some(leader)), ..PartitionChange::none(id) };
+            self.write(Record::PartitionChange(change));
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Bumps partition epochs when a setting that governs commits changes.
+//!
+//! A leader commits records under the settings that it has read, while the controller picks
+//! successors under the latest ones. So each affected partition gets a new partition epoch in the
+//! same batch as the change. A leader that has not read the change can then commit no ISR change,
+//! and it sees the controller's own ISR changes only after it. An ELR that the new rules forbid is
+//! cleared in the same batch.
+//!
+//! Invariant: whenever a leader's committed ISR lets it commit, the partition had no ELR at that
+//! metadata offset, and only members of its maximal ISR can have become eligible since. With *v* as
+//! that offset, and the three rules of docs/design.md, "Controller":
+//!
+//! 1. A committed proposal carries the current partition epoch, so by rule 1 no relevant setting
+//!    changed unread. By rule 2, the leader's ISR and settings are both those of *v*.
+//! 2. If the leader may commit, the ELR was empty at *v*: either the ISR had reached min ISR, or
+//!    the level was 0 and rule 3 applies.
+//! 3. After *v*, an eligible replica was either in the ISR at *v* or proposed by this leader. Both
+//!    are in its maximal ISR, so it commits nothing they lack.
+//!
+//! Without the rules, min ISR could rise from 1 to 2 unread. The leader shrinks the ISR, the
+//! controller puts the follower into the ELR, and the leader commits alone. Electing that follower
+//! would lose records, which `no_change_of_settings_loses_what_a_leader_committed` tests.
+
+use super::cluster::Cluster;
+use super::topic_rules::TopicRules;
+use crate::kafka::protocol::metadata::{PartitionChange, PartitionRegistration, Record};
+use crate::kafka::types::{HwmGate, IsrWait, TopicId, TopicPartition};
+
+impl TopicRules {
+    /// The settings that decide whether a record is committed. The replica count does too, but
+    /// changing it already bumps the partition epoch.
+    fn of_commit(&self) -> (usize, HwmGate, IsrWait) {
+        (self.config.min_isr, self.config.hwm_gate, self.config.isr_wait)
+    }
+}
+
+impl Cluster {
+    /// Runs `write`, which changes settings of `topics`, then brings their partitions in line.
+    pub(super) fn change_rules(&mut self, topics: Vec<TopicId>, write: impl FnOnce(&mut Cluster)) {
+        let rules = |topic| Some((topic, self.topic_rules(topic)?));
+        let before: Vec<(TopicId, TopicRules)> = topics.into_iter().filter_map(rules).collect();
+        write(self);
+        for (topic, before) in before {
+            let Some(now) = self.topic_rules(topic) else { continue };
+            let as_shipped = |rules: &TopicRules| rules.quirks.settings_leave_partitions;
+            if !(as_shipped(&before) && as_shipped(&now)) {
+                self.reissue(topic, &before, &now);
+            }
+        }
+    }
+
+    fn reissue(&mut self, topic: TopicId, before: &TopicRules, now: &TopicRules) {
+        let leads_otherwise = before.of_commit() != now.of_commit();
+        for id in self.partitions_of(topic) {
+            let Some(partition) = self.metadata.partition(id) else { continue };
+            let change = put_right(id, partition, before, now);
+            if leads_otherwise || !change.is_empty() {
+                self.write(Record::PartitionChange(change));
+            }
+        }
+    }
+}
+
+/// The change that removes what the rules `now` forbid; it may be empty.
+fn put_right(
+    id: TopicPartition,
+    partition: &PartitionRegistration,
+    before: &TopicRules,
+    now: &TopicRules,
+) -> PartitionChange {
+    let PartitionRegistration { isr, elr, last_known_elr, .. } = partition;
+    let mut change = PartitionChange::none(id);
+    let (was_on, is_on) = (before.elr_level > 0, now.elr_level > 0);
+    // At min ISR the high watermark can pass the replicas outside the ISR, so both the ELR and the
+    // last known ELR become invalid. So do they across level 0, which does not maintain them.
+    let void =
+        was_on != is_on || (is_on && isr.len() >= partition.effective_min_isr(now.config.min_isr));
+    // The last known ELR means different things at levels 1 and 2. It is kept while ISR and ELR are
+    // empty, since nothing can be written then and it cannot become stale.
+    let is_other_list = before.last_known != now.last_known;
+    let somebody_is_left = !(isr.is_empty() && elr.is_empty());
+    if void && !elr.is_empty() {
+        change.elr = Some(vec![]);
+    }
+    if (void || is_other_list) && somebody_is_left && !last_known_elr.is_empty() {
+        change.last_known_elr = Some(vec![]);
+    }
+    // ELR members hold all committed records, which is what level 0 requires of the ISR. Without
+    // this no replica could lead.
+    if was_on && !is_on && isr.is_empty() && !elr.is_empty() {
+        change.isr = Some(elr.clone());
+    }
+    change
+}

@@ -1,0 +1,104 @@
+//! The rules in force for one topic: its settings, the feature level and the departures from the
+//! KIP. Topics may differ, because `compat` is taken from the topic, then the cluster, then the
+//! controller's settings.
+
+use super::Compat;
+use super::cluster::Cluster;
+use super::election::Election;
+use super::settings::{LastKnown, Quirks, Settings};
+
+use crate::kafka::protocol::metadata::{
+    ClusterMetadata, ConfigResource, ELR_FEATURE, PartitionRegistration, TopicConfig, topic_config,
+};
+use crate::kafka::types::{TopicId, TopicPartition, UncleanRecovery};
+
+/// Level of [`ELR_FEATURE`] from which partitions are recovered from their logs.
+pub(super) const RECOVERY_LEVEL: i16 = 2;
+/// Highest level of [`ELR_FEATURE`] that shipped Kafka has.
+pub(super) const SHIPPED_LEVEL_MAX: i16 = 1;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TopicRules {
+    /// Its settings.
+    pub(super) config: TopicConfig,
+    /// Level of [`ELR_FEATURE`] in force.
+    pub(super) elr_level: i16,
+    /// What `LastKnownElr` holds.
+    pub(super) last_known: LastKnown,
+    /// Departures from the KIP.
+    pub(super) quirks: Quirks,
+    /// The unclean recovery manager inspects logs before it elects.
+    pub(super) recovery_manager: bool,
+}
+
+impl TopicRules {
+    pub(super) fn of(settings: &Settings, metadata: &ClusterMetadata, topic: &str) -> TopicRules {
+        let config = metadata.topic_config(topic);
+        let level = metadata.feature(ELR_FEATURE);
+        let elr_level = match config.compat {
+            Some(Compat::Kafka42) => level.min(SHIPPED_LEVEL_MAX),
+            Some(Compat::Kip) | None => level,
+        };
+        TopicRules {
+            elr_level,
+            last_known: match elr_level {
+                0 => settings.last_known_when_off,
+                1 => LastKnown::Leader,
+                _ => LastKnown::FullSet,
+            },
+            quirks: quirks(settings, config.compat),
+            recovery_manager: settings.unclean_recovery_manager && elr_level >= RECOVERY_LEVEL,
+            config,
+        }
+    }
+
+    /// The rules for electing a leader of `partition`. A rebuild from outdated metadata has emptied
+    /// its ISR although no replica has failed, so no setting may elect before all logs are compared.
+    pub(super) fn electing(mut self, partition: &PartitionRegistration) -> TopicRules {
+        if partition.is_distrusted() {
+            if !self.recovery_manager || self.config.unclean_recovery != UncleanRecovery::Manual {
+                self.config.unclean_recovery = UncleanRecovery::Balanced;
+            }
+            self.recovery_manager = true;
+        }
+        self
+    }
+
+    /// The kind of an automatic election. It is never unclean with the recovery manager, which
+    /// inspects logs first.
+    pub(super) fn election(&self) -> Election {
+        if self.config.unclean_election && !self.recovery_manager {
+            Election::Unclean
+        } else {
+            Election::Online
+        }
+    }
+}
+
+impl Cluster {
+    /// `None` for an unknown topic.
+    pub(super) fn topic_rules(&self, topic: TopicId) -> Option<TopicRules> {
+        let name = &self.metadata.topic(topic)?.name;
+        Some(TopicRules::of(&self.settings, &self.metadata, name))
+    }
+
+    /// See [`TopicRules::electing`].
+    pub(super) fn election_rules(&self, id: TopicPartition) -> Option<TopicRules> {
+        Some(self.topic_rules(id.topic)?.electing(self.metadata.partition(id)?))
+    }
+
+    /// The departures in force at cluster level.
+    pub(super) fn cluster_quirks(&self) -> Quirks {
+        let value = self.metadata.config(&ConfigResource::Cluster, topic_config::COMPAT);
+        quirks(&self.settings, value.and_then(topic_config::compat))
+    }
+}
+
+/// The departures for `compat`, or the controller's own if it is not set.
+fn quirks(settings: &Settings, compat: Option<Compat>) -> Quirks {
+    compat.map_or(settings.quirks, |compat| Quirks {
+        last_known_leader_may_be_fenced: settings.quirks.last_known_leader_may_be_fenced,
+        isr_shrink_raises_leader_epoch: settings.quirks.isr_shrink_raises_leader_epoch,
+        ..Quirks::of(compat)
+    })
+}

@@ -1,0 +1,310 @@
+//! The leader's side of a session, like Kafka's `FetchSession`.
+//!
+//! Each partition has one read outstanding at its shard until there are records or an error. A
+//! request therefore touches only the partitions that it lists and those in the previous response.
+
+use super::LogOffsets;
+use crate::kafka::types::{IdMap, TopicPartition};
+
+/// The partitions of a session. `A` is one partition's fetch parameters and `N` its result.
+#[derive(Debug)]
+pub struct FetchSession<A, N> {
+    /// A follower lists a partition again after each result for it. A consumer need not: its last
+    /// fetch is repeated.
+    is_follower: bool,
+    /// A stream reads on after records. Its caller advances the parameters.
+    is_stream: bool,
+    partitions: IdMap<TopicPartition, CachedPartition<A>>,
+    /// Partitions to read with the next request, in order. Entries no longer `Due` are skipped.
+    due: Vec<TopicPartition>,
+    /// Results for the next response, and whether each is a failure.
+    results: Vec<(PartitionResult<N>, bool)>,
+    /// Partitions whose offsets may differ from those last sent.
+    changed: Vec<TopicPartition>,
+}
+
+#[derive(Debug)]
+struct CachedPartition<A> {
+    params: A,
+    state: State,
+    /// These parameters have been read with before.
+    is_repeated: bool,
+    /// Offsets for the next response; `None` if the fetcher has them.
+    unsent: Option<LogOffsets>,
+    sent: Option<LogOffsets>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Due,
+    /// The read with this number is outstanding.
+    Pending(u64),
+    /// A result awaits the next response.
+    Completed,
+    /// A follower has been sent a result and must list the partition again.
+    Sent,
+}
+
+/// The outcome of a partition read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReadOutcome<N> {
+    /// The wait expired without records.
+    Nothing,
+    /// Records.
+    News(N),
+    /// An error or a diverging epoch. Fetchers ignore the offsets sent with it (KAFKA-14704).
+    Failed(N),
+}
+
+/// A read to send to the shard that owns the partition.
+#[derive(Debug)]
+pub struct PartitionRead<'a, A> {
+    /// The partition to read.
+    pub partition: TopicPartition,
+    /// The fetcher's latest parameters.
+    pub asked: &'a A,
+    /// The fetcher has not listed the partition since the previous read.
+    pub is_repeated: bool,
+    /// The high watermark and log start last sent to the fetcher.
+    pub told: Option<LogOffsets>,
+}
+
+/// One partition of a fetch response.
+#[derive(Debug, PartialEq, Eq)]
+pub struct PartitionResult<N> {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// Its high watermark and log start.
+    pub marks: LogOffsets,
+    /// Records or an error; `None` if only the high watermark or log start changed.
+    pub news: Option<N>,
+}
+
+impl<A, N> FetchSession<A, N> {
+    /// An empty session.
+    pub fn new(is_follower: bool) -> FetchSession<A, N> {
+        FetchSession {
+            is_follower,
+            is_stream: false,
+            partitions: IdMap::default(),
+            due: Vec::new(),
+            results: Vec::new(),
+            changed: Vec::new(),
+        }
+    }
+
+    /// The empty session of a follower's stream.
+    pub(crate) fn streaming() -> FetchSession<A, N> {
+        FetchSession { is_stream: true, ..FetchSession::new(true) }
+    }
+
+    /// The parameters of a partition's next read.
+    pub(crate) fn params_mut(&mut self, partition: TopicPartition) -> Option<&mut A> {
+        self.partitions.get_mut(&partition).map(|cached| &mut cached.params)
+    }
+
+    /// The same, if this is a stream and they are to continue read `number`.
+    pub(crate) fn params_after(
+        &mut self,
+        partition: TopicPartition,
+        number: u64,
+    ) -> Option<&mut A> {
+        if !self.is_stream {
+            return None;
+        }
+        let cached = self.partitions.get_mut(&partition)?;
+        (cached.state == State::Pending(number)).then_some(&mut cached.params)
+    }
+
+    /// Drops obsolete list entries, which pile up while a stream takes requests but cannot respond.
+    pub(crate) fn compact(&mut self) {
+        for list in [&mut self.due, &mut self.changed] {
+            if list.len() > 2 * self.partitions.len() {
+                list.retain(|partition| self.partitions.contains_key(partition));
+                list.sort_unstable();
+                list.dedup();
+            }
+        }
+    }
+
+    /// The number of partitions.
+    pub fn len(&self) -> usize {
+        self.partitions.len()
+    }
+
+    /// Whether the session has no partitions.
+    pub fn is_empty(&self) -> bool {
+        self.partitions.is_empty()
+    }
+
+    /// Adds a partition of the full fetch that created the session. `sent` is `None` if it failed.
+    pub fn add_initial(
+        &mut self,
+        partition: TopicPartition,
+        params: A,
+        sent: Option<LogOffsets>,
+        had_result: bool,
+    ) {
+        let state = State::Due;
+        let cached = CachedPartition { params, state, is_repeated: true, unsent: None, sent };
+        self.partitions.insert(partition, cached);
+        match had_result {
+            true => self.result_sent(partition, sent),
+            false => self.due.push(partition),
+        }
+    }
+
+    /// Adds or updates a partition that a request lists. Returns the read to cancel, if any.
+    ///
+    /// A follower may have discarded the last response as stale, so it is sent the high watermark
+    /// and log start again.
+    pub fn update(&mut self, partition: TopicPartition, params: A) -> Option<u64> {
+        self.due.push(partition);
+        let state = State::Due;
+        let new = CachedPartition { params, state, is_repeated: false, unsent: None, sent: None };
+        let Some(cached) = self.partitions.get_mut(&partition) else {
+            self.partitions.insert(partition, new);
+            return None;
+        };
+        let before = cached.state;
+        *cached = CachedPartition { sent: cached.sent.filter(|_| !self.is_follower), ..new };
+        self.discard_result(partition, before)
+    }
+
+    /// Makes a partition due again. Returns its outstanding read, which is now cancelled.
+    pub(crate) fn cancel_read(&mut self, partition: TopicPartition) -> Option<u64> {
+        let cached = self.partitions.get_mut(&partition)?;
+        let State::Pending(number) = cached.state else { return None };
+        cached.state = State::Due;
+        self.due.push(partition);
+        Some(number)
+    }
+
+    /// Removes a partition that the fetcher has forgotten. Returns the read to cancel, if any.
+    pub fn forget(&mut self, partition: TopicPartition) -> Option<u64> {
+        let before = self.partitions.remove(&partition)?;
+        self.discard_result(partition, before.state)
+    }
+
+    /// Discards a partition's unsent result. Returns the read to cancel, if any.
+    fn discard_result(&mut self, partition: TopicPartition, state: State) -> Option<u64> {
+        match state {
+            State::Pending(number) => return Some(number),
+            State::Completed => self.results.retain(|(result, _)| result.partition != partition),
+            State::Due | State::Sent => {}
+        }
+        None
+    }
+
+    /// Starts a read for each due partition. `start` returns the read's number.
+    pub fn start_reads(&mut self, mut start: impl FnMut(PartitionRead<'_, A>) -> u64) {
+        for partition in self.due.drain(..) {
+            let Some(cached) = self.partitions.get_mut(&partition) else { continue };
+            if cached.state == State::Due {
+                let (is_repeated, told) = (cached.is_repeated, cached.sent);
+                let read = PartitionRead { partition, asked: &cached.params, is_repeated, told };
+                cached.state = State::Pending(start(read));
+                cached.is_repeated = true;
+            }
+        }
+    }
+
+    /// Handles the outcome of read `number`. A cancelled read is ignored.
+    pub fn complete_read(
+        &mut self,
+        partition: TopicPartition,
+        number: u64,
+        offsets: LogOffsets,
+        outcome: ReadOutcome<N>,
+    ) {
+        let cached = self.partitions.get_mut(&partition);
+        let Some(cached) = cached.filter(|cached| cached.state == State::Pending(number)) else {
+            return;
+        };
+        let (result, has_failed) = match outcome {
+            ReadOutcome::Nothing => {
+                if cached.set_offsets(offsets) {
+                    self.changed.push(partition);
+                }
+                cached.state = State::Due;
+                return self.due.push(partition);
+            }
+            ReadOutcome::News(result) => (result, false),
+            ReadOutcome::Failed(result) => (result, true),
+        };
+        (cached.state, cached.unsent) = (State::Completed, None);
+        let result = PartitionResult { partition, marks: offsets, news: Some(result) };
+        self.results.push((result, has_failed));
+    }
+
+    /// Records a new high watermark or log start while read `number` is outstanding. It goes into
+    /// the next response but does not complete the fetch (KAFKA-9952).
+    pub fn update_offsets(&mut self, partition: TopicPartition, number: u64, offsets: LogOffsets) {
+        if let Some(cached) = self.partitions.get_mut(&partition)
+            && cached.state == State::Pending(number)
+            && cached.set_offsets(offsets)
+        {
+            self.changed.push(partition);
+        }
+    }
+
+    /// Whether a partition has records or an error, so that the fetch can complete.
+    pub fn has_results(&self) -> bool {
+        !self.results.is_empty()
+    }
+
+    /// Passes the partitions of the next response to `add`: the results, then partitions whose
+    /// offsets alone changed.
+    pub fn take_response(&mut self, mut add: impl FnMut(PartitionResult<N>)) {
+        let mut results = std::mem::take(&mut self.results);
+        for (result, has_failed) in results.drain(..) {
+            // After an error, the offsets must be sent again.
+            self.result_sent(result.partition, (!has_failed).then_some(result.marks));
+            add(result);
+        }
+        self.results = results;
+        for partition in self.changed.drain(..) {
+            if let Some(cached) = self.partitions.get_mut(&partition)
+                && let Some(offsets) = cached.unsent.take()
+            {
+                cached.sent = Some(offsets);
+                add(PartitionResult { partition, marks: offsets, news: None });
+            }
+        }
+    }
+
+    /// The outstanding reads and their numbers, by partition.
+    pub fn pending_reads(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
+        let pending =
+            self.partitions.iter().filter_map(|(&partition, cached)| match cached.state {
+                State::Pending(number) => Some((partition, number)),
+                State::Due | State::Completed | State::Sent => None,
+            });
+        let mut pending: Vec<_> = pending.collect();
+        pending.sort_unstable();
+        pending.into_iter()
+    }
+
+    /// A response had records or, if `sent` is `None`, an error. A consumer's fetch is repeated. A
+    /// follower's failed partition leaves the session until the follower lists it again.
+    fn result_sent(&mut self, partition: TopicPartition, sent: Option<LogOffsets>) {
+        let Some(cached) = self.partitions.get_mut(&partition) else { return };
+        cached.sent = sent;
+        if !self.is_follower || self.is_stream && sent.is_some() {
+            cached.state = State::Due;
+            self.due.push(partition);
+        } else if sent.is_some() {
+            cached.state = State::Sent;
+        } else {
+            self.partitions.remove(&partition);
+        }
+    }
+}
+
+impl<A> CachedPartition<A> {
+    /// Returns whether the partition now has unsent offsets and had none before.
+    fn set_offsets(&mut self, offsets: LogOffsets) -> bool {
+        let unsent = Some(offsets).filter(|_| self.sent != Some(offsets));
+        std::mem::replace(&mut self.unsent, unsent).is_none() && unsent.is_some()
+    }
+}

@@ -1,0 +1,199 @@
+//! A follower's side of a fetch stream: a session whose responses do not wait for requests.
+//!
+//! Having sent records, the leader reads on from their end, as the follower's next fetch would. This
+//! type tracks that position. Each response thus reaches the partition's state machine as the
+//! response to one fetch, and a fetch is sent only if the leader has not anticipated it.
+
+use crate::kafka::protocol::partition::FollowerFetch;
+use crate::kafka::types::{IdMap, TopicPartition};
+
+/// The stream from one leader on one connection.
+#[derive(Debug)]
+pub(crate) struct FetchStream {
+    partitions: IdMap<TopicPartition, Streamed>,
+    /// Partitions for the next request to remove.
+    forgotten: Vec<TopicPartition>,
+    requests_sent: u64,
+    window_bytes: u64,
+    received_bytes: u64,
+    /// The leader may begin a response while all earlier ones total fewer bytes than this.
+    credit: u64,
+}
+
+#[derive(Debug)]
+struct Streamed {
+    /// The position of the next response, with the durable offset and log start last reported.
+    fetch: FollowerFetch,
+    /// The number of the request that listed it, from 1.
+    listed_by: u64,
+}
+
+/// What a request has to say about a fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Update {
+    /// The leader reads elsewhere, or not at all.
+    List,
+    /// Only the durable offset or the log start is new.
+    Acknowledge,
+    Nothing,
+}
+
+impl FetchStream {
+    /// A stream that one request has opened, with a credit of `window_bytes`.
+    pub(crate) fn new(window_bytes: u64) -> FetchStream {
+        FetchStream {
+            partitions: IdMap::default(),
+            forgotten: Vec::new(),
+            requests_sent: 1,
+            window_bytes,
+            received_bytes: 0,
+            credit: window_bytes,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.partitions.is_empty()
+    }
+
+    /// Takes a state machine's next fetch. The next request must carry the update.
+    pub(crate) fn fetch(&mut self, id: TopicPartition, fetch: FollowerFetch) -> Update {
+        if self.partitions.get(&id).is_some_and(|it| it.fetch.has_position_of(&fetch)) {
+            return self.acknowledge(id, fetch);
+        }
+        self.partitions.insert(id, Streamed { fetch, listed_by: self.requests_sent + 1 });
+        Update::List
+    }
+
+    /// As [`FetchStream::fetch`] for an acknowledgement, which is dropped if its fetch has ended.
+    pub(crate) fn acknowledge(&mut self, id: TopicPartition, fetch: FollowerFetch) -> Update {
+        let reported = |it: &FollowerFetch| (it.durable_offset, it.log_start_offset);
+        match self.partitions.get_mut(&id).map(|it| &mut it.fetch) {
+            Some(known) if known.has_position_of(&fetch) && reported(known) != reported(&fetch) => {
+                *known = fetch;
+                Update::Acknowledge
+            }
+            _ => Update::Nothing,
+        }
+    }
+
+    /// Whether a request is needed even without updates. `has_room` is false while the follower's
+    /// disk is behind; the credit then does not grow.
+    pub(crate) fn needs_request(&self, has_room: bool) -> bool {
+        let used = self.received_bytes + self.window_bytes - self.credit;
+        !self.forgotten.is_empty() || has_room && used > self.window_bytes / 4
+    }
+
+    /// Counts a request. Returns its credit and the partitions that it removes.
+    pub(crate) fn next_request(&mut self, has_room: bool) -> (u64, Vec<TopicPartition>) {
+        self.requests_sent += 1;
+        if has_room {
+            self.credit = self.received_bytes + self.window_bytes;
+        }
+        (self.credit, std::mem::take(&mut self.forgotten))
+    }
+
+    pub(crate) fn count_response(&mut self, frame_bytes: usize) {
+        self.received_bytes += frame_bytes as u64;
+    }
+
+    /// The fetch that a partition of a response belongs to, given how many requests the leader had
+    /// applied. `None` if that fetch has been replaced or forgotten.
+    pub(crate) fn fetch_of(&self, id: TopicPartition, applied: u64) -> Option<FollowerFetch> {
+        self.partitions.get(&id).filter(|it| it.listed_by <= applied).map(|it| it.fetch)
+    }
+
+    /// After a response, the leader reads at `continued` and the state machine wants `wanted`.
+    /// Unless they agree, the partition is forgotten: its further records would be discarded.
+    pub(crate) fn advance(
+        &mut self,
+        id: TopicPartition,
+        continued: Option<FollowerFetch>,
+        wanted: Option<FollowerFetch>,
+    ) {
+        match (self.partitions.get_mut(&id), continued.zip(wanted)) {
+            (Some(known), Some((continued, wanted))) if continued.has_position_of(&wanted) => {
+                known.fetch = continued;
+            }
+            _ => {
+                self.partitions.remove(&id);
+                self.forgotten.push(id);
+            }
+        }
+    }
+
+    /// The fetches that get no response because the connection has closed.
+    pub(crate) fn end(self) -> Vec<(TopicPartition, FollowerFetch)> {
+        let mut fetches = Vec::from_iter(self.partitions.iter().map(|(id, it)| (*id, it.fetch)));
+        fetches.sort_unstable_by_key(|&(id, _)| id);
+        fetches
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kafka::types::{BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionId, TopicId};
+
+    const ID: TopicPartition =
+        TopicPartition { topic: TopicId([1; 16]), partition: PartitionId(0) };
+
+    fn at(offset: i64, durable: i64) -> FollowerFetch {
+        FollowerFetch {
+            leader: BrokerId(1),
+            leader_epoch: LeaderEpoch(3),
+            offset: Offset(offset),
+            durable_offset: Some(Offset(durable)),
+            last_fetched_epoch: Some(LeaderEpoch(3)),
+            log_start_offset: Offset::ZERO,
+            not_before: MonotonicTime::ZERO,
+        }
+    }
+
+    /// Its second request has listed offset 5.
+    fn listed() -> FetchStream {
+        let mut stream = FetchStream::new(1000);
+        assert_eq!(stream.fetch(ID, at(5, 5)), Update::List);
+        stream.next_request(true);
+        stream
+    }
+
+    #[test]
+    fn an_anticipated_fetch_reports_only_what_has_become_durable() {
+        let mut stream = listed();
+        stream.advance(ID, Some(at(7, 5)), Some(at(7, 5)));
+        assert_eq!(stream.fetch(ID, at(7, 5)), Update::Nothing);
+        stream.advance(ID, Some(at(9, 5)), Some(at(9, 7)));
+        assert_eq!(stream.fetch(ID, at(9, 7)), Update::Acknowledge);
+        assert_eq!(stream.acknowledge(ID, at(9, 9)), Update::Acknowledge);
+        assert!(!stream.needs_request(true));
+        assert_eq!(stream.end(), [(ID, at(9, 9))]);
+    }
+
+    #[test]
+    fn a_response_sent_before_a_new_epoch_was_listed_belongs_to_no_fetch() {
+        let mut stream = listed();
+        let newer = FollowerFetch { leader_epoch: LeaderEpoch(4), ..at(5, 5) };
+        assert_eq!(stream.fetch(ID, newer), Update::List);
+        assert_eq!([2, 3].map(|applied| stream.fetch_of(ID, applied)), [None, Some(newer)]);
+    }
+
+    #[test]
+    fn refused_records_stop_their_partition_until_it_is_listed_again() {
+        let mut stream = listed();
+        stream.advance(ID, Some(at(7, 5)), Some(at(5, 5)));
+        assert_eq!(stream.fetch_of(ID, 2), None);
+        assert_eq!(stream.acknowledge(ID, at(5, 5)), Update::Nothing);
+        assert!(stream.needs_request(false));
+        assert_eq!(stream.next_request(false).1, [ID]);
+        assert_eq!(stream.fetch(ID, at(5, 5)), Update::List);
+    }
+
+    #[test]
+    fn the_credit_grows_only_while_there_is_room() {
+        let mut stream = listed();
+        stream.count_response(1200);
+        assert!(!stream.needs_request(false) && stream.needs_request(true));
+        assert_eq!([false, true].map(|has_room| stream.next_request(has_room).0), [1000, 2200]);
+        assert!(!stream.needs_request(true));
+    }
+}

@@ -1,0 +1,83 @@
+//! The records that a coordinator appends to the offsets topic and replays when it takes over.
+//! `wire` encodes them (spec/rebalancing.md 4.2).
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::message::{ClientIdentity, MemberIdentity};
+use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
+use crate::kafka::types::{Offset, TopicId};
+
+/// A group's committed offset for one partition.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct CommittedOffset {
+    /// The next record to process.
+    pub offset: Offset,
+    /// Leader epoch of the last record processed; -1 if the client sent none.
+    pub leader_epoch: i32,
+    /// Opaque metadata from the client.
+    pub metadata: String,
+}
+
+/// A member of a [`StoredGroup`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredMember {
+    /// Its member id and instance id.
+    pub identity: MemberIdentity,
+    /// Its client.
+    pub client: ClientIdentity,
+    /// Its rebalance timeout.
+    pub rebalance_timeout: Duration,
+    /// Its session timeout.
+    pub session_timeout: Duration,
+    /// Its subscription under the group's protocol.
+    pub subscription: Bytes,
+    /// Its assignment.
+    pub assignment: Bytes,
+}
+
+/// A classic group's metadata record: a generation with its assignment, or an empty group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredGroup {
+    /// The protocol type.
+    pub protocol_type: String,
+    /// The generation id.
+    pub generation: Generation,
+    /// The chosen protocol; `None` without members.
+    pub protocol: Option<String>,
+    /// The group leader's id; `None` without members.
+    pub leader: Option<MemberId>,
+    /// The members, in join order.
+    pub members: Vec<StoredMember>,
+}
+
+/// The content of a record. `None` is a tombstone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// A committed offset.
+    Offset(GroupPartition, Option<CommittedOffset>),
+    /// The metadata of a classic group.
+    Members(Option<StoredGroup>),
+    /// The state of a KIP-848 group.
+    Reconciled(Option<reconcile::StoredGroup>),
+}
+
+/// A record of the offsets topic. The latest record of each key wins.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// The group id.
+    pub group: String,
+    /// The rest of the key, and the value.
+    pub change: Change,
+}
+
+/// What newer value versions store in addition to a [`Record`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Annotation {
+    None,
+    /// The topic for which an offset was committed.
+    Topic(TopicId),
+    /// The subscriptions of a KIP-848 group, in member order.
+    Subscriptions(Vec<reconcile::Subscription>),
+}

@@ -1,0 +1,143 @@
+//! Rate limits on moving partitions between live members: a few per rebalance (Design III), and a
+//! back-off between consecutive revocations. Source: spec/rebalancing.md 5.4 "coop-incremental",
+//! 5.5.
+
+use std::time::Duration;
+
+use super::Pace;
+use super::balance::Loads;
+use super::claims::Claim;
+use crate::kafka::types::MonotonicTime;
+
+/// The first back-off in milliseconds, and the factor by which it grows.
+const BACKOFF_BASE_MS: u64 = 40;
+
+/// The progress of incremental moves.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Moves {
+    /// The previous rebalance revoked partitions, and this one assigns them.
+    moved: bool,
+    /// The earliest time of the next move.
+    next: Option<MonotonicTime>,
+}
+
+impl Moves {
+    /// Assigns the partitions that `kept` leaves open, then makes the moves that `pace` allows now.
+    /// `outcomes` shows which partitions are owned and would need a revocation.
+    pub(super) fn place(
+        &mut self,
+        now: MonotonicTime,
+        pace: &Pace,
+        outcomes: &[Claim],
+        kept: &[Option<usize>],
+        member_count: usize,
+    ) -> Vec<usize> {
+        let mut loads = Loads::count(kept, member_count);
+        let mut targets = place_unowned(outcomes, kept, &mut loads);
+        let next = if self.moved { Some(now.plus(pace.interval)) } else { self.next };
+        *self = if loads.are_even() {
+            Moves::default()
+        } else if next.is_some_and(|next| now < next) {
+            Moves { moved: false, next }
+        } else {
+            take_from_the_most_loaded(pace.moves_max, outcomes, &mut targets, &mut loads);
+            Moves { moved: true, next: None }
+        };
+        targets
+    }
+
+    /// When members should rejoin for the next move.
+    pub(super) fn deadline(self) -> Option<MonotonicTime> {
+        self.next
+    }
+}
+
+/// Assigns unowned partitions to the least loaded members. Those reserved for a returning member
+/// are redirected too while it has at least two more than another.
+fn place_unowned(outcomes: &[Claim], kept: &[Option<usize>], loads: &mut Loads) -> Vec<usize> {
+    let place = |target: &Option<usize>| target.unwrap_or_else(|| loads.place());
+    let mut targets: Vec<usize> = kept.iter().map(place).collect();
+    for (target, _) in targets.iter_mut().zip(outcomes).rev().filter(|(_, claim)| is_free(claim)) {
+        let least = loads.least();
+        if loads.of(*target) >= loads.of(least) + 2 {
+            loads.shift(*target, least);
+            *target = least;
+        }
+    }
+    targets
+}
+
+fn is_free(claim: &Claim) -> bool {
+    !matches!(claim, Claim::Valid(_))
+}
+
+/// Moves the most loaded member's last partition to the least loaded, up to `moves_max` times or
+/// until loads differ by at most one.
+fn take_from_the_most_loaded(
+    moves_max: usize,
+    outcomes: &[Claim],
+    targets: &mut [usize],
+    loads: &mut Loads,
+) {
+    let mut owned: Vec<Vec<usize>> = Vec::new();
+    for (partition, claim) in outcomes.iter().enumerate() {
+        if let Claim::Valid(member) = *claim {
+            owned.resize_with(owned.len().max(member + 1), Vec::new);
+            owned[member].push(partition);
+        }
+    }
+    for _ in 0..moves_max {
+        if loads.are_even() {
+            return;
+        }
+        let (most, least) = (loads.most(), loads.least());
+        let Some(partition) = owned.get_mut(most).and_then(Vec::pop) else { return };
+        targets[partition] = least;
+        loads.shift(most, least);
+    }
+}
+
+/// The back-off between consecutive revoking rebalances.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Backoff {
+    revoked: bool,
+    /// How many consecutive revocations have been delayed.
+    count: u32,
+    until: Option<MonotonicTime>,
+}
+
+/// Whether a rebalance may revoke.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pause {
+    /// It may revoke now.
+    Over,
+    /// It must not revoke before this time.
+    Until(MonotonicTime),
+}
+
+impl Backoff {
+    /// Resets the back-off after a rebalance with nothing to revoke.
+    pub(super) fn reset(&mut self) {
+        *self = Backoff::default();
+    }
+
+    /// Decides whether this rebalance may revoke. The back-off is capped at `pause_max`.
+    pub(super) fn ask(&mut self, now: MonotonicTime, pause_max: Duration) -> Pause {
+        if self.until.is_none() && self.revoked && !pause_max.is_zero() {
+            self.count += 1;
+            let pause = Duration::from_millis(BACKOFF_BASE_MS.saturating_pow(self.count));
+            self.until = Some(now.plus(pause.min(pause_max)));
+        }
+        match self.until {
+            Some(until) if now < until => {
+                self.revoked = false;
+                Pause::Until(until)
+            }
+            Some(_) | None => {
+                self.revoked = true;
+                self.until = None;
+                Pause::Over
+            }
+        }
+    }
+}

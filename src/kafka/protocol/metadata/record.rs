@@ -1,0 +1,264 @@
+//! The records that the controller appends to the metadata log. `wire` encodes them and
+//! [`super::ClusterMetadata`] applies them.
+//!
+//! In a change record, `None` means unchanged. Source of the fields: spec/kip966.md 2.12.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use super::registration::PartitionRegistration;
+use crate::kafka::types::{BrokerEpoch, BrokerId, TopicId, TopicPartition};
+
+macro_rules! uuid {
+    ($(#[$doc:meta])* $name:ident) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub struct $name(pub [u8; 16]);
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+            }
+        }
+
+        impl fmt::Debug for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                fmt::Display::fmt(self, f)
+            }
+        }
+    };
+}
+
+uuid!(
+    /// Identifies one run of a broker process: random, 16 bytes in network order.
+    IncarnationId
+);
+uuid!(
+    /// One log directory: random, kept across restarts, 16 bytes in network order.
+    DirectoryId
+);
+
+impl DirectoryId {
+    /// "No directory chosen yet" (Kafka's UNASSIGNED).
+    pub const UNASSIGNED: DirectoryId = DirectoryId([0; 16]);
+
+    /// Whether the id is one of the 100 that Kafka reserves.
+    pub fn is_reserved(self) -> bool {
+        let (high, low) = self.0.split_at(8);
+        high.iter().all(|&byte| byte == 0) && low[..7].iter().all(|&byte| byte == 0) && low[7] < 100
+    }
+}
+
+/// A node's listener.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Endpoint {
+    /// Listener name, for example `PLAINTEXT`.
+    pub name: String,
+    /// Host name or address.
+    pub host: String,
+    /// TCP port.
+    pub port: u16,
+    /// Kafka's number of the security protocol; 0 is plain text.
+    pub security_protocol: i16,
+}
+
+impl Endpoint {
+    /// A listener named `PLAINTEXT`, without encryption.
+    pub fn plain_text(address: SocketAddr) -> Endpoint {
+        Endpoint {
+            name: "PLAINTEXT".to_owned(),
+            host: address.ip().to_string(),
+            port: address.port(),
+            security_protocol: 0,
+        }
+    }
+}
+
+/// The levels of one feature that a broker supports, both ends included.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct FeatureRange {
+    /// Feature name, for example `metadata.version`.
+    pub name: String,
+    /// Lowest supported level.
+    pub min: i16,
+    /// Highest supported level.
+    pub max: i16,
+}
+
+/// A broker registers (api 0). Replaces an older registration of the same id.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RegisterBroker {
+    /// The broker id.
+    pub broker: BrokerId,
+    /// Identifies the registering process.
+    pub incarnation: IncarnationId,
+    /// The broker epoch: the offset of this record, unless it amends the same incarnation.
+    pub epoch: BrokerEpoch,
+    /// Its listeners.
+    pub endpoints: Vec<Endpoint>,
+    /// Its supported features.
+    pub features: Vec<FeatureRange>,
+    /// `broker.rack`, if set.
+    pub rack: Option<String>,
+    /// Whether it is fenced.
+    pub fenced: bool,
+    /// Whether it is in controlled shutdown.
+    pub in_controlled_shutdown: bool,
+    /// Its log directories.
+    pub log_dirs: Vec<DirectoryId>,
+}
+
+impl RegisterBroker {
+    /// A fenced broker without listeners, features, rack or directories.
+    pub fn new(broker: BrokerId, incarnation: IncarnationId, epoch: BrokerEpoch) -> RegisterBroker {
+        RegisterBroker {
+            broker,
+            incarnation,
+            epoch,
+            endpoints: Vec::new(),
+            features: Vec::new(),
+            rack: None,
+            fenced: true,
+            in_controlled_shutdown: false,
+            log_dirs: Vec::new(),
+        }
+    }
+}
+
+/// A registration changes (api 17).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct BrokerRegistrationChange {
+    /// The broker id.
+    pub broker: BrokerId,
+    /// Its epoch.
+    pub epoch: BrokerEpoch,
+    /// Fenced or unfenced; wire value 1 and -1, 0 is unchanged.
+    pub fenced: Option<bool>,
+    /// Controlled shutdown began. `false` is unchanged: only a new registration clears it.
+    pub in_controlled_shutdown: bool,
+    /// Its log directories.
+    pub log_dirs: Option<Vec<DirectoryId>>,
+}
+
+/// A partition change (api 5). It bumps the partition epoch, and the leader epoch if and only if
+/// `leader` is set.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct PartitionChange {
+    /// The partition.
+    pub id: TopicPartition,
+    /// Committed ISR.
+    pub isr: Option<Vec<BrokerId>>,
+    /// The leader: outer `None` is unchanged (wire value -2), inner `None` is no leader (-1).
+    pub leader: Option<Option<BrokerId>>,
+    /// The assigned replicas.
+    pub replicas: Option<Vec<BrokerId>>,
+    /// The replicas that a reassignment is removing.
+    pub removing: Option<Vec<BrokerId>>,
+    /// The replicas that a reassignment is adding.
+    pub adding: Option<Vec<BrokerId>>,
+    /// Recovery state (wire value 0 recovered, 1 recovering, -1 unchanged).
+    pub recovering: Option<bool>,
+    /// Eligible leader replicas.
+    pub elr: Option<Vec<BrokerId>>,
+    /// Last known ELR.
+    pub last_known_elr: Option<Vec<BrokerId>>,
+    /// Log directory of each replica.
+    pub directories: Option<Vec<DirectoryId>>,
+}
+
+impl PartitionChange {
+    /// An empty change.
+    pub fn none(id: TopicPartition) -> PartitionChange {
+        PartitionChange {
+            id,
+            isr: None,
+            leader: None,
+            replicas: None,
+            removing: None,
+            adding: None,
+            recovering: None,
+            elr: None,
+            last_known_elr: None,
+            directories: None,
+        }
+    }
+
+    /// Whether no field is set, so that there is nothing to write.
+    pub fn is_empty(&self) -> bool {
+        *self == PartitionChange::none(self.id)
+    }
+}
+
+/// What a configuration value belongs to.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ConfigResource {
+    /// A topic by name (wire type 2).
+    Topic(String),
+    /// One broker (wire type 4, name is the id in decimal).
+    Broker(BrokerId),
+    /// The default of all brokers (wire type 4, empty name).
+    Cluster,
+}
+
+/// A record of the metadata log.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Record {
+    /// Api 0.
+    RegisterBroker(RegisterBroker),
+    /// Api 1: the broker's registration is gone.
+    UnregisterBroker {
+        /// The broker id.
+        broker: BrokerId,
+        /// The epoch of the registration that ends.
+        epoch: BrokerEpoch,
+    },
+    /// Api 2: a topic exists; its partitions follow.
+    Topic {
+        /// Its name.
+        name: String,
+        /// Its id.
+        id: TopicId,
+    },
+    /// Api 3.
+    Partition(TopicPartition, PartitionRegistration),
+    /// Api 4: a configuration value is set, or removed by `None`.
+    Config {
+        /// The topic, broker or cluster.
+        resource: ConfigResource,
+        /// The key.
+        name: String,
+        /// The value.
+        value: Option<String>,
+    },
+    /// Api 5.
+    PartitionChange(PartitionChange),
+    /// Api 9: the topic, its partitions and its configuration are gone.
+    RemoveTopic {
+        /// The topic id.
+        id: TopicId,
+    },
+    /// Api 12: a feature is finalized at a level; level 0 removes it.
+    FeatureLevel {
+        /// The feature's name.
+        name: String,
+        /// Its level.
+        level: i16,
+    },
+    /// Api 15: producer ids below `next_producer_id` are handed out.
+    ProducerIds {
+        /// The broker that got the last block.
+        broker: BrokerId,
+        /// Its epoch.
+        epoch: BrokerEpoch,
+        /// The first unallocated producer id.
+        next_producer_id: i64,
+    },
+    /// Api 17.
+    BrokerRegistrationChange(BrokerRegistrationChange),
+    /// Api 28: ELR and last known ELR of the topic's partitions are emptied; `None` (an empty name
+    /// on the wire) means all topics. Partition epoch +1 only where something was removed.
+    ClearElr {
+        /// The topic's name.
+        topic: Option<String>,
+    },
+}

@@ -1,0 +1,149 @@
+//! Timelines tell a metadata log from one that was restored from a backup and has grown again.
+//!
+//! Offsets and Raft terms repeat after a restore. So each active controller begins its first batch
+//! with a random id, and the metadata keeps every id with the offset at which it began. Two logs
+//! that have a record at one offset on one timeline are equal up to there.
+//!
+//! The ids are settings of broker -1, which no request can change and earlier releases ignore.
+
+use super::lineage::{Lineage, Takeover};
+use super::{ClusterMetadata, ConfigResource, Record};
+use crate::kafka::types::{BrokerId, LeaderEpoch, Offset};
+
+const RESOURCE: ConfigResource = ConfigResource::Broker(BrokerId(-1));
+/// Followed by the first offset, of a fixed width so that the keys sort by it.
+const KEY_PREFIX: &str = "ackmark.timeline.";
+/// Likewise, for the wall-clock time at which that timeline began.
+const TIME_PREFIX: &str = "ackmark.takeover-ms.";
+
+/// Identifies the records of one active controller. A metadata fetch carries it as its last fetched
+/// epoch; it lies above every Raft term, which other readers put there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Timeline(pub(super) i32);
+
+impl Timeline {
+    /// The records before the first id, which an earlier release wrote.
+    pub(crate) const FIRST: Timeline = Timeline(1 << 30);
+
+    pub(crate) fn new(random: u32) -> Timeline {
+        Timeline(Timeline::FIRST.0 | (random >> 2).max(1).cast_signed())
+    }
+
+    pub(crate) fn to_epoch(self) -> LeaderEpoch {
+        LeaderEpoch(self.0)
+    }
+
+    /// The record that begins this timeline at `offset`.
+    pub(crate) fn record(self, offset: Offset) -> Record {
+        let name = format!("{KEY_PREFIX}{:020}", offset.0);
+        Record::Config { resource: RESOURCE, name, value: Some(self.0.to_string()) }
+    }
+
+    /// The record that dates the timeline which begins at `offset`.
+    pub(crate) fn time_record(offset: Offset, began_ms: i64) -> Record {
+        let (name, value) = (time_key(offset), Some(began_ms.to_string()));
+        Record::Config { resource: RESOURCE, name, value }
+    }
+
+    /// Whether `record` begins or dates a timeline.
+    pub(crate) fn owns(record: &Record) -> bool {
+        matches!(record, Record::Config { resource, .. } if *resource == RESOURCE)
+    }
+
+    /// The timeline that `record` begins, if any.
+    pub(crate) fn begun_by(record: &Record) -> Option<Timeline> {
+        match record {
+            Record::Config { resource, name, value: Some(value) } if *resource == RESOURCE => {
+                parse(name, value).map(|(_, timeline)| timeline)
+            }
+            _ => None,
+        }
+    }
+}
+
+fn time_key(start: Offset) -> String {
+    format!("{TIME_PREFIX}{:020}", start.0)
+}
+
+fn parse(key: &str, value: &str) -> Option<(Offset, Timeline)> {
+    Some((Offset(key.strip_prefix(KEY_PREFIX)?.parse().ok()?), Timeline(value.parse().ok()?)))
+}
+
+/// Identifies a metadata log up to an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MetadataMark {
+    /// The timeline of the last record.
+    pub(crate) timeline: Timeline,
+    pub(crate) end: Offset,
+}
+
+impl MetadataMark {
+    /// The mark in a fetch; `None` if its sender does not know timelines.
+    pub(crate) fn of_fetch(last_epoch: Option<LeaderEpoch>, end: Offset) -> Option<MetadataMark> {
+        let epoch = last_epoch.filter(|epoch| epoch.0 >= Timeline::FIRST.0)?;
+        Some(MetadataMark { timeline: Timeline(epoch.0), end })
+    }
+}
+
+impl ClusterMetadata {
+    /// Each timeline with its first offset, the latest first.
+    fn timelines(&self) -> impl Iterator<Item = (Offset, Timeline)> {
+        let settings = self.configs.get(&RESOURCE).into_iter().flatten().rev();
+        settings.filter_map(|(key, value)| parse(key, value))
+    }
+
+    pub(crate) fn lineage(&self) -> Lineage {
+        let takeover = |(start, timeline)| {
+            let began = self.config(&RESOURCE, &time_key(start)).and_then(|ms| ms.parse().ok());
+            Takeover { start, timeline, began_ms: began.unwrap_or(0) }
+        };
+        let mut takeovers: Vec<Takeover> = self.timelines().map(takeover).collect();
+        takeovers.reverse();
+        Lineage { takeovers, end: self.end_offset() }
+    }
+
+    /// `None` if this log continues the one that `mark` identifies. Otherwise the diverging epoch
+    /// for a fetch response: where that timeline ends here, or 0 if it is unknown.
+    pub(crate) fn divergence(&self, mark: MetadataMark) -> Option<(LeaderEpoch, Offset)> {
+        let mut end = self.end_offset();
+        let all = self.timelines().chain([(Offset::ZERO, Timeline::FIRST)]);
+        for (start, _) in all.take_while(|(_, timeline)| *timeline != mark.timeline) {
+            end = start;
+        }
+        (end < mark.end).then_some((mark.timeline.to_epoch(), end))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `metadata` after `count` more records, on a new timeline if `random` is given.
+    fn grown(metadata: &ClusterMetadata, random: Option<u32>, count: usize) -> ClusterMetadata {
+        let mut grown = metadata.clone();
+        let first = random.map(|random| Timeline::new(random).record(grown.end_offset()));
+        for record in first.into_iter().chain(vec![Record::ClearElr { topic: None }; count]) {
+            grown.take(grown.end_offset(), record).unwrap();
+        }
+        grown
+    }
+
+    #[test]
+    fn a_log_continues_its_own_past_and_nothing_else_even_as_a_snapshot() {
+        let released = grown(&ClusterMetadata::default(), None, 3);
+        let backup = grown(&released, Some(100), 3);
+        let later = grown(&backup, None, 1);
+        let failed_over = grown(&later, Some(200), 3);
+        let restored = grown(&backup, Some(300), 50);
+        let emptied = grown(&ClusterMetadata::default(), Some(400), 50);
+        let logs = [released, backup, later, failed_over, restored, emptied];
+        let pasts: [&[usize]; 6] = [&[0], &[0, 1], &[0, 1, 2], &[0, 1, 2, 3], &[0, 1, 4], &[5]];
+        for (log, past) in logs.iter().zip(pasts) {
+            let mut snapshot = ClusterMetadata::default();
+            snapshot.take_all(log.to_records()).unwrap();
+            let continued =
+                (0..6).filter(|&at| snapshot.divergence(logs[at].lineage().mark()).is_none());
+            assert_eq!(Vec::from_iter(continued), past);
+        }
+    }
+}

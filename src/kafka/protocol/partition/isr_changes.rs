@@ -1,0 +1,210 @@
+//! When a leader proposes an ISR change, and how it handles the controller's response. The states
+//! are in `isr`; queueing and batching are in `protocol::broker`.
+//!
+//! Source: spec/kip966.md 1.5, 1.6.
+
+use super::ignored::Ignored;
+use super::isr::IsrState;
+use super::leader::Leader;
+use super::local::Local;
+use super::message::{IsrCommitted, IsrProposal, Output};
+use crate::kafka::types::{
+    BrokerEpoch, BrokerId, ErrorCode, HwmGate, IsrExpand, IsrWait, MonotonicTime,
+};
+
+/// A proposal and the controller's successful response to it.
+#[derive(Debug)]
+pub(super) struct Settled {
+    pub(super) proposal: IsrProposal,
+    pub(super) committed: IsrCommitted,
+}
+
+impl Leader {
+    /// Proposes to add the follower at `index` if it meets the join rule and nothing is pending.
+    pub(super) fn maybe_expand(
+        &mut self,
+        local: &mut Local,
+        now: MonotonicTime,
+        index: usize,
+        out: &mut Vec<Output>,
+    ) {
+        if !self.may_join(local, now, index) {
+            self.followers[index].joinable_since = None;
+            return;
+        }
+        self.followers[index].joinable_since.get_or_insert(now);
+        if self.isr.pending().is_some() {
+            return;
+        }
+        let joining = self.followers[index].id;
+        let isr = self.isr.committed().to_vec();
+        let proposal = self.proposal(local, isr.iter().copied().chain([joining]));
+        self.isr = IsrState::PendingExpand { isr, joining, proposal: proposal.clone() };
+        self.propose(local, now, proposal, out);
+    }
+
+    /// Proposes to remove all lagging members at once, even below min ISR. With the `soft` gate,
+    /// the longest-lagging go first and the ISR stays at effective min ISR.
+    pub(super) fn maybe_shrink(
+        &mut self,
+        local: &mut Local,
+        now: MonotonicTime,
+        out: &mut Vec<Output>,
+    ) {
+        if self.isr.pending().is_some() {
+            return;
+        }
+        let mut leaving = self.out_of_sync(local, now);
+        if local.settings.hwm_gate == HwmGate::Soft {
+            let floor = self.effective_min_isr(&local.settings);
+            leaving.sort_by_key(|&(caught_up_at, _)| caught_up_at);
+            leaving.truncate(self.isr.committed().len().saturating_sub(floor));
+        }
+        if leaving.is_empty() {
+            return;
+        }
+        let leaves = |id: BrokerId| leaving.iter().any(|&(_, leaving)| leaving == id);
+        let isr = self.isr.committed().to_vec();
+        let proposal = self.proposal(local, isr.iter().copied().filter(|&id| !leaves(id)));
+        self.isr = IsrState::PendingShrink { isr, proposal: proposal.clone() };
+        self.propose(local, now, proposal, out);
+    }
+
+    /// The lagging members, each with the time it was last caught up.
+    fn out_of_sync(
+        &self,
+        local: &Local,
+        now: MonotonicTime,
+    ) -> Vec<(Option<MonotonicTime>, BrokerId)> {
+        let (end, lag) = (local.served_end(), local.settings.lag_time_max);
+        let lagging = |&id: &BrokerId| {
+            let follower = self.followers.iter().find(|follower| follower.id == id);
+            match follower {
+                _ if id == local.id => None,
+                Some(known) if known.is_caught_up(now, end, lag) => None,
+                Some(known) => Some((known.last_caught_up_time, id)),
+                None => Some((None, id)),
+            }
+        };
+        self.isr.committed().iter().filter_map(lagging).collect()
+    }
+
+    /// The controller committed a proposal.
+    pub(super) fn isr_committed(
+        &mut self,
+        local: &mut Local,
+        now: MonotonicTime,
+        settled: Settled,
+        out: &mut Vec<Output>,
+    ) {
+        let Settled { proposal, committed } = settled;
+        if self.isr.pending() != Some(&proposal) {
+            out.push(Output::Ignored(Ignored::CommitNotPending));
+            return;
+        }
+        let stale_leader_epoch = committed.leader_epoch != self.term.leader_epoch;
+        if stale_leader_epoch || committed.partition_epoch < self.term.partition_epoch {
+            local.counters.failed_updates += 1;
+            out.push(Output::Ignored(Ignored::CommitOutdated));
+            return;
+        }
+        self.count_isr_change(local);
+        self.term.partition_epoch = committed.partition_epoch;
+        self.isr = IsrState::Committed { isr: committed.isr };
+        self.refresh_followers(&local.settings, &local.peers);
+        self.committed_isr_changed(local, now, out);
+    }
+
+    /// Counts the pending proposal as committed, at its response or its metadata, whichever is
+    /// first.
+    pub(super) fn count_isr_change(&self, local: &mut Local) {
+        if matches!(self.isr, IsrState::PendingExpand { .. }) {
+            local.counters.expands += 1;
+        } else {
+            local.counters.shrinks += 1;
+        }
+    }
+
+    /// The controller refused `proposal`.
+    pub(super) fn isr_refused(
+        &mut self,
+        local: &mut Local,
+        proposal: IsrProposal,
+        error: ErrorCode,
+        out: &mut Vec<Output>,
+    ) {
+        if self.isr.pending() != Some(&proposal) {
+            out.push(Output::Ignored(Ignored::RefusalNotPending));
+            return;
+        }
+        local.counters.failed_updates += 1;
+        match error {
+            // These errors guarantee that nothing was applied.
+            ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => {
+                self.isr.revert();
+                self.refresh_followers(&local.settings, &local.peers);
+            }
+            // The change may have been applied or superseded. The pending member keeps counting
+            // until metadata shows which.
+            ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::UnknownTopicId
+            | ErrorCode::FencedLeaderEpoch
+            | ErrorCode::InvalidUpdateVersion
+            | ErrorCode::InvalidRequest
+            | ErrorCode::NewLeaderElected => {
+                out.push(Output::Ignored(Ignored::ChangeGivenUp));
+            }
+            _ => out.push(Output::ProposeIsr(proposal)),
+        }
+    }
+
+    /// The join rule. The lag clock is consulted only under `isr.expand = caught-up`, and only
+    /// under min ISR, where the frozen high watermark is trivially reached (KAFKA-19996).
+    fn may_join(&self, local: &Local, now: MonotonicTime, index: usize) -> bool {
+        let (follower, log) = (&self.followers[index], &local.log);
+        let reached = follower.log_end_offset >= Some(log.high_watermark)
+            && follower.log_end_offset >= Some(self.epoch_start_offset);
+        let must_be_caught_up = match local.settings.isr_expand {
+            IsrExpand::Kafka => false,
+            IsrExpand::CaughtUp => self.is_under_min_isr(&local.settings),
+        };
+        !self.isr.committed().contains(&follower.id)
+            && follower.is_eligible()
+            && reached
+            && (!must_be_caught_up
+                || follower.is_caught_up(now, local.served_end(), local.settings.lag_time_max))
+    }
+
+    fn propose(
+        &mut self,
+        local: &mut Local,
+        now: MonotonicTime,
+        proposal: IsrProposal,
+        out: &mut Vec<Output>,
+    ) {
+        self.refresh_followers(&local.settings, &local.peers);
+        out.push(Output::ProposeIsr(proposal));
+        if local.settings.isr_wait == IsrWait::None {
+            // The proposal counts as committed immediately.
+            self.advance_high_watermark(local, now, out);
+        }
+    }
+
+    fn proposal(&self, local: &Local, members: impl Iterator<Item = BrokerId>) -> IsrProposal {
+        IsrProposal {
+            leader_epoch: self.term.leader_epoch,
+            partition_epoch: self.term.partition_epoch,
+            isr: members.map(|id| (id, self.proposed_epoch(local, id))).collect(),
+            recovering: false,
+        }
+    }
+
+    /// A proposal carries the broker epoch of the member's last fetch, not the registered one:
+    /// epoch and offset must come from the same fetch (KAFKA-15221).
+    fn proposed_epoch(&self, local: &Local, id: BrokerId) -> Option<BrokerEpoch> {
+        if id == local.id {
+            return Some(local.epoch);
+        }
+        self.followers.iter().find(|known| known.id == id).and_then(|known| known.proposed_epoch())
+    }
+}

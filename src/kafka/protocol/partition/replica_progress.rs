@@ -1,0 +1,168 @@
+//! The leader's view of one follower: its offsets, its lag and the broker epoch of its last fetch.
+//!
+//! Source: spec/kip966.md 1.1 (fields), 1.2 (resets), 1.3 (update, `caughtUp`, `eligible`).
+
+use std::time::Duration;
+
+use super::high_watermark::FollowerEnd;
+use super::message::{Fetch, Fetcher, Peer};
+use crate::kafka::types::{BrokerEpoch, BrokerId, MonotonicTime, Offset};
+
+/// Broker epoch of a follower's last fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum FetchEpoch {
+    /// It has not fetched yet.
+    Unseen,
+    /// The fetch carried -1: the check against metadata is skipped.
+    NotGiven,
+    Given(BrokerEpoch),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct ReplicaProgress {
+    pub(super) id: BrokerId,
+    /// The durable offset that its last fetch acknowledged; `None` before the first.
+    pub(super) log_end_offset: Option<Offset>,
+    /// The highest that its current process has reported.
+    pub(super) log_start_offset: Offset,
+    /// Kept in step with the leader's `IsrState` so that the high watermark is one pass.
+    pub(super) in_maximal_isr: bool,
+    /// Broker epoch of its last fetch.
+    pub(super) fetch_epoch: FetchEpoch,
+    /// The end of what followers could fetch, at this follower's last fetch. For a pipelined follower
+    /// it is updated only once the follower has reached it.
+    pub(super) leader_end_at_last_fetch: Option<Offset>,
+    /// When `leader_end_at_last_fetch` was recorded.
+    pub(super) last_fetch_time: Option<MonotonicTime>,
+    /// When it last had all of the leader's records; `None` counts as long ago.
+    pub(super) last_caught_up_time: Option<MonotonicTime>,
+    /// The broker's registration.
+    pub(super) peer: Option<Peer>,
+    /// For a replica outside the ISR: since when it has continuously met the join rule.
+    pub(super) joinable_since: Option<MonotonicTime>,
+}
+
+impl ReplicaProgress {
+    /// A follower that has not fetched yet.
+    pub(super) fn unknown(id: BrokerId) -> ReplicaProgress {
+        ReplicaProgress {
+            id,
+            log_end_offset: None,
+            log_start_offset: Offset::ZERO,
+            in_maximal_isr: false,
+            fetch_epoch: FetchEpoch::Unseen,
+            leader_end_at_last_fetch: None,
+            last_fetch_time: None,
+            last_caught_up_time: None,
+            peer: None,
+            joinable_since: None,
+        }
+    }
+
+    /// The same leader starts a new epoch: the follower's offset stays valid, its fetch time does
+    /// not.
+    pub(super) fn continue_in_new_epoch(&mut self, leader_end: Offset) {
+        self.leader_end_at_last_fetch = Some(leader_end);
+        self.last_fetch_time = None;
+    }
+
+    /// Records a fetch. Returns whether the acknowledged offset changed.
+    ///
+    /// A classic follower keeps up if each fetch reaches the leader's end as of the previous one. A
+    /// pipelined follower always trails by what it is syncing, so that target is kept until
+    /// reached; the follower was then caught up as of the time the target was set.
+    pub(super) fn acknowledge(
+        &mut self,
+        now: MonotonicTime,
+        fetch: &Fetch,
+        epoch: Option<BrokerEpoch>,
+        leader_end: Offset,
+    ) -> bool {
+        let offset = fetch.acknowledged();
+        let reached = self.leader_end_at_last_fetch.is_none_or(|end| offset >= end);
+        if offset >= leader_end {
+            self.last_caught_up_time = self.last_caught_up_time.max(Some(now));
+        } else if reached && self.leader_end_at_last_fetch.is_some() {
+            self.last_caught_up_time = self.last_caught_up_time.max(self.last_fetch_time);
+        }
+        let fetch_epoch = epoch.map_or(FetchEpoch::NotGiven, FetchEpoch::Given);
+        if let Fetcher::Follower { log_start_offset, .. } = fetch.fetcher {
+            // A session repeats its fetch, which must not take back a later acknowledgement.
+            let is_same_log = fetch_epoch == self.fetch_epoch && self.log_start_offset <= offset;
+            let known = if is_same_log { self.log_start_offset } else { Offset::ZERO };
+            self.log_start_offset = log_start_offset.max(known);
+        }
+        let changed = self.log_end_offset != Some(offset);
+        self.log_end_offset = Some(offset);
+        if reached || fetch.durable_offset.is_none() {
+            self.leader_end_at_last_fetch = self.leader_end_at_last_fetch.max(Some(leader_end));
+            self.last_fetch_time = Some(now);
+        }
+        self.fetch_epoch = fetch_epoch;
+        changed
+    }
+
+    /// Whether it has all served records, or had them within the lag limit.
+    pub(super) fn is_caught_up(
+        &self,
+        now: MonotonicTime,
+        leader_end: Offset,
+        lag_time_max: Duration,
+    ) -> bool {
+        self.log_end_offset >= Some(leader_end)
+            || self.last_caught_up_time.is_some_and(|at| now.since(at) <= lag_time_max)
+    }
+
+    /// Whether it may join the ISR: the broker is active, and last fetched with its registered
+    /// epoch.
+    pub(super) fn is_eligible(&self) -> bool {
+        let active = self.peer.filter(Peer::is_active);
+        let Some(registered) = active.and_then(|peer| peer.epoch) else {
+            return false;
+        };
+        match self.fetch_epoch {
+            FetchEpoch::Unseen => false,
+            FetchEpoch::NotGiven => true,
+            FetchEpoch::Given(epoch) => epoch == registered,
+        }
+    }
+
+    /// Whether the broker is unfenced and registered with a newer epoch than `asking`. A stale
+    /// fetch from a fenced broker is harmless, since that broker is not eligible.
+    pub(super) fn is_outdated(&self, asking: Option<BrokerEpoch>) -> bool {
+        let registered = self.peer.filter(|peer| !peer.fenced).and_then(|peer| peer.epoch);
+        asking.zip(registered).is_some_and(|(asking, registered)| asking < registered)
+    }
+
+    /// Whether its last fetch had a newer broker epoch than the local metadata. The ISR change
+    /// caused by that registration is then not known here either.
+    fn is_ahead_of_metadata(&self) -> bool {
+        let registered = self.peer.and_then(|peer| peer.epoch);
+        matches!((self.fetch_epoch, registered), (FetchEpoch::Given(last), Some(known)) if last > known)
+    }
+
+    /// Its broker epoch for a proposal; `None` makes the controller skip the check.
+    pub(super) fn proposed_epoch(&self) -> Option<BrokerEpoch> {
+        match self.fetch_epoch {
+            FetchEpoch::Unseen | FetchEpoch::NotGiven => None,
+            FetchEpoch::Given(epoch) => Some(epoch),
+        }
+    }
+
+    /// Its inputs to the high-watermark decision.
+    pub(super) fn end(
+        &self,
+        now: MonotonicTime,
+        leader_end: Offset,
+        lag_time_max: Duration,
+    ) -> FollowerEnd {
+        FollowerEnd {
+            id: self.id,
+            log_end_offset: self.log_end_offset.filter(|_| !self.is_ahead_of_metadata()),
+            in_maximal_isr: self.in_maximal_isr,
+            about_to_join: !self.in_maximal_isr
+                && self.is_eligible()
+                && self.is_caught_up(now, leader_end, lag_time_max),
+        }
+    }
+}

@@ -1,0 +1,426 @@
+//! The stored objects, local and other brokers', that can be offered to followers, by partition.
+//! Also decides which are no longer needed.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use super::collector::Collector;
+use super::copies::{Copies, Led};
+use super::event::{Released, Tiered, Voided};
+use super::index::{Entry, Epochs, Index, end_at_election, epoch_at};
+use super::planner::{Outlook, after_loss, plan};
+use super::predecessors::Predecessors;
+use super::reach::{Known as Bucket, Reach};
+use crate::kafka::types::{
+    BrokerEpoch, BrokerId, LeaderEpoch, MonotonicTime, Offset, Republish, TopicPartition,
+};
+
+/// `fetch.readahead`: the maximum number of objects per fetch response.
+const READAHEAD: usize = 4;
+/// The limit on entries per partition: minutes at the default interval. A follower further behind
+/// fetches from the leader.
+const ENTRIES_MAX: usize = 10_000;
+/// The limit on entries of all partitions, shared equally; about 80 MB.
+const ENTRIES_MAX_OF_ALL: usize = 200_000;
+/// `gc.max.hold`: objects older than this are no longer offered.
+const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
+/// `gc.interval`: how often to check which objects all replicas have fetched.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The released offset before any leader has announced one.
+const NOTHING: (LeaderEpoch, Offset) = (LeaderEpoch(-1), Offset::ZERO);
+
+/// Batches of one partition in an object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Slice {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The publisher's leader epoch.
+    pub publisher_epoch: LeaderEpoch,
+    /// The offsets of the batches.
+    pub offsets: Range<Offset>,
+    /// Leader epochs of the batches, and the first offset of each.
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+/// The owner of an object, which is responsible for deleting it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// This shard, with the object's sequence number.
+    Own(u64),
+    /// Another broker, with this broker epoch.
+    Other(BrokerId, BrokerEpoch),
+    /// Tiered storage, whose objects outlive their replication.
+    Tier,
+}
+
+/// A slice's location, its object's owner, and when it was added.
+#[derive(Clone, Debug)]
+struct Known<T> {
+    location: T,
+    owner: Owner,
+    at: MonotonicTime,
+}
+
+/// How to serve a follower's fetch.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Found<'a, T> {
+    /// These slices hold the records from the fetch offset to this end, in order.
+    Stored(Vec<&'a T>, Offset),
+    /// The slice is in this zone's bucket, which must be probed first. The follower waits.
+    Unsure(&'a str, &'a T),
+    /// An upload or a probe is in flight. The follower waits.
+    Soon,
+    /// The store will not have the records.
+    Never,
+}
+
+/// This broker's role for a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Role<'a> {
+    /// Leader with this epoch. Some replica lacks these offsets.
+    Leads(LeaderEpoch, Range<Offset>, Epochs<'a>),
+    /// Follower, with these leader epochs in its log. It keeps entries in case it is elected.
+    Follows(Epochs<'a>),
+    /// Neither; its entries are dropped.
+    Nothing,
+}
+
+/// An event to announce to other brokers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Notice {
+    /// This broker became leader, which invalidates published offsets.
+    Voided(Voided),
+    /// The offset that all replicas have reached has advanced.
+    Released(Released),
+    /// An object was added to the slow tier.
+    Tiered(Tiered),
+}
+
+#[derive(Debug)]
+struct Partition<T> {
+    index: Index<Known<T>>,
+    /// The offset that all replicas have reached, and the epoch of the leader that announced it.
+    released: (LeaderEpoch, Offset),
+    /// A broker may have missed that announcement, so repeat it.
+    says_again: bool,
+    /// The end of the log in the slow tier, and the leader epoch of its last record.
+    tiered: Option<(LeaderEpoch, Offset)>,
+}
+
+/// The published slices of a shard's partitions. `T` locates a stored slice.
+#[derive(Debug)]
+pub struct Catalogue<T> {
+    partitions: BTreeMap<TopicPartition, Partition<T>>,
+    /// When to call [`Catalogue::look`], unless the catalogue is empty.
+    look_at: MonotonicTime,
+    /// The limit on entries of all partitions.
+    pub(super) entries_max: usize,
+    /// Deletes this shard's objects.
+    pub collector: Collector,
+    /// What this broker copies into the store.
+    pub copies: Copies,
+    /// The reachability of other zones' buckets.
+    pub reach: Reach,
+    pub(crate) predecessors: Predecessors,
+}
+
+impl<T> Default for Catalogue<T> {
+    fn default() -> Catalogue<T> {
+        Catalogue {
+            partitions: BTreeMap::new(),
+            look_at: MonotonicTime::ZERO,
+            entries_max: ENTRIES_MAX_OF_ALL,
+            collector: Collector::default(),
+            copies: Copies::default(),
+            reach: Reach::default(),
+            predecessors: Predecessors::default(),
+        }
+    }
+}
+
+impl<T> Catalogue<T> {
+    /// A slice of a stored object.
+    pub fn add(
+        &mut self,
+        now: MonotonicTime,
+        slice: Slice,
+        (owner, zone, location): (Owner, Option<String>, T),
+    ) {
+        let partition = self.partition(slice.partition);
+        let is_other = matches!(owner, Owner::Other(..));
+        if is_other && slice.offsets.end <= partition.released.1 {
+            // Its publisher has missed the release. If this broker leads, it repeats it.
+            partition.says_again = true;
+        }
+        if let (Owner::Tier, Some(&(epoch, _))) = (owner, slice.epochs.last()) {
+            // The tier is filled in order, so everything before this slice is there.
+            let known = partition.tiered.filter(|(_, end)| *end >= slice.offsets.end);
+            partition.tiered = known.or(Some((epoch, slice.offsets.end)));
+        }
+        partition.index.add(Entry {
+            publisher_epoch: slice.publisher_epoch,
+            base_offset: slice.offsets.start,
+            end_offset: slice.offsets.end,
+            epochs: slice.epochs,
+            zone,
+            location: Known { location, owner, at: now },
+        });
+        let (id, share) = (slice.partition, self.share());
+        let forgotten = self.partition(id).index.shrink(share, is_of_tier);
+        self.forget(now, forgotten);
+    }
+
+    /// The limit on entries per partition.
+    fn share(&self) -> usize {
+        (self.entries_max / self.partitions.len().max(1)).clamp(1, ENTRIES_MAX)
+    }
+
+    fn partition(&mut self, id: TopicPartition) -> &mut Partition<T> {
+        let new = || Partition {
+            index: Index::default(),
+            released: NOTHING,
+            says_again: false,
+            tiered: None,
+        };
+        self.partitions.entry(id).or_insert_with(new)
+    }
+
+    /// This broker follows a leader in `zone`.
+    pub(crate) fn follow(&mut self, id: TopicPartition, zone: &str) {
+        self.partition(id);
+        self.predecessors.insert(id, zone);
+    }
+
+    /// Applies a new leader's DELETE_RANGE event: see [`Index::delete_range`].
+    pub fn delete_range(&mut self, voided: &Voided) {
+        self.partition(voided.partition).index.delete_range(voided.epoch, voided.from);
+    }
+
+    /// Applies a leader's RELEASED event: every replica has the records below its offset.
+    pub fn release(&mut self, released: &Released) {
+        self.partition(released.partition).released = (released.epoch, released.below);
+    }
+
+    fn forget(&mut self, now: MonotonicTime, forgotten: impl IntoIterator<Item = Entry<Known<T>>>) {
+        for entry in forgotten {
+            if let Owner::Own(sequence) = entry.location.owner {
+                self.collector.forgot_slice(now, sequence);
+            }
+        }
+    }
+
+    /// Finds the slices from the start of `offsets` up to at most its end, for a leader with these
+    /// `epochs` in this `zone`. The last slice may continue with records that are not the leader's.
+    pub fn find(
+        &self,
+        now: MonotonicTime,
+        partition: TopicPartition,
+        offsets: &Range<Offset>,
+        (epochs, zone): (Epochs<'_>, Option<&str>),
+    ) -> Found<'_, T> {
+        let (mut found, mut end) = (Vec::new(), offsets.start);
+        let Some(Partition { index, .. }) = self.partitions.get(&partition) else {
+            return Found::Never;
+        };
+        while found.len() < READAHEAD {
+            let mut candidates = index.candidates(end, epochs, zone);
+            let next = candidates.find(|(entry, _)| !self.is_lost(now, entry.zone.as_deref()));
+            let Some((entry, until)) = next.filter(|(_, until)| *until <= offsets.end) else {
+                break;
+            };
+            let location = &entry.location.location;
+            if let Some(other) = entry.zone.as_deref().filter(|other| Some(*other) != zone) {
+                match self.reach.of(now, other) {
+                    Some(Bucket::There) => {}
+                    _ if !found.is_empty() => break,
+                    Some(_) => return Found::Soon,
+                    None => return Found::Unsure(other, location),
+                }
+            }
+            found.push(location);
+            end = until;
+            if until < entry.end_offset {
+                // The rest of this object diverges from the leader's log.
+                break;
+            }
+        }
+        if found.is_empty() { Found::Never } else { Found::Stored(found, end) }
+    }
+
+    /// What a new leader republishes; see [`plan`].
+    pub fn plan(
+        &self,
+        now: MonotonicTime,
+        partition: TopicPartition,
+        republish: Republish,
+        outlook: &Outlook<'_>,
+    ) -> Vec<Range<Offset>> {
+        let is_lost = |zone: Option<&str>| self.is_lost(now, zone);
+        match self.partitions.get(&partition) {
+            Some(partition) => plan(republish, outlook, &partition.index, is_lost),
+            None => plan(republish, outlook, &Index::<()>::default(), is_lost),
+        }
+    }
+
+    /// The partitions in the catalogue.
+    pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        self.partitions.keys().copied()
+    }
+
+    /// The end of the slow tier's match with a log that has these `epochs`.
+    fn tier_end(&mut self, partition: TopicPartition, epochs: Epochs<'_>) -> Offset {
+        let Some(partition) = self.partitions.get_mut(&partition) else { return Offset::ZERO };
+        // Logs that share a record share all earlier ones.
+        let is_another = |&mut (epoch, end): &mut (LeaderEpoch, Offset)| {
+            epoch_at(epochs, end.plus(-1)) != Some(epoch)
+        };
+        partition.tiered.take_if(is_another);
+        partition.tiered.map_or(Offset::ZERO, |(_, end)| end)
+    }
+
+    /// Queues what the leader of a partition, in this `zone`, is to copy. Republishing is planned once the
+    /// previous leader's bucket and those of indexed objects have been checked. Returns the next of the
+    /// latter to check, with an object in it.
+    pub fn find_copies(
+        &mut self,
+        now: MonotonicTime,
+        id: TopicPartition,
+        led: &Led<'_>,
+        zone: Option<&str>,
+    ) -> Option<(String, T)>
+    where
+        T: Clone,
+    {
+        let &Led { leader_epoch, republish, epochs, ref log, .. } = led;
+        let tier_end = self.tier_end(id, epochs).max(log.start);
+        if republish == Republish::Optimized {
+            let closed = led.active_segment_start.min(led.high_watermark);
+            self.copies.store_in_tier(id, leader_epoch, tier_end..closed);
+        }
+        if self.copies.is_planned(id, leader_epoch) {
+            if !self.copies.is_republishing(id) {
+                self.predecessors.remove(id);
+            }
+            return None;
+        }
+        let end = end_at_election(epochs, leader_epoch, log.end);
+        let outlook = Outlook { log: log.start..end, epochs, tier_end, lowest_follower: end };
+        if self.predecessors.is_lost(id, zone)? {
+            self.copies.store_again(id, leader_epoch, after_loss(republish, &outlook));
+            return None;
+        }
+        for entry in self.partitions.get(&id).into_iter().flat_map(|it| it.index.entries()) {
+            let Some(other) = entry.zone.as_deref().filter(|other| Some(*other) != zone) else {
+                continue;
+            };
+            match self.reach.of(now, other) {
+                Some(Bucket::There | Bucket::Lost) => {}
+                Some(Bucket::Asked) => return None,
+                None => return Some((other.to_owned(), entry.location.location.clone())),
+            }
+        }
+        let again = self.plan(now, id, republish, &outlook).pop();
+        self.copies.store_again(id, leader_epoch, again);
+        None
+    }
+
+    fn is_lost(&self, now: MonotonicTime, zone: Option<&str>) -> bool {
+        zone.is_some_and(|zone| self.reach.of(now, zone) == Some(Bucket::Lost))
+    }
+
+    /// When to call [`Catalogue::look`] or [`Collector::next_due`].
+    pub fn deadline(&self) -> Option<MonotonicTime> {
+        let look_at = (!self.partitions.is_empty()).then_some(self.look_at);
+        MonotonicTime::earliest([look_at, self.collector.deadline()])
+    }
+
+    /// The periodic check: drops entries that no follower needs and returns the events to announce.
+    /// `is_over` is whether a broker epoch has ended, and its objects with it.
+    pub fn look<'a>(
+        &mut self,
+        now: MonotonicTime,
+        role: impl Fn(TopicPartition) -> Role<'a>,
+        is_over: impl Fn(BrokerId, BrokerEpoch) -> bool,
+    ) -> Vec<Notice> {
+        if now < self.look_at {
+            return Vec::new();
+        }
+        self.look_at = now.plus(CHECK_INTERVAL);
+        let (mut notices, mut forgotten, share) = (Vec::new(), Vec::new(), self.share());
+        self.partitions.retain(|&id, partition| {
+            let role = role(id);
+            if let Role::Leads(epoch, lacking, epochs) = &role {
+                notices.extend(partition.void(id, *epoch, lacking.end, epochs));
+                notices.extend(partition.release(id, (*epoch, lacking.start)));
+            }
+            // A leader that started late cannot invalidate objects it never saw, so a follower also
+            // does it from its own log.
+            if let Role::Follows(epochs) = &role
+                && let Some(&(epoch, start)) = epochs.last()
+            {
+                partition.index.delete_range(epoch, start);
+            }
+            let (epoch, below) = partition.released;
+            forgotten.extend(partition.index.retain(|entry, end| {
+                let is_there = match entry.location.owner {
+                    Owner::Tier => return role != Role::Nothing,
+                    Owner::Own(_) => true,
+                    Owner::Other(broker, epoch) => !is_over(broker, epoch),
+                };
+                let is_wanted = match &role {
+                    Role::Leads(_, lacking, epochs) => entry.serves_any(lacking, epochs),
+                    Role::Follows(_) => entry.publisher_epoch > epoch || end > below,
+                    Role::Nothing => false,
+                };
+                is_there && is_wanted && now < entry.location.at.plus(HOLD_MAX)
+            }));
+            // The limit shrinks as partitions are added.
+            forgotten.extend(partition.index.shrink(share, is_of_tier));
+            // Keep the released offset, so that late announcements count as released.
+            let is_told_of = partition.released != NOTHING || partition.tiered.is_some();
+            if role == Role::Nothing {
+                self.predecessors.remove(id);
+                return false;
+            }
+            is_told_of || !partition.index.is_empty() || self.predecessors.contains(id)
+        });
+        self.copies.retain(|id| self.partitions.contains_key(id));
+        self.forget(now, forgotten);
+        notices
+    }
+}
+
+/// Tier entries are never evicted: they are announced once, and an empty replica may have no other
+/// source.
+fn is_of_tier<T>(entry: &Entry<Known<T>>) -> bool {
+    entry.location.owner == Owner::Tier
+}
+
+impl<T> Partition<T> {
+    /// Invalidates what earlier leaders published beyond the start of `epoch`.
+    fn void(
+        &mut self,
+        partition: TopicPartition,
+        epoch: LeaderEpoch,
+        log_end: Offset,
+        epochs: Epochs<'_>,
+    ) -> Option<Notice> {
+        let from = end_at_election(epochs, epoch, log_end);
+        let to = self.index.last_before(epoch).filter(|last| *last >= from)?;
+        self.index.delete_range(epoch, from);
+        Some(Notice::Voided(Voided { partition, epoch, from, to }))
+    }
+
+    fn release(
+        &mut self,
+        partition: TopicPartition,
+        released: (LeaderEpoch, Offset),
+    ) -> Option<Notice> {
+        let is_other = std::mem::replace(&mut self.released, released) != released;
+        let is_news = std::mem::take(&mut self.says_again) || is_other;
+        let (epoch, below) = released;
+        is_news.then_some(Notice::Released(Released { partition, epoch, below }))
+    }
+}

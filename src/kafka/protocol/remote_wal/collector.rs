@@ -1,0 +1,62 @@
+//! Garbage collection: an object is deleted once it is no longer offered to followers, after a
+//! grace period for reads in progress.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::kafka::types::MonotonicTime;
+
+/// `gc.grace`: twice a follower's read timeout. Also the retry delay after a failed deletion.
+const GRACE: Duration = Duration::from_secs(3);
+
+/// Objects to delete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Waste {
+    /// This process's object with this sequence number.
+    Object(u64),
+    /// All objects left by this broker's earlier incarnations, which no longer offer them.
+    EarlierLives,
+}
+
+/// Counts references to a shard's objects and schedules their deletion.
+#[derive(Debug, Default)]
+pub struct Collector {
+    /// The number of slices still offered, by object.
+    slices: BTreeMap<u64, usize>,
+    /// Scheduled deletions, by time.
+    waste: BTreeSet<(MonotonicTime, Waste)>,
+}
+
+impl Collector {
+    /// Registers a stored object with this many slices.
+    pub fn stored(&mut self, sequence: u64, slices: usize) {
+        self.slices.insert(sequence, slices);
+    }
+
+    /// One of the object's slices is no longer offered.
+    pub fn forgot_slice(&mut self, now: MonotonicTime, sequence: u64) {
+        let Some(left) = self.slices.get_mut(&sequence) else { return };
+        *left -= 1;
+        if *left == 0 {
+            self.slices.remove(&sequence);
+            self.discard(now, Waste::Object(sequence));
+        }
+    }
+
+    /// Schedules a deletion after the grace period. Also used after a failed deletion, and after an
+    /// abandoned PUT, which may have succeeded.
+    pub fn discard(&mut self, now: MonotonicTime, waste: Waste) {
+        self.waste.insert((now.plus(GRACE), waste));
+    }
+
+    /// The time of the next deletion.
+    pub fn deadline(&self) -> Option<MonotonicTime> {
+        self.waste.first().map(|(due, _)| *due)
+    }
+
+    /// Takes a deletion that is due. If it fails, call [`Collector::discard`].
+    pub fn next_due(&mut self, now: MonotonicTime) -> Option<Waste> {
+        let is_due = self.deadline().is_some_and(|due| due <= now);
+        is_due.then(|| self.waste.pop_first()).flatten().map(|(_, waste)| waste)
+    }
+}

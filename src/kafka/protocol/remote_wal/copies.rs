@@ -1,0 +1,191 @@
+//! The queue of log ranges that leaders republish or copy to the slow tier, one object at a time.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::ops::Range;
+use std::time::Duration;
+
+use super::index::Epochs;
+use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset, Republish, TopicPartition};
+
+/// Interval between scans for ranges to copy.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+const NOTHING: Range<Offset> = Offset::ZERO..Offset::ZERO;
+
+/// The state of a partition that this broker leads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Led<'a> {
+    /// The current leader epoch.
+    pub leader_epoch: LeaderEpoch,
+    /// The topic's republish policy.
+    pub republish: Republish,
+    /// The log's start and end offsets.
+    pub log: Range<Offset>,
+    /// Leader epochs of the log.
+    pub epochs: Epochs<'a>,
+    /// The base offset of the active segment.
+    pub active_segment_start: Offset,
+    /// The high watermark, below which the log is never truncated.
+    pub high_watermark: Offset,
+}
+
+/// Where a copy goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// To the local zone's bucket, because an earlier leader's is lost.
+    Again,
+    /// To the slow tier.
+    Tier,
+}
+
+/// A request to copy one object's worth of batches.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Copy {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The epoch under which this broker leads it.
+    pub leader_epoch: LeaderEpoch,
+    /// The destination.
+    pub purpose: Purpose,
+    /// The offsets left to copy, which may exceed one object.
+    pub offsets: Range<Offset>,
+}
+
+#[derive(Debug)]
+struct Wanted {
+    leader_epoch: LeaderEpoch,
+    again: Range<Offset>,
+    /// The republishing that made no progress and is retried at the next check.
+    later: Range<Offset>,
+    tier: Range<Offset>,
+}
+
+/// The pending copies of one shard.
+#[derive(Debug, Default)]
+pub struct Copies {
+    look_at: Option<MonotonicTime>,
+    /// The leader epochs for which republishing has been planned.
+    planned: BTreeMap<TopicPartition, LeaderEpoch>,
+    /// The ranges left to copy.
+    wanted: BTreeMap<TopicPartition, Wanted>,
+    /// The last partition copied, for round-robin.
+    last: Option<TopicPartition>,
+    is_under_way: bool,
+}
+
+impl Copies {
+    /// Whether the periodic check is due. If so, schedules the next.
+    pub fn is_due(&mut self, now: MonotonicTime) -> bool {
+        let is_due = self.look_at.is_none_or(|at| at <= now);
+        if is_due {
+            self.look_at = Some(now.plus(CHECK_INTERVAL));
+            for wanted in self.wanted.values_mut().filter(|wanted| !is_empty(&wanted.later)) {
+                wanted.again = std::mem::replace(&mut wanted.later, NOTHING);
+            }
+        }
+        is_due
+    }
+
+    /// Makes the next [`Copies::is_due`] true.
+    pub(crate) fn make_due(&mut self) {
+        self.look_at = None;
+    }
+
+    /// Whether some of the partition's planned republishing is left.
+    pub(super) fn is_republishing(&self, partition: TopicPartition) -> bool {
+        self.wanted.get(&partition).is_some_and(|it| !is_empty(&it.again) || !is_empty(&it.later))
+    }
+
+    pub(super) fn is_planned(&self, partition: TopicPartition, epoch: LeaderEpoch) -> bool {
+        self.planned.get(&partition) == Some(&epoch)
+    }
+
+    /// Whether something is left to republish.
+    pub(super) fn has_republishing(&self) -> bool {
+        self.wanted.values().any(|wanted| !is_empty(&wanted.again))
+    }
+
+    /// Records the republishing plan of `leader_epoch`.
+    pub(super) fn store_again(
+        &mut self,
+        partition: TopicPartition,
+        leader_epoch: LeaderEpoch,
+        offsets: Option<Range<Offset>>,
+    ) {
+        self.planned.insert(partition, leader_epoch);
+        if let Some(offsets) = offsets {
+            self.wanted(partition, leader_epoch).again = offsets;
+        }
+    }
+
+    /// Schedules `offsets` for the slow tier.
+    pub(super) fn store_in_tier(
+        &mut self,
+        partition: TopicPartition,
+        leader_epoch: LeaderEpoch,
+        offsets: Range<Offset>,
+    ) {
+        if !is_empty(&offsets) {
+            self.wanted(partition, leader_epoch).tier = offsets;
+        }
+    }
+
+    fn wanted(&mut self, partition: TopicPartition, leader_epoch: LeaderEpoch) -> &mut Wanted {
+        let new = || Wanted { leader_epoch, again: NOTHING, later: NOTHING, tier: NOTHING };
+        let wanted = self.wanted.entry(partition).or_insert_with(new);
+        if wanted.leader_epoch != leader_epoch {
+            *wanted = new();
+        }
+        wanted
+    }
+
+    /// Forgets partitions that have left the catalogue.
+    pub(super) fn retain(&mut self, is_known: impl Fn(&TopicPartition) -> bool) {
+        self.planned.retain(|partition, _| is_known(partition));
+        self.wanted.retain(|partition, _| is_known(partition));
+    }
+
+    /// The next copy, unless one is in progress. [`Copies::ended`] must follow.
+    pub fn next_copy(&mut self) -> Option<Copy> {
+        if self.is_under_way {
+            return None;
+        }
+        let behind = self.last.map_or(Unbounded, Excluded);
+        let turns = self.wanted.range((behind, Unbounded)).chain(&self.wanted);
+        let is_ready = |wanted: &Wanted| !is_empty(&wanted.again) || !is_empty(&wanted.tier);
+        let (&partition, wanted) = turns.into_iter().find(|(_, wanted)| is_ready(wanted))?;
+        let (purpose, offsets) = match is_empty(&wanted.again) {
+            false => (Purpose::Again, wanted.again.clone()),
+            true => (Purpose::Tier, wanted.tier.clone()),
+        };
+        self.last = Some(partition);
+        self.is_under_way = true;
+        Some(Copy { partition, leader_epoch: wanted.leader_epoch, purpose, offsets })
+    }
+
+    /// Completes a copy that got as far as `reached`. Without progress, the rest waits for the next
+    /// check.
+    pub fn ended(&mut self, copy: &Copy, reached: Offset) {
+        self.is_under_way = false;
+        let wanted = self.wanted.get_mut(&copy.partition);
+        let Some(wanted) = wanted.filter(|it| it.leader_epoch == copy.leader_epoch) else { return };
+        let Range { start, end } = copy.offsets;
+        let has_moved = reached > start;
+        let left = if has_moved { reached..end } else { end..end };
+        match copy.purpose {
+            Purpose::Again if !has_moved => {
+                (wanted.again, wanted.later) = (left, start..end);
+            }
+            Purpose::Again => wanted.again = left,
+            Purpose::Tier => wanted.tier = left,
+        }
+        if [&wanted.again, &wanted.later, &wanted.tier].into_iter().all(is_empty) {
+            self.wanted.remove(&copy.partition);
+        }
+    }
+}
+
+fn is_empty(offsets: &Range<Offset>) -> bool {
+    offsets.start >= offsets.end
+}

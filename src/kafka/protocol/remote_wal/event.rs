@@ -1,0 +1,137 @@
+//! The events about stored objects that brokers exchange through an internal topic
+//! (spec/remote-wal.md 10).
+
+use crate::kafka::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
+
+/// The topic of events. Its partitions have a replica on every broker, and each broker appends to
+/// one that it leads.
+pub const METADATA_TOPIC: &str = "__remote_wal_log_metadata";
+
+/// One record of the topic. Events from different brokers may be read in any order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// An object was stored.
+    Add(Added),
+    /// A new leader's log diverges: what earlier leaders stored from an offset on is invalid.
+    DeleteRange(Ranges<Voided>),
+    /// Every replica has the records below an offset.
+    Released(Ranges<Released>),
+    /// An object was added to the slow tier.
+    TierAdd(Ranges<Tiered>),
+}
+
+impl Event {
+    /// Splits the event in two, each with half the slices or ranges; `None` if it has only one.
+    pub fn halves(&self) -> Option<[Event; 2]> {
+        Some(match self {
+            Event::Add(added) => {
+                halves(&added.slices)?.map(|slices| Event::Add(Added { slices, ..added.clone() }))
+            }
+            Event::DeleteRange(all) => all.halves()?.map(Event::DeleteRange),
+            Event::Released(all) => all.halves()?.map(Event::Released),
+            Event::TierAdd(all) => all.halves()?.map(Event::TierAdd),
+        })
+    }
+}
+
+fn halves<T: Clone>(all: &[T]) -> Option<[Vec<T>; 2]> {
+    let (first, second) = all.split_at(all.len() / 2);
+    (!first.is_empty()).then(|| [first.to_vec(), second.to_vec()])
+}
+
+/// A stored object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Added {
+    /// The uploading broker.
+    pub broker: BrokerId,
+    /// Its broker epoch.
+    pub broker_epoch: BrokerEpoch,
+    /// The uploading shard.
+    pub shard: u8,
+    /// The object's sequence number, from 0 each time the shard starts.
+    pub sequence: u64,
+    /// The zone of the bucket; empty if brokers have no zones.
+    pub zone: String,
+    /// The object key.
+    pub key: String,
+    /// The object's size.
+    pub bytes: u32,
+    /// When the event was created, in Unix milliseconds.
+    pub event_ms: i64,
+    /// When the first of its batches was appended, in milliseconds of the Unix epoch.
+    pub first_append_ms: i64,
+    /// Its slices, sorted by partition.
+    pub slices: Vec<AddedSlice>,
+}
+
+/// Batches of one partition in a stored object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AddedSlice {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The publisher's leader epoch.
+    pub publisher_epoch: LeaderEpoch,
+    /// First offset.
+    pub base_offset: Offset,
+    /// The offset after its last record.
+    pub end_offset: Offset,
+    /// Its byte position in the object.
+    pub position: u32,
+    /// Its length in bytes.
+    pub length: u32,
+    /// Its CRC-32C.
+    pub crc32c: u32,
+    /// Leader epochs of its batches, and the first offset of each.
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+/// A leader's event about several partitions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ranges<T> {
+    /// The leader.
+    pub broker: BrokerId,
+    /// When the event was created, in Unix milliseconds.
+    pub event_ms: i64,
+    /// One entry per partition.
+    pub ranges: Vec<T>,
+}
+
+impl<T: Clone> Ranges<T> {
+    fn halves(&self) -> Option<[Ranges<T>; 2]> {
+        let &Ranges { broker, event_ms, ref ranges } = self;
+        Some(halves(ranges)?.map(|ranges| Ranges { broker, event_ms, ranges }))
+    }
+}
+
+/// The published offsets of one partition that a new leader invalidates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Voided {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The new leader's epoch. Objects published under it stay valid.
+    pub epoch: LeaderEpoch,
+    /// The first invalid offset.
+    pub from: Offset,
+    /// The last published offset, inclusive.
+    pub to: Offset,
+}
+
+/// The offsets of one partition that all replicas have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Released {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The sender's leader epoch.
+    pub epoch: LeaderEpoch,
+    /// The first offset that some replica lacks.
+    pub below: Offset,
+}
+
+/// An object of the slow tier: batches of one partition, and nothing else.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tiered {
+    /// The object key.
+    pub key: String,
+    /// Its only slice, at position 0.
+    pub slice: AddedSlice,
+}

@@ -1,0 +1,48 @@
+//! Decides what a new leader republishes: records that followers lack and that no readable bucket
+//! holds.
+
+use std::ops::Range;
+
+use super::index::{Epochs, Index};
+use crate::kafka::types::{Offset, Republish};
+
+/// A new leader's inputs to the plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outlook<'a> {
+    /// The leader's log, up to its end at the election.
+    pub log: Range<Offset>,
+    /// Leader epochs of this log.
+    pub epochs: Epochs<'a>,
+    /// The slow tier holds the records below this offset.
+    pub tier_end: Offset,
+    /// The lowest follower log end offset after divergence checks, which may truncate. A follower
+    /// that has not fetched counts as [`Offset::ZERO`].
+    pub lowest_follower: Offset,
+}
+
+/// The offsets to store again, ascending. `is_lost` says whether a zone's bucket cannot be read.
+pub fn plan<T>(
+    republish: Republish,
+    outlook: &Outlook<'_>,
+    index: &Index<T>,
+    is_lost: impl Fn(Option<&str>) -> bool,
+) -> Vec<Range<Offset>> {
+    if republish == Republish::Minimal {
+        let lacking = outlook.lowest_follower.max(outlook.log.start)..outlook.log.end;
+        return index.missing(lacking, outlook.epochs, is_lost);
+    }
+    // Unless a bucket is lost, followers can still read the earlier objects.
+    let has_loss = index.entries().any(|entry| is_lost(entry.zone.as_deref()));
+    after_loss(republish, outlook).filter(|_| has_loss).into_iter().collect()
+}
+
+/// The offsets to republish after the loss of a bucket, whether or not a follower lacks them.
+pub(super) fn after_loss(republish: Republish, outlook: &Outlook<'_>) -> Option<Range<Offset>> {
+    let Range { start, end } = outlook.log;
+    let from = match republish {
+        Republish::None | Republish::Minimal => end,
+        Republish::Comprehensive => start,
+        Republish::Optimized => start.max(outlook.tier_end),
+    };
+    (from < end).then_some(from..end)
+}

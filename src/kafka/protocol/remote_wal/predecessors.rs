@@ -1,0 +1,76 @@
+//! The zone of each partition's previous leader, and whether its bucket is lost.
+//!
+//! The index cannot tell: it forgets an object once every replica has its records, which after a clean
+//! failover or a pause in the load is all of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::kafka::types::TopicPartition;
+
+#[derive(Debug)]
+struct Predecessor {
+    zone: String,
+    bucket: Check,
+}
+
+/// The check of a bucket. Each election gets its own: an earlier result may be stale.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Check {
+    NotStarted,
+    InFlight,
+    Done { is_lost: bool },
+}
+
+/// By partition, from following a leader until republishing after it is complete.
+#[derive(Debug, Default)]
+pub(crate) struct Predecessors {
+    partitions: BTreeMap<TopicPartition, Predecessor>,
+    /// Zones whose buckets are to be checked.
+    wanted: BTreeSet<String>,
+}
+
+impl Predecessors {
+    pub(super) fn insert(&mut self, id: TopicPartition, zone: &str) {
+        self.partitions
+            .insert(id, Predecessor { zone: zone.to_owned(), bucket: Check::NotStarted });
+    }
+
+    pub(super) fn contains(&self, id: TopicPartition) -> bool {
+        self.partitions.contains_key(&id)
+    }
+
+    pub(super) fn remove(&mut self, id: TopicPartition) {
+        self.partitions.remove(&id);
+    }
+
+    /// Whether the previous leader used another bucket than that of `own_zone`, and it is lost.
+    /// `None` until the check that the first call starts is done.
+    pub(super) fn is_lost(&mut self, id: TopicPartition, own_zone: Option<&str>) -> Option<bool> {
+        let elsewhere = |it: &&mut Predecessor| Some(it.zone.as_str()) != own_zone;
+        let Some(predecessor) = self.partitions.get_mut(&id).filter(elsewhere) else {
+            return Some(false);
+        };
+        match predecessor.bucket {
+            Check::Done { is_lost } => return Some(is_lost),
+            Check::InFlight => {}
+            Check::NotStarted => {
+                predecessor.bucket = Check::InFlight;
+                self.wanted.insert(predecessor.zone.clone());
+            }
+        }
+        None
+    }
+
+    /// The zones whose buckets to check now. [`Predecessors::checked`] must follow for each.
+    pub(crate) fn take_checks(&mut self) -> BTreeSet<String> {
+        std::mem::take(&mut self.wanted)
+    }
+
+    pub(crate) fn checked(&mut self, zone: &str, is_lost: bool) {
+        for predecessor in self.partitions.values_mut() {
+            if predecessor.zone == zone && predecessor.bucket == Check::InFlight {
+                predecessor.bucket = Check::Done { is_lost };
+            }
+        }
+    }
+}

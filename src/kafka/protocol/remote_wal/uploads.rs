@@ -1,0 +1,346 @@
+//! A leader shard's uploads, and how a follower's fetch is served: from objects, by waiting for an
+//! upload, or directly from the leader.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use super::batcher::{Batcher, Gathered, ObjectLimits};
+use super::catalogue::{Catalogue, Found, Owner, Slice};
+use super::collector::Waste;
+use super::index::Epochs;
+use super::publisher::Publisher;
+use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
+
+/// The limit on stored objects not yet announced to other brokers. Further PUTs count as abandoned.
+const UNTOLD_MAX: usize = 1_000;
+/// The limit on slices per announcement, so that the first objects do not wait for the last. A
+/// larger object is announced alone.
+const SLICES_MAX: usize = 2_000;
+
+/// How a shard uploads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// When an object is closed.
+    pub limits: ObjectLimits,
+    /// `upload.max.inflight`: PUTs at once.
+    pub in_flight_max: usize,
+    /// `upload.unsent.max.bytes`: beyond it, new batches are not stored.
+    pub unsent_bytes_max: usize,
+    /// `recover.successes`: the consecutive successful PUTs needed after an abandoned one before
+    /// followers use the store again.
+    pub recover_successes: u32,
+    /// The zone of the bucket.
+    pub zone: Option<String>,
+    /// Whether an object is announced to other brokers before it is offered to followers.
+    pub is_told_first: bool,
+}
+
+/// A batch as the leader appended it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Batch<D> {
+    /// Its first offset.
+    pub base_offset: Offset,
+    /// The offset after its last record.
+    pub end_offset: Offset,
+    /// The epoch of the leader that appended it.
+    pub leader_epoch: LeaderEpoch,
+    /// The epoch of the leader that uploads it.
+    pub publisher_epoch: LeaderEpoch,
+    /// Length of `data`.
+    pub bytes: usize,
+    /// Its bytes.
+    pub data: D,
+}
+
+/// An object to be stored.
+#[derive(Debug)]
+pub struct Object<D> {
+    /// Its sequence number, from 0 each time the shard starts.
+    pub sequence: u64,
+    /// When its first batch was appended.
+    pub since: MonotonicTime,
+    /// Its batches, sorted by partition.
+    pub slices: Vec<(TopicPartition, Vec<Batch<D>>)>,
+}
+
+/// A stored object and where its slices lie.
+#[derive(Debug)]
+pub struct Stored<T> {
+    /// Its sequence number, from 0 each time the shard starts.
+    pub sequence: u64,
+    /// When its first batch was appended.
+    pub since: MonotonicTime,
+    /// Its slices and their locations, sorted by partition.
+    pub slices: Vec<(Slice, T)>,
+}
+
+/// An object whose PUT is in flight.
+#[derive(Debug)]
+struct InFlight {
+    bytes: usize,
+    since: MonotonicTime,
+    slices: Vec<Slice>,
+}
+
+/// The upload state of one shard. `D` holds a batch's bytes; `T` locates a stored slice.
+#[derive(Debug)]
+pub struct Uploads<D, T> {
+    settings: Settings,
+    batcher: Batcher<Batch<D>>,
+    next_sequence: u64,
+    ready: VecDeque<Object<D>>,
+    in_flight: BTreeMap<u64, InFlight>,
+    unsent_bytes: usize,
+    publisher: Publisher<Stored<T>>,
+    /// Stored objects not yet announced to other brokers.
+    untold: VecDeque<Stored<T>>,
+    /// How many of them the announcement in flight covers.
+    announcing: usize,
+    /// The last announcement failed.
+    is_silent: bool,
+    /// The objects that can be offered to followers.
+    pub catalogue: Catalogue<T>,
+    /// The offsets that are neither published nor abandoned, ascending.
+    pending: BTreeMap<TopicPartition, Vec<Range<Offset>>>,
+    successes_missing: u32,
+    /// No object from this sequence number on holds republished batches.
+    republished_until: u64,
+}
+
+impl<D, T> Uploads<D, T> {
+    /// Creates the state with no uploads.
+    pub fn new(settings: Settings) -> Uploads<D, T> {
+        Uploads {
+            batcher: Batcher::new(settings.limits),
+            settings,
+            next_sequence: 0,
+            ready: VecDeque::new(),
+            in_flight: BTreeMap::new(),
+            unsent_bytes: 0,
+            publisher: Publisher::default(),
+            untold: VecDeque::new(),
+            announcing: 0,
+            is_silent: false,
+            catalogue: Catalogue::default(),
+            pending: BTreeMap::new(),
+            successes_missing: 0,
+            republished_until: 0,
+        }
+    }
+
+    /// A batch was appended.
+    pub fn appended(&mut self, now: MonotonicTime, partition: TopicPartition, batch: Batch<D>) {
+        if self.unsent_bytes + batch.bytes > self.settings.unsent_bytes_max {
+            return;
+        }
+        self.unsent_bytes += batch.bytes;
+        let last = self.pending.get(&partition).and_then(|pending| pending.last());
+        if last.is_some_and(|last| last.end != batch.base_offset) {
+            // A batch was skipped or another broker led in between. A slice must be contiguous and
+            // of one history, so start a new object.
+            let closed = self.batcher.take();
+            closed.into_iter().for_each(|closed| self.close(closed));
+            self.settle(partition, &(batch.base_offset..Offset(i64::MAX)));
+        }
+        let pending = self.pending.entry(partition).or_default();
+        match pending.last_mut().filter(|last| last.end == batch.base_offset) {
+            Some(last) => last.end = batch.end_offset,
+            None => pending.push(batch.base_offset..batch.end_offset),
+        }
+        for closed in self.batcher.add(now, partition, batch.bytes, batch) {
+            self.close(closed);
+        }
+    }
+
+    /// Queues an earlier leader's batches for upload. They must be contiguous, in order, and
+    /// precede this leader's own. Returns false if they exceed the unsent limit.
+    pub fn republish(
+        &mut self,
+        now: MonotonicTime,
+        partition: TopicPartition,
+        batches: Vec<Batch<D>>,
+    ) -> bool {
+        let [Some(first), Some(last)] = [batches.first(), batches.last()] else { return true };
+        let offsets = first.base_offset..last.end_offset;
+        let bytes = batches.iter().map(|batch| batch.bytes).sum::<usize>();
+        if self.unsent_bytes + bytes > self.settings.unsent_bytes_max {
+            return false;
+        }
+        self.unsent_bytes += bytes;
+        self.settle(partition, &offsets);
+        let pending = self.pending.entry(partition).or_default();
+        let place = pending.partition_point(|range| range.start < offsets.start);
+        pending.insert(place, offsets);
+        // An object has one slice of a partition, and that has no gap.
+        let mut closed: Vec<_> = self.batcher.take().into_iter().collect();
+        for batch in batches {
+            closed.extend(self.batcher.add(now, partition, batch.bytes, batch));
+        }
+        closed.extend(self.batcher.take());
+        closed.into_iter().for_each(|closed| self.close(closed));
+        self.republished_until = self.next_sequence;
+        true
+    }
+
+    /// Whether batches to republish are still being read or uploaded.
+    pub(crate) fn is_republishing(&self) -> bool {
+        let waiting = self.ready.front().map(|object| &object.sequence);
+        let oldest = self.in_flight.keys().next().or(waiting);
+        oldest.is_some_and(|sequence| *sequence < self.republished_until)
+            || self.catalogue.copies.has_republishing()
+    }
+
+    /// When to call [`Uploads::tick`] or service the catalogue.
+    pub fn deadline(&self) -> Option<MonotonicTime> {
+        MonotonicTime::earliest([self.batcher.deadline(), self.catalogue.deadline()])
+    }
+
+    /// Closes the open object if its interval has expired.
+    pub fn tick(&mut self, now: MonotonicTime) {
+        let due = self.batcher.take_due(now);
+        due.into_iter().for_each(|closed| self.close(closed));
+    }
+
+    /// The shard has nothing else to do.
+    pub fn idle(&mut self) {
+        let closed = self.batcher.take_idle();
+        closed.into_iter().for_each(|closed| self.close(closed));
+    }
+
+    fn close(&mut self, closed: Gathered<Batch<D>>) {
+        let sequence = self.next_sequence;
+        self.next_sequence += 1;
+        let Gathered { slices, since, .. } = closed;
+        self.ready.push_back(Object { sequence, since, slices: slices.into_iter().collect() });
+    }
+
+    /// The next object to PUT, if the in-flight limit allows. [`Uploads::ended`] must follow.
+    pub fn next_put(&mut self) -> Option<Object<D>> {
+        if self.in_flight.len() >= self.settings.in_flight_max {
+            return None;
+        }
+        let object = self.ready.pop_front()?;
+        let bytes = object.slices.iter().flat_map(|(_, batches)| batches).map(|it| it.bytes).sum();
+        let slices = object.slices.iter().filter_map(|(id, batches)| Slice::of(*id, batches));
+        let slices = slices.collect();
+        let in_flight = InFlight { bytes, since: object.since, slices };
+        self.in_flight.insert(object.sequence, in_flight);
+        Some(object)
+    }
+
+    /// Completes the PUT of object `sequence`. `locations` are its slices; `None` if it was
+    /// abandoned.
+    pub fn ended(&mut self, now: MonotonicTime, sequence: u64, locations: Option<Vec<T>>) {
+        let Some(InFlight { bytes, since, slices }) = self.in_flight.remove(&sequence) else {
+            return;
+        };
+        self.unsent_bytes -= bytes;
+        let stored = match locations.filter(|_| self.untold.len() < UNTOLD_MAX) {
+            Some(locations) => {
+                self.successes_missing = self.successes_missing.saturating_sub(1);
+                self.catalogue.collector.stored(sequence, slices.len());
+                let slices = slices.into_iter().zip(locations).collect();
+                Some(Stored { sequence, since, slices })
+            }
+            None => {
+                self.successes_missing = self.settings.recover_successes;
+                self.catalogue.collector.discard(now, Waste::Object(sequence));
+                slices.iter().for_each(|slice| self.settle(slice.partition, &slice.offsets));
+                None
+            }
+        };
+        for stored in self.publisher.ended(sequence, stored) {
+            match self.settings.is_told_first {
+                true => self.untold.push_back(stored),
+                false => self.publish(now, stored),
+            }
+        }
+    }
+
+    fn publish(&mut self, now: MonotonicTime, stored: Stored<T>) {
+        for (slice, location) in stored.slices {
+            self.settle(slice.partition, &slice.offsets);
+            let (owner, zone) = (Owner::Own(stored.sequence), self.settings.zone.clone());
+            self.catalogue.add(now, slice, (owner, zone, location));
+        }
+    }
+
+    /// The next objects to announce to other brokers, in order. Unless there are none,
+    /// [`Uploads::told`] must follow before the next call.
+    pub fn tell(&mut self) -> impl Iterator<Item = &Stored<T>> {
+        let mut slices = 0;
+        let fits = |stored: &&Stored<T>| {
+            slices += stored.slices.len();
+            slices <= SLICES_MAX
+        };
+        let fitting = self.untold.iter().take_while(fits).count();
+        self.announcing = fitting.max(1).min(self.untold.len());
+        self.untold.iter().take(self.announcing)
+    }
+
+    /// Completes the announcement in flight; `is_told` is whether it succeeded.
+    pub fn told(&mut self, now: MonotonicTime, is_told: bool) {
+        let announcing = std::mem::take(&mut self.announcing);
+        self.is_silent = !is_told;
+        let told = if is_told { announcing } else { 0 };
+        for stored in self.untold.drain(..told).collect::<Vec<_>>() {
+            self.publish(now, stored);
+        }
+    }
+
+    /// Whether followers are referred to objects: not after an abandoned PUT until enough have
+    /// succeeded, nor while announcements fail.
+    pub fn is_well(&self) -> bool {
+        self.successes_missing == 0 && !self.is_silent
+    }
+
+    /// Whether the store has spare capacity for copies.
+    pub fn has_room(&self) -> bool {
+        self.ready.is_empty() && 2 * self.in_flight.len() < self.settings.in_flight_max
+    }
+
+    /// How to serve a follower's fetch of `offsets`, which end at the served end, from a leader
+    /// with these `epochs`.
+    pub fn find(
+        &self,
+        now: MonotonicTime,
+        partition: TopicPartition,
+        offsets: Range<Offset>,
+        epochs: Epochs<'_>,
+    ) -> Found<'_, T> {
+        if !self.is_well() {
+            return Found::Never;
+        }
+        let zone = self.settings.zone.as_deref();
+        let found = self.catalogue.find(now, partition, &offsets, (epochs, zone));
+        let pending = self.pending.get(&partition);
+        match pending.is_some_and(|all| all.iter().any(|range| range.contains(&offsets.start))) {
+            true if matches!(found, Found::Never) => Found::Soon,
+            _ => found,
+        }
+    }
+
+    /// Removes `offsets` from the pending ones.
+    fn settle(&mut self, partition: TopicPartition, offsets: &Range<Offset>) {
+        let Some(pending) = self.pending.get_mut(&partition) else { return };
+        let Range { start, end } = *offsets;
+        let left = std::mem::take(pending)
+            .into_iter()
+            .flat_map(|range| [range.start..range.end.min(start), range.start.max(end)..range.end]);
+        pending.extend(left.filter(|range| range.start < range.end));
+    }
+}
+
+impl Slice {
+    /// The slice of these contiguous batches; `None` if there are none.
+    pub fn of<D>(partition: TopicPartition, batches: &[Batch<D>]) -> Option<Slice> {
+        let mut epochs: Vec<(LeaderEpoch, Offset)> = Vec::new();
+        for batch in batches {
+            if epochs.last().is_none_or(|(epoch, _)| *epoch != batch.leader_epoch) {
+                epochs.push((batch.leader_epoch, batch.base_offset));
+            }
+        }
+        let offsets = batches.first()?.base_offset..batches.last()?.end_offset;
+        Some(Slice { partition, publisher_epoch: batches.last()?.publisher_epoch, offsets, epochs })
+    }
+}

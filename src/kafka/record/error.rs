@@ -1,0 +1,131 @@
+//! What can be wrong with a batch, and the Kafka error code each fault is answered with.
+
+use thiserror::Error;
+
+use super::Compression;
+use crate::kafka::types::ErrorCode;
+
+/// Half the range of an `i64`, so that offset arithmetic stays far from overflow.
+pub(super) const OFFSET_MAX: i64 = i64::MAX / 2;
+
+/// A fault in a record batch (spec/kafka-wire.md 1.4 item 10 and "Bad input").
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum BatchError {
+    /// There are no bytes at all.
+    #[error("no record batch")]
+    NoBatch,
+    /// Fewer bytes than a batch header.
+    #[error("{size_bytes} bytes: a record batch has at least 61")]
+    TooShort {
+        /// The actual or declared size.
+        size_bytes: usize,
+    },
+    /// The length in the header disagrees with the bytes.
+    #[error("batch of {batch_bytes} bytes by its header, in {available_bytes} bytes")]
+    SizeMismatch {
+        /// Whole size by the header; negative for a negative length.
+        batch_bytes: i64,
+        /// The number of bytes available.
+        available_bytes: usize,
+    },
+    /// Another message format.
+    #[error("batch magic {magic}: only 2 is supported")]
+    Magic {
+        /// The batch's magic byte.
+        magic: i8,
+    },
+    /// A second batch follows where one is allowed.
+    #[error("more than one record batch")]
+    SecondBatch,
+    /// Larger than the topic allows.
+    #[error("batch of {batch_bytes} bytes: at most {batch_bytes_max} are allowed")]
+    TooLarge {
+        /// Its size, header included.
+        batch_bytes: usize,
+        /// The limit (`max.message.bytes`).
+        batch_bytes_max: usize,
+    },
+    /// The checksum does not match.
+    #[error("batch CRC-32C is {stored:#010x} but its bytes give {computed:#010x}")]
+    Crc {
+        /// The CRC in the header.
+        stored: u32,
+        /// The CRC computed over the bytes from the attributes on.
+        computed: u32,
+    },
+    /// The base offset is outside the range of any log.
+    #[error("batch at offset {base_offset}: 0 to {OFFSET_MAX} are possible")]
+    Offset {
+        /// The batch's base offset.
+        base_offset: i64,
+    },
+    /// The record count is not positive, or not the last offset delta plus one.
+    #[error("batch of {record_count} records with last offset delta {last_offset_delta}")]
+    RecordCount {
+        /// The batch's record count.
+        record_count: i32,
+        /// The batch's last offset delta.
+        last_offset_delta: i32,
+    },
+    /// A client sent a control batch.
+    #[error("control batch from a client")]
+    Control,
+    /// The batch is transactional, and transactions are not supported.
+    #[error("transactional batch: transactions are not supported")]
+    Transactional,
+    /// The records are not compressed as the attributes say.
+    #[error("the records of the batch are not {compression:?}")]
+    NotCompressed {
+        /// The codec that the attributes declare.
+        compression: Compression,
+    },
+    /// A producer id comes with a negative sequence number.
+    #[error("producer id {producer_id} with base sequence {base_sequence}")]
+    Sequence {
+        /// The batch's producer id.
+        producer_id: i64,
+        /// The batch's base sequence.
+        base_sequence: i32,
+    },
+    /// The compression bits name no codec.
+    #[error("compression type {compression}: 0 to 4 are known")]
+    UnknownCompression {
+        /// The low three bits of the attributes.
+        compression: u8,
+    },
+    /// The records are compressed and cannot be walked here.
+    #[error("records of a compressed batch cannot be read")]
+    Compressed,
+    /// A record's bytes break the format.
+    #[error("record {index} of the batch: {problem}")]
+    Record {
+        /// Its position in the batch, from 0.
+        index: usize,
+        /// What is wrong with it.
+        problem: &'static str,
+    },
+}
+
+impl BatchError {
+    /// The code a produce request is answered with.
+    pub fn error_code(&self) -> ErrorCode {
+        match self {
+            BatchError::TooShort { .. }
+            | BatchError::SizeMismatch { .. }
+            | BatchError::NotCompressed { .. }
+            | BatchError::Crc { .. } => ErrorCode::CorruptMessage,
+            BatchError::Transactional => ErrorCode::InvalidTxnState,
+            BatchError::TooLarge { .. } => ErrorCode::MessageTooLarge,
+            BatchError::Compressed => ErrorCode::UnsupportedCompressionType,
+            BatchError::NoBatch
+            | BatchError::Magic { .. }
+            | BatchError::SecondBatch
+            | BatchError::Offset { .. }
+            | BatchError::RecordCount { .. }
+            | BatchError::Control
+            | BatchError::Sequence { .. }
+            | BatchError::UnknownCompression { .. }
+            | BatchError::Record { .. } => ErrorCode::InvalidRecord,
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! The tagged fields of a fetch stream (docs/design.md, "Fetch streams").
+
+use bytes::Bytes;
+
+use super::flat::FetchResponseTopics;
+use super::response;
+use crate::kafka::protocol::fetch_session::NO_SESSION;
+use crate::kafka::types::ErrorCode;
+use crate::kafka::wire::FrameEncoder;
+use crate::kafka::wire::reader::Reader;
+
+/// The only version of Fetch that streams.
+pub(super) const STREAM_VERSION: i16 = 17;
+/// Fetch request of a follower: it belongs to the connection's stream and has no response of its own.
+/// The value is the credit, in bytes of responses since the stream began (uint64).
+pub(super) const STREAM_CREDIT: u32 = 10_010;
+/// Header of a streamed response: how many of the stream's requests preceded it (uint64).
+const REQUESTS_APPLIED: u32 = 10_011;
+/// Tells a streamed response from the responses to a follower's other requests.
+const CORRELATION_ID: i32 = -1;
+
+/// How many requests the leader had applied when it sent `frame`; `None` if it is not streamed.
+pub(crate) fn streamed_after(frame: &Bytes) -> Option<u64> {
+    let (mut reader, mut applied) = (Reader::new(frame), None);
+    if reader.i32().ok()? != CORRELATION_ID {
+        return None;
+    }
+    reader.set_flexible(true);
+    let read = reader.tags(|tag, reader| {
+        if tag == REQUESTS_APPLIED {
+            applied = Some(reader.u64()?);
+        }
+        Ok(tag == REQUESTS_APPLIED)
+    });
+    read.ok().and(applied)
+}
+
+impl FrameEncoder {
+    /// A stream's next response, after `applied` requests.
+    pub(crate) fn streamed_response(&mut self, applied: u64, topics: &FetchResponseTopics) {
+        let writer = self.begin();
+        writer.i32(CORRELATION_ID);
+        writer.set_flexible(true);
+        writer.tag_count(1);
+        writer.tag(REQUESTS_APPLIED, size_of::<u64>());
+        writer.u64(applied);
+        response::write_status(writer, STREAM_VERSION, ErrorCode::None, NO_SESSION);
+        response::write_topics(writer, STREAM_VERSION, topics.iter());
+    }
+}

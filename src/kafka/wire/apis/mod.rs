@@ -1,0 +1,313 @@
+//! Every API has one file (a folder where it is long, or has a field of this product): its key and
+//! versions, which listener serves it, its messages' shapes and codecs. The table at the end lists
+//! them, and makes [`ApiKey`], [`Request`], [`Response`] and all that goes by API.
+
+mod allocate_producer_ids;
+mod alter_partition;
+mod alter_partition_reassignments;
+mod api_versions;
+mod broker_heartbeat;
+mod broker_registration;
+mod consumer_group_heartbeat;
+mod create_topics;
+mod delete_groups;
+mod delete_records;
+mod delete_topics;
+mod describe_cluster;
+mod describe_configs;
+mod describe_groups;
+mod describe_log_dirs;
+mod describe_quorum;
+mod describe_topic_partitions;
+mod elect_leaders;
+mod fetch;
+mod find_coordinator;
+mod get_replica_log_info;
+mod heartbeat;
+mod incremental_alter_configs;
+mod init_producer_id;
+mod join_group;
+mod leave_group;
+mod list_groups;
+mod list_offsets;
+mod list_partition_reassignments;
+mod metadata;
+mod offset_commit;
+mod offset_delete;
+mod offset_fetch;
+mod offset_for_leader_epoch;
+mod produce;
+mod sasl_authenticate;
+mod sasl_handshake;
+mod sync_group;
+mod update_features;
+
+pub use api_versions::api_versions_response;
+pub use broker_heartbeat::{resources, with_resources};
+pub use broker_registration::{damaged, set_damaged};
+pub use consumer_group_heartbeat::{session_timeout, with_session_timeout};
+pub use describe_cluster::{
+    ask_clock, ask_traffic, asks_traffic, tell_clock, tell_traffic, told_clock, told_traffic,
+};
+pub(crate) use describe_cluster::{storage_report, storage_request, with_storage_report};
+pub use describe_quorum::QUORUM_VOTER_CLIENT_ID;
+pub use elect_leaders::{
+    ElectLeadersOutcome, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopic,
+    ElectLeadersTopicResponse,
+};
+pub(crate) use fetch::{
+    FetchParams, FetchResponseTopics, FetchTopics, FetchedTopics, FlatFetch, decode_fetch_response,
+    streamed_after,
+};
+pub use fetch::{
+    FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
+    FetchTopicResponse, FetchingReplica, ForgottenTopic, TopicRef, encode_fetch_request,
+    encode_fetch_response,
+};
+pub use get_replica_log_info::{ReplicaLogInfo, ReplicaLogInfoRequest, ReplicaLogInfoResponse};
+pub use heartbeat::{is_joined, with_joined};
+pub use list_offsets::latest_offset_request;
+pub(crate) use produce::{FlatProduce, ProduceParams, ProduceResults, decode_produce_response};
+pub use produce::{
+    ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopic,
+    ProduceTopicResponse, encode_produce_request, encode_produce_response,
+};
+
+use super::api::Spec;
+use super::body::{Body, Encoder, Message};
+use super::error::WireError;
+
+/// The imports that all API files share.
+mod prelude {
+    pub(super) use crate::kafka::wire::api::{Served, Spec, versions};
+    pub(super) use crate::kafka::wire::body::{Body, Encoder, Message};
+    pub(super) use crate::kafka::wire::bounds::Shape::{Array, NullableStruct, String, Struct};
+    pub(super) use crate::kafka::wire::bounds::{Field, NEWEST, Shape, Tag};
+    pub(super) use crate::kafka::wire::error::{Problem, WireError};
+    pub(super) use crate::kafka::wire::reader::Reader;
+    pub(super) use crate::kafka::wire::shapes::{BOOL, BYTES, I8, I16, I32, I64, UUID};
+    pub(super) use crate::kafka::wire::writer::Writer;
+}
+
+/// Ties the body of a request to the body of its response.
+pub(crate) trait TypedRequest {
+    type Response;
+
+    fn into_request(self) -> Request;
+
+    /// Returns `None` if `response` belongs to another API.
+    fn response_body(response: Response) -> Option<Self::Response>;
+}
+
+macro_rules! apis {
+    ($($(#[$doc:meta])* $name:ident in $file:ident $(, forwarded $request:ident)?;)*) => {
+        /// An API of the Kafka protocol that this product speaks.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum ApiKey {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl ApiKey {
+            /// All of them.
+            pub const ALL: &'static [ApiKey] = &[$(ApiKey::$name,)*];
+
+            /// Kafka's name for it.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(ApiKey::$name => stringify!($name),)*
+                }
+            }
+
+            pub(super) fn spec(self) -> &'static Spec {
+                const SPECS: &[Spec] = &[$($file::SPEC,)*];
+                &SPECS[self as usize]
+            }
+        }
+
+        /// A request of any API this product speaks.
+        #[derive(Clone, Debug, PartialEq)]
+        #[expect(missing_docs, reason = "each variant is the API of its name")]
+        pub enum Request {
+            $($name($file::Request),)*
+            /// An ApiVersions request of a version this product does not know. Answered with
+            /// UNSUPPORTED_VERSION in a version 0 body; the connection is kept.
+            UnsupportedApiVersions,
+        }
+
+        impl Request {
+            /// The request's API.
+            pub fn api(&self) -> ApiKey {
+                match self {
+                    $(Request::$name(_) => ApiKey::$name,)*
+                    Request::UnsupportedApiVersions => ApiKey::ApiVersions,
+                }
+            }
+
+            /// Reads the body of a request of the body's API.
+            pub(super) fn read(body: &mut Body<'_>) -> Result<Request, WireError> {
+                match body.api {
+                    $(ApiKey::$name => Message::read(body).map(Request::$name),)*
+                }
+            }
+
+            /// # Panics
+            /// For [`Request::UnsupportedApiVersions`].
+            pub(super) fn write(&self, out: &mut Encoder) -> Result<(), WireError> {
+                match self {
+                    $(Request::$name(request) => request.write(out),)*
+                    Request::UnsupportedApiVersions => {
+                        panic!("nobody sends an unsupported version")
+                    }
+                }
+            }
+        }
+
+        /// The requests that a broker passes on to the controller, as a pattern.
+        macro_rules! forwarded {
+            () => {
+                $($(| $crate::kafka::wire::$request::$name(_))?)*
+            };
+        }
+        pub(crate) use forwarded;
+
+        /// A response of any API this product speaks.
+        #[derive(Clone, Debug, PartialEq)]
+        #[expect(missing_docs, reason = "each variant is the API of its name")]
+        pub enum Response {
+            $($name($file::Response),)*
+        }
+
+        impl Response {
+            /// The response's API.
+            pub fn api(&self) -> ApiKey {
+                match self {
+                    $(Response::$name(_) => ApiKey::$name,)*
+                }
+            }
+
+            /// Reads the body of a response of the body's API.
+            pub(super) fn read(body: &mut Body<'_>) -> Result<Response, WireError> {
+                match body.api {
+                    $(ApiKey::$name => Message::read(body).map(Response::$name),)*
+                }
+            }
+
+            pub(super) fn write(&self, out: &mut Encoder) -> Result<(), WireError> {
+                match self {
+                    $(Response::$name(response) => response.write(out),)*
+                }
+            }
+        }
+
+        $(impl TypedRequest for $file::Request {
+            type Response = $file::Response;
+
+            fn into_request(self) -> Request {
+                Request::$name(self)
+            }
+
+            fn response_body(response: Response) -> Option<Self::Response> {
+                if let Response::$name(body) = response { Some(body) } else { None }
+            }
+        })*
+
+        /// A request of `api` with as much in it as the version carries.
+        #[cfg(test)]
+        pub(super) fn sample_request(api: ApiKey, version: i16) -> Request {
+            match api {
+                $(ApiKey::$name => Request::$name($file::samples::request(version)),)*
+            }
+        }
+
+        /// A response of `api` with as much in it as the version carries.
+        #[cfg(test)]
+        pub(super) fn sample_response(api: ApiKey, version: i16) -> Response {
+            match api {
+                $(ApiKey::$name => Response::$name($file::samples::response(version)),)*
+            }
+        }
+    };
+}
+
+// New rows go last, so that discriminants stay.
+// A `forwarded` request is passed on by brokers to the controller, as it came.
+apis! {
+    /// Appends batches.
+    Produce in produce;
+    /// Reads batches; a follower's fetch also acknowledges.
+    Fetch in fetch;
+    /// Log start and latest offset.
+    ListOffsets in list_offsets;
+    /// Brokers, topics, leaders.
+    Metadata in metadata;
+    /// Commits a group's offsets.
+    OffsetCommit in offset_commit;
+    /// Reads a group's committed offsets.
+    OffsetFetch in offset_fetch;
+    /// Which broker coordinates a group.
+    FindCoordinator in find_coordinator;
+    /// A member takes part in its group's next generation.
+    JoinGroup in join_group;
+    /// A group member renews its session.
+    Heartbeat in heartbeat;
+    /// Members leave a group.
+    LeaveGroup in leave_group;
+    /// The group leader submits the assignment, and each member receives its part.
+    SyncGroup in sync_group;
+    /// Groups with their members.
+    DescribeGroups in describe_groups;
+    /// The groups one broker coordinates.
+    ListGroups in list_groups;
+    /// Negotiates the SASL mechanism.
+    SaslHandshake in sasl_handshake;
+    /// Lists the APIs and versions that a listener serves.
+    ApiVersions in api_versions;
+    /// Creates topics.
+    CreateTopics in create_topics, forwarded Request;
+    /// Deletes topics.
+    DeleteTopics in delete_topics, forwarded Request;
+    /// An id for an idempotent producer.
+    InitProducerId in init_producer_id;
+    /// Where a leader epoch ends.
+    OffsetForLeaderEpoch in offset_for_leader_epoch;
+    /// Topic and broker settings.
+    DescribeConfigs in describe_configs;
+    /// How much replicas have on disk.
+    DescribeLogDirs in describe_log_dirs;
+    /// One step of a SASL exchange.
+    SaslAuthenticate in sasl_authenticate;
+    /// Deletes groups.
+    DeleteGroups in delete_groups;
+    /// Asks for elections; version 3, with elections by log and by name, is KIP-966's.
+    ElectLeaders in elect_leaders, forwarded Request;
+    /// Changes single settings of topics and of the cluster.
+    IncrementalAlterConfigs in incremental_alter_configs, forwarded Request;
+    /// Starts or cancels partition reassignments.
+    AlterPartitionReassignments in alter_partition_reassignments, forwarded Request;
+    /// Replicas that are being moved.
+    ListPartitionReassignments in list_partition_reassignments;
+    /// Deletes a group's offsets.
+    OffsetDelete in offset_delete;
+    /// The metadata log's voters and how far each is.
+    DescribeQuorum in describe_quorum, forwarded Request;
+    /// Proposes ISR changes to the controller.
+    AlterPartition in alter_partition;
+    /// Finalizes features at levels.
+    UpdateFeatures in update_features, forwarded Request;
+    /// The brokers and the cluster id.
+    DescribeCluster in describe_cluster;
+    /// A broker introduces itself to the controller.
+    BrokerRegistration in broker_registration;
+    /// A broker renews its session with the controller.
+    BrokerHeartbeat in broker_heartbeat;
+    /// A block of producer ids for one broker.
+    AllocateProducerIds in allocate_producer_ids;
+    /// A group member renews its session and receives its assignment (KIP-848).
+    ConsumerGroupHeartbeat in consumer_group_heartbeat;
+    /// Topics page by page, with eligible leader replicas.
+    DescribeTopicPartitions in describe_topic_partitions;
+    /// Where a broker's replicas' logs end (KIP-966).
+    GetReplicaLogInfo in get_replica_log_info;
+    /// Raises log start offsets.
+    DeleteRecords in delete_records;
+}

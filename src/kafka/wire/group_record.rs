@@ -1,0 +1,318 @@
+//! Records of the offsets topic, as Kafka writes them, so that its tools read them.
+//!
+//! Keys and values start with their version (int16) and are not flexible. Offsets: key 1, value 3.
+//! Groups: key 2, value 3 (spec/rebalancing.md 4.2). Groups without rounds have a key of this product:
+//! 10 000, value 0. Brokers write two newer values: offset value 4, which is flexible and has the
+//! topic id, and value 1 of key 10 000, which ends with the members' subscriptions.
+
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes};
+use thiserror::Error;
+
+use crate::kafka::protocol::group::coordinator::{
+    Annotation, Change, ClientIdentity, CommittedOffset, MemberIdentity, Record, StoredGroup,
+    StoredMember,
+};
+use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
+use crate::kafka::types::{Offset, PartitionId, TopicId};
+
+use super::error::Problem;
+use super::fields::millis;
+use super::reader::Reader;
+use super::writer::Writer;
+
+const OFFSET_KEY: i16 = 1;
+const GROUP_KEY: i16 = 2;
+const VALUE: i16 = 3;
+const RECONCILED_KEY: i16 = 10_000;
+const RECONCILED_VALUE: i16 = 0;
+const TOPIC_ID_VALUE: i16 = 4;
+const TOPIC_ID_TAG: u32 = 0;
+const SUBSCRIPTIONS_VALUE: i16 = 1;
+
+/// Why a record of the offsets topic could not be decoded.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum GroupRecordError {
+    /// Neither an offset nor a group.
+    #[error("a key of version {0}: {OFFSET_KEY}, {GROUP_KEY} and {RECONCILED_KEY} are known")]
+    Key(i16),
+    /// Written by another version of Kafka, or of this program.
+    #[error("a value of version {0}: offsets have 3 or 4, classic groups 3, KIP-848 groups 0 or 1")]
+    Value(i16),
+    /// The bytes break the format.
+    #[error("{0}")]
+    Malformed(#[from] Problem),
+}
+
+/// Key and value of a record written at `timestamp_ms`, milliseconds of the Unix epoch.
+///
+/// # Panics
+/// If a string is longer than 32 767 bytes: the coordinator lets none in.
+pub fn encode_group_record(record: &Record, timestamp_ms: i64) -> (Bytes, Option<Bytes>) {
+    encode_annotated_record(record, &Annotation::None, timestamp_ms)
+}
+
+/// As [`encode_group_record`], in the value version that holds the annotation.
+pub(crate) fn encode_annotated_record(
+    record: &Record,
+    annotation: &Annotation,
+    timestamp_ms: i64,
+) -> (Bytes, Option<Bytes>) {
+    let (mut key, mut value) = (Writer::new(false, 64, 0), Writer::new(false, 256, 0));
+    let has_value = match &record.change {
+        Change::Offset(partition, committed) => {
+            key.i16(OFFSET_KEY);
+            key.string(&record.group);
+            key.string(&partition.topic);
+            key.i32(partition.partition.0);
+            committed.as_ref().map(|it| write_offset(&mut value, it, annotation, timestamp_ms))
+        }
+        Change::Members(group) => {
+            key.i16(GROUP_KEY);
+            key.string(&record.group);
+            group.as_ref().map(|group| write_group(&mut value, group, timestamp_ms))
+        }
+        Change::Reconciled(group) => {
+            key.i16(RECONCILED_KEY);
+            key.string(&record.group);
+            group.as_ref().map(|group| write_reconciled(&mut value, group, annotation))
+        }
+    };
+    (key.into_bytes(), has_value.map(|()| value.into_bytes()))
+}
+
+fn write_offset(
+    value: &mut Writer,
+    committed: &CommittedOffset,
+    annotation: &Annotation,
+    timestamp_ms: i64,
+) {
+    let has_id = matches!(annotation, Annotation::Topic(_));
+    value.i16(if has_id { TOPIC_ID_VALUE } else { VALUE });
+    value.set_flexible(has_id);
+    value.i64(committed.offset.0);
+    value.i32(committed.leader_epoch);
+    value.string(&committed.metadata);
+    value.i64(timestamp_ms);
+    if let Annotation::Topic(id) = annotation {
+        value.tag_count(1);
+        value.tag(TOPIC_ID_TAG, id.0.len());
+        value.uuid(&id.0);
+    }
+}
+
+fn write_group(value: &mut Writer, group: &StoredGroup, timestamp_ms: i64) {
+    value.i16(VALUE);
+    value.string(&group.protocol_type);
+    value.i32(group.generation.0);
+    value.nullable_string(group.protocol.as_deref());
+    value.nullable_string(group.leader.as_ref().map(|leader| &*leader.0));
+    value.i64(timestamp_ms);
+    value.count(group.members.len());
+    for member in &group.members {
+        value.string(&member.identity.member.0);
+        value.nullable_string(member.identity.instance.as_deref());
+        value.string(&member.client.id);
+        value.string(&member.client.host);
+        value.i32(millis(member.rebalance_timeout));
+        value.i32(millis(member.session_timeout));
+        for bytes in [&member.subscription, &member.assignment] {
+            value.count(bytes.len());
+            value.buffer().put_slice(bytes);
+        }
+    }
+}
+
+fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup, annotation: &Annotation) {
+    let has_subscriptions = matches!(annotation, Annotation::Subscriptions(_));
+    value.i16(if has_subscriptions { SUBSCRIPTIONS_VALUE } else { RECONCILED_VALUE });
+    value.i32(group.epoch);
+    value.count(group.members.len());
+    for member in &group.members {
+        value.string(&member.member.0);
+        value.i32(member.epoch);
+        value.i32(member.previous_epoch);
+        value.i32(millis(member.patience.session_timeout));
+        value.i32(millis(member.patience.rebalance_timeout));
+    }
+    let position = |of: Option<usize>| of.and_then(|at| i32::try_from(at).ok()).unwrap_or(-1);
+    value.count(group.partitions.len());
+    for one in &group.partitions {
+        value.string(&one.partition.topic);
+        value.i32(one.partition.partition.0);
+        value.i32(position(one.target));
+        value.i32(position(one.holder));
+        value.bool(one.is_revoked);
+    }
+    if let Annotation::Subscriptions(subscriptions) = annotation {
+        // Compact strings hold any length that a request can carry.
+        value.set_flexible(true);
+        value.count(subscriptions.len());
+        for one in subscriptions {
+            value.nullable_count(one.names.as_ref().map(|names| names.len()));
+            one.names.iter().flatten().for_each(|name| value.string(name));
+            value.nullable_string(one.pattern.as_deref());
+            value.nullable_string(one.assignor.map(reconcile::Assignor::name));
+            value.nullable_string(one.instance.as_deref());
+        }
+    }
+}
+
+/// Decodes a record of the offsets topic.
+///
+/// # Errors
+/// See [`GroupRecordError`].
+pub fn decode_group_record(key: &Bytes, value: Option<&Bytes>) -> Result<Record, GroupRecordError> {
+    decode_annotated_record(key, value).map(|(record, _)| record)
+}
+
+/// As [`decode_group_record`], with what newer value versions add.
+pub(crate) fn decode_annotated_record(
+    key: &Bytes,
+    value: Option<&Bytes>,
+) -> Result<(Record, Annotation), GroupRecordError> {
+    let mut reader = Reader::new(key);
+    let kind = reader.i16()?;
+    if ![OFFSET_KEY, GROUP_KEY, RECONCILED_KEY].contains(&kind) {
+        return Err(GroupRecordError::Key(kind));
+    }
+    let group = reader.string()?.to_string();
+    let (change, annotation) = if kind == OFFSET_KEY {
+        let topic = reader.string()?.as_str().into();
+        let partition = GroupPartition { topic, partition: PartitionId(reader.i32()?) };
+        let (offset, annotation) = read_value(value, &[VALUE, TOPIC_ID_VALUE], read_offset)?;
+        (Change::Offset(partition, offset), annotation)
+    } else if kind == GROUP_KEY {
+        let (group, annotation) =
+            read_value(value, &[VALUE], |value, _| Ok((read_group(value)?, Annotation::None)))?;
+        (Change::Members(group), annotation)
+    } else {
+        let known = [RECONCILED_VALUE, SUBSCRIPTIONS_VALUE];
+        let (group, annotation) = read_value(value, &known, |value, version| {
+            Ok((read_reconciled(value)?, read_subscriptions(value, version)?))
+        })?;
+        (Change::Reconciled(group), annotation)
+    };
+    reader.finish()?;
+    Ok((Record { group, change }, annotation))
+}
+
+fn read_value<T>(
+    value: Option<&Bytes>,
+    known: &[i16],
+    read: impl FnOnce(&mut Reader<'_>, i16) -> Result<(T, Annotation), Problem>,
+) -> Result<(Option<T>, Annotation), GroupRecordError> {
+    let Some(value) = value else { return Ok((None, Annotation::None)) };
+    let mut reader = Reader::new(value);
+    let version = reader.i16()?;
+    if !known.contains(&version) {
+        return Err(GroupRecordError::Value(version));
+    }
+    let (read, annotation) = read(&mut reader, version)?;
+    reader.finish()?;
+    Ok((Some(read), annotation))
+}
+
+fn read_offset(
+    value: &mut Reader<'_>,
+    version: i16,
+) -> Result<(CommittedOffset, Annotation), Problem> {
+    value.set_flexible(version >= TOPIC_ID_VALUE);
+    let committed = CommittedOffset {
+        offset: Offset(value.i64()?),
+        leader_epoch: value.i32()?,
+        metadata: value.string()?.to_string(),
+    };
+    let _timestamp_ms = value.i64()?;
+    let mut id = TopicId::ZERO;
+    value.tags(|tag, field| {
+        if tag == TOPIC_ID_TAG {
+            id = field.topic_id()?;
+        }
+        Ok(tag == TOPIC_ID_TAG)
+    })?;
+    Ok((committed, if id == TopicId::ZERO { Annotation::None } else { Annotation::Topic(id) }))
+}
+
+fn read_group(value: &mut Reader<'_>) -> Result<StoredGroup, Problem> {
+    let protocol_type = value.string()?.to_string();
+    let generation = Generation(value.i32()?);
+    let protocol = value.nullable_string()?.map(|protocol| protocol.to_string());
+    let leader = value.nullable_string()?.map(|leader| MemberId(leader.as_str().into()));
+    let _timestamp_ms = value.i64()?;
+    let members = value.array_of(MEMBER_BYTES_MIN, read_member)?;
+    Ok(StoredGroup { protocol_type, generation, protocol, leader, members })
+}
+
+/// Four strings, two numbers, two lengths.
+const MEMBER_BYTES_MIN: usize = 4 * 2 + 2 * 4 + 2 * 4;
+
+fn duration(millis: i32) -> Duration {
+    Duration::from_millis(millis.max(0).unsigned_abs().into())
+}
+
+fn read_member(value: &mut Reader<'_>) -> Result<StoredMember, Problem> {
+    Ok(StoredMember {
+        identity: MemberIdentity {
+            member: MemberId(value.string()?.as_str().into()),
+            instance: value.nullable_string()?.map(|instance| instance.as_str().into()),
+        },
+        client: ClientIdentity {
+            id: value.string()?.to_string(),
+            host: value.string()?.to_string(),
+        },
+        rebalance_timeout: duration(value.i32()?),
+        session_timeout: duration(value.i32()?),
+        subscription: value.nullable_bytes()?.unwrap_or_default(),
+        assignment: value.nullable_bytes()?.unwrap_or_default(),
+    })
+}
+
+/// A string and four numbers.
+const RECONCILED_MEMBER_BYTES_MIN: usize = 2 + 4 * 4;
+/// A string, three numbers, a flag.
+const RECONCILED_PARTITION_BYTES_MIN: usize = 2 + 3 * 4 + 1;
+
+fn read_reconciled(value: &mut Reader<'_>) -> Result<reconcile::StoredGroup, Problem> {
+    let epoch = value.i32()?;
+    let members = value.array_of(RECONCILED_MEMBER_BYTES_MIN, |value| {
+        Ok(reconcile::StoredMember {
+            member: MemberId(value.string()?.as_str().into()),
+            epoch: value.i32()?,
+            previous_epoch: value.i32()?,
+            patience: reconcile::GroupTimeouts {
+                session_timeout: duration(value.i32()?),
+                rebalance_timeout: duration(value.i32()?),
+            },
+        })
+    })?;
+    let partitions = value.array_of(RECONCILED_PARTITION_BYTES_MIN, |value| {
+        let topic = value.string()?.as_str().into();
+        let partition = GroupPartition { topic, partition: PartitionId(value.i32()?) };
+        let [target, holder] = [value.i32()?, value.i32()?].map(|at| usize::try_from(at).ok());
+        let is_revoked = value.bool()?;
+        Ok(reconcile::StoredPartition { partition, target, holder, is_revoked })
+    })?;
+    Ok(reconcile::StoredGroup { epoch, members, partitions })
+}
+
+/// Four compact lengths.
+const SUBSCRIPTION_BYTES_MIN: usize = 4;
+
+fn read_subscriptions(value: &mut Reader<'_>, version: i16) -> Result<Annotation, Problem> {
+    if version < SUBSCRIPTIONS_VALUE {
+        return Ok(Annotation::None);
+    }
+    value.set_flexible(true);
+    let subscriptions = value.array_of(SUBSCRIPTION_BYTES_MIN, |value| {
+        let names = value.nullable_array_of(1, |value| value.string())?;
+        Ok(reconcile::Subscription {
+            names: names.map(|names| names.iter().map(|name| name.as_str().into()).collect()),
+            pattern: value.nullable_string()?.map(|pattern| pattern.as_str().into()),
+            assignor: value.nullable_string()?.and_then(|name| reconcile::Assignor::named(&name)),
+            instance: value.nullable_string()?.map(|instance| instance.as_str().into()),
+        })
+    });
+    subscriptions.map(Annotation::Subscriptions)
+}

@@ -1,0 +1,61 @@
+//! Compares replicas batch by batch and byte for byte.
+
+use bytes::Bytes;
+
+use crate::kafka::types::Offset;
+
+/// One batch of a replica's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Batch {
+    /// Offset of its first record.
+    pub base_offset: Offset,
+    /// The offset after its last record.
+    pub end_offset: Offset,
+    /// The batch as it is stored.
+    pub bytes: Bytes,
+}
+
+/// The first difference below the high watermark.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Divergence {
+    /// Where the batches that differ begin.
+    pub offset: Offset,
+    /// The index of the replica that differs from the first one.
+    pub replica: usize,
+}
+
+/// Compares each replica with the first, a batch at a time. Returns the first difference among the
+/// batches that begin below `high_watermark`.
+///
+/// # Errors
+/// Returns the first error from reading a replica.
+pub fn first_divergence<E>(
+    replicas: &mut [impl Iterator<Item = Result<Batch, E>>],
+    high_watermark: Offset,
+) -> Result<Option<Divergence>, E> {
+    first_divergence_from(replicas, Offset::ZERO, high_watermark)
+}
+
+/// As [`first_divergence`], for replicas that are read from `start` on.
+pub(crate) fn first_divergence_from<E>(
+    replicas: &mut [impl Iterator<Item = Result<Batch, E>>],
+    start: Offset,
+    high_watermark: Offset,
+) -> Result<Option<Divergence>, E> {
+    let Some((first, others)) = replicas.split_first_mut() else { return Ok(None) };
+    let mut next = start;
+    while next < high_watermark {
+        let expected = first.next().transpose()?;
+        for (index, other) in others.iter_mut().enumerate() {
+            if other.next().transpose()? != expected {
+                return Ok(Some(Divergence { offset: next, replica: index + 1 }));
+            }
+        }
+        match expected {
+            Some(batch) => next = batch.end_offset,
+            // All replicas end here, so they agree. The verdict reports any missing records.
+            None => break,
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,40 @@
+//! Tells expired records from lost ones.
+//!
+//! Records that retention deleted cannot be read back, but their offsets are known from fetches and
+//! acknowledgements. That evidence stands in for the deleted part of the log, so a record whose
+//! offset was reused still counts as lost.
+
+use super::extents::{Extent, Extents};
+use super::history::PartitionHistory;
+use super::numbers::Numbers;
+use super::replica::Replica;
+use crate::kafka::types::Offset;
+
+/// Puts back into `replica` what it held below `log_start`, as far as `history` shows it. Returns how
+/// many acknowledged records are among that.
+pub(crate) fn restore(replica: &mut Replica, history: &PartitionHistory, log_start: Offset) -> u64 {
+    let stored_from = replica.found.iter().next().map_or(log_start, |first| first.offset);
+    let position = |offset: Offset| u64::try_from(offset.0).unwrap_or(0);
+    let mut known = Numbers::default();
+    known.insert(position(stored_from.min(log_start))..u64::MAX);
+
+    // Fetches take precedence over acknowledgements, and later evidence over earlier.
+    let evidence: Vec<&Extent> = history.acknowledged.iter().chain(history.seen.iter()).collect();
+    let mut parts = Vec::new();
+    for extent in evidence.into_iter().rev() {
+        let first = position(extent.offset);
+        for part in known.missing(first..first + extent.records) {
+            let number = extent.number + (part.start - first);
+            parts.push((extent.offset_of(number), number, part.end - part.start));
+            known.insert(part);
+        }
+    }
+    parts.sort_unstable();
+
+    let mut log = Extents::default();
+    parts.into_iter().for_each(|(offset, number, records)| log.push(offset, number, records));
+    let expired = log.index();
+    replica.found.iter().for_each(|it| log.push(it.offset, it.number, it.records));
+    replica.found = log;
+    history.acknowledged.iter().map(|told| expired.at_the_same_offsets(told).count()).sum()
+}

@@ -1,0 +1,148 @@
+//! Measures the offsets of the brokers' clocks from this host's.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use kafka_protocol::messages::DescribeClusterRequest;
+
+use super::access::Access;
+use super::blocking::Client;
+use super::each_broker::{describe, query_each};
+use crate::kafka::types::cold::ColdSort;
+use crate::kafka::types::{BrokerId, ClockId, MonotonicTime};
+use crate::kafka::wire;
+use crate::runtime::measure::clock;
+use crate::runtime::measure::clocks::{ClockHistory, Clocks, Sighting};
+use crate::runtime::measure::threads::Periodic;
+
+/// How often a remote clock is read, initially and at each renewal. The fastest round trip is used.
+const FIRST_READINGS: usize = 32;
+const RENEWAL_READINGS: usize = 3;
+/// A drift of 100 ppm is 20 us in this time.
+const RENEWAL_PAUSE: Duration = Duration::from_millis(200);
+/// A slower response says nothing useful about a clock.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The clock offset and minimum round trip of every live broker. Returns `None` if a broker is down
+/// or does not report its clock, as with Apache Kafka. `timeout` applies to each request.
+pub fn clocks(
+    access: &Access,
+    bootstrap: SocketAddr,
+    timeout: Duration,
+) -> Option<Vec<(BrokerId, Sighting)>> {
+    let all = read_all(access, bootstrap, timeout)?;
+    Some(all.into_iter().map(|(broker, _, sighting)| (broker, sighting)).collect())
+}
+
+/// As [`clocks`], but also returns each broker's address.
+fn read_all(
+    access: &Access,
+    bootstrap: SocketAddr,
+    timeout: Duration,
+) -> Option<Vec<(BrokerId, String, Sighting)>> {
+    query_each(access, bootstrap, timeout, |client, broker| {
+        let address = format!("{}:{}", &*broker.host, broker.port);
+        Some((BrokerId(broker.broker_id.0), address, fastest(client, FIRST_READINGS)?))
+    })
+}
+
+/// Renews the offsets of the brokers' clocks while a cell runs, with a thread per remote clock.
+pub(crate) struct DriftTracker {
+    /// Empty if a broker does not report its clock.
+    pub(crate) first: Vec<(BrokerId, Sighting)>,
+    pub(crate) clocks: Clocks,
+    history: ClockHistory,
+    /// When the tracking of each remote clock began, on that clock.
+    starts: Vec<(ClockId, MonotonicTime)>,
+    threads: Periodic,
+}
+
+impl DriftTracker {
+    /// Adds every offset that it puts in force to `history`.
+    pub(crate) fn start(
+        access: &Access,
+        bootstrap: SocketAddr,
+        timeout: Duration,
+        history: &ClockHistory,
+    ) -> io::Result<DriftTracker> {
+        let mut all = read_all(access, bootstrap, timeout).unwrap_or_default();
+        let first = Vec::from_iter(all.iter().map(|(broker, _, sighting)| (*broker, *sighting)));
+        all.cold_sort_by_key(|(_, _, it)| (it.clock.0, it.round_trip_ns));
+        all.dedup_by_key(|(_, _, it)| it.clock);
+        let clocks = Clocks::new(all.iter().map(|(_, _, sighting)| *sighting));
+        let (mut starts, mut threads) = (Vec::new(), Periodic::default());
+        for (_, address, held) in all.into_iter().filter(|it| it.2.clock != clock::clock_id()) {
+            let held_since = clock::now();
+            starts.push((held.clock, history.add(held_since, held)));
+            let mut renewal = Renewal {
+                access: access.for_broker(&address),
+                address,
+                client: None,
+                held,
+                held_since,
+                clocks: clocks.clone(),
+                history: history.clone(),
+            };
+            threads.add("clock drift", RENEWAL_PAUSE, move |_| renewal.run())?;
+        }
+        Ok(DriftTracker { first, clocks, history: history.clone(), starts, threads })
+    }
+
+    /// For each broker on another host, the offsets that were in force, in order.
+    pub(crate) fn finish(self) -> Vec<(BrokerId, Vec<Sighting>)> {
+        let DriftTracker { first, history, starts, threads, .. } = self;
+        drop(threads);
+        let of_broker = |(broker, sighting): (BrokerId, Sighting)| {
+            let &(clock, start) = starts.iter().find(|(clock, _)| *clock == sighting.clock)?;
+            Some((broker, history.during(clock, start, Duration::MAX)))
+        };
+        first.into_iter().filter_map(of_broker).collect()
+    }
+}
+
+struct Renewal {
+    access: Access,
+    address: String,
+    client: Option<Client>,
+    held: Sighting,
+    held_since: MonotonicTime,
+    clocks: Clocks,
+    history: ClockHistory,
+}
+
+impl Renewal {
+    /// The last offset stays in force while the broker is down.
+    fn run(&mut self) {
+        let connect = || Client::bootstrap(&self.access, &self.address, RENEWAL_TIMEOUT).ok();
+        let Some(mut client) = self.client.take().or_else(connect) else { return };
+        let Some(next) = fastest(&mut client, RENEWAL_READINGS) else { return };
+        self.client = Some(client);
+        let now = clock::now();
+        let age = now.since(self.held_since);
+        if next.clock == self.held.clock && self.held.is_superseded_by(&next, age) {
+            (self.held, self.held_since) = (next, now);
+            self.history.add(now, next);
+            self.clocks.update(&next);
+        }
+    }
+}
+
+/// One reading is enough to recognise this host's own clock.
+fn fastest(client: &mut Client, readings: usize) -> Option<Sighting> {
+    let mut best = read_clock(client)?;
+    let readings = if best.clock == clock::clock_id() { 1 } else { readings };
+    for _ in 1..readings {
+        best = std::cmp::min_by_key(best, read_clock(client)?, |it| it.round_trip_ns);
+    }
+    Some(best)
+}
+
+fn read_clock(client: &mut Client) -> Option<Sighting> {
+    let request = wire::ask_clock(DescribeClusterRequest::default());
+    let asked = clock::now();
+    let response = describe(client, request)?;
+    let answered = clock::now();
+    let (clock, shown) = wire::told_clock(&response)?;
+    Some(Sighting::new(clock, shown, (asked, answered)))
+}

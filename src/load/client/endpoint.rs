@@ -1,0 +1,101 @@
+//! One broker as the cluster advertises it, and the requests that are about that broker alone.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use kafka_protocol::messages::{ApiVersionsRequest, DescribeLogDirsRequest};
+
+use super::access::Access;
+use super::blocking::{Client, ClientError, accepted};
+use crate::kafka::wire::ApiKey;
+
+/// The first version that reports free space (Kafka 3.3).
+const DESCRIBE_LOG_DIRS_VERSION: i16 = 4;
+/// A broker that was just stopped leaves the metadata within this time.
+pub(crate) const METADATA_DELAY: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug)]
+pub(crate) struct Endpoint {
+    pub(crate) id: i32,
+    /// The advertised `host:port`.
+    pub(crate) address: String,
+    pub(crate) rack: Option<String>,
+}
+
+/// A log directory, with the sizes of its volume.
+#[derive(Clone, Debug)]
+pub(crate) struct LogDir {
+    pub(crate) path: String,
+    pub(crate) total_bytes: Option<u64>,
+    pub(crate) free_bytes: u64,
+}
+
+impl Endpoint {
+    pub(super) fn of(broker: &MetadataResponseBroker) -> Endpoint {
+        let address = match broker.host.as_str() {
+            host if host.contains(':') => format!("[{host}]:{}", broker.port),
+            host => format!("{host}:{}", broker.port),
+        };
+        let rack = broker.rack.as_ref().map(ToString::to_string);
+        Endpoint { id: broker.node_id.0, address, rack }
+    }
+
+    /// Connects, and waits for a first response.
+    pub(crate) fn connect(
+        &self,
+        access: &Access,
+        timeout: Duration,
+    ) -> Result<Client, ClientError> {
+        let mut client =
+            Client::connect_as(&access.for_broker(&self.address), &self.address, timeout)?;
+        client.version(ApiKey::ApiVersions, 0)?;
+        Ok(client)
+    }
+
+    /// Adds the broker's id, and what to check, to an error of [`Endpoint::connect`].
+    pub(crate) fn explain(&self, error: ClientError) -> ClientError {
+        let source = match error {
+            ClientError::Connect { source, .. } | ClientError::Broken { source, .. } => {
+                let reason = format!(
+                    "{source}. The broker advertises this address: check that it is running, \
+                     and that its advertised.listeners can be reached from this host"
+                );
+                io::Error::new(source.kind(), reason)
+            }
+            error => io::Error::other(error),
+        };
+        ClientError::Connect { address: format!("broker {} at {}", self.id, self.address), source }
+    }
+}
+
+impl Client {
+    /// Times a request that needs no permission, no disk and no other broker.
+    pub(crate) fn round_trip(&mut self) -> Result<Duration, ClientError> {
+        let sent = Instant::now();
+        self.request_in(0, ApiVersionsRequest::default())?;
+        Ok(sent.elapsed())
+    }
+
+    /// The log directories that are online and report their free space.
+    pub(crate) fn log_dirs(&mut self) -> Result<Vec<LogDir>, ClientError> {
+        let newest = DESCRIBE_LOG_DIRS_VERSION;
+        if self.version(ApiKey::DescribeLogDirs, newest)? != Some(newest) {
+            return Ok(Vec::new());
+        }
+        // With no topic named, the broker does not add up the sizes of its logs.
+        let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
+        let response = self.request_in(newest, request)?;
+        accepted("DescribeLogDirs", response.error_code, None)?;
+        let online = response.results.into_iter().filter(|result| result.error_code == 0);
+        let directories = online.filter_map(|result| {
+            Some(LogDir {
+                path: result.log_dir.to_string(),
+                total_bytes: u64::try_from(result.total_bytes).ok(),
+                free_bytes: u64::try_from(result.usable_bytes).ok()?,
+            })
+        });
+        // A service without disks of its own may report a volume of no size.
+        Ok(directories.filter(|directory| directory.total_bytes != Some(0)).collect())
+    }
+}

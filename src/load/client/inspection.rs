@@ -1,0 +1,263 @@
+//! Reads a cluster's health, defaults and free space, and changes nothing in it.
+//!
+//! Only the list of brokers is required. Any other request may be denied or unknown, and a service
+//! may close the connection on it, so no later request depends on that connection.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
+use std::{io, panic, thread};
+
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::{DescribeConfigsRequest, MetadataResponse};
+
+use super::access::Access;
+use super::blocking::{Client, ClientError};
+use super::endpoint::{Endpoint, LogDir, METADATA_DELAY};
+use super::topics::{creatable, validate_once};
+use crate::kafka::wire::config_numbers::BROKER;
+use crate::runtime::measure::threads;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+const DESCRIBE_CONFIGS_VERSION: i16 = 4;
+/// The shortest of so many round trips counts.
+const ROUND_TRIPS: usize = 3;
+
+#[derive(Debug)]
+pub(crate) struct Inspection {
+    pub(crate) bootstrap: SocketAddr,
+    /// The brokers that responded, by id. There is at least one.
+    pub(crate) brokers: Vec<LiveBroker>,
+    /// The brokers that the cluster lists as live but that did not respond.
+    pub(crate) unreachable: Vec<(i32, ClientError)>,
+    /// The brokers that are registered or hold replicas, but are not live.
+    pub(crate) fenced: Vec<i32>,
+    /// `None` if the cluster did not list its topics.
+    pub(crate) topics: Option<Topics>,
+    pub(crate) defaults: Defaults,
+}
+
+#[derive(Debug)]
+pub(crate) struct LiveBroker {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) host: IpAddr,
+    pub(crate) round_trip: Duration,
+    /// Two readings of each log directory, or why there are none. Every broker's first reading
+    /// precedes all second ones.
+    pub(crate) log_dirs: Result<Vec<[LogDir; 2]>, String>,
+}
+
+/// The topics that the user may describe.
+#[derive(Debug, Default)]
+pub(crate) struct Topics {
+    pub(crate) names: Vec<String>,
+    pub(crate) under_replicated_partitions: usize,
+    replicas: BTreeSet<i32>,
+}
+
+/// What a new topic gets unless it says otherwise; `None` where the cluster does not tell.
+#[derive(Debug, Default)]
+pub(crate) struct Defaults {
+    pub(crate) replication_factor: Option<u32>,
+    pub(crate) min_isr: Option<u32>,
+    pub(crate) compacts: Option<bool>,
+    pub(crate) segment_bytes: Option<u64>,
+    pub(crate) retention_check_ms: Option<u64>,
+    pub(crate) delete_delay_ms: Option<u64>,
+}
+
+impl Inspection {
+    /// `topic` is a name that the user may create. It is only validated.
+    pub(crate) fn read(
+        access: &Access,
+        servers: &str,
+        topic: &str,
+    ) -> Result<Inspection, ClientError> {
+        let mut client = Client::bootstrap(access, servers, TIMEOUT)?;
+        let (bootstrap, started) = (client.peer(), Instant::now());
+        let mut found = Inspection::of_brokers(access, bootstrap, client.endpoints()?)?;
+        if !found.unreachable.is_empty()
+            && let Some(rest) = METADATA_DELAY.checked_sub(started.elapsed())
+        {
+            thread::sleep(rest);
+            found = Inspection::of_brokers(access, bootstrap, client.endpoints()?)?;
+        }
+        let Some(first) = found.brokers.first() else {
+            let source = io::Error::other("the cluster lists no live broker");
+            let none = ClientError::Connect { address: servers.to_owned(), source };
+            return Err(found.unreachable.into_iter().next().map_or(none, |(_, error)| error));
+        };
+        found.defaults = Defaults::read((bootstrap, access), &first.endpoint, topic);
+        found.topics = client.metadata(None).ok().map(|metadata| Topics::of(&metadata));
+        // Before Kafka 4 only their replicas show that further brokers exist.
+        let registered =
+            first.endpoint.connect(access, TIMEOUT).and_then(|mut client| client.brokers());
+        let fenced = registered.iter().flatten().filter(|broker| broker.fenced);
+        let mut known = BTreeSet::from_iter(fenced.map(|broker| broker.id));
+        known.extend(found.topics.iter().flat_map(|topics| &topics.replicas));
+        known.retain(|id| found.brokers.iter().all(|broker| broker.endpoint.id != *id));
+        known.retain(|id| found.unreachable.iter().all(|(listed, _)| listed != id));
+        found.fenced = Vec::from_iter(known);
+        Ok(found)
+    }
+
+    fn of_brokers(
+        access: &Access,
+        bootstrap: SocketAddr,
+        endpoints: Vec<Endpoint>,
+    ) -> Result<Inspection, ClientError> {
+        let visits = in_parallel(endpoints.clone(), |endpoint| -> Result<_, ClientError> {
+            let mut client = endpoint.connect(access, TIMEOUT)?;
+            let mut round_trip = Duration::MAX;
+            for _ in 0..ROUND_TRIPS {
+                round_trip = round_trip.min(client.round_trip()?);
+            }
+            let first = client.log_dirs();
+            Ok((client, round_trip, first))
+        })?;
+        let (mut reached, mut unreachable) = (Vec::new(), Vec::new());
+        for (endpoint, visit) in endpoints.into_iter().zip(visits) {
+            match visit {
+                Ok(visit) => reached.push((endpoint, visit)),
+                Err(error @ (ClientError::Connect { .. } | ClientError::Broken { .. })) => {
+                    unreachable.push((endpoint.id, endpoint.explain(error)));
+                }
+                Err(error) => return Err(endpoint.explain(error)),
+            }
+        }
+        let brokers = in_parallel(reached, |(endpoint, (mut client, round_trip, first))| {
+            let log_dirs = match first.and_then(|first| Ok(paired(first, &client.log_dirs()?))) {
+                Ok(pairs) if pairs.is_empty() => Err("Kafka reports it from 3.3 on".to_owned()),
+                pairs => pairs.map_err(|error| error.to_string()),
+            };
+            LiveBroker { endpoint, host: client.peer().ip(), round_trip, log_dirs }
+        })?;
+        let (fenced, defaults) = (Vec::new(), Defaults::default());
+        Ok(Inspection { bootstrap, brokers, unreachable, fenced, topics: None, defaults })
+    }
+
+    /// The round trip to the farthest broker.
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.brokers.iter().map(|broker| broker.round_trip).max().unwrap_or_default()
+    }
+}
+
+fn paired(first: Vec<LogDir>, second: &[LogDir]) -> Vec<[LogDir; 2]> {
+    let pair = |earlier: LogDir| {
+        let later = second.iter().find(|later| later.path == earlier.path)?;
+        Some([earlier, later.clone()])
+    };
+    first.into_iter().filter_map(pair).collect()
+}
+
+/// Gives each item a thread, so that distant or silent brokers are waited for only once.
+fn in_parallel<T: Send, R: Send>(
+    items: Vec<T>,
+    ask: impl Fn(T) -> R + Sync,
+) -> Result<Vec<R>, ClientError> {
+    let ask = &ask;
+    thread::scope(|scope| {
+        let start = |item| threads::start_in(scope, "inspection", move || ask(item));
+        let started: io::Result<Vec<_>> = items.into_iter().map(start).collect();
+        let failed = |source| ClientError::Connect { address: "the brokers".to_owned(), source };
+        let ended = started.map_err(failed)?.into_iter().map(|thread| thread.join());
+        Ok(ended.map(|result| result.unwrap_or_else(|cause| panic::resume_unwind(cause))).collect())
+    })
+}
+
+impl Topics {
+    fn of(metadata: &MetadataResponse) -> Topics {
+        let mut topics = Topics::default();
+        for topic in &metadata.topics {
+            topics.names.extend(topic.name.as_ref().map(|name| name.0.to_string()));
+            for partition in &topic.partitions {
+                let is_short = partition.isr_nodes.len() < partition.replica_nodes.len();
+                topics.under_replicated_partitions +=
+                    usize::from(is_short || partition.leader_id.0 < 0);
+                topics.replicas.extend(partition.replica_nodes.iter().map(|id| id.0));
+            }
+        }
+        topics
+    }
+}
+
+impl Defaults {
+    /// A broker's settings need a permission on the cluster, and those of a validated topic one on
+    /// that topic. The latter are the controller's, and may differ: the higher value counts.
+    fn read(bootstrap: (SocketAddr, &Access), broker: &Endpoint, topic: &str) -> Defaults {
+        let mut values = broker_settings(bootstrap.1, broker).unwrap_or_default();
+        let validated = validate_once(bootstrap, &[creatable(topic, (1, -1), &[])], TIMEOUT);
+        for result in validated.into_iter().flatten().filter(|result| result.error_code == 0) {
+            values
+                .push(("default.replication.factor".into(), result.replication_factor.to_string()));
+            let configs = result.configs.into_iter().flatten();
+            values.extend(
+                configs.filter_map(|config| {
+                    Some((config.name.to_string(), config.value?.to_string()))
+                }),
+            );
+        }
+        Defaults::of(&values)
+    }
+
+    fn of(values: &[(String, String)]) -> Defaults {
+        let mut by_key: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (key, value) in values {
+            // A broker's key is the topic's with this prefix.
+            by_key.entry(key.trim_start_matches("log.")).or_default().push(value);
+        }
+        let highest =
+            |key: &str| by_key.get(key)?.iter().filter_map(|value| value.parse::<u64>().ok()).max();
+        let count = |key: &str| u32::try_from(highest(key)?).ok();
+        let policies = by_key.get("cleanup.policy");
+        Defaults {
+            replication_factor: count("default.replication.factor"),
+            min_isr: count("min.insync.replicas"),
+            compacts: policies.map(|all| all.iter().any(|policy| policy.contains("compact"))),
+            segment_bytes: highest("segment.bytes"),
+            retention_check_ms: highest("retention.check.interval.ms"),
+            delete_delay_ms: highest("segment.delete.delay.ms")
+                .max(highest("file.delete.delay.ms")),
+        }
+    }
+}
+
+/// The settings of `broker`, and those that are set for all brokers.
+fn broker_settings(
+    access: &Access,
+    broker: &Endpoint,
+) -> Result<Vec<(String, String)>, ClientError> {
+    let resources = [broker.id.to_string(), String::new()].map(|name| {
+        DescribeConfigsResource::default()
+            .with_resource_type(BROKER)
+            .with_resource_name(name.into())
+            .with_configuration_keys(None)
+    });
+    let request = DescribeConfigsRequest::default().with_resources(resources.into());
+    let response = broker.connect(access, TIMEOUT)?.request(DESCRIBE_CONFIGS_VERSION, request)?;
+    let configs = response.results.into_iter().flat_map(|result| result.configs);
+    Ok(configs
+        .filter_map(|config| Some((config.name.to_string(), config.value?.to_string())))
+        .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stronger_of_two_defaults_counts_and_a_withheld_one_is_unknown() {
+        let values = [
+            ("min.insync.replicas", "3"),
+            ("min.insync.replicas", "1"),
+            ("default.replication.factor", "-1"),
+            ("log.cleanup.policy", "compact,delete"),
+            ("cleanup.policy", "delete"),
+        ];
+        let defaults = Defaults::of(&values.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        assert_eq!(
+            (defaults.min_isr, defaults.replication_factor, defaults.compacts),
+            (Some(3), None, Some(true))
+        );
+    }
+}

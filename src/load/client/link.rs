@@ -1,0 +1,263 @@
+//! A connection to one node that reconnects after a backoff.
+//!
+//! A link tracks only the connection's state. A [`Dial`] opens and closes the connection.
+
+use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
+use std::time::Duration;
+
+use crate::kafka::types::MonotonicTime;
+use crate::runtime::engine::tls::Tls;
+use crate::runtime::engine::{ConnectionId, Io};
+
+/// Pause before a lost connection is tried again: long enough not to burn the CPU that a restarting
+/// broker needs, short against any outage worth reporting.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Opens and closes connections, on an engine or a simulated network. Outcomes arrive later as
+/// events.
+pub trait Dial<C> {
+    /// Starts to connect.
+    fn dial(&mut self, address: SocketAddr) -> C;
+
+    /// Starts to connect with `tls`, which has the server's name. A simulated network ignores it.
+    fn dial_encrypted(&mut self, address: SocketAddr, _tls: &Tls) -> C {
+        self.dial(address)
+    }
+
+    /// Closes a connection, up or not.
+    fn hang_up(&mut self, connection: C);
+}
+
+impl Dial<ConnectionId> for dyn Io + '_ {
+    fn dial(&mut self, address: SocketAddr) -> ConnectionId {
+        self.connect(address)
+    }
+
+    fn dial_encrypted(&mut self, address: SocketAddr, tls: &Tls) -> ConnectionId {
+        self.encrypt(tls.clone());
+        self.connect(address)
+    }
+
+    fn hang_up(&mut self, connection: ConnectionId) {
+        self.close(connection);
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State<C> {
+    Down { retry_at: MonotonicTime },
+    Connecting(C),
+    Up(C),
+}
+
+/// A reconnecting connection to one address.
+#[derive(Debug)]
+pub struct Link<C = ConnectionId> {
+    address: SocketAddr,
+    dialled: SocketAddr,
+    /// Set on all links of an event loop or on none: the engine keeps the last one it was given.
+    tls: AssertUnwindSafe<Option<Tls>>,
+    state: State<C>,
+    next_correlation_id: i32,
+}
+
+impl<C: Copy + PartialEq> Link<C> {
+    /// Starts to connect.
+    pub fn open(dial: &mut (impl Dial<C> + ?Sized), address: SocketAddr) -> Link<C> {
+        Link::open_with(dial, address, None)
+    }
+
+    /// Starts to connect, with `tls` if there is one.
+    pub(crate) fn open_with(
+        dial: &mut (impl Dial<C> + ?Sized),
+        address: SocketAddr,
+        tls: Option<Tls>,
+    ) -> Link<C> {
+        let state = State::Down { retry_at: MonotonicTime::ZERO };
+        let tls = AssertUnwindSafe(tls);
+        let mut link = Link { address, dialled: address, tls, state, next_correlation_id: 0 };
+        link.reopen_if_due(dial, MonotonicTime::ZERO);
+        link
+    }
+
+    /// Sets the TLS settings, with the server's name, for the next reconnection.
+    pub(crate) fn set_tls(&mut self, tls: Option<Tls>) {
+        *self.tls = tls;
+    }
+
+    /// The address that the link connects to.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// The address of the latest connection, which a redirection does not change.
+    pub(crate) fn dialled(&self) -> SocketAddr {
+        self.dialled
+    }
+
+    /// Whether `connection` is this link's present one.
+    pub fn owns(&self, connection: C) -> bool {
+        self.connection() == Some(connection)
+    }
+
+    /// The connection, established or not.
+    pub(crate) fn connection(&self) -> Option<C> {
+        match self.state {
+            State::Connecting(connection) | State::Up(connection) => Some(connection),
+            State::Down { .. } => None,
+        }
+    }
+
+    /// The connection, if it can carry requests now.
+    pub fn up(&self) -> Option<C> {
+        match self.state {
+            State::Up(connection) => Some(connection),
+            State::Connecting(_) | State::Down { .. } => None,
+        }
+    }
+
+    /// Marks the connection as established.
+    pub fn on_connected(&mut self) {
+        if let State::Connecting(connection) = self.state {
+            self.state = State::Up(connection);
+        }
+    }
+
+    /// The next reopening goes to `address` instead.
+    pub fn redirect(&mut self, address: SocketAddr) {
+        self.address = address;
+    }
+
+    /// Changes the address. If it differs and the link is down, the remaining backoff is skipped.
+    pub fn moved_to(&mut self, address: SocketAddr) {
+        if address != self.address
+            && let State::Down { retry_at } = &mut self.state
+        {
+            *retry_at = MonotonicTime::ZERO;
+        }
+        self.redirect(address);
+    }
+
+    /// Marks the connection as closed and starts the backoff.
+    pub fn on_closed(&mut self, now: MonotonicTime) {
+        self.state = State::Down { retry_at: now.plus(RECONNECT_PAUSE) };
+    }
+
+    /// Closes the connection and starts the backoff.
+    pub fn give_up(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
+        if let Some(connection) = self.connection() {
+            dial.hang_up(connection);
+        }
+        self.on_closed(now);
+    }
+
+    /// Reopens if the pause is over.
+    pub fn reopen_if_due(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
+        if self.reopen_at().is_some_and(|at| at <= now) {
+            self.dialled = self.address;
+            self.state = State::Connecting(match &*self.tls {
+                Some(tls) => dial.dial_encrypted(self.address, tls),
+                None => dial.dial(self.address),
+            });
+        }
+    }
+
+    /// When [`Link::reopen_if_due`] has something to do.
+    pub fn reopen_at(&self) -> Option<MonotonicTime> {
+        match self.state {
+            State::Down { retry_at } => Some(retry_at),
+            State::Connecting(_) | State::Up(_) => None,
+        }
+    }
+
+    /// A correlation id that no unanswered request of this link has.
+    pub fn correlation_id(&mut self) -> i32 {
+        let id = self.next_correlation_id;
+        self.next_correlation_id = id.wrapping_add(1) & i32::MAX;
+        id
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Connections are numbered in the order in which they are asked for.
+    #[derive(Default)]
+    struct Network {
+        dialled: Vec<u16>,
+        closed: Vec<usize>,
+    }
+
+    impl Dial<usize> for Network {
+        fn dial(&mut self, address: SocketAddr) -> usize {
+            self.dialled.push(address.port());
+            self.dialled.len() - 1
+        }
+
+        fn hang_up(&mut self, connection: usize) {
+            self.closed.push(connection);
+        }
+    }
+
+    fn port(port: u16) -> SocketAddr {
+        SocketAddr::from(([127, 0, 0, 1], port))
+    }
+
+    const LOST: MonotonicTime = MonotonicTime(1_000_000_000);
+
+    fn lost() -> (Network, Link<usize>) {
+        let mut network = Network::default();
+        let mut link = Link::open(&mut network, port(1));
+        link.on_connected();
+        link.on_closed(LOST);
+        (network, link)
+    }
+
+    #[test]
+    fn requests_go_over_a_connection_that_is_up_only() {
+        let mut network = Network::default();
+        let mut link = Link::open(&mut network, port(1));
+        assert_eq!((link.up(), link.owns(0), link.reopen_at()), (None, true, None));
+        link.on_connected();
+        assert_eq!((link.up(), link.owns(0), link.owns(1)), (Some(0), true, false));
+        link.on_closed(LOST);
+        assert_eq!((link.up(), link.owns(0)), (None, false), "a late event is nobody's");
+    }
+
+    #[test]
+    fn a_lost_connection_is_tried_again_after_a_pause_once() {
+        let (mut network, mut link) = lost();
+        link.reopen_if_due(&mut network, LOST);
+        assert_eq!(network.dialled, [1], "not at once");
+        let due = link.reopen_at().expect("it is down");
+        assert!(due > LOST);
+        link.redirect(port(2));
+        link.reopen_if_due(&mut network, due);
+        link.reopen_if_due(&mut network, due);
+        assert_eq!(network.dialled, [1, 2]);
+        assert!(link.owns(1) && network.closed.is_empty());
+    }
+
+    #[test]
+    fn what_listens_elsewhere_now_is_tried_at_once() {
+        let (mut network, mut link) = lost();
+        link.moved_to(port(1));
+        link.reopen_if_due(&mut network, LOST);
+        assert_eq!(network.dialled, [1], "it is where it was");
+        link.moved_to(port(2));
+        link.reopen_if_due(&mut network, LOST);
+        assert_eq!(network.dialled, [1, 2]);
+    }
+
+    #[test]
+    fn a_connection_that_is_given_up_is_closed_up_or_not() {
+        let mut network = Network::default();
+        let mut link = Link::open(&mut network, port(1));
+        link.give_up(&mut network, LOST);
+        assert_eq!((&network.closed[..], link.owns(0)), (&[0][..], false));
+        link.give_up(&mut network, LOST);
+        assert_eq!(network.closed, [0], "there is none to close");
+    }
+}

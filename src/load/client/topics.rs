@@ -1,0 +1,166 @@
+//! Creates, validates and deletes topics.
+
+use std::net::SocketAddr;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
+use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicName};
+
+use super::access::Access;
+use super::blocking::{Client, ClientError, accepted};
+use crate::kafka::types::{BrokerId, ErrorCode};
+use crate::kafka::wire::{ApiKey, millis};
+
+const CREATE_TOPICS_VERSION: i16 = 7;
+const DELETE_TOPICS_VERSION: i16 = 6;
+/// How long the controller may take to delete topics.
+const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The pause between attempts while the cluster has no controller.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+
+impl Client {
+    /// Deletes the topics; returns the cluster's result for each.
+    pub(crate) fn delete_topics(
+        &mut self,
+        names: &[String],
+    ) -> Result<Vec<DeletableTopicResult>, ClientError> {
+        let topic = |name: &String| {
+            DeleteTopicState::default().with_name(Some(TopicName(name.clone().into())))
+        };
+        let request = DeleteTopicsRequest::default()
+            .with_topics(names.iter().map(topic).collect())
+            .with_timeout_ms(millis(DELETE_TIMEOUT));
+        Ok(self.request(DELETE_TOPICS_VERSION, request)?.responses)
+    }
+
+    /// Creates `topics`.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] for the first rejected topic; others may have been created. After
+    /// any other error, all may have been created.
+    pub fn create_topics(&mut self, topics: Vec<CreatableTopic>) -> Result<(), ClientError> {
+        let request = CreateTopicsRequest::default().with_topics(topics);
+        let answer = self.request(CREATE_TOPICS_VERSION, request)?;
+        answer.topics.iter().try_for_each(|topic| {
+            let what = format!("create topic {}", topic.name.0);
+            accepted(&what, topic.error_code, topic.error_message.as_deref())
+        })
+    }
+}
+
+/// The result of a validate-only CreateTopics request with one topic for each of `settings`, named
+/// after `name`. Retries for `patience` while the cluster has no controller.
+///
+/// # Errors
+/// The last [`ClientError`].
+pub fn would_be_created(
+    (address, access): (SocketAddr, &Access),
+    name: &str,
+    settings: &[(String, String)],
+    patience: Duration,
+) -> Result<Vec<ErrorCode>, ClientError> {
+    let topic = |(index, setting)| {
+        creatable(&format!("{name}-{index}"), (1, 1), std::slice::from_ref(setting))
+    };
+    let topics: Vec<CreatableTopic> = settings.iter().enumerate().map(topic).collect();
+    let results = validate((address, access), &topics, patience)?;
+    Ok(results.iter().map(|result| ErrorCode::from_code(result.error_code)).collect())
+}
+
+/// The error code and the message of a validate-only CreateTopics request for `topic`.
+pub(crate) fn validate_topic(
+    broker: (SocketAddr, &Access),
+    topic: CreatableTopic,
+    timeout: Duration,
+) -> Result<(ErrorCode, Option<String>), ClientError> {
+    let result = validate(broker, &[topic], timeout)?.remove(0);
+    Ok((ErrorCode::from_code(result.error_code), result.error_message.map(|text| text.to_string())))
+}
+
+/// Has the partitions of `topic` take the replica lists of `assignment` in turn, if there are any.
+pub(crate) fn assigned(topic: CreatableTopic, assignment: &[Vec<BrokerId>]) -> CreatableTopic {
+    if assignment.is_empty() {
+        return topic;
+    }
+    let lists = (0..topic.num_partitions).zip(assignment.iter().cycle());
+    let assignments = lists.map(|(partition, replicas)| {
+        CreatableReplicaAssignment::default()
+            .with_partition_index(partition)
+            .with_broker_ids(replicas.iter().map(|id| id.0.into()).collect())
+    });
+    topic
+        .with_num_partitions(-1)
+        .with_replication_factor(-1)
+        .with_assignments(assignments.collect())
+}
+
+/// `shape` is the number of partitions and the replication factor.
+pub(crate) fn creatable(
+    name: &str,
+    shape: (i32, i16),
+    settings: &[(String, String)],
+) -> CreatableTopic {
+    let config = |(key, value): &(String, String)| {
+        CreatableTopicConfig::default()
+            .with_name(key.clone().into())
+            .with_value(Some(value.clone().into()))
+    };
+    CreatableTopic::default()
+        .with_name(TopicName(name.to_owned().into()))
+        .with_num_partitions(shape.0)
+        .with_replication_factor(shape.1)
+        .with_configs(settings.iter().map(config).collect())
+}
+
+/// Sends a validate-only request and returns one result per topic.
+fn validate(
+    broker: (SocketAddr, &Access),
+    topics: &[CreatableTopic],
+    timeout: Duration,
+) -> Result<Vec<CreatableTopicResult>, ClientError> {
+    let deadline = Instant::now() + timeout;
+    loop {
+        let results = validate_once(broker, topics, timeout);
+        let is_without_controller = match &results {
+            Ok(results) => results.iter().any(|result| {
+                matches!(
+                    ErrorCode::from_code(result.error_code),
+                    ErrorCode::NotController
+                        | ErrorCode::RequestTimedOut
+                        | ErrorCode::LeaderNotAvailable
+                        | ErrorCode::NetworkException
+                )
+            }),
+            // Brokers close the connection when they cannot reach the controller.
+            Err(error) => matches!(error, ClientError::Broken { .. }),
+        };
+        if !is_without_controller || Instant::now() >= deadline {
+            return results;
+        }
+        thread::sleep(RETRY_BACKOFF);
+    }
+}
+
+pub(super) fn validate_once(
+    (address, access): (SocketAddr, &Access),
+    topics: &[CreatableTopic],
+    timeout: Duration,
+) -> Result<Vec<CreatableTopicResult>, ClientError> {
+    let request = CreateTopicsRequest::default()
+        .with_topics(topics.to_vec())
+        .with_timeout_ms(millis(timeout))
+        .with_validate_only(true);
+    let mut client = Client::connect_as(access, &address.to_string(), timeout)?;
+    let response = client.request(CREATE_TOPICS_VERSION, request)?;
+    let result = |topic: &CreatableTopic| {
+        response.topics.iter().find(|result| result.name == topic.name).cloned()
+    };
+    let results: Option<Vec<_>> = topics.iter().map(result).collect();
+    results.ok_or_else(|| client.unexpected(ApiKey::CreateTopics))
+}

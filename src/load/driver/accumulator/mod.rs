@@ -1,0 +1,264 @@
+//! One independent producer's unsent batches, filled by the rules of Kafka's Java client.
+//!
+//! A record joins the open batch of its partition, and closes it if it does not fit. A keyless record
+//! stays with the current partition until that got `batch.size` bytes and has no open batch, or got
+//! twice as many (KIP-794); `choice` then draws the next. Once the batches fill `buffer.memory`, all are
+//! ready and further records wait. `encoder` turns a batch into bytes when it is sent.
+//!
+//! Nothing is sent before a batch is ready, so the records that fall due until then are appended ahead
+//! of time. That takes one timer for each batch, whatever the rate.
+//!
+//! Hot path: a batch's list of records is reused. All times are nanoseconds after the load began.
+
+mod choice;
+mod encoder;
+mod recipe;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use self::choice::Choice;
+pub(super) use self::encoder::Encoder;
+pub(super) use self::recipe::Recipe;
+use crate::config::workload::Partitioner;
+use crate::kafka::record::HEADER_BYTES;
+use crate::kafka::types::BrokerId;
+use crate::load::driver::schedule::{Schedule, Share};
+
+/// While a ready batch waits for its connection, records are appended at multiples of this time, so
+/// that all producers of a thread share their wake-ups.
+const WAITING_STEP_NS: u64 = 250_000;
+/// Java enlarges a batch for a first record that may not fit, by up to so much beyond its actual size.
+const OVERSIZE_SLACK_BYTES: usize = 17;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Record {
+    due_ns: u64,
+    /// These two are indices into the recipe's keys and samples, if it has any.
+    key: u32,
+    sample: u32,
+}
+
+#[derive(Debug)]
+struct Batch {
+    records: Vec<Record>,
+    /// What is left of `batch.size`, by the estimate of the compressed size.
+    room_bytes: f64,
+    is_full: bool,
+    /// When it was full, or else when its linger ends.
+    ready_ns: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Accumulator {
+    recipe: Arc<Recipe>,
+    schedule: Schedule,
+    end_ns: u64,
+    random: ChaCha8Rng,
+    /// The next record of the schedule.
+    next: Record,
+    /// Counts the records, for the partitioners that take turns.
+    turn: usize,
+    queues: Vec<VecDeque<Batch>>,
+    /// When the oldest batch of each partition is ready.
+    heads: BTreeSet<(u64, usize)>,
+    /// The partitions whose entry in `heads` is new or has moved forward.
+    pub(super) changed: Vec<usize>,
+    batches: usize,
+    is_exhausted: bool,
+    choice: Choice,
+    /// The sticky partition, and the bytes that it got.
+    sticky: Option<(usize, f64)>,
+    /// The share of its size and linger that the next batch gets. The first batches of all producers
+    /// differ in it, or those would send in step for the whole run.
+    phase: f64,
+}
+
+impl Accumulator {
+    /// The accumulator of producer `number`, for a load that ends at `end_ns`.
+    pub(super) fn new(recipe: Arc<Recipe>, number: usize, end_ns: u64) -> Accumulator {
+        let share = Share { partition: number as u32, of: recipe.producers as u32 };
+        let schedule = Schedule::new(recipe.rate, recipe.arrivals, share, recipe.seed);
+        let mut random = ChaCha8Rng::seed_from_u64(!recipe.seed);
+        random.set_stream(number as u64);
+        Accumulator {
+            next: recipe.draw(schedule.next_ns(), number, &mut random),
+            phase: if number == 0 { 1.0 } else { random.random() },
+            schedule,
+            end_ns,
+            random,
+            turn: number,
+            queues: (0..recipe.partitions).map(|_| VecDeque::new()).collect(),
+            heads: BTreeSet::new(),
+            changed: Vec::new(),
+            batches: 0,
+            is_exhausted: false,
+            choice: Choice::new(recipe.partitions),
+            sticky: None,
+            recipe,
+        }
+    }
+
+    pub(super) fn set_leaders(&mut self, leaders: &[Option<BrokerId>]) {
+        self.choice.set_leaders(leaders);
+    }
+
+    pub(super) fn extend_to(&mut self, end_ns: u64) {
+        self.end_ns = end_ns;
+    }
+
+    /// Appends the records that are due by `now_ns`, or before any batch is ready. The `unanswered`
+    /// batches still take their part of the buffer.
+    pub(super) fn fill(&mut self, now_ns: u64, unanswered: usize, encoder: &mut Encoder) {
+        self.is_exhausted = false;
+        while self.next.due_ns < self.end_ns
+            && (self.next.due_ns <= now_ns || self.next.due_ns <= self.first_ready_ns())
+        {
+            if !self.append(unanswered, encoder) {
+                // Until the record is due, a response may still make room.
+                self.is_exhausted = self.next.due_ns <= now_ns;
+                break;
+            }
+            self.schedule.advance();
+            self.turn += 1;
+            self.next = self.recipe.draw(self.schedule.next_ns(), self.turn, &mut self.random);
+        }
+        while self.is_exhausted
+            && let Some(&(ready_ns, partition)) = self.heads.last()
+            && ready_ns > now_ns
+        {
+            self.hasten(partition, 0, now_ns);
+        }
+    }
+
+    /// When to call [`Accumulator::fill`] again after `filled_ns`, unless a response comes first.
+    pub(super) fn fill_ns(&self, filled_ns: u64) -> Option<u64> {
+        let (due_ns, has_more) = (self.next.due_ns, self.next.due_ns < self.end_ns);
+        let step_ns = if self.first_ready_ns() <= filled_ns { WAITING_STEP_NS } else { 1 };
+        (has_more && !self.is_exhausted).then(|| due_ns.next_multiple_of(step_ns))
+    }
+
+    fn first_ready_ns(&self) -> u64 {
+        self.heads.first().map_or(u64::MAX, |(ready_ns, _)| *ready_ns)
+    }
+
+    /// Appends the next record; `false` if it needs a new batch and the buffer has no room for one.
+    fn append(&mut self, unanswered: usize, encoder: &mut Encoder) -> bool {
+        let record = self.next;
+        loop {
+            let partition = self.partition();
+            let Some(batch) = self.queues[partition].back_mut().filter(|batch| !batch.is_full)
+            else {
+                if self.batches + unanswered >= self.recipe.batches_max {
+                    return false;
+                }
+                self.open(partition, encoder.spare.pop().unwrap_or_default());
+                continue;
+            };
+            let bytes = self.recipe.encoded_bytes(record, batch.records.len()) as f64;
+            let fits = bytes <= batch.room_bytes;
+            if fits {
+                let estimate = bytes * encoder.size_factor();
+                let header = if batch.records.is_empty() { HEADER_BYTES as f64 } else { 0.0 };
+                batch.records.push(record);
+                batch.room_bytes -= estimate;
+                if let Some((_, got)) = &mut self.sticky {
+                    *got += header + estimate;
+                }
+            }
+            if !fits || batch.room_bytes <= 0.0 {
+                batch.is_full = true;
+                self.hasten(partition, self.queues[partition].len() - 1, record.due_ns);
+            }
+            if fits {
+                return true;
+            }
+        }
+    }
+
+    /// Where the next record goes.
+    fn partition(&mut self) -> usize {
+        match self.recipe.partitioner {
+            Partitioner::RoundRobin => self.turn % self.queues.len(),
+            Partitioner::KeyRoundRobin | Partitioner::KeyRandom => {
+                self.recipe.keys[self.next.key as usize].0
+            }
+            Partitioner::Sticky => {
+                if let Some((partition, got)) = self.sticky {
+                    let is_open = self.queues[partition].back().is_some_and(|batch| !batch.is_full);
+                    if got < self.recipe.batch_bytes as f64 * if is_open { 2.0 } else { 1.0 } {
+                        return partition;
+                    }
+                }
+                self.sticky.insert((self.choice.draw(&mut self.random), 0.0)).0
+            }
+        }
+    }
+
+    /// Begins a batch that has room for the next record. The end of the load flushes it.
+    fn open(&mut self, partition: usize, records: Vec<Record>) {
+        let (recipe, phase) = (&self.recipe, std::mem::replace(&mut self.phase, 1.0));
+        let least_bytes = recipe.encoded_bytes(self.next, 0) + OVERSIZE_SLACK_BYTES;
+        let room_bytes =
+            (phase * recipe.batch_bytes as f64 - HEADER_BYTES as f64).max(least_bytes as f64);
+        let linger_ns = (phase * recipe.linger.as_nanos() as f64) as u64;
+        let ready_ns = self.next.due_ns.saturating_add(linger_ns).min(self.end_ns);
+        let queue = &mut self.queues[partition];
+        if queue.is_empty() {
+            self.heads.insert((ready_ns, partition));
+            self.changed.push(partition);
+        }
+        queue.push_back(Batch { records, room_bytes, is_full: false, ready_ns });
+        self.batches += 1;
+        self.choice.set_length(partition, queue.len());
+    }
+
+    /// Makes the batch at `place` in the queue of `partition` ready by `at_ns`.
+    fn hasten(&mut self, partition: usize, place: usize, at_ns: u64) {
+        let ready_ns = &mut self.queues[partition][place].ready_ns;
+        if place == 0 && at_ns < *ready_ns {
+            self.heads.remove(&(*ready_ns, partition));
+            self.heads.insert((at_ns, partition));
+            self.changed.push(partition);
+        }
+        *ready_ns = at_ns.min(*ready_ns);
+    }
+
+    /// When the oldest batch of `partition` is ready.
+    pub(super) fn ready_ns(&self, partition: usize) -> Option<u64> {
+        self.queues[partition].front().map(|batch| batch.ready_ns)
+    }
+
+    /// Takes the oldest batch of `partition`, ready or not, unless a record of it is not yet due.
+    pub(super) fn take(&mut self, partition: usize, now_ns: u64) -> Option<Vec<Record>> {
+        let queue = &mut self.queues[partition];
+        if queue.front()?.records.last()?.due_ns > now_ns {
+            return None;
+        }
+        let batch = queue.pop_front()?;
+        self.heads.remove(&(batch.ready_ns, partition));
+        self.heads.extend(queue.front().map(|next| (next.ready_ns, partition)));
+        self.batches -= 1;
+        self.choice.set_length(partition, queue.len());
+        Some(batch.records)
+    }
+
+    /// Whether every record of the load was taken.
+    pub(super) fn is_done(&self) -> bool {
+        self.batches == 0 && self.next.due_ns >= self.end_ns
+    }
+
+    /// Counts the records due from `from_ns` on that were never taken. This consumes the schedule.
+    pub(super) fn drain_untaken(&mut self, from_ns: u64) -> u64 {
+        let queued = self.queues.iter().flatten().flat_map(|batch| &batch.records);
+        let mut untaken = queued.filter(|record| record.due_ns >= from_ns).count() as u64;
+        while self.schedule.next_ns() < self.end_ns {
+            untaken += u64::from(self.schedule.next_ns() >= from_ns);
+            self.schedule.advance();
+        }
+        untaken
+    }
+}

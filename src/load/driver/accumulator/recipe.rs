@@ -1,0 +1,111 @@
+//! What the independent producers of a cell have in common: their settings, keys and values.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::Record;
+use crate::config::workload::{Codec, Partitioner, Samples};
+use crate::kafka::record::{Compression, varint};
+use crate::load::driver::load::LoadMode;
+use crate::load::driver::options::Options;
+use crate::load::driver::partitioner::{KEY_BYTES, Key, partition_of, random_key};
+use crate::load::driver::payload::Payload;
+use crate::load::driver::schedule::{Arrivals, Rate};
+use crate::load::driver::spec::{CellSpec, RECORD_FIXED_BYTES};
+
+#[derive(Debug)]
+pub(in crate::load::driver) struct Recipe {
+    pub(in crate::load::driver) producers: usize,
+    pub(super) partitions: usize,
+    pub(super) rate: Rate,
+    pub(super) arrivals: Arrivals,
+    pub(super) seed: u64,
+    pub(super) batch_bytes: usize,
+    pub(super) linger: Duration,
+    /// How many batches a producer's buffer holds. Each takes its full size, however few records it has.
+    pub(super) batches_max: usize,
+    pub(super) partitioner: Partitioner,
+    /// Each key after its partition; empty if records have none.
+    pub(super) keys: Vec<(usize, Key)>,
+    pub(super) payload: Payload,
+    pub(super) samples: Option<Arc<Samples>>,
+    pub(super) compression: Compression,
+    pub(super) has_random_values: bool,
+    /// The number of the next record that any producer sends. Consumers know a batch by its first.
+    pub(super) sequence: AtomicU64,
+}
+
+impl Recipe {
+    /// `None` if the cell has no independent producers.
+    pub(in crate::load::driver) fn new(spec: &CellSpec, options: &Options) -> Option<Recipe> {
+        let (LoadMode::OpenLoop { rate, arrivals }, producers @ 1..) =
+            (spec.load, options.producers(spec))
+        else {
+            return None;
+        };
+        let Options { later, partitioner, .. } = options;
+        let key_count = match partitioner {
+            Partitioner::KeyRoundRobin | Partitioner::KeyRandom => options.key_count,
+            Partitioner::RoundRobin | Partitioner::Sticky => 0,
+        };
+        let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
+        random.set_stream(u64::MAX);
+        let keys = std::iter::repeat_with(|| random_key(&mut random)).take(key_count);
+        Some(Recipe {
+            producers,
+            partitions: spec.partitions as usize,
+            rate,
+            arrivals,
+            seed: spec.seed,
+            batch_bytes: spec.batch_bytes,
+            linger: spec.linger,
+            batches_max: (later.buffer_bytes as usize / spec.batch_bytes.max(spec.record_bytes))
+                .max(1),
+            partitioner: *partitioner,
+            keys: keys.map(|key| (partition_of(&key, spec.partitions) as usize, key)).collect(),
+            payload: Payload::new(spec.seed, spec.record_bytes, spec.compressible),
+            samples: later.samples.clone(),
+            compression: match later.compression {
+                Codec::None => Compression::None,
+                Codec::Gzip => Compression::Gzip,
+                Codec::Snappy => Compression::Snappy,
+                Codec::Lz4 => Compression::Lz4,
+                Codec::Zstd => Compression::Zstd,
+            },
+            has_random_values: later.samples.is_none() && spec.compressible == 0.0,
+            sequence: AtomicU64::new(0),
+        })
+    }
+
+    /// Chooses the key and the value of a producer's record number `turn`.
+    #[inline]
+    pub(super) fn draw(&self, due_ns: u64, turn: usize, random: &mut ChaCha8Rng) -> Record {
+        let key = match self.partitioner {
+            Partitioner::KeyRoundRobin => turn % self.keys.len(),
+            Partitioner::KeyRandom => random.random_range(0..self.keys.len()),
+            Partitioner::RoundRobin | Partitioner::Sticky => 0,
+        };
+        let sample = self.samples.as_ref().map_or(0, |all| random.random_range(0..all.count()));
+        Record { due_ns, key: key as u32, sample: sample as u32 }
+    }
+
+    /// `None` if values are generated.
+    #[inline]
+    pub(super) fn sample(&self, record: Record) -> Option<&[u8]> {
+        self.samples.as_ref().map(|samples| samples.value(record.sample as usize))
+    }
+
+    /// What `record` takes at `place` in its batch, before compression.
+    #[inline]
+    pub(super) fn encoded_bytes(&self, record: Record, place: usize) -> usize {
+        let varint = |number: usize| varint::size_of_i64(number as i64);
+        let value = self.sample(record).map_or(self.payload.value_bytes(), <[u8]>::len);
+        let key = if self.keys.is_empty() { 0 } else { KEY_BYTES };
+        let body = RECORD_FIXED_BYTES + varint(place) + key + varint(value) + value;
+        varint(body) + body
+    }
+}

@@ -1,0 +1,102 @@
+//! Evidence from fetch responses: how far the logs were committed, and why records could not be read.
+//!
+//! Hot path: only batch headers are read, except for the first batch.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::kafka::record;
+use crate::kafka::types::MonotonicTime;
+use crate::kafka::wire::FetchPartitionResponse;
+use crate::load::driver::spec::CellSpec;
+use crate::load::driver::standing_topic::StandingTopic;
+use crate::runtime::measure::evidence::ConsumerEvidence;
+
+/// Limits the distinct causes kept, because their text comes from the broker.
+const PROBLEMS_MAX: usize = 4;
+
+pub(super) struct Fetched {
+    /// Where the cell's records begin, by partition.
+    start_offsets: Vec<i64>,
+    /// Relative to `start_offsets`; `None` until a response reports one.
+    high_watermarks: Vec<Option<u64>>,
+    measured: Range<MonotonicTime>,
+    /// Advance of the high watermarks within `measured`.
+    committed_in_time: u64,
+    evidence: ConsumerEvidence,
+}
+
+impl Fetched {
+    pub(super) fn new(spec: &CellSpec, topic: &StandingTopic) -> Fetched {
+        Fetched {
+            start_offsets: (0..spec.partitions as usize).map(|it| topic.end_offset(it).0).collect(),
+            high_watermarks: vec![None; spec.partitions as usize],
+            measured: MonotonicTime::ZERO..MonotonicTime::ZERO,
+            committed_in_time: 0,
+            evidence: ConsumerEvidence { is_present: spec.consume, ..Default::default() },
+        }
+    }
+
+    pub(super) fn begin(&mut self, measured: Range<MonotonicTime>) {
+        self.measured = measured;
+        self.committed_in_time = 0;
+    }
+
+    pub(super) fn record(&mut self, response: &FetchPartitionResponse, at: MonotonicTime) {
+        let known = self.high_watermarks.get_mut(response.partition.0 as usize);
+        if let Some((known, offset)) = known.zip(response.high_watermark) {
+            let known = known.get_or_insert(0);
+            let own = offset.0.saturating_sub(self.start_offsets[response.partition.0 as usize]);
+            let advance = u64::try_from(own).unwrap_or(0).saturating_sub(*known);
+            *known += advance;
+            if self.measured.contains(&at) {
+                self.committed_in_time = self.committed_in_time.saturating_add(advance);
+            }
+        }
+        for chunk in &response.records {
+            for (index, batch) in record::batches(chunk).enumerate() {
+                match batch {
+                    Ok((header, range)) => self.on_batch(&header, &chunk[range]),
+                    Err(error) => {
+                        // A truncated last batch is normal, but the first batch must be complete.
+                        if index == 0 {
+                            self.problem(format!("unreadable batch: {error}"));
+                        }
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    fn on_batch(&mut self, header: &record::BatchHeader, batch: &[u8]) {
+        self.evidence.fetched_records += u64::from(header.record_count.unsigned_abs());
+        if self.evidence.has_producer_id.is_some() {
+            return;
+        }
+        self.evidence.has_producer_id = Some(header.producer_id >= 0);
+        match record::first_value(batch) {
+            Ok(value) => self.evidence.value_bytes = value.map(|value| value.len()),
+            Err(error) => self.problem(format!("unreadable batch: {error}")),
+        }
+    }
+
+    fn problem(&mut self, cause: String) {
+        if self.evidence.problems.len() < PROBLEMS_MAX {
+            self.evidence.problems.insert(cause);
+        }
+    }
+
+    /// The evidence of a cell that ended at `end`.
+    pub(super) fn evidence(&self, end: MonotonicTime) -> ConsumerEvidence {
+        let elapsed = end.min(self.measured.end).since(self.measured.start);
+        let known = self.high_watermarks.iter().flatten().copied();
+        let committed = known.reduce(u64::saturating_add);
+        ConsumerEvidence {
+            committed_per_s: (committed.is_some() && elapsed > Duration::ZERO)
+                .then(|| self.committed_in_time as f64 / elapsed.as_secs_f64()),
+            committed_records: committed.unwrap_or(0),
+            ..self.evidence.clone()
+        }
+    }
+}

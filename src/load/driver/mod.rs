@@ -1,0 +1,59 @@
+//! The load generator: runs one cell against a running cluster.
+//!
+//! Reading order: `spec` (the cell's parameters), `schedule` and `load` (send times and batching),
+//! `payload` and `batcher` (record contents), `messages` and `metadata` (requests, over the links
+//! of [`crate::load::client`]), `producer`, `fetcher`, `consumer` and `tracker` (the clients), `outcome`
+//! and `recorder` (measurements), `progress`, `leaders` (leader changes), `cell` (the engine
+//! application), `inspect` (log contents), `run` (the entry point). [`group`] has the members of a
+//! consumer group.
+//!
+//! `partitioner` assigns records to partitions and `role` partitions to `threads`; `merge` and
+//! `timeline` combine what these measure. Under `load.producers`, a thread runs a `fleet` of
+//! producers, and each fills its batches in an `accumulator` instead of following `load`.
+
+mod accumulator;
+mod address;
+mod batcher;
+mod cell;
+mod consumer;
+pub mod error;
+mod fetched;
+mod fetcher;
+mod fleet;
+pub mod group;
+pub mod inspect;
+mod leaders;
+pub mod load;
+mod log_starts;
+mod merge;
+mod messages;
+mod metadata;
+pub(crate) mod options;
+pub mod outcome;
+mod partitioner;
+pub mod payload;
+mod producer;
+mod progress;
+mod recorder;
+mod role;
+pub mod run;
+pub mod schedule;
+pub(crate) mod sink;
+pub mod spec;
+pub(crate) mod standing_topic;
+pub(crate) mod subscriber;
+pub(crate) mod tap;
+mod threads;
+mod timeline;
+mod tracker;
+mod trackers;
+
+pub use batcher::Batcher;
+pub use producer::PUMP_BATCHES_MAX;
+pub use progress::{Phase, Progress};
+pub use recorder::BatchFacts;
+
+const CLIENT_ID: &str = "ackmark-driver";
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,176 @@
+//! What one cell measured: the definitions of its latencies and counts.
+//!
+//! A sample is a record, and its latency runs from its own intended send time; the records of one
+//! batch are one independent event.
+
+use std::time::Duration;
+
+use crate::kafka::types::{ErrorCode, MonotonicTime};
+use crate::load::checker::history::History;
+use crate::runtime::measure::around::Spans;
+use crate::runtime::measure::dues::Dues;
+use crate::runtime::measure::failover::Marks;
+use crate::runtime::measure::histogram::LatencyHistogram;
+use crate::runtime::measure::stage::StageHistograms;
+
+/// The latencies up to one end point, such as the acknowledgement, from two starting points.
+#[derive(Clone, Debug, Default)]
+pub struct EndPoint {
+    /// Measured from the intended send time. Reports call this the latency.
+    pub response: LatencyHistogram,
+    /// Measured from the first actual send. The difference from `response` is the delay in the
+    /// driver.
+    pub service: LatencyHistogram,
+}
+
+impl EndPoint {
+    /// Records a batch that reached the end point at `at`.
+    pub(super) fn record(&mut self, dues: &Dues, sent: MonotonicTime, at: MonotonicTime) {
+        self.response.record_batch(dues.iter(), at);
+        self.service.record_batch(std::iter::once((sent, u64::from(dues.records()))), at);
+    }
+}
+
+/// Why an attempt to produce a batch failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// The broker returned this error code.
+    Broker(ErrorCode),
+    /// The connection closed before the response. The batch may be in the log.
+    Disconnected,
+    /// The request timed out. The batch may be in the log.
+    TimedOut,
+    /// The response could not be decoded.
+    Malformed,
+}
+
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Failure::Broker(code) => code.fmt(f),
+            Failure::Disconnected => f.write_str("DISCONNECTED"),
+            Failure::TimedOut => f.write_str("NO_ANSWER"),
+            Failure::Malformed => f.write_str("MALFORMED_ANSWER"),
+        }
+    }
+}
+
+/// Failed attempts of one kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FailureCount {
+    /// The kind of failure.
+    pub failure: Failure,
+    /// The number of failed attempts.
+    pub batches: u64,
+    /// The number of records in those attempts.
+    pub records: u64,
+}
+
+/// Records of the measured part, and what became of them.
+///
+/// Invariant at the end: `records_due = records_sent + records_unsent`, and unless `acks=0`
+/// `records_sent = records_acknowledged + records_failed + records_unanswered`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Records that were scheduled. Without a schedule, this equals `records_sent`.
+    pub records_due: u64,
+    /// Records sent at least once.
+    pub records_sent: u64,
+    /// Batches sent at least once.
+    pub batches_sent: u64,
+    /// The encoded size of the sent batches.
+    pub batch_bytes_sent: u64,
+    /// Records acknowledged.
+    pub records_acknowledged: u64,
+    /// Batches acknowledged.
+    pub batches_acknowledged: u64,
+    /// Bytes of the acknowledged records' values.
+    pub value_bytes_acknowledged: u64,
+    /// Records that failed and were not retried.
+    pub records_failed: u64,
+    /// Records still in flight when the drain ended. Their final latency is unknown.
+    pub records_unanswered: u64,
+    /// Records that were due but unsent when the drain ended, because the cluster could not keep
+    /// up.
+    pub records_unsent: u64,
+    /// Batches sent again after a failure.
+    pub batches_resent: u64,
+    /// Received by the consumer.
+    pub records_consumed: u64,
+}
+
+/// The acknowledgements that arrived within one second of the measured part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Interval {
+    /// Seconds since the measured part began; the drain continues the count.
+    pub second: u64,
+    /// Batches acknowledged.
+    pub batches: u64,
+    /// Records acknowledged.
+    pub records: u64,
+    /// The median latency; `None` with too few samples.
+    pub p50_ns: Option<u64>,
+    /// The p99 latency; `None` with too few samples.
+    pub p99_ns: Option<u64>,
+    /// The highest latency.
+    pub max_ns: Option<u64>,
+}
+
+/// What one cell measured.
+#[derive(Clone, Debug)]
+pub struct CellOutcome {
+    /// The requested rate; `None` if the load mode has none.
+    pub asked_records_per_s: Option<f64>,
+    /// Records acknowledged (`acks=0`: delivered) per second within the measured part's wall time.
+    pub achieved_records_per_s: f64,
+    /// Produce → ack: the acknowledgement was read by the driver. Empty under `acks=0`.
+    pub acknowledged_latency: EndPoint,
+    /// Produce → committed: the high watermark passed the batch, by the leader's timestamp. Without
+    /// a usable timestamp, the consumer's receipt stands in.
+    pub committed_latency: EndPoint,
+    /// Whether the consumer's receipt stood in for any batch's commit time.
+    pub is_commit_a_consumers: bool,
+    /// Produce → consumed: the driver read the fetch response with the batch. Empty without a
+    /// consumer.
+    pub consumed_latency: EndPoint,
+    /// Intended → sent, of first attempts, without the time that the batch lingered.
+    pub schedule_lag: LatencyHistogram,
+    /// The acknowledgement latency, broken down by stage.
+    pub stages: StageHistograms,
+    /// Failed attempts of measured batches by reason.
+    pub failures: Vec<FailureCount>,
+    /// The time from the intended send to the failure, for the attempts in `failures`.
+    pub failed_latency: LatencyHistogram,
+    /// What became of the measured records.
+    pub counts: Counts,
+    /// Failed attempts of warm-up batches.
+    pub warmup_failures: u64,
+    /// Fetch responses with an error, in any phase.
+    pub fetch_errors: u64,
+    /// The acknowledgements of each second.
+    pub intervals: Vec<Interval>,
+    /// When the measured part began.
+    pub measured_from: MonotonicTime,
+    /// The time from the start of the measured part to the end of the drain.
+    pub wall: Duration,
+    /// Whether the cell was stopped early.
+    pub interrupted: bool,
+    /// The records sent, acknowledged and consumed, including the warm-up. Kept only on request.
+    pub history: Option<History>,
+    /// When each measured batch was due, acknowledged and committed. Kept only with `history`.
+    pub spans: Spans,
+    /// The first partition's leader changes. Kept only with `history`.
+    pub leaders: Marks,
+}
+
+impl CellOutcome {
+    pub(super) fn count_failures(&mut self, more: FailureCount) {
+        match self.failures.iter_mut().find(|count| count.failure == more.failure) {
+            Some(count) => {
+                count.batches += more.batches;
+                count.records += more.records;
+            }
+            None => self.failures.push(more),
+        }
+    }
+}

@@ -1,0 +1,457 @@
+//! The producer: connections, in-flight windows and retries.
+//!
+//! `requests` builds produce requests, `responses` handles responses and failures, `sequence` holds an
+//! idempotent producer's state, `turns` orders the partitions of a connection, and `connections`
+//! assigns partitions to connections. `source` says when a batch is ready, and encodes it.
+//!
+//! Hot path: requests and responses reuse their memory. Partitions with nothing to send are not
+//! visited.
+
+mod connections;
+mod requests;
+mod responses;
+mod sequence;
+mod source;
+mod turns;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::protocol::StrBytes;
+
+use crate::config::workload::LingerScope;
+use crate::kafka::types::{Acks, BrokerId, MonotonicTime, PartitionId, Spares};
+use crate::kafka::wire::{self, ProduceParams, ProduceResults};
+use crate::load::client::link::Link;
+use crate::load::client::write_limit::WriteLimit;
+use crate::load::driver::error::DriverError;
+use crate::load::driver::load::{Batching, LoadMode};
+use crate::load::driver::messages::PRODUCE;
+use crate::load::driver::recorder::{BatchFacts, Recorder};
+use crate::load::driver::role::Role;
+use crate::load::driver::spec::{CellSpec, Retry};
+use crate::load::driver::trackers::Trackers;
+use crate::runtime::engine::{ConnectionId, Io};
+use crate::runtime::measure::evidence::ProducerEvidence;
+
+pub use self::sequence::Sequence;
+pub(super) use self::source::Encoders;
+use self::source::Source;
+use self::turns::{Turn, Turns};
+
+/// How often a full socket is polled under `acks=0`, where no response signals that it has room.
+const UNSENT_PAUSE: Duration = Duration::from_millis(1);
+
+/// Batches after which no further request is sent before responses are read: a few milliseconds of
+/// work at 64 KiB a batch.
+pub const PUMP_BATCHES_MAX: usize = 32;
+
+/// The state that the producer borrows for one round of work.
+pub struct Round<'a> {
+    /// The engine.
+    pub io: &'a mut dyn Io,
+    /// Records the results.
+    pub recorder: &'a mut Recorder,
+    /// Tracks the batches that consumers must receive.
+    pub(super) trackers: &'a mut Trackers,
+}
+
+impl Round<'_> {
+    /// The recorder, set to end the linger of `batch` at `ready`, when its request could first be
+    /// sent. Only the wait after that is schedule lag.
+    fn recorder_for(&mut self, batch: &BatchFacts, ready: Option<MonotonicTime>) -> &mut Recorder {
+        if let Some(ready) = ready {
+            let linger = ready.since(batch.dues.oldest());
+            self.recorder.lingering = Some(Batching { records_max: u64::MAX, linger });
+        }
+        self.recorder
+    }
+}
+
+#[derive(Debug)]
+struct Partition {
+    /// Batches to retry, in their original order. They are sent before any new batch.
+    resend: VecDeque<(BatchFacts, Bytes)>,
+    resend_at: MonotonicTime,
+    /// Set when the leader has moved. Nothing is sent until the metadata is refreshed.
+    awaits_view: bool,
+    /// Set if the producer is idempotent.
+    sequence: Option<Sequence>,
+    /// The index of the partition's current connection.
+    channel: Option<usize>,
+    turn: Option<Turn>,
+    /// Its other connections, least recently used first.
+    spare: VecDeque<usize>,
+    /// The number of batches in flight.
+    in_flight: usize,
+    in_flight_max: usize,
+}
+
+#[derive(Debug)]
+struct InFlight {
+    facts: BatchFacts,
+    /// The encoded batch, kept only if retries are enabled.
+    batch: Option<Bytes>,
+}
+
+/// A produce request in flight, with at most one batch of each partition.
+#[derive(Debug)]
+struct Request {
+    correlation_id: i32,
+    sent: MonotonicTime,
+    /// When its first batch was ready, if batches linger together.
+    ready: Option<MonotonicTime>,
+    batches: Vec<InFlight>,
+}
+
+/// One connection and its requests in flight.
+#[derive(Debug)]
+struct Channel {
+    broker: BrokerId,
+    link: Link,
+    /// Its key in `by_connection`.
+    established: Option<ConnectionId>,
+    in_flight: VecDeque<Request>,
+    has_partitions: bool,
+    turns: Turns,
+    /// Under `acks=0`, whether the socket was full when last polled.
+    is_socket_full: bool,
+    /// Whether it is in `active`.
+    is_active: bool,
+    /// Whether it carried a request in the measured part.
+    was_used: bool,
+}
+
+#[derive(Debug)]
+struct Rules {
+    request: ProduceParams,
+    acks: Acks,
+    retry: Retry,
+    linger_scope: LingerScope,
+    /// The linger, if a request for a ready batch also carries batches that are still lingering.
+    shared_linger: Option<Duration>,
+    connections: usize,
+    /// Whether the batches of a partition must be appended in the order they were sent.
+    keeps_order: bool,
+    /// The in-flight limit of a partition with several connections. It bounds memory under
+    /// overload.
+    spread_batches_max: usize,
+    request_timeout: Duration,
+    /// The most requests in flight per connection.
+    window: usize,
+    /// The most batches in flight over all connections.
+    window_total: usize,
+    /// The most bytes queued for a socket. Under `acks=0` this replaces the windows.
+    unsent_bytes_max: usize,
+    /// See [`CellSpec::injected_slowdown`].
+    injected_slowdown: f64,
+    late_limit: Option<Duration>,
+    write_limit: Option<Arc<WriteLimit>>,
+}
+
+/// One producer, with its connections to all leaders.
+#[derive(Debug)]
+pub struct Producer {
+    rules: Rules,
+    began: MonotonicTime,
+    source: Source,
+    partitions: Vec<Partition>,
+    /// Connections to the same leader are adjacent.
+    channels: Vec<Channel>,
+    by_connection: BTreeMap<ConnectionId, usize>,
+    /// The connections that were opened since the fleet last took them.
+    pub(super) dialled: Vec<ConnectionId>,
+    /// The connections that are polled, next first: idle ones cost the event loop nothing.
+    active: VecDeque<usize>,
+    /// The number of batches in flight.
+    in_flight: usize,
+    is_stale: bool,
+    has_acknowledgement: bool,
+    /// An authorization error before the first acknowledgement.
+    denied: Option<DriverError>,
+    evidence: ProducerEvidence,
+    pumped_at: MonotonicTime,
+    /// Memory that requests and responses reuse.
+    spare_batches: Spares<InFlight>,
+    results: ProduceResults,
+}
+
+impl Producer {
+    /// The cell's producer `number`, without connections yet.
+    pub(super) fn new(spec: &CellSpec, role: &Role, number: usize) -> Producer {
+        let partitions = if role.produces { spec.partitions } else { 0 };
+        let batch_bytes = spec.batch_bytes.max(spec.record_bytes);
+        let partition = |_| Partition {
+            resend: VecDeque::new(),
+            resend_at: MonotonicTime::ZERO,
+            awaits_view: false,
+            sequence: None,
+            channel: None,
+            turn: None,
+            spare: VecDeque::new(),
+            in_flight: 0,
+            in_flight_max: usize::MAX,
+        };
+        let window_total = match spec.load {
+            LoadMode::ClosedLoop { in_flight } => Some(role.part_of(in_flight)),
+            LoadMode::OpenLoop { .. } | LoadMode::MaxThroughput => None,
+        };
+        let linger_scope = role.shared.partitioning.linger_scope;
+        let lingers = matches!(spec.load, LoadMode::OpenLoop { .. }) && !spec.linger.is_zero();
+        Producer {
+            rules: Rules {
+                request: ProduceParams {
+                    client_id: StrBytes::from_string(role.shared.client_id.clone()),
+                    version: PRODUCE.max,
+                    topic: StrBytes::from_string(spec.topic.clone()),
+                    acks: spec.acks.to_wire(),
+                    timeout_ms: wire::millis(spec.request_timeout),
+                    wants_stamps: spec.acks != Acks::None,
+                },
+                acks: spec.acks,
+                retry: spec.retry,
+                linger_scope,
+                shared_linger: (lingers && linger_scope == LingerScope::Broker)
+                    .then_some(spec.linger),
+                connections: spec.connections,
+                keeps_order: spec.idempotent || spec.keep_history,
+                spread_batches_max: spec
+                    .in_flight_max
+                    .max(requests::IN_FLIGHT_BYTES_MAX / batch_bytes),
+                request_timeout: spec.request_timeout,
+                window: window_total.unwrap_or(spec.in_flight_max),
+                window_total: window_total.unwrap_or(usize::MAX),
+                unsent_bytes_max: (spec.in_flight_max.saturating_mul(spec.batch_bytes)).div_ceil(
+                    spec.connections.div_ceil(role.part_of(spec.partitions as usize).max(1)),
+                ),
+                injected_slowdown: spec.injected_slowdown,
+                late_limit: role.shared.late_limit,
+                write_limit: role.shared.write_limit.clone(),
+            },
+            began: MonotonicTime::ZERO,
+            source: Source::new(spec, role, number),
+            partitions: (0..partitions).map(partition).collect(),
+            channels: Vec::new(),
+            by_connection: BTreeMap::new(),
+            dialled: Vec::new(),
+            active: VecDeque::new(),
+            in_flight: 0,
+            is_stale: false,
+            has_acknowledgement: false,
+            denied: None,
+            evidence: ProducerEvidence::default(),
+            pumped_at: MonotonicTime::ZERO,
+            spare_batches: Spares::default(),
+            results: ProduceResults::default(),
+        }
+    }
+
+    /// Reschedules partition `index` after its next send time may have changed.
+    fn reschedule(&mut self, index: usize) {
+        let Some(at) = self.closes(index) else { return };
+        // For fairness, a partition that has just sent queues behind all that are due, however far
+        // it lags.
+        let at = at.max(self.pumped_at);
+        let Partition { channel, turn, .. } = &mut self.partitions[index];
+        if let Some(channel) = *channel {
+            self.channels[channel].turns.set(index, turn, at);
+            self.activate(channel);
+        }
+    }
+
+    /// Sets the start of the load. Do not call `pump` before that time.
+    pub fn begin(&mut self, at: MonotonicTime) {
+        self.began = at;
+    }
+
+    /// Extends the load to `until`, and resets the evidence for the new measured part.
+    pub fn extend_to(&mut self, until: MonotonicTime) {
+        self.source.extend_to(self.elapsed_ns(until));
+        for index in 0..self.partitions.len() {
+            self.reschedule(index);
+        }
+        let ProducerEvidence { throttle, fastest_response, .. } = self.evidence;
+        self.evidence = ProducerEvidence { throttle, fastest_response, ..Default::default() };
+        self.channels.iter_mut().for_each(|channel| channel.was_used = false);
+    }
+
+    /// Reopens lost connections whose backoff has elapsed.
+    pub fn reopen(&mut self, io: &mut dyn Io, now: MonotonicTime) {
+        for &index in &self.active {
+            let link = &mut self.channels[index].link;
+            if link.reopen_at().is_some() {
+                link.reopen_if_due(io, now);
+                self.dialled.extend(link.connection());
+            }
+        }
+    }
+
+    /// Whether every connection to a leader is up.
+    pub fn are_up(&self) -> bool {
+        self.channels.iter().all(|channel| channel.link.up().is_some() || !channel.has_partitions)
+    }
+
+    pub(super) fn is_at_write_limit(&self) -> bool {
+        self.rules.write_limit.as_deref().is_some_and(WriteLimit::is_reached)
+    }
+
+    /// The error that ends the cell: the user may not write to its topic.
+    pub(super) fn take_denied(&mut self) -> Option<DriverError> {
+        self.denied.take()
+    }
+
+    /// The broker and the address that `connection` leads to, if it is one of these.
+    pub(super) fn peer_of(&self, connection: ConnectionId) -> Option<(BrokerId, SocketAddr)> {
+        let channel = self.channels.iter().find(|channel| channel.link.owns(connection))?;
+        Some((channel.broker, channel.link.address()))
+    }
+
+    /// Batches in flight, over all connections.
+    pub fn in_flight_batches(&self) -> usize {
+        self.in_flight
+    }
+
+    /// Whether the metadata needs a refresh, because a request failed since the last call or a
+    /// leader is unreachable.
+    pub fn take_is_stale(&mut self) -> bool {
+        let is_unreachable = |one: &Channel| one.has_partitions && one.link.reopen_at().is_some();
+        std::mem::take(&mut self.is_stale) || self.polled().any(is_unreachable)
+    }
+
+    /// Whether every due record was sent, and every batch has completed or failed.
+    pub fn is_done(&self, now: MonotonicTime) -> bool {
+        self.in_flight == 0
+            && self.source.is_done(self.elapsed_ns(now))
+            && self.partitions.iter().all(|partition| partition.resend.is_empty())
+    }
+
+    /// Marks `connection` as established. Returns whether it belongs to a producer.
+    pub fn on_connected(&mut self, connection: ConnectionId) -> bool {
+        let own = self.channels.iter().position(|channel| channel.link.owns(connection));
+        let Some(index) = own else { return false };
+        self.channels[index].link.on_connected();
+        if let Some(previous) = self.channels[index].established.replace(connection) {
+            self.by_connection.remove(&previous);
+        }
+        self.by_connection.insert(connection, index);
+        true
+    }
+
+    fn position(&self, connection: ConnectionId) -> Option<usize> {
+        let index = *self.by_connection.get(&connection)?;
+        self.channels[index].link.owns(connection).then_some(index)
+    }
+
+    fn polled(&self) -> impl Iterator<Item = &Channel> {
+        self.active.iter().map(|&index| &self.channels[index])
+    }
+
+    /// Times out overdue requests, sends closed batches and returns their number. It stops after
+    /// [`PUMP_BATCHES_MAX`] so that responses are read promptly; the deadline is then already due.
+    pub(super) fn pump(&mut self, round: &mut Round<'_>, encoders: &mut Encoders) -> usize {
+        self.pumped_at = round.io.now();
+        self.expire_requests(round, self.pumped_at);
+        self.reopen(round.io, self.pumped_at);
+        self.accumulate(encoders);
+        // One request per connection in turn, so that none waits for another's whole window.
+        let (mut sent, mut untried) = (0, self.active.len());
+        while untried > 0
+            && sent < PUMP_BATCHES_MAX
+            && !self.is_at_write_limit()
+            && let Some(index) = self.active.pop_front()
+        {
+            let count = self.send_next(round, encoders, index, PUMP_BATCHES_MAX - sent);
+            match self.channels[index].is_idle() {
+                true => self.channels[index].is_active = false,
+                false => self.active.push_back(index),
+            }
+            sent += count;
+            untried = if count == 0 { untried - 1 } else { self.active.len() };
+        }
+        self.accumulate(encoders);
+        sent
+    }
+
+    /// Lets an independent producer append its records.
+    fn accumulate(&mut self, encoders: &mut Encoders) {
+        let now_ns = self.elapsed_ns(self.pumped_at);
+        if let (Source::Accumulated(accumulator), Some(encoder)) =
+            (&mut self.source, &mut encoders.accumulated)
+        {
+            accumulator.fill(now_ns, self.in_flight, encoder);
+        }
+        while let Some(index) = self.source.pop_changed() {
+            self.reschedule(index);
+        }
+    }
+
+    /// When the oldest request in flight was sent.
+    pub(super) fn oldest_request(&self) -> Option<MonotonicTime> {
+        self.polled().filter_map(|channel| Some(channel.in_flight.front()?.sent)).min()
+    }
+
+    /// When [`Producer::pump`] has something to do again.
+    pub fn deadline(&self) -> Option<MonotonicTime> {
+        let fill_ns = match &self.source {
+            // With every window full, only a response lets anything be sent.
+            Source::Accumulated(accumulator)
+                if self.channels.iter().any(|it| self.has_window(it)) =>
+            {
+                accumulator.fill_ns(self.elapsed_ns(self.pumped_at))
+            }
+            _ => None,
+        };
+        let fill = fill_ns.map(|fill_ns| MonotonicTime(self.began.0 + fill_ns));
+        self.polled().filter_map(|channel| self.deadline_of(channel)).chain(fill).min()
+    }
+
+    fn deadline_of(&self, channel: &Channel) -> Option<MonotonicTime> {
+        if let Some(reopen_at) = channel.link.reopen_at() {
+            return Some(reopen_at);
+        }
+        let oldest = channel.in_flight.front();
+        let timeout = oldest.map(|request| request.sent.plus(self.rules.request_timeout));
+        if channel.link.up().is_none() || !self.has_window(channel) {
+            return timeout;
+        }
+        let closes = channel.turns.next();
+        if channel.is_socket_full {
+            return closes.map(|closes| closes.max(self.pumped_at.plus(UNSENT_PAUSE)));
+        }
+        closes.into_iter().chain(timeout).min()
+    }
+
+    /// When partition `index` has something to send.
+    fn closes(&self, index: usize) -> Option<MonotonicTime> {
+        let partition = &self.partitions[index];
+        if partition.awaits_view || !partition.has_room() {
+            return None;
+        }
+        if !partition.resend.is_empty() {
+            return Some(partition.resend_at);
+        }
+        let closes_ns = self.source.ready_ns(index, self.elapsed_ns(self.pumped_at));
+        closes_ns.map(|closes_ns| MonotonicTime(self.began.0 + closes_ns))
+    }
+
+    fn has_window(&self, channel: &Channel) -> bool {
+        channel.in_flight.len() < self.rules.window && self.in_flight < self.rules.window_total
+    }
+
+    fn elapsed_ns(&self, now: MonotonicTime) -> u64 {
+        now.0.saturating_sub(self.began.0)
+    }
+}
+
+impl Partition {
+    fn has_room(&self) -> bool {
+        self.in_flight < self.in_flight_max && self.sequence.as_ref().is_none_or(Sequence::has_room)
+    }
+}
+
+fn index_of(partition: PartitionId) -> usize {
+    partition.0.unsigned_abs() as usize
+}

@@ -1,0 +1,216 @@
+//! Builds and sends produce requests.
+//!
+//! As in Kafka's `RecordAccumulator`, a request is sent when its connection has room and one batch is
+//! ready: full, or past its linger. Under [`LingerScope::Broker`] it then carries the oldest batch of
+//! every partition on that connection, ready or not, up to `max.request.size`.
+
+use bytes::Bytes;
+
+use crate::config::workload::LingerScope;
+use crate::kafka::types::{Acks, MonotonicTime};
+use crate::load::driver::recorder::BatchFacts;
+use crate::load::driver::spec::Retry;
+use crate::load::driver::trackers::Produced;
+use crate::runtime::engine::ConnectionId;
+
+use super::turns::Turn;
+use super::{Encoders, InFlight, Partition, Producer, Request, Round, index_of};
+
+/// Bytes of batches after which a request is full: Kafka's `max.request.size`.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+
+/// The approximate limit on bytes in flight per connection, as Kafka's `buffer.memory`.
+pub(super) const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
+
+impl Producer {
+    /// Sends one request over connection `index`, if it has room and a batch is ready. Returns the
+    /// number of batches sent, which `batches_max` limits under [`LingerScope::Partition`].
+    pub(super) fn send_next(
+        &mut self,
+        round: &mut Round<'_>,
+        encoders: &mut Encoders,
+        index: usize,
+        batches_max: usize,
+    ) -> usize {
+        let channel = &self.channels[index];
+        let Some(connection) = channel.link.up() else { return 0 };
+        if !self.has_window(channel) {
+            return 0;
+        }
+        if self.rules.acks == Acks::None {
+            let is_full = round.io.unsent_bytes(connection) >= self.rules.unsent_bytes_max;
+            self.channels[index].is_socket_full = is_full;
+            if is_full {
+                self.evidence.window_full += 1;
+                return 0;
+            }
+        }
+        // A partition is requeued with a later number once its batch is taken, so it appears in the
+        // request only once.
+        let places = self.channels[index].turns.count();
+        let is_closed_loop = self.rules.window_total != usize::MAX;
+        let (batches_max, size_max) = match self.rules.linger_scope {
+            _ if is_closed_loop => (1, usize::MAX),
+            LingerScope::Broker => (usize::MAX, REQUEST_BYTES_MAX),
+            LingerScope::Partition => (batches_max, usize::MAX),
+        };
+        let bytes_max = (IN_FLIGHT_BYTES_MAX / self.rules.window).clamp(1, REQUEST_BYTES_MAX);
+        let (mut batches, mut bytes, mut last_bytes) = (std::mem::take(&mut encoders.taken), 0, 0);
+        let (mut ready, mut visited) = (self.pumped_at, None);
+        // A batch is encoded only when taken, so its size is estimated from the previous one.
+        while batches.len() < batches_max && bytes < bytes_max && bytes + last_bytes <= size_max {
+            let next = match self.next_ready(encoders, index, places, &mut ready) {
+                None if !batches.is_empty() => {
+                    self.next_lingering(encoders, index, places, &mut visited)
+                }
+                next => next,
+            };
+            let Some((facts, batch)) = next else { break };
+            last_bytes = batch.len();
+            bytes += last_bytes;
+            batches.push((facts, batch));
+        }
+        let count = batches.len();
+        if count > 0 {
+            let ready = self.rules.shared_linger.map(|_| ready);
+            self.send(round, encoders, index, connection, &mut batches, ready);
+            if let Some(limit) = &self.rules.write_limit {
+                limit.count(bytes as u64);
+            }
+        }
+        encoders.taken = batches;
+        count
+    }
+
+    /// The next ready batch for connection `index`, of a partition with one of the first `places`. A
+    /// partition's retries come before its new batches. Lowers `ready` to the time the batch closed.
+    fn next_ready(
+        &mut self,
+        encoders: &mut Encoders,
+        index: usize,
+        places: u64,
+        ready: &mut MonotonicTime,
+    ) -> Option<(BatchFacts, Bytes)> {
+        let now = self.pumped_at;
+        while let Some(partition_index) = self.channels[index].turns.take(now, places) {
+            let closes = self.closes(partition_index).filter(|closes| *closes <= now);
+            let Partition { sequence, resend, turn, .. } = &mut self.partitions[partition_index];
+            *turn = None;
+            let next = closes.and_then(|closes| {
+                *ready = closes.min(*ready);
+                resend
+                    .pop_front()
+                    .or_else(|| self.source.take(encoders, partition_index, sequence.as_mut(), now))
+            });
+            self.reschedule(partition_index);
+            if next.is_some() {
+                return next;
+            }
+        }
+        None
+    }
+
+    /// The next batch for connection `index` that is still lingering. Such a batch closes within the
+    /// linger, so later turns are not searched. `visited` is where the search continues.
+    fn next_lingering(
+        &mut self,
+        encoders: &mut Encoders,
+        index: usize,
+        places: u64,
+        visited: &mut Option<(Turn, usize)>,
+    ) -> Option<(BatchFacts, Bytes)> {
+        let now = self.pumped_at;
+        let until = now.plus(self.rules.shared_linger?);
+        loop {
+            let turns = &mut self.channels[index].turns;
+            let (turn, partition_index) = *visited.insert(turns.after(*visited, until, places)?);
+            let partition = &mut self.partitions[partition_index];
+            if partition.awaits_view || !partition.has_room() || !partition.resend.is_empty() {
+                continue;
+            }
+            let next =
+                self.source.take(encoders, partition_index, partition.sequence.as_mut(), now);
+            if next.is_some() {
+                partition.turn = None;
+                turns.remove(partition_index, turn);
+                self.reschedule(partition_index);
+                return next;
+            }
+        }
+    }
+
+    fn send(
+        &mut self,
+        round: &mut Round<'_>,
+        encoders: &mut Encoders,
+        index: usize,
+        connection: ConnectionId,
+        batches: &mut Vec<(BatchFacts, Bytes)>,
+        ready: Option<MonotonicTime>,
+    ) {
+        let channel = &mut self.channels[index];
+        let correlation_id = channel.link.correlation_id();
+        let expects_response = self.rules.acks != Acks::None;
+        let parts = batches.iter().map(|(facts, batch)| (facts.partition, batch));
+        encoders.frames.produce_request(correlation_id, &self.rules.request, parts);
+        let sent = round.io.now();
+        for (facts, _) in batches.iter().filter(|(facts, _)| facts.attempts == 0) {
+            let (first_sequence, dues) = (facts.first_sequence, facts.dues.clone());
+            let produced = Produced::Sent { first_sequence, dues, at: sent };
+            round.trackers.announce(index_of(facts.partition), produced);
+        }
+        encoders.frames.finish(|pieces| {
+            if let [head, payload @ ..] = pieces {
+                round.io.send(connection, std::mem::take(head), payload);
+            }
+        });
+        // Unless another request follows, the bookkeeping below must not delay this one.
+        if channel.turns.next().is_none_or(|next| next > self.pumped_at) {
+            round.io.submit_now();
+        }
+        let outstanding = batches.drain(..).map(|(mut facts, batch)| {
+            facts.attempts += 1;
+            facts.sent = sent;
+            if facts.attempts == 1 {
+                facts.first_sent = sent;
+            }
+            round.recorder_for(&facts, ready).sent(&facts, batch.len());
+            if expects_response
+                && let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence
+            {
+                sequence.sent();
+            }
+            InFlight { facts, batch: (self.rules.retry != Retry::Never).then_some(batch) }
+        });
+        let mut batches = self.spare_batches.take();
+        batches.extend(outstanding);
+        // A partition with several connections shares none of them.
+        let partition = index_of(batches[0].facts.partition);
+        if expects_response {
+            self.in_flight += batches.len();
+            for out in &batches {
+                self.partitions[index_of(out.facts.partition)].in_flight += 1;
+            }
+            channel.in_flight.push_back(Request { correlation_id, sent, ready, batches });
+        } else {
+            self.spare_batches.put(batches);
+        }
+        if !self.rules.keeps_order {
+            self.rotate(partition);
+        }
+        if round.recorder.is_measured(sent) {
+            self.count_request(index, partition);
+        }
+    }
+
+    fn count_request(&mut self, index: usize, partition: usize) {
+        self.channels[index].was_used = true;
+        let partition = &self.partitions[partition];
+        let next = &self.channels[partition.channel.unwrap_or(index)];
+        let has_room = self.has_window(next) && partition.has_room();
+        let evidence = &mut self.evidence;
+        evidence.requests += 1;
+        evidence.window_full += u64::from(!has_room);
+        evidence.in_flight_batches_max = evidence.in_flight_batches_max.max(self.in_flight);
+    }
+}

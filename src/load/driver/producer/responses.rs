@@ -1,0 +1,312 @@
+//! Handles produce responses, disconnections and timeouts, and decides which batches are retried.
+
+use std::hint;
+use std::time::Duration;
+
+use bytes::BytesMut;
+
+use crate::kafka::types::{BrokerId, ErrorCode, MonotonicTime};
+use crate::kafka::wire::{self, ApiKey, ProducePartitionResponse};
+use crate::load::driver::error::{self, DriverError};
+use crate::load::driver::messages;
+use crate::load::driver::outcome::Failure;
+use crate::load::driver::recorder::{BatchFacts, Recorder};
+use crate::load::driver::spec::Retry;
+use crate::load::driver::trackers::Produced;
+use crate::runtime::engine::ConnectionId;
+
+use super::{InFlight, Producer, Request, Round, index_of};
+
+/// The retry backoff. An immediate retry would fail again, since elections and restarts take time.
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
+
+/// The most that an injected slowdown delays one acknowledgement. Responses arrive in a burst after
+/// a stall, and delaying each in proportion would make the stall endless.
+const INJECTED_DELAY_MAX: Duration = Duration::from_micros(150);
+
+impl Producer {
+    /// Fails the requests in flight on a closed connection. Returns whether it was a producer's.
+    pub fn on_closed(&mut self, round: &mut Round<'_>, connection: ConnectionId) -> bool {
+        let own = self.channels.iter().position(|channel| channel.link.owns(connection));
+        let Some(index) = own else { return false };
+        let now = round.io.now();
+        self.evidence.disconnects += u64::from(self.channels[index].link.up().is_some());
+        self.channels[index].link.on_closed(now);
+        self.activate(index);
+        self.fail_all(round, index, Failure::Disconnected, now);
+        true
+    }
+
+    /// Handles a response read at `received`.
+    pub fn on_frame(
+        &mut self,
+        round: &mut Round<'_>,
+        connection: ConnectionId,
+        frame: BytesMut,
+        received: MonotonicTime,
+    ) {
+        let Some(index) = self.position(connection) else { return };
+        let (version, mut results) =
+            (self.rules.request.version, std::mem::take(&mut self.results));
+        let response = wire::decode_produce_response(version, &frame.freeze(), &mut results);
+        let channel = &mut self.channels[index];
+        // Responses arrive in request order, so this finds the first entry.
+        let position = response.and_then(|(correlation_id, throttle_time_ms)| {
+            self.evidence.throttle.record(throttle_time_ms);
+            channel.in_flight.iter().position(|out| out.correlation_id == correlation_id)
+        });
+        let Some(position) = position.filter(|_| results.iter().len() > 0) else {
+            channel.link.give_up(round.io, received);
+            self.activate(index);
+            self.fail_all(round, index, Failure::Malformed, received);
+            return;
+        };
+        let Some(request) = channel.in_flight.remove(position) else { return };
+        self.complete(round, index, connection, request, results.partitions_mut(), received);
+        results.clear();
+        self.results = results;
+    }
+
+    /// Ends the batches of a request on connection `index` with their `results`.
+    fn complete(
+        &mut self,
+        round: &mut Round<'_>,
+        index: usize,
+        connection: ConnectionId,
+        mut request: Request,
+        results: &mut [ProducePartitionResponse],
+        received: MonotonicTime,
+    ) {
+        let channel = &self.channels[index];
+        let (broker, address) = (channel.broker, channel.link.address());
+        self.in_flight -= request.batches.len();
+        // Kafka lists the partitions in no particular order.
+        results.sort_unstable_by_key(|result| result.partition.0);
+        for out in request.batches.drain(..) {
+            let partition = out.facts.partition;
+            let found = results.binary_search_by_key(&partition.0, |result| result.partition.0);
+            let Ok(result) = found.map(|position| &results[position]) else {
+                self.fail(round, out, Failure::Malformed, received);
+                continue;
+            };
+            if result.error == ErrorCode::None {
+                self.has_acknowledgement = true;
+                self.evidence.note_response(received.since(request.sent));
+                round.recorder.stalls.leader = Some(broker);
+                self.count_late(round.recorder, broker, &out.facts, received);
+                if let Some(leaders) = round.recorder.leaders(partition) {
+                    leaders.answered(connection.0, broker, received);
+                }
+            } else if !self.has_acknowledgement && error::is_unauthorized(result.error) {
+                let (topic, peer) =
+                    (&self.rules.request.topic, format!("broker {broker} at {address}"));
+                self.denied =
+                    Some(DriverError::refused(topic, ApiKey::Produce, result.error, &peer));
+            }
+            self.on_result(round, out, result, request.ready, received);
+        }
+        self.spare_batches.put(request.batches);
+    }
+
+    #[inline]
+    fn count_late(
+        &mut self,
+        recorder: &Recorder,
+        leader: BrokerId,
+        batch: &BatchFacts,
+        received: MonotonicTime,
+    ) {
+        let Some(limit) = self.rules.late_limit else { return };
+        let counts = self.evidence.by_leader.entry(leader).or_default();
+        for (due, records) in batch.dues.iter().filter(|(due, _)| recorder.is_measured(*due)) {
+            counts.records += records;
+            if received.since(due) > limit {
+                let second = Some(due.since(self.began).as_secs());
+                counts.late_records += records;
+                counts.late_seconds += u64::from(second > counts.last_late_second);
+                counts.last_late_second = counts.last_late_second.max(second);
+            }
+        }
+    }
+
+    fn on_result(
+        &mut self,
+        round: &mut Round<'_>,
+        out: InFlight,
+        result: &ProducePartitionResponse,
+        ready: Option<MonotonicTime>,
+        received: MonotonicTime,
+    ) {
+        if result.error != ErrorCode::None {
+            if result.error == ErrorCode::KafkaStorageError
+                || !messages::says_leader_moved(result.error)
+            {
+                let first = || (0, result.error_message.as_ref().map(ToString::to_string));
+                self.evidence.refusals.entry(result.error.code()).or_insert_with(first).0 += 1;
+            }
+            self.fail(round, out, Failure::Broker(result.error), received);
+            return;
+        }
+        let facts = &out.facts;
+        // Without an offset the batch could not be verified.
+        let Some(base_offset) = result.base_offset else {
+            self.fail(round, out, Failure::Malformed, received);
+            return;
+        };
+        if let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence {
+            sequence.ended(Some(ErrorCode::None));
+            self.reschedule(index_of(facts.partition));
+        }
+        self.on_batch_ended(index_of(facts.partition));
+        let received = self.with_slowdown(round, facts, received);
+        round.recorder_for(facts, ready).acknowledged(facts, base_offset, result.stamps, received);
+        let end = base_offset.plus(i64::from(facts.dues.records()));
+        round.trackers.announce(index_of(facts.partition), Produced::Acknowledged { end });
+    }
+
+    /// `received`, plus any injected slowdown.
+    fn with_slowdown(
+        &self,
+        round: &Round<'_>,
+        facts: &BatchFacts,
+        received: MonotonicTime,
+    ) -> MonotonicTime {
+        if self.rules.injected_slowdown == 0.0 {
+            return received;
+        }
+        let latency = received.since(facts.dues.oldest());
+        let delay = latency.mul_f64(self.rules.injected_slowdown).min(INJECTED_DELAY_MAX);
+        let until = received.plus(delay);
+        let mut now = round.io.now();
+        while now < until {
+            hint::spin_loop();
+            now = round.io.now();
+        }
+        now
+    }
+
+    /// Abandons all batches at the end of the drain. Records due from `measured_from_ns` on that
+    /// were never sent are counted as unsent.
+    pub fn abandon(&mut self, recorder: &mut Recorder, measured_from_ns: u64) {
+        for channel in &mut self.channels {
+            let batches = channel.in_flight.drain(..).flat_map(|request| request.batches);
+            batches.for_each(|out| recorder.unanswered(&out.facts));
+        }
+        self.in_flight = 0;
+        for partition in &mut self.partitions {
+            partition.resend.drain(..).for_each(|(facts, _)| recorder.unanswered(&facts));
+        }
+        recorder.unsent(self.source.drain_untaken(measured_from_ns));
+    }
+
+    /// Closes each connection whose oldest request has timed out, which also fails its later
+    /// requests.
+    pub(super) fn expire_requests(&mut self, round: &mut Round<'_>, now: MonotonicTime) {
+        for place in 0..self.active.len() {
+            let index = self.active[place];
+            let mut is_given_up = false;
+            while let Some(batches) = self.pop_overdue(index, now) {
+                is_given_up = true;
+                batches.into_iter().for_each(|out| self.fail(round, out, Failure::TimedOut, now));
+            }
+            if is_given_up {
+                self.channels[index].link.give_up(round.io, now);
+                self.fail_all(round, index, Failure::Disconnected, now);
+            }
+        }
+    }
+
+    fn pop_overdue(&mut self, index: usize, now: MonotonicTime) -> Option<Vec<InFlight>> {
+        let in_flight = &mut self.channels[index].in_flight;
+        let sent = in_flight.front()?.sent;
+        if sent.plus(self.rules.request_timeout) > now {
+            return None;
+        }
+        let request = in_flight.pop_front()?;
+        self.in_flight -= request.batches.len();
+        Some(request.batches)
+    }
+
+    /// Fails all requests in flight on connection `index`.
+    fn fail_all(
+        &mut self,
+        round: &mut Round<'_>,
+        index: usize,
+        failure: Failure,
+        at: MonotonicTime,
+    ) {
+        self.is_stale = true;
+        while let Some(request) = self.channels[index].in_flight.pop_front() {
+            self.in_flight -= request.batches.len();
+            request.batches.into_iter().for_each(|out| self.fail(round, out, failure, at));
+        }
+    }
+
+    fn fail(&mut self, round: &mut Round<'_>, out: InFlight, failure: Failure, at: MonotonicTime) {
+        let index = index_of(out.facts.partition);
+        let partition = &mut self.partitions[index];
+        let error = match failure {
+            Failure::Broker(code) => Some(code),
+            _ => None,
+        };
+        let has_lost = partition.sequence.as_mut().is_some_and(|sequence| {
+            sequence.ended(error);
+            sequence.has_lost()
+        });
+        if let Failure::Broker(code) = failure
+            && messages::says_leader_moved(code)
+        {
+            self.is_stale = true;
+            partition.awaits_view = true;
+        }
+        let resend = out.batch.filter(|_| !has_lost).filter(|_| match self.rules.retry {
+            Retry::Never => false,
+            Retry::IfRefused => appended_nothing(failure),
+            Retry::UntilAcknowledged => !is_final(failure),
+        });
+        round.recorder.failed(&out.facts, failure, at, resend.is_none());
+        if let Some(batch) = resend {
+            let first = out.facts.first_sequence;
+            let place = partition.resend.partition_point(|(facts, _)| facts.first_sequence < first);
+            partition.resend.insert(place, (out.facts, batch));
+            partition.resend_at = at.plus(RETRY_BACKOFF);
+        }
+        if has_lost {
+            for (facts, _) in partition.resend.drain(..) {
+                round.recorder.failed(&facts, failure, at, true);
+            }
+        }
+        self.on_batch_ended(index);
+        self.reschedule(index);
+    }
+}
+
+/// Whether the response proves that the batch is not in the log. NOT_LEADER_OR_FOLLOWER does not: a
+/// leader also returns it for what it had appended when it was deposed.
+fn appended_nothing(failure: Failure) -> bool {
+    matches!(
+        failure,
+        Failure::Broker(
+            ErrorCode::NotEnoughReplicas
+                | ErrorCode::UnknownTopicOrPartition
+                | ErrorCode::LeaderNotAvailable
+        )
+    )
+}
+
+/// Whether a retry would fail in the same way.
+fn is_final(failure: Failure) -> bool {
+    matches!(
+        failure,
+        Failure::Broker(
+            ErrorCode::MessageTooLarge
+                | ErrorCode::CorruptMessage
+                | ErrorCode::InvalidRecord
+                | ErrorCode::InvalidRequest
+                | ErrorCode::InvalidRequiredAcks
+                | ErrorCode::UnsupportedVersion
+                | ErrorCode::InvalidTopic
+                | ErrorCode::PolicyViolation
+        )
+    ) || matches!(failure, Failure::Broker(code) if error::is_unauthorized(code))
+}

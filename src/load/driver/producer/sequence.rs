@@ -1,0 +1,99 @@
+//! An idempotent producer's sequence numbers, which let brokers deduplicate retries.
+//!
+//! Records are never resent under a new sequence number, since that could duplicate them. If the
+//! log has lost acknowledged batches and rejects their successors, the pending batches fail and a
+//! new epoch begins.
+
+use crate::kafka::types::{ErrorCode, ProducerEpoch, ProducerId};
+
+/// The most batches in flight per partition. Brokers remember only this many, as in Kafka.
+const IN_FLIGHT_MAX: usize = 5;
+
+/// This many consecutive out-of-order errors mean that the log has lost batches. A deposed leader
+/// may return some too, so the limit takes two seconds to reach: five responses per 20 ms backoff.
+const REFUSALS_MAX: u32 = 500;
+
+/// The sequence state of one partition.
+#[derive(Debug)]
+pub struct Sequence {
+    id: ProducerId,
+    epoch: ProducerEpoch,
+    next: i32,
+    in_flight: usize,
+    refusals: u32,
+    /// Whether the partition has acknowledged a batch of this epoch.
+    is_ready: bool,
+}
+
+impl Sequence {
+    pub(super) fn new(id: ProducerId) -> Sequence {
+        Sequence {
+            id,
+            epoch: ProducerEpoch(0),
+            next: 0,
+            in_flight: 0,
+            refusals: 0,
+            is_ready: false,
+        }
+    }
+
+    /// Reserves `record_count` sequence numbers. Returns the producer id, the epoch and the first
+    /// number.
+    pub fn take(&mut self, record_count: i32) -> (ProducerId, ProducerEpoch, i32) {
+        if self.has_lost() {
+            let epoch = ProducerEpoch(self.epoch.0 + 1);
+            *self = Sequence { epoch, ..Sequence::new(self.id) };
+        }
+        let base_sequence = self.next;
+        self.next = self.next.wrapping_add(record_count) & i32::MAX;
+        (self.id, self.epoch, base_sequence)
+    }
+
+    /// Whether another batch may be sent. After a loss, all batches in flight must complete first.
+    ///
+    /// The first batch travels alone. A new partition may refuse it and be ready for the second,
+    /// after which every retry of the first would be out of order.
+    pub(super) fn has_room(&self) -> bool {
+        match self.has_lost() || !self.is_ready {
+            true => self.in_flight == 0,
+            false => self.in_flight < IN_FLIGHT_MAX,
+        }
+    }
+
+    pub(super) fn sent(&mut self) {
+        self.in_flight += 1;
+    }
+
+    /// Completes a batch. `error` is the broker's code, or `None` if there was no response.
+    pub(super) fn ended(&mut self, error: Option<ErrorCode>) {
+        self.in_flight -= 1;
+        match error {
+            Some(ErrorCode::None) => (self.refusals, self.is_ready) = (0, true),
+            Some(ErrorCode::OutOfOrderSequenceNumber) => self.refusals += 1,
+            _ => {}
+        }
+    }
+
+    /// Whether the log has lost acknowledged batches, so that no pending batch can be appended.
+    pub(super) fn has_lost(&self) -> bool {
+        self.refusals > REFUSALS_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_batch_follows_the_first_until_the_partition_has_taken_it() {
+        let mut sequence = Sequence::new(ProducerId(1));
+        for response in [Some(ErrorCode::UnknownTopicOrPartition), None, Some(ErrorCode::None)] {
+            assert!(sequence.has_room());
+            sequence.sent();
+            assert!(!sequence.has_room());
+            sequence.ended(response);
+        }
+        sequence.sent();
+        assert!(sequence.has_room());
+    }
+}

@@ -1,0 +1,156 @@
+//! One thread's part of a cell, and how the threads of a cell start together.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use crate::kafka::types::striping::thread_of;
+use crate::kafka::types::{BrokerId, MonotonicTime};
+use crate::load::client::write_limit::WriteLimit;
+use crate::load::driver::CLIENT_ID;
+use crate::load::driver::accumulator::Recipe;
+use crate::load::driver::metadata::View;
+use crate::load::driver::options::Options;
+use crate::load::driver::partitioner::Partitioning;
+use crate::load::driver::spec::CellSpec;
+use crate::load::driver::standing_topic::StandingTopic;
+use crate::load::driver::tap::Tap;
+use crate::load::driver::trackers::Handover;
+
+/// The pause between the last connection and the start of the load, so that the cluster settles and
+/// all threads learn the start time.
+const BEGIN_PAUSE: Duration = Duration::from_millis(5);
+
+/// What the threads of a cell share. The hot path writes to it once a batch at most.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) partitioning: Partitioning,
+    /// Set if the producers are independent.
+    pub(super) recipe: Option<Arc<Recipe>>,
+    pub(super) client_id: String,
+    /// One for the consumer of each rank; empty if each thread reads just what it wrote.
+    pub(super) handovers: Vec<Handover>,
+    pub(super) other_brokers: Vec<SocketAddr>,
+    pub(super) assignment: Vec<Vec<BrokerId>>,
+    /// The first thread has created the topic, and it is ready.
+    pub(super) has_topic: AtomicBool,
+    /// A thread has failed, so the others stop.
+    pub(super) has_failed: AtomicBool,
+    /// The common start time of all threads' schedules.
+    pub(super) began: OnceLock<MonotonicTime>,
+    pub(super) tap: Arc<Tap>,
+    pub(super) topic: Arc<StandingTopic>,
+    pub(super) late_limit: Option<Duration>,
+    pub(super) write_limit: Option<Arc<WriteLimit>>,
+    warmup_ns: Arc<AtomicU64>,
+    connecting: AtomicUsize,
+}
+
+impl Shared {
+    /// The warm-up of `spec`, or its extension through [`Options::warmup_ns`].
+    pub(super) fn warmup(&self, spec: &CellSpec) -> Duration {
+        spec.warmup.max(Duration::from_nanos(self.warmup_ns.load(Ordering::Relaxed)))
+    }
+
+    /// Each thread calls this once, when its connections are up; the last one starts the load.
+    pub(super) fn connected(&self, now: MonotonicTime) {
+        if self.connecting.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.began.get_or_init(|| now.plus(BEGIN_PAUSE));
+        }
+    }
+}
+
+/// A thread serves an equal part of each broker's partitions. Independent producers write to all
+/// partitions, so their threads divide the producers instead.
+#[derive(Clone, Debug)]
+pub(super) struct Role {
+    pub(super) rank: usize,
+    pub(super) ranks: usize,
+    brokers: usize,
+    pub(super) produces: bool,
+    pub(super) consumes: bool,
+
+    pub(super) shared: Arc<Shared>,
+}
+
+impl Role {
+    /// The role of each thread, producers first. `spec` must be valid.
+    pub(super) fn all(spec: &CellSpec, options: &Options) -> Vec<Role> {
+        let ranks = options.producer_threads(spec);
+        let is_split = spec.consume && options.separate_consumers;
+        let recipe = Recipe::new(spec, options).map(Arc::new);
+        let writers = if recipe.is_some() { ranks } else { 1 };
+        let readers = if is_split || (spec.consume && writers > 1) { ranks } else { 0 };
+        let client_id = &options.later.client_id;
+        let shared = Arc::new(Shared {
+            recipe,
+            client_id: if client_id.is_empty() { CLIENT_ID } else { client_id }.to_owned(),
+            handovers: (0..readers).map(|_| Handover::new(writers)).collect(),
+            partitioning: Partitioning::new(spec, options),
+            other_brokers: options.other_brokers.clone(),
+            assignment: options.assignment.clone(),
+            late_limit: options.late_limit,
+            write_limit: options.write_limit.clone(),
+            has_topic: AtomicBool::new(options.topic.exists()),
+            topic: Arc::clone(&options.topic),
+            has_failed: AtomicBool::new(false),
+            began: OnceLock::new(),
+            tap: Arc::clone(&options.tap),
+            warmup_ns: Arc::clone(&options.warmup_ns),
+            connecting: AtomicUsize::new(if is_split { 2 * ranks } else { ranks }),
+        });
+        let producer = |rank| Role {
+            rank,
+            ranks,
+            brokers: options.brokers,
+            produces: true,
+            consumes: spec.consume && !is_split,
+            shared: Arc::clone(&shared),
+        };
+        let mut roles: Vec<Role> = (0..ranks).map(producer).collect();
+        if is_split {
+            let consumer = |role| Role { produces: false, consumes: true, ..role };
+            let producers = roles.clone();
+            roles.extend(producers.into_iter().map(consumer));
+        }
+        roles
+    }
+
+    pub(super) fn creates_topic(&self) -> bool {
+        self.produces && self.rank == 0 && !self.shared.topic.exists()
+    }
+
+    pub(super) fn owns(&self, partition: usize) -> bool {
+        self.rank_of(partition) == self.rank
+    }
+
+    pub(super) fn rank_of(&self, partition: usize) -> usize {
+        thread_of(partition, self.ranks, self.brokers)
+    }
+
+    /// The numbers of this thread's producers within the cell.
+    pub(super) fn producers(&self) -> impl ExactSizeIterator<Item = usize> {
+        let count = match &self.shared.recipe {
+            Some(recipe) if self.produces => recipe.producers,
+            _ => self.ranks,
+        };
+        (self.rank..count).step_by(self.ranks)
+    }
+
+    /// This thread's part of `total`; the parts of all ranks add up to it.
+    pub(super) fn part_of(&self, total: usize) -> usize {
+        total / self.ranks + usize::from(self.rank < total % self.ranks)
+    }
+
+    /// Removes the leaders of other threads' partitions, so that nothing is sent to or for them.
+    pub(super) fn restrict(&self, view: &mut View) {
+        for (partition, leader) in view.leaders.iter_mut().enumerate() {
+            *leader = leader.filter(|_| self.owns(partition));
+        }
+    }
+
+    pub(super) fn thread_name(&self) -> String {
+        format!("{}-{}", if self.produces { "producer" } else { "consumer" }, self.rank)
+    }
+}

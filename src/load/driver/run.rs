@@ -1,0 +1,141 @@
+//! Runs a cell on the `uring` engine, or on `epoll` where io_uring is denied.
+
+use std::net::SocketAddr;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use crate::load::client::logged_in::LoggedIn;
+use crate::load::driver::cell::CellRun;
+use crate::load::driver::error::DriverError;
+use crate::load::driver::merge::Part;
+use crate::load::driver::options::Options;
+use crate::load::driver::outcome::CellOutcome;
+use crate::load::driver::progress::{Phase, Progress};
+use crate::load::driver::role::Role;
+use crate::load::driver::spec::CellSpec;
+use crate::load::driver::threads;
+use crate::load::driver::timeline::Exchange;
+use crate::runtime::engine::affinity::allowed_cpus;
+use crate::runtime::engine::{Limits, LoopOptions, delayed};
+use crate::runtime::measure::evidence::{LoadEvidence, ThreadEvidence};
+use crate::runtime::measure::{clock, pages};
+
+/// Twice the fetch size limit, which a response may exceed by one batch.
+const FRAME_BYTES_MAX: usize = 64 << 20;
+
+/// Runs one cell against the cluster at `bootstrap`, on the calling thread. If `stop` is set,
+/// returns a partial outcome marked as interrupted. `progress` is called ten times a second on the
+/// same thread, so time spent in it adds to the schedule lag.
+///
+/// Errors: [`DriverError`] if the cell is invalid, its topic cannot be created, or the cluster is
+/// unreachable. Failed records are reported in the outcome.
+pub fn run_cell(
+    bootstrap: SocketAddr,
+    spec: &CellSpec,
+    stop: &AtomicBool,
+    progress: &mut dyn FnMut(Progress<'_>),
+) -> Result<CellOutcome, DriverError> {
+    run_roles(bootstrap, spec, &Options::default(), stop, progress).map(|part| part.outcome)
+}
+
+/// As [`run_cell`], on the threads that `options` ask for, and with what the driver observed of
+/// its own load. `progress` is called on the calling thread.
+pub(crate) fn observe_cell(
+    bootstrap: SocketAddr,
+    spec: &CellSpec,
+    options: &Options,
+    stop: &AtomicBool,
+    progress: &mut dyn FnMut(Progress<'_>),
+) -> Result<(CellOutcome, LoadEvidence), DriverError> {
+    pages::avoid_huge_pages();
+    run_roles(bootstrap, spec, options, stop, progress).map(|part| (part.outcome, part.evidence))
+}
+
+fn run_roles(
+    bootstrap: SocketAddr,
+    spec: &CellSpec,
+    options: &Options,
+    stop: &AtomicBool,
+    progress: &mut dyn FnMut(Progress<'_>),
+) -> Result<Part, DriverError> {
+    spec.check()?;
+    let roles = Role::all(spec, options);
+    if let [role] = &roles[..] {
+        return run_role(bootstrap, spec, role, None, None, stop, progress);
+    }
+    let cpus = allowed_cpus().map_err(DriverError::Thread)?;
+    let pinned = cpus.get(..roles.len()).filter(|_| options.pin).unwrap_or_default();
+    let mut whole = threads::run(bootstrap, spec, &roles, pinned, stop, progress)?;
+    let used = &mut whole.evidence.threads;
+    used.busy = used.busy.map(|busiest| busiest.max(used.cpus / cpus.len() as f64));
+    Ok(whole)
+}
+
+/// Runs one thread's part of a cell on the calling thread.
+pub(super) fn run_role(
+    bootstrap: SocketAddr,
+    spec: &CellSpec,
+    role: &Role,
+    cpu: Option<usize>,
+    exchange: Option<Exchange>,
+    stop: &AtomicBool,
+    progress: &mut dyn FnMut(Progress<'_>),
+) -> Result<Part, DriverError> {
+    let mut meter = CpuMeter::default();
+    let mut tick = |now: Progress<'_>| {
+        meter.sample(&now);
+        progress(now);
+    };
+    let cell = CellRun::new(bootstrap, spec, role, exchange, stop, &mut tick);
+    // Where the kernel refuses, timers fire some 50 us late, which the schedule lag shows.
+    let _ = clock::use_finest_timers();
+    let loop_options = LoopOptions { cpu, ..LoopOptions::default() };
+    let cell = match &spec.access.login {
+        None => delayed::run_client(cell, limits(spec), loop_options)?,
+        Some(login) => {
+            delayed::run_client(LoggedIn::new(cell, login.clone()), limits(spec), loop_options)?
+                .into_app()
+        }
+    };
+    let mut part = cell.into_result()?;
+    part.evidence.threads = ThreadEvidence {
+        producers: role.produces.into(),
+        consumers: (!role.produces).into(),
+        cpus: meter.share.unwrap_or(0.0),
+        busy: meter.share,
+    };
+    Ok(part)
+}
+
+/// How busy the calling thread is during the measured part.
+#[derive(Default)]
+pub(crate) struct CpuMeter {
+    /// Elapsed time and CPU time.
+    first: Option<(Duration, Duration)>,
+    /// The share of one CPU used; `None` before the second sample.
+    pub(crate) share: Option<f64>,
+}
+
+impl CpuMeter {
+    pub(crate) fn sample(&mut self, now: &Progress<'_>) {
+        if now.phase == Phase::WarmUp {
+            *self = CpuMeter::default();
+        }
+        if now.phase != Phase::Measuring {
+            return;
+        }
+        let used = clock::thread_cpu_time();
+        let (from, used_before) = *self.first.get_or_insert((now.elapsed, used));
+        if now.elapsed > from {
+            self.share =
+                Some(used.saturating_sub(used_before).div_duration_f64(now.elapsed - from));
+        }
+    }
+}
+
+pub(super) fn limits(spec: &CellSpec) -> Limits {
+    Limits {
+        frame_bytes_max: FRAME_BYTES_MAX,
+        half_frame_idle_max: spec.request_timeout.max(Duration::from_secs(1)),
+    }
+}

@@ -1,0 +1,136 @@
+//! State shared between a cell's recorders and its subscribers: the progress of the load, and the
+//! times of a backlog's drain.
+//!
+//! Hot path: atomics per batch, and only with a backlog. The lock is taken once, at the end.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use crate::kafka::types::MonotonicTime;
+use crate::load::driver::outcome::CellOutcome;
+use crate::runtime::measure::catch_up::{Impact, NEVER, Window};
+use crate::runtime::measure::dues::Dues;
+use crate::runtime::measure::periods::{PERIOD, PeriodSamples, buckets};
+use crate::runtime::measure::stalls::finder::Finders;
+
+#[derive(Debug, Default)]
+pub(crate) struct Tap {
+    has_backlog: bool,
+    /// Measured records acknowledged (`acks=0`: sent); counted only with a backlog.
+    produced_records: AtomicU64,
+    /// The start of the measured part; 0 before the load. Waiting for a steady state postpones it.
+    measured_from_ns: AtomicU64,
+    pub(crate) evicted_from: OnceLock<MonotonicTime>,
+    pub(crate) drained_from: OnceLock<MonotonicTime>,
+    pub(crate) drained_until: OnceLock<MonotonicTime>,
+    pub(crate) stalls: Arc<Finders>,
+    collected: Mutex<Collected>,
+}
+
+/// The sum over all recorders and subscribers.
+#[derive(Debug, Default)]
+pub(crate) struct Collected {
+    pub(crate) periods: Vec<PeriodSamples>,
+    pub(crate) backlog: Option<Impact>,
+}
+
+impl Tap {
+    pub(crate) fn new(has_backlog: bool) -> Tap {
+        Tap { has_backlog, ..Tap::default() }
+    }
+
+    /// [`NEVER`] before the load begins.
+    pub(crate) fn measured_from(&self) -> MonotonicTime {
+        match self.measured_from_ns.load(Ordering::Relaxed) {
+            0 => NEVER,
+            ns => MonotonicTime(ns),
+        }
+    }
+
+    pub(crate) fn produced_records(&self) -> u64 {
+        self.produced_records.load(Ordering::Relaxed)
+    }
+
+    /// Takes the collected samples, which are complete once the cell has ended.
+    pub(crate) fn take(&self) -> Collected {
+        std::mem::take(&mut *self.collected.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn add(&self, part: Collected) {
+        let mut all = self.collected.lock().unwrap_or_else(PoisonError::into_inner);
+        let periods = all.periods.len().max(part.periods.len());
+        all.periods.resize_with(periods, PeriodSamples::default);
+        all.periods.iter_mut().zip(part.periods).for_each(|(all, part)| all.merge(part));
+        if let Some(impact) = part.backlog {
+            all.backlog.get_or_insert_default().merge(&impact);
+        }
+    }
+
+    fn window(&self) -> Window {
+        let [prepared_from, from, until] =
+            [&self.evicted_from, &self.drained_from, &self.drained_until]
+                .map(|time| time.get().copied().unwrap_or(NEVER));
+        Window { prepared_from, from, until }
+    }
+}
+
+/// One recorder's side of a [`Tap`].
+pub(super) struct TapWriter {
+    tap: Arc<Tap>,
+    own: Collected,
+    period_ends: MonotonicTime,
+    /// The cumulative samples at the end of the previous period.
+    earlier: PeriodSamples,
+}
+
+impl TapWriter {
+    pub(super) fn new(tap: Arc<Tap>) -> TapWriter {
+        let own = Collected { periods: Vec::new(), backlog: tap.has_backlog.then(Impact::default) };
+        TapWriter { tap, own, period_ends: NEVER, earlier: PeriodSamples::default() }
+    }
+
+    /// Drops what was collected before.
+    pub(super) fn begin(&mut self, measured_from: MonotonicTime) {
+        self.tap.measured_from_ns.fetch_max(measured_from.0, Ordering::Relaxed);
+        let period_ends = measured_from.plus(PERIOD);
+        *self = TapWriter { period_ends, ..TapWriter::new(Arc::clone(&self.tap)) };
+    }
+
+    /// To be called before a sample taken at `now` is added to `outcome`.
+    pub(super) fn advance(&mut self, now: MonotonicTime, outcome: &CellOutcome) {
+        while now >= self.period_ends {
+            self.close_period(outcome);
+            self.period_ends = self.period_ends.plus(PERIOD);
+        }
+    }
+
+    pub(super) fn produced(&self, dues: &Dues) {
+        if self.own.backlog.is_some() {
+            self.tap.produced_records.fetch_add(dues.records().into(), Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn acknowledged(&mut self, dues: &Dues, at: MonotonicTime) {
+        self.produced(dues);
+        if let Some(impact) = &mut self.own.backlog {
+            impact.record(&[self.tap.window()], dues, at);
+        }
+    }
+
+    pub(super) fn finish(&mut self, outcome: &CellOutcome) {
+        self.close_period(outcome);
+        self.tap.add(std::mem::take(&mut self.own));
+    }
+
+    fn close_period(&mut self, outcome: &CellOutcome) {
+        let now = PeriodSamples {
+            acknowledged: buckets(&outcome.acknowledged_latency.response),
+            schedule_lag: buckets(&outcome.schedule_lag),
+            consumed: buckets(&outcome.consumed_latency.response),
+            failed_records: outcome.counts.records_failed,
+            consumed_records: outcome.counts.records_consumed,
+        };
+        self.own.periods.push(now.since(&self.earlier));
+        self.earlier = now;
+    }
+}

@@ -1,0 +1,162 @@
+//! Independent producers, which batch and choose partitions as Kafka's Java client does.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::*;
+use crate::config::workload::{Codec, LaterLoad, Partitioner, Samples};
+use crate::load::driver::run::observe_cell;
+
+fn java(rate: f64, linger_ms: u64) -> CellSpec {
+    CellSpec {
+        load: open_loop(rate),
+        record_bytes: 1_024,
+        batch_bytes: 16_384,
+        linger: Duration::from_millis(linger_ms),
+        idempotent: true,
+        retry: Retry::UntilAcknowledged,
+        keep_history: false,
+        ..spec()
+    }
+}
+
+fn sticky(producers: u32) -> Options {
+    let later = LaterLoad { producers, ..LaterLoad::plain() };
+    Options { later, partitioner: Partitioner::Sticky, key_count: 999, ..Options::default() }
+}
+
+/// Runs a cell in which every record must be acknowledged and consumed.
+fn carry(fake: &mut Fake, spec: &CellSpec, options: &Options) -> CellOutcome {
+    let outcome = run_with(fake, spec, options).unwrap().outcome;
+    let due = outcome.asked_records_per_s.unwrap() * spec.duration.as_secs_f64();
+    let counts = &outcome.counts;
+    assert_eq!(
+        [counts.records_due, counts.records_acknowledged, counts.records_consumed],
+        [due as u64; 3]
+    );
+    outcome
+}
+
+fn headers(log: &fake::Log) -> impl Iterator<Item = record::BatchHeader> {
+    log.batches.iter().map(|batch| record::parse_batch(batch).unwrap())
+}
+
+#[test]
+fn each_has_its_own_connections_id_and_sequence_in_every_partition() {
+    for partitioner in [Partitioner::Sticky, Partitioner::KeyRandom, Partitioner::RoundRobin] {
+        let (mut fake, mut options) = (Fake::new(3), Options { partitioner, ..sticky(4) });
+        options.later.client_id = "orders".to_owned();
+        let outcome = carry(&mut fake, &java(2_000.0, 5), &options);
+        assert!(outcome.acknowledged_latency.response.max_ns() < Some(6 * MS));
+        assert_eq!(Vec::from_iter(fake.producing.values()), ["orders"; 12]);
+        for log in &fake.logs {
+            let mut sequences = BTreeMap::new();
+            for header in headers(log) {
+                let next = header.base_sequence + header.record_count;
+                assert_eq!(
+                    sequences.insert(header.producer_id, next).unwrap_or(0),
+                    header.base_sequence
+                );
+            }
+            assert_eq!(sequences.len(), 4);
+        }
+    }
+}
+
+#[test]
+fn eight_windows_carry_what_one_cannot() {
+    for (producers, expected) in [(1, 740.0..760.0), (8, 1_400.0..1_480.0)] {
+        let mut fake = Fake::new(1);
+        fake.answer_ns = 100 * MS;
+        let spec = CellSpec { partitions: 1, ..java(1_440.0, 5) };
+        let rate = carry(&mut fake, &spec, &sticky(producers)).achieved_records_per_s;
+        assert!(expected.contains(&rate), "{producers}: {rate}");
+    }
+}
+
+#[test]
+fn a_partition_is_left_between_two_batches_so_that_no_record_waits_out_a_long_linger() {
+    let spec = CellSpec { partitions: 12, ..java(1_000.0, 60_000) };
+    let outcome = carry(&mut Fake::new(3), &spec, &sticky(1));
+    assert!((15 * MS..16 * MS).contains(&outcome.acknowledged_latency.response.max_ns().unwrap()));
+}
+
+#[test]
+fn only_keyless_records_avoid_a_slow_broker() {
+    for (partitioner, expected) in [(Partitioner::Sticky, 5..20), (Partitioner::KeyRandom, 28..38)]
+    {
+        let mut fake = Fake::new(3);
+        fake.slow = Some((2, 200 * MS));
+        carry(&mut fake, &java(4_000.0, 5), &Options { partitioner, ..sticky(1) });
+        let percent = fake.logs[2].end / 60;
+        assert!(expected.contains(&percent), "{partitioner:?}: {percent}");
+    }
+}
+
+#[test]
+fn a_full_buffer_ends_the_linger_and_what_never_left_it_is_counted() {
+    let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(2) };
+    options.later.buffer_bytes = 2 * 16_384;
+    let outcome = carry(&mut Fake::new(3), &java(1_000.0, 500), &options);
+    assert!(outcome.acknowledged_latency.response.max_ns() < Some(5 * MS));
+    let mut silent = Fake::new(3);
+    silent.answers = false;
+    options.topic = Arc::default();
+    let counts = run_with(&mut silent, &java(1_000.0, 5), &options).unwrap().outcome.counts;
+    assert_eq!((counts.records_due, counts.records_unsent), (1_000, 1_000));
+}
+
+#[test]
+fn all_follow_a_new_leader() {
+    let mut fake = Fake::new(3);
+    fake.kill_at(1, 2 * S);
+    let outcome = carry(&mut fake, &java(1_000.0, 5), &sticky(9));
+    assert!(
+        (190 * MS..300 * MS).contains(&outcome.acknowledged_latency.response.max_ns().unwrap())
+    );
+}
+
+#[test]
+fn the_batch_size_counts_compressed_bytes() {
+    let line = |id: usize| format!("{id}{}\n", ",a field that repeats".repeat(id % 20));
+    let samples =
+        Arc::new(Samples::of_lines(String::from_iter((0..999).map(line)).as_bytes()).unwrap());
+    for (bits, (_, codec)) in (0..).zip(Codec::ALL) {
+        let (mut fake, mut options) = (Fake::new(3), sticky(1));
+        (options.later.compression, options.later.samples) = (codec, Some(Arc::clone(&samples)));
+        let spec = CellSpec {
+            record_bytes: samples.mean_bytes(),
+            batch_bytes: 2_048,
+            ..java(1_000.0, 999)
+        };
+        carry(&mut fake, &spec, &options);
+        let all = Vec::from_iter(fake.logs.iter().flat_map(headers));
+        assert!(all.iter().all(|it| it.attributes == bits && it.size_bytes < 2_200), "{codec:?}");
+        assert_eq!(all.iter().any(|it| it.record_count > 40), codec != Codec::None, "{codec:?}");
+    }
+}
+
+#[test]
+fn threads_divide_the_producers_and_their_consumers_count_every_record_once() {
+    for (partitions, separate_consumers) in [(1, false), (5, false), (2, true)] {
+        let server = tcp::listen(false);
+        let bootstrap = server.lock().unwrap().fake.address(0);
+        let (duration, long) = (Duration::from_millis(300), Duration::from_secs(60));
+        let spec = CellSpec {
+            partitions,
+            warmup: Duration::ZERO,
+            duration,
+            request_timeout: long,
+            drain_timeout: long,
+            ..java(1_000.0, 5)
+        };
+        let options = Options { threads: 3, separate_consumers, ..sticky(20) };
+        let (outcome, evidence) =
+            observe_cell(bootstrap, &spec, &options, &AtomicBool::new(false), &mut |_| {}).unwrap();
+        assert_eq!((evidence.threads.producers, evidence.producer.sockets), (3, 20));
+        assert_eq!(
+            [outcome.counts.records_acknowledged, outcome.counts.records_consumed],
+            [300; 2]
+        );
+    }
+}

@@ -1,0 +1,100 @@
+//! Keys and sticky partitioning, as found in the logs.
+
+use std::collections::BTreeSet;
+
+use super::*;
+use crate::config::workload::Partitioner;
+use crate::load::driver::partitioner::{Partitioning, partition_of};
+use crate::load::driver::payload;
+
+const DRAWN: [Partitioner; 3] =
+    [Partitioner::Sticky, Partitioner::KeyRoundRobin, Partitioner::KeyRandom];
+
+/// Partition and key of every stored record in schedule order, after checking the schedule.
+fn stored(
+    spec: &CellSpec,
+    partitioner: Partitioner,
+    key_count: usize,
+) -> Vec<(u32, Option<Vec<u8>>)> {
+    let mut fake = Fake::new(3);
+    let options = Options { partitioner, key_count, ..Options::default() };
+    let outcome = run_with(&mut fake, spec, &options).unwrap().outcome;
+    assert_eq!(outcome.counts.records_consumed, 1_000);
+    assert!(read_back(&fake, spec, &outcome).is_sound());
+    let mut found = Vec::new();
+    for (partition, log) in (0..).zip(&fake.logs) {
+        for batch in &log.batches {
+            assert!(batch.len() <= spec.batch_bytes);
+            for record in record::records(batch).unwrap().map(Result::unwrap) {
+                let intended = payload::parse_header(record.value.unwrap()).unwrap().intended;
+                found.push((intended.0, partition, record.key.map(<[u8]>::to_vec)));
+            }
+        }
+    }
+    found.sort();
+    assert_eq!(found.len(), 1_500);
+    assert!(found.windows(2).all(|pair| pair[1].0 - pair[0].0 == MS));
+    found.into_iter().map(|(_, partition, key)| (partition, key)).collect()
+}
+
+fn batched(linger_ms: u64) -> CellSpec {
+    CellSpec {
+        partitions: 7,
+        batch_bytes: 1_100,
+        linger: Duration::from_millis(linger_ms),
+        ..spec()
+    }
+}
+
+#[test]
+fn a_key_decides_the_partition() {
+    for partitioner in [Partitioner::KeyRoundRobin, Partitioner::KeyRandom] {
+        // Three keys leave partitions without records.
+        for key_count in [3, 40] {
+            let records = stored(&batched(100), partitioner, key_count);
+            for (partition, key) in &records {
+                assert_eq!(partition_of(key.as_ref().unwrap(), 7), *partition);
+            }
+            assert_eq!(BTreeSet::from_iter(&records).len(), key_count);
+            let repeats = records.iter().zip(&records[key_count..]).all(|(a, b)| a == b);
+            assert_eq!(repeats, partitioner == Partitioner::KeyRoundRobin);
+        }
+    }
+}
+
+#[test]
+fn sticky_moves_on_at_the_first_batch_boundary_after_batch_bytes() {
+    // Ten records exceed the batch size, nine fill a batch. Batches that overflow leave no boundary,
+    // so the switch comes at twice the batch size, headers included.
+    for (linger_ms, run) in [(0, 10), (3, 12), (100, 19)] {
+        let records = stored(&batched(linger_ms), Partitioner::Sticky, 1);
+        assert!(records.chunks(run).all(|run| run.iter().all(|it| *it == (run[0].0, None))));
+        assert!(records.chunk_by(|a, b| a == b).any(|stay| stay.len() == run));
+        assert_eq!(BTreeSet::from_iter(&records).len(), 7);
+    }
+}
+
+#[test]
+fn arrivals_stay_poisson_under_every_partitioner() {
+    let rate = Rate::per_second(1_000.0).unwrap();
+    let spec =
+        CellSpec { load: LoadMode::OpenLoop { rate, arrivals: Arrivals::Poisson }, ..batched(0) };
+    for partitioner in DRAWN {
+        let options = Options { partitioner, key_count: 40, ..Options::default() };
+        let partitioning = Partitioning::new(&spec, &options);
+        let mut times = Vec::new();
+        for partition in 0..spec.partitions {
+            let (mut load, first) = (partitioning.load(&spec, partition, 20 * S), times.len());
+            while let Some(closes_ns) = load.closes_ns(0) {
+                load.take_batch(closes_ns, |due| times.push(due.intended_ns));
+            }
+            assert!(times[first..].is_sorted());
+        }
+        times.sort_unstable();
+        for mean_gaps in [0.0_f64, 0.2, 1.0, 3.0] {
+            let longer = times.windows(2).filter(|it| (it[1] - it[0]) as f64 >= mean_gaps * 1e6);
+            let (found, expected) = (longer.count() as f64, 20_000.0 * (-mean_gaps).exp());
+            assert!((found - expected).abs() < 4.0 * expected.sqrt(), "{partitioner:?}: {found}");
+        }
+    }
+}

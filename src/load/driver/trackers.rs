@@ -1,0 +1,115 @@
+//! Tells the consumer's [`Tracker`]s what the producer did, on the same thread or on others.
+//!
+//! A batch is announced before it is sent, and the consumer applies announcements before it reads a
+//! response. It therefore knows every batch that it receives, without any wake-up.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crossbeam::queue::SegQueue;
+
+use crate::kafka::types::{Acks, MonotonicTime, Offset};
+use crate::load::driver::role::Role;
+use crate::load::driver::tracker::Tracker;
+use crate::runtime::measure::dues::Dues;
+
+/// What happened to a batch.
+#[derive(Debug)]
+pub(super) enum Produced {
+    Sent { first_sequence: u64, dues: Dues, at: MonotonicTime },
+    Acknowledged { end: Offset },
+}
+
+/// A queue from producer threads to one consumer thread.
+#[derive(Debug)]
+pub(super) struct Handover {
+    queue: SegQueue<(usize, Produced)>,
+    /// The threads that may still announce something.
+    writers: AtomicUsize,
+}
+
+impl Handover {
+    pub(super) fn new(writers: usize) -> Handover {
+        Handover { queue: SegQueue::new(), writers: AtomicUsize::new(writers) }
+    }
+}
+
+pub(super) struct Trackers {
+    /// One tracker per partition; empty if this thread does not consume.
+    pub(super) local: Vec<Tracker>,
+    role: Role,
+    is_closed: bool,
+}
+
+impl Trackers {
+    pub(super) fn new(role: &Role, partitions: u32) -> Trackers {
+        let tracked = if role.consumes { partitions } else { 0 };
+        let tracker = |partition| {
+            let mut tracker = Tracker::new();
+            tracker.skip_to(role.shared.topic.end_offset(partition));
+            tracker
+        };
+        Trackers {
+            local: (0..tracked as usize).map(tracker).collect(),
+            role: role.clone(),
+            is_closed: !role.produces,
+        }
+    }
+
+    pub(super) fn announce(&mut self, partition: usize, produced: Produced) {
+        match &self.role.shared.handovers[..] {
+            [] => self.apply(partition, produced),
+            handovers => handovers[self.role.rank_of(partition)].queue.push((partition, produced)),
+        }
+    }
+
+    fn inbox(&self) -> Option<&Handover> {
+        if self.role.consumes { self.role.shared.handovers.get(self.role.rank) } else { None }
+    }
+
+    /// Whether this thread's consumer reads what another thread writes.
+    pub(super) fn depends_on_others(&self) -> bool {
+        self.inbox().is_some()
+    }
+
+    fn apply(&mut self, partition: usize, produced: Produced) {
+        if let Some(tracker) = self.local.get_mut(partition) {
+            match produced {
+                Produced::Sent { first_sequence, dues, at } => {
+                    tracker.sent(first_sequence, dues, at)
+                }
+                Produced::Acknowledged { end } => tracker.acknowledged(end),
+            }
+        }
+    }
+
+    /// Applies the producer thread's announcements.
+    pub(super) fn catch_up(&mut self) {
+        while let Some((partition, produced)) = self.inbox().and_then(|it| it.queue.pop()) {
+            self.apply(partition, produced);
+        }
+    }
+
+    /// Nothing more will be announced.
+    pub(super) fn close(&mut self) {
+        if std::mem::replace(&mut self.is_closed, true) {
+            return;
+        }
+        let shared = &self.role.shared;
+        for (rank, handover) in shared.handovers.iter().enumerate() {
+            if shared.recipe.is_some() || rank == self.role.rank {
+                handover.writers.fetch_sub(1, Ordering::Release);
+            }
+        }
+    }
+
+    /// Whether the consumer has received every batch that it must wait for.
+    pub(super) fn are_drained(&self, acks: Acks) -> bool {
+        let is_over =
+            |it: &Handover| it.writers.load(Ordering::Acquire) == 0 && it.queue.is_empty();
+        let is_consumed = |tracker: &Tracker| match acks {
+            Acks::None => tracker.has_all_sent(),
+            Acks::Leader | Acks::All => tracker.has_all_acknowledged(),
+        };
+        self.inbox().is_none_or(is_over) && self.local.iter().all(is_consumed)
+    }
+}

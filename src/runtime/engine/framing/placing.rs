@@ -1,0 +1,257 @@
+//! Receives large frames into memory that the app chooses after a look at their first bytes.
+//!
+//! What arrived before the choice is copied. To keep that small, a read ends shortly behind such a
+//! frame, and the next few reads are short too. Other connections read as they always do.
+
+use std::rc::Rc;
+
+use bytes::{Bytes, BytesMut};
+
+use super::{FrameReader, LENGTH_BYTES};
+
+/// Derived: a log copies up to two blocks of a frame anyway, and a producer that is limited to
+/// 64 KiB should stay above it.
+pub(crate) const PLACED_BYTES_MIN: usize = 48 << 10;
+/// What the app sees of a frame. Derived: it holds the longest topic name and a client id like it.
+const HEAD_BYTES: usize = 768;
+/// The length of a short read, which has space for a small frame before a head.
+const LOOKAHEAD_BYTES: usize = 1024;
+/// A connection returns to long reads after this many short ones without a large frame.
+const SHORT_READS: u8 = 4;
+
+/// Memory for one frame. Its bytes keep their address.
+pub(crate) trait FrameBuffer: AsRef<[u8]> + AsMut<[u8]> + Send {
+    fn freeze(self: Box<Self>) -> Bytes;
+}
+
+impl<T: AsRef<[u8]> + AsMut<[u8]> + Send + 'static> FrameBuffer for T {
+    fn freeze(self: Box<Self>) -> Bytes {
+        Bytes::from_owner(*self)
+    }
+}
+
+type Place = dyn Fn(&[u8], bool, usize) -> Option<Box<dyn FrameBuffer>>;
+
+/// An app's choice of memory for large frames.
+#[derive(Clone)]
+pub struct FramePlacer(Rc<Place>);
+
+impl FramePlacer {
+    /// `place` gets a frame's first bytes, whether this side opened its connection, and the length
+    /// of the buffer to give. That length is the peer's word, so `place` must bound its memory.
+    pub(crate) fn new(
+        place: impl Fn(&[u8], bool, usize) -> Option<Box<dyn FrameBuffer>> + 'static,
+    ) -> FramePlacer {
+        FramePlacer(Rc::new(place))
+    }
+}
+
+pub(in crate::runtime::engine) enum Frame {
+    Plain(BytesMut),
+    Placed(Bytes),
+}
+
+/// A frame that is arriving in the app's memory.
+struct Arriving {
+    buffer: Box<dyn FrameBuffer>,
+    filled: usize,
+    frame_bytes: usize,
+}
+
+/// A [`FrameReader`] that offers large frames to a [`FramePlacer`].
+pub(in crate::runtime::engine) struct PlacingReader {
+    /// It is empty while a frame is `arriving`.
+    pub(in crate::runtime::engine) plain: FrameReader,
+    placer: Option<FramePlacer>,
+    is_outgoing: bool,
+    arriving: Option<Arriving>,
+    /// The frame at the front of `plain` has been offered already.
+    is_offered: bool,
+    short_reads: u8,
+}
+
+impl PlacingReader {
+    pub(in crate::runtime::engine) fn new(
+        frame_bytes_max: usize,
+        placer: Option<FramePlacer>,
+        is_outgoing: bool,
+    ) -> PlacingReader {
+        let plain = FrameReader::new(frame_bytes_max);
+        PlacingReader {
+            plain,
+            placer,
+            is_outgoing,
+            arriving: None,
+            is_offered: false,
+            short_reads: 0,
+        }
+    }
+
+    /// Address and length of the room to read into, as [`FrameReader::spare`].
+    pub(in crate::runtime::engine) fn spare(&mut self) -> (*mut u8, usize) {
+        if let Some(Arriving { buffer, filled, .. }) = &mut self.arriving {
+            let spare = &mut (**buffer).as_mut()[*filled..];
+            return (spare.as_mut_ptr(), spare.len());
+        }
+        let spare = self.plain.spare();
+        let length_max = if self.short_reads > 0 { LOOKAHEAD_BYTES } else { usize::MAX };
+        (spare.as_mut_ptr().cast(), spare.len().min(length_max))
+    }
+
+    /// Takes in the first `length` bytes of the room. Gives whether they filled it.
+    ///
+    /// # Safety
+    /// As for [`FrameReader::received`].
+    pub(in crate::runtime::engine) unsafe fn received(&mut self, length: usize) -> bool {
+        if let Some(arriving) = &mut self.arriving {
+            arriving.filled += length;
+            return arriving.filled == arriving.frame_bytes + LOOKAHEAD_BYTES;
+        }
+        // SAFETY: the caller's.
+        unsafe { self.plain.received(length) };
+        let was_short = self.short_reads > 0;
+        self.short_reads -= u8::from(was_short);
+        self.plain.is_full() || (was_short && length == LOOKAHEAD_BYTES)
+    }
+
+    /// Whether the next read ends with a frame or a head, however much has arrived.
+    pub(in crate::runtime::engine) fn is_placing(&self) -> bool {
+        self.short_reads > 0
+    }
+
+    /// See [`FrameReader::is_mid_frame`].
+    pub(in crate::runtime::engine) fn is_mid_frame(&self) -> bool {
+        self.arriving.is_some() || self.plain.is_mid_frame()
+    }
+
+    /// See [`FrameReader::next_frame`]. It must have given `Ok(None)` before the next read.
+    #[inline]
+    pub(in crate::runtime::engine) fn next_frame(&mut self) -> Result<Option<Frame>, i32> {
+        if self.arriving.is_some() {
+            return Ok(self.take_placed().map(Frame::Placed));
+        }
+        if let Some(prefix) = self.plain.buffer.first_chunk() {
+            let frame_bytes = usize::try_from(i32::from_be_bytes(*prefix)).unwrap_or(0);
+            if (PLACED_BYTES_MIN..=self.plain.frame_bytes_max).contains(&frame_bytes) {
+                self.offer(frame_bytes);
+            }
+        }
+        let frame = self.plain.next_frame()?;
+        self.is_offered &= frame.is_none();
+        Ok(frame.map(Frame::Plain))
+    }
+
+    /// Offers the frame at the front of `plain`. One that is whole already stays there, but still
+    /// shows that short reads are worth it.
+    fn offer(&mut self, frame_bytes: usize) {
+        let arrived = &self.plain.buffer[LENGTH_BYTES..];
+        let (Some(placer), Some(head), false) =
+            (&self.placer, arrived.get(..HEAD_BYTES), self.is_offered)
+        else {
+            return;
+        };
+        let buffer = (placer.0)(head, self.is_outgoing, frame_bytes + LOOKAHEAD_BYTES);
+        self.short_reads = if buffer.is_some() { SHORT_READS } else { 0 };
+        match buffer {
+            Some(mut buffer) if arrived.len() < frame_bytes => {
+                (*buffer).as_mut()[..arrived.len()].copy_from_slice(arrived);
+                self.arriving = Some(Arriving { buffer, filled: arrived.len(), frame_bytes });
+                self.plain.buffer.clear();
+            }
+            _ => self.is_offered = true,
+        }
+    }
+
+    fn take_placed(&mut self) -> Option<Bytes> {
+        let whole = self.arriving.take_if(|frame| frame.filled >= frame.frame_bytes)?;
+        let mut bytes = whole.buffer.freeze();
+        self.plain.extend(&bytes[whole.frame_bytes..whole.filled]);
+        bytes.truncate(whole.frame_bytes);
+        Some(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::seq::IndexedRandom;
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    /// Places the frames whose first byte is not zero.
+    fn reader() -> PlacingReader {
+        let placer = FramePlacer::new(|head, _, length| {
+            (head[0] > 0).then(|| Box::new(vec![0xdd_u8; length]) as _)
+        });
+        PlacingReader::new(200_000, Some(placer), false)
+    }
+
+    fn framed(frame: &[u8]) -> Vec<u8> {
+        [&(frame.len() as i32).to_be_bytes(), frame].concat()
+    }
+
+    /// Returns each frame, and whether it was placed.
+    fn feed(
+        reader: &mut PlacingReader,
+        mut stream: &[u8],
+        mut available: impl FnMut() -> usize,
+    ) -> Result<Vec<(Bytes, bool)>, i32> {
+        let mut frames = Vec::new();
+        while !stream.is_empty() {
+            let (spare, room) = reader.spare();
+            assert!(room > 0);
+            let length = room.min(stream.len()).min(available());
+            // SAFETY: both sides have `length` bytes, which are written before they are taken in.
+            let is_full = unsafe {
+                spare.copy_from(stream.as_ptr(), length);
+                reader.received(length)
+            };
+            assert_eq!(is_full, length == room);
+            stream = &stream[length..];
+            while let Some(frame) = reader.next_frame()? {
+                frames.push(match frame {
+                    Frame::Plain(frame) => (frame.freeze(), false),
+                    Frame::Placed(frame) => (frame, true),
+                });
+            }
+        }
+        Ok(frames)
+    }
+
+    #[test]
+    fn any_mix_of_frames_survives_any_reads() {
+        let mut random = ChaCha8Rng::seed_from_u64(1);
+        let content = Vec::from_iter((0..201_000).map(|_| random.random_range(0..4_u8)));
+        let lengths = [0, 1, 250, 1018, 1020, 5000, PLACED_BYTES_MIN, 70_000, 200_000];
+        let sent = Vec::from_iter(
+            (0..500).map(|at| &content[at..][..*lengths.choose(&mut random).unwrap()]),
+        );
+        let stream = Vec::from_iter(sent.iter().map(|frame| framed(frame))).concat();
+        let (mut reader, reads) = (reader(), [1, 3, 700, 30_000, usize::MAX]);
+        let frames = feed(&mut reader, &stream, || *reads.choose(&mut random).unwrap()).unwrap();
+        assert!(frames.iter().map(|(frame, _)| &frame[..]).eq(sent));
+        assert!(frames.iter().filter(|(_, is_placed)| *is_placed).count() > 30);
+        assert!(!reader.is_mid_frame());
+    }
+
+    #[test]
+    fn reads_are_short_only_while_large_frames_come() {
+        let mut reader = reader();
+        let mut is_placed =
+            |length| feed(&mut reader, &framed(&vec![1; length]), || usize::MAX).unwrap()[0].1;
+        assert_eq!(
+            [50_000, 50_000, 10, 50_000, 9000].map(&mut is_placed),
+            [false, true, false, true, false]
+        );
+        assert!(!reader.is_placing());
+    }
+
+    #[test]
+    fn half_a_frame_counts_as_one_and_the_limit_holds() {
+        let (mut waiting, half) = (reader(), |length| framed(&vec![1; length])[..9000].to_vec());
+        assert_eq!(feed(&mut waiting, &half(200_000), || usize::MAX), Ok(Vec::new()));
+        assert!(waiting.arriving.is_some() && waiting.is_mid_frame());
+        assert_eq!(feed(&mut reader(), &half(200_001), || usize::MAX), Err(200_001));
+    }
+}

@@ -1,0 +1,187 @@
+//! The blocking disk calls, and the one thread per shard that can make them in its place.
+
+use std::fs::File;
+use std::io::{self, IoSlice};
+use std::os::fd::{AsRawFd, RawFd};
+use std::thread::{self, JoinHandle};
+
+use bytes::Bytes;
+use crossbeam::channel::{Receiver, Sender, unbounded};
+
+use super::{FileId, OperationId, Waker, Write};
+use crate::kafka::types::{MonotonicTime, Sync};
+use crate::runtime::measure::{clock, threads};
+
+/// The most pieces that one system call takes (IOV_MAX).
+pub(super) const PIECES_MAX: usize = 1024;
+
+/// A [`Write`] the helper thread is done with.
+#[derive(Debug)]
+pub struct Completion {
+    /// As given.
+    pub operation: OperationId,
+    /// As given.
+    pub file: FileId,
+    /// How it ended.
+    pub result: io::Result<()>,
+    /// When the last call of the write came back, on the helper thread.
+    pub completed: MonotonicTime,
+}
+
+/// One thread that makes the blocking calls of the writes handed to it, in the order given.
+///
+/// Dropping it waits for the writes handed over so far.
+#[derive(Debug)]
+pub struct Helper {
+    jobs: Option<Sender<(Write, Vec<Bytes>, RawFd)>>,
+    done: Receiver<Completion>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Helper {
+    /// Starts the thread; `waker` is called after every completion.
+    ///
+    /// # Errors
+    /// The system gives no thread.
+    pub fn start(waker: Waker) -> io::Result<Helper> {
+        let (jobs, received) = unbounded::<(Write, Vec<Bytes>, RawFd)>();
+        let (completed, done) = unbounded();
+        let name = format!("{} helper", thread::current().name().unwrap_or("shard"));
+        let thread = threads::start(&name, move || {
+            super::affinity::leave_shard_cpu();
+            for (write, more, fd) in received {
+                let result = perform_vectored(&write, &more, fd);
+                let Write { operation, file, .. } = write;
+                let completion = Completion { operation, file, result, completed: clock::now() };
+                if completed.send(completion).is_err() {
+                    return;
+                }
+                waker.wake();
+            }
+        })?;
+        Ok(Helper { jobs: Some(jobs), done, thread: Some(thread) })
+    }
+
+    /// Hands a write over. `fd` must stay open until its [`Completion`] has come back.
+    pub fn submit(&mut self, write: Write, fd: RawFd) {
+        self.submit_vectored(write, Vec::new(), fd);
+    }
+
+    pub(super) fn submit_vectored(&mut self, write: Write, more: Vec<Bytes>, fd: RawFd) {
+        let delivered = self.jobs.as_ref().is_some_and(|jobs| jobs.send((write, more, fd)).is_ok());
+        assert!(delivered, "the helper thread ended while its shard was running");
+    }
+
+    /// Moves the completions that are there to the end of `into`.
+    pub fn drain(&mut self, into: &mut Vec<Completion>) {
+        into.extend(self.done.try_iter());
+    }
+}
+
+impl Drop for Helper {
+    fn drop(&mut self) {
+        self.jobs = None;
+        if let Some(thread) = self.thread.take() {
+            // A panic of the thread has been printed by its hook; there is nobody to hand it to.
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Makes the calls of `write` on the calling thread, all of them before it returns. A write that
+/// the file takes only in part is continued; one it takes nothing of is an error.
+pub fn perform(write: &Write, fd: RawFd) -> io::Result<()> {
+    perform_vectored(write, &[], fd)
+}
+
+/// As [`perform`], with `more` behind the write's data.
+pub(super) fn perform_vectored(write: &Write, more: &[Bytes], fd: RawFd) -> io::Result<()> {
+    let flags = if write.sync == Sync::Dsync { libc::RWF_DSYNC } else { 0 };
+    if more.is_empty() {
+        write_all(fd, &mut [IoSlice::new(&write.data)], write.position, flags)?;
+    } else {
+        let mut pieces = Vec::from_iter(write.pieces_with(more).map(|piece| IoSlice::new(piece)));
+        write_all(fd, &mut pieces, write.position, flags)?;
+    }
+    // Zero bytes carry no RWF_DSYNC to the device: a sync without data is always fdatasync.
+    match write.sync {
+        Sync::Fdatasync => data_sync(fd),
+        Sync::Dsync if write.data.is_empty() => data_sync(fd),
+        Sync::Dsync | Sync::None => Ok(()),
+    }
+}
+
+/// What is left for [`perform`] after an asynchronous attempt at `write` has ended with `result`.
+/// The kernel may take part of a write, or none for now. Blocking calls then finish it, or fail
+/// with the cause, such as a full disk.
+pub(super) fn remainder(write: &Write, result: io::Result<usize>) -> io::Result<Option<Write>> {
+    let written = match result {
+        Ok(written) if written == write.data.len() => return Ok(None),
+        Ok(written) => written,
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EAGAIN | libc::EINTR)) => 0,
+        Err(error) => return Err(error),
+    };
+    let (position, data) = (write.position + written as u64, write.data.slice(written..));
+    Ok(Some(Write { position, data, ..*write }))
+}
+
+fn write_all(
+    fd: RawFd,
+    mut data: &mut [IoSlice<'_>],
+    mut position: u64,
+    flags: i32,
+) -> io::Result<()> {
+    // This drops empty pieces at the front.
+    IoSlice::advance_slices(&mut data, 0);
+    while !data.is_empty() {
+        let at = libc::off_t::try_from(position)
+            .map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
+        let written = retried(|| write_once(fd, data, at, flags))?;
+        if written == 0 {
+            return Err(io::Error::from(io::ErrorKind::WriteZero));
+        }
+        IoSlice::advance_slices(&mut data, written);
+        position += written as u64;
+    }
+    Ok(())
+}
+
+fn write_once(fd: RawFd, pieces: &[IoSlice<'_>], position: libc::off_t, flags: i32) -> isize {
+    if let ([data], 0) = (pieces, flags) {
+        // SAFETY: `data` outlives the call and its length is its own.
+        return unsafe { libc::pwrite(fd, data.as_ptr().cast(), data.len(), position) };
+    }
+    let count = pieces.len().min(PIECES_MAX) as i32;
+    // SAFETY: IoSlice has iovec's layout; `pieces` and the bytes they point to outlive the call.
+    unsafe { libc::pwritev2(fd, pieces.as_ptr().cast(), count, position, flags) }
+}
+
+fn data_sync(fd: RawFd) -> io::Result<()> {
+    // SAFETY: fdatasync(2) takes no pointers.
+    retried(|| unsafe { libc::fdatasync(fd) } as isize).map(drop)
+}
+
+/// Starts write-back of the first `bytes` of `file`, whose pages stay cached. It is only a hint.
+pub(crate) fn start_write_back(file: &File, bytes: u64) {
+    // A length of zero would mean the whole file.
+    if let Ok(length @ 1..) = i64::try_from(bytes) {
+        // SAFETY: sync_file_range(2) takes no pointers.
+        unsafe { libc::sync_file_range(file.as_raw_fd(), 0, length, libc::SYNC_FILE_RANGE_WRITE) };
+    }
+}
+
+/// Repeats `call` while signals interrupt it.
+pub(super) fn retried(mut call: impl FnMut() -> isize) -> io::Result<usize> {
+    loop {
+        if let Ok(count) = usize::try_from(call()) {
+            return Ok(count);
+        }
+        let error = io::Error::last_os_error();
+        if error.kind() != io::ErrorKind::Interrupted {
+            return Err(error);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,86 @@
+//! A shard's helper threads. Writes to one file run in order; syncs of different files overlap, so
+//! the device can serve them with one flush.
+
+use std::collections::VecDeque;
+use std::io;
+use std::os::fd::RawFd;
+
+use bytes::Bytes;
+
+use super::helper::{Completion, Helper};
+use super::{FileId, Waker, Write};
+
+/// Threads are started as they are needed, up to this many.
+const THREADS_MAX: usize = 16;
+
+/// Dropping it waits for the writes handed over so far.
+#[derive(Debug)]
+pub(super) struct HelperPool {
+    waker: Waker,
+    /// Each with the files of its unfinished writes.
+    threads: Vec<(Helper, VecDeque<FileId>)>,
+}
+
+impl HelperPool {
+    /// Starts the first thread; `waker` is called after every completion.
+    pub(super) fn start(waker: Waker) -> io::Result<HelperPool> {
+        Ok(HelperPool { threads: vec![(Helper::start(waker.clone())?, VecDeque::new())], waker })
+    }
+
+    /// Hands a write over. `fd` must stay open until its [`Completion`] has come back.
+    pub(super) fn submit(&mut self, write: Write, more: Vec<Bytes>, fd: RawFd) {
+        let at = self.thread_for(write.file);
+        let (helper, files) = &mut self.threads[at];
+        files.push_back(write.file);
+        helper.submit_vectored(write, more, fd);
+    }
+
+    fn thread_for(&mut self, file: FileId) -> usize {
+        if let Some(at) = self.threads.iter().position(|(_, files)| files.contains(&file)) {
+            return at;
+        }
+        // At the system's limit on threads, those that run share the work.
+        if self.threads.len() < THREADS_MAX
+            && self.threads.iter().all(|(_, files)| !files.is_empty())
+            && let Ok(helper) = Helper::start(self.waker.clone())
+        {
+            self.threads.push((helper, VecDeque::new()));
+        }
+        (0..self.threads.len()).min_by_key(|at| self.threads[*at].1.len()).unwrap_or(0)
+    }
+
+    /// Moves the completions that are there to the end of `into`.
+    pub(super) fn drain(&mut self, into: &mut Vec<Completion>) {
+        for (helper, files) in self.threads.iter_mut().filter(|(_, files)| !files.is_empty()) {
+            let before = into.len();
+            helper.drain(into);
+            files.drain(..into.len() - before);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::fd::AsRawFd;
+
+    use super::*;
+    use crate::kafka::types::Sync;
+    use crate::runtime::engine::{OperationId, Route};
+
+    #[test]
+    fn each_busy_file_has_one_thread_of_its_own() {
+        let target = tempfile::tempfile().unwrap();
+        let mut pool = HelperPool::start(Waker::new().unwrap()).unwrap();
+        for number in 0..9 {
+            let (operation, file) = (OperationId(number), FileId(number % 3));
+            let (data, sync, route) = (Bytes::new(), Sync::Fdatasync, Route::Helper);
+            pool.submit(
+                Write { operation, file, position: 0, data, sync, route },
+                Vec::new(),
+                target.as_raw_fd(),
+            );
+        }
+        let files: Vec<_> = pool.threads.iter().map(|(_, files)| files.clone()).collect();
+        assert_eq!(files, [0, 1, 2].map(|file| [FileId(file); 3]));
+    }
+}

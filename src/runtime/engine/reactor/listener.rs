@@ -1,0 +1,88 @@
+//! Deals accepted connections out to the event loops that listen on one address.
+//!
+//! The kernel picks a listener by a hash, which with few connections leaves some shards several and
+//! others none. Only accepting a connection takes the lock here.
+
+use std::net::SocketAddr;
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
+
+use crate::runtime::engine::Waker;
+
+/// All listeners of this process. The first one of an address gets its next connection.
+static QUEUE: Mutex<Vec<Member>> = Mutex::new(Vec::new());
+
+struct Member {
+    address: SocketAddr,
+    socket: RawFd,
+    sender: mpsc::Sender<OwnedFd>,
+    waker: Waker,
+}
+
+fn queue() -> MutexGuard<'static, Vec<Member>> {
+    QUEUE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A listening socket that has a place in the queue until it is dropped.
+pub(super) struct Listener {
+    socket: OwnedFd,
+    dealt: mpsc::Receiver<OwnedFd>,
+}
+
+impl Listener {
+    /// `waker` is called when another loop has dealt this one a connection.
+    pub(super) fn new(socket: OwnedFd, address: SocketAddr, waker: Waker) -> Listener {
+        let (sender, dealt) = mpsc::channel();
+        queue().push(Member { address, socket: socket.as_raw_fd(), sender, waker });
+        Listener { socket, dealt }
+    }
+
+    pub(super) fn take_dealt(&self) -> Option<OwnedFd> {
+        self.dealt.try_recv().ok()
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        queue().retain(|it| it.socket != self.socket.as_raw_fd());
+    }
+}
+
+/// Passes on a `connection` that `listener` has accepted, or returns it if it is that one's turn.
+pub(super) fn deal(listener: RawFd, connection: OwnedFd) -> Option<OwnedFd> {
+    let mut queue = queue();
+    let address = queue.iter().find(|it| it.socket == listener).map(|it| it.address);
+    let Some(first) = queue.iter().position(|it| Some(it.address) == address) else {
+        return Some(connection);
+    };
+    queue[first..].rotate_left(1);
+    let member = &queue[queue.len() - 1];
+    if member.socket == listener {
+        return Some(connection);
+    }
+    let refused = member.sender.send(connection).err();
+    member.waker.wake();
+    refused.map(|it| it.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_listeners_of_an_address_take_turns_whichever_accepts() {
+        let descriptor = || OwnedFd::from(tempfile::tempfile().unwrap());
+        let waker = Waker::new().unwrap().with_state();
+        let listen =
+            |port| Listener::new(descriptor(), ([127, 0, 0, 1], port).into(), waker.clone());
+        let [accepting, other_port, second, third] = [1, 2, 1, 1].map(listen);
+        let kept = |count| {
+            (0..count).filter_map(|_| deal(accepting.socket.as_raw_fd(), descriptor())).count()
+        };
+        let dealt = |it: &Listener| std::iter::from_fn(|| it.take_dealt()).count();
+        assert_eq!([kept(6), dealt(&second), dealt(&third), dealt(&other_port)], [2, 2, 2, 0]);
+        assert!(waker.end_sleep());
+        drop(third);
+        assert_eq!([kept(6), dealt(&second)], [3, 3]);
+    }
+}

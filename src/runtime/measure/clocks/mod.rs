@@ -1,0 +1,239 @@
+//! Offsets of other hosts' clocks from this one's, so that their timestamps can be compared.
+//!
+//! A remote clock is read between two readings of the local one, so the offset is known to within
+//! half the round trip. Clocks drift apart, so offsets are renewed while a cell runs.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crate::kafka::types::{BrokerStamps, ClockId, MonotonicTime};
+
+/// An offset is assumed to age by 100 ppm, the tolerance of a common oscillator.
+const NS_PER_DRIFTED_NS: u128 = 10_000;
+/// Two clocks that are being slewed agree on a duration to within one part in this many.
+const RATES_AGREE_TO: u64 = 1_000;
+
+/// One reading of a remote clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sighting {
+    /// The clock that was read.
+    pub clock: ClockId,
+    /// The clock's offset from this host's; positive if it is ahead.
+    pub ahead_ns: i64,
+    /// The round-trip time of the reading.
+    pub round_trip_ns: u64,
+}
+
+impl Sighting {
+    /// Builds a sighting from `clock`'s reading `shown`, taken between the local times `asked` and
+    /// `answered`.
+    pub fn new(
+        clock: ClockId,
+        shown: MonotonicTime,
+        (asked, answered): (MonotonicTime, MonotonicTime),
+    ) -> Sighting {
+        let round_trip_ns = answered.0.saturating_sub(asked.0);
+        let middle = asked.0 + round_trip_ns / 2;
+        Sighting { clock, ahead_ns: shown.0.wrapping_sub(middle).cast_signed(), round_trip_ns }
+    }
+
+    /// The most that `ahead_ns` can be off.
+    pub fn uncertainty_ns(&self) -> u64 {
+        self.round_trip_ns.div_ceil(2)
+    }
+
+    /// Whether `next`, taken `age` later, is the better estimate: it is no less certain than this
+    /// one has become, or contradicts it.
+    pub(crate) fn is_superseded_by(&self, next: &Sighting, age: Duration) -> bool {
+        let drifted_ns = (age.as_nanos() / NS_PER_DRIFTED_NS) as u64;
+        next.uncertainty_ns() <= self.uncertainty_ns() + drifted_ns
+            || next.ahead_ns.abs_diff(self.ahead_ns) > self.uncertainty_ns() + next.uncertainty_ns()
+    }
+}
+
+/// The current offsets of other hosts' clocks. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Clocks(Vec<(ClockId, Arc<AtomicI64>)>);
+
+impl PartialEq for Clocks {
+    fn eq(&self, other: &Clocks) -> bool {
+        self.0.len() == other.0.len()
+            && self.0.iter().all(|(clock, _)| self.ahead_ns(*clock) == other.ahead_ns(*clock))
+    }
+}
+
+impl Eq for Clocks {}
+
+impl Clocks {
+    /// Keeps the sighting with the shortest round trip for each clock.
+    pub fn new(sightings: impl IntoIterator<Item = Sighting>) -> Clocks {
+        let mut known: Vec<Sighting> = sightings.into_iter().collect();
+        known.sort_by_key(|one| (one.clock.0, one.round_trip_ns));
+        known.dedup_by_key(|one| one.clock);
+        Clocks(known.iter().map(|it| (it.clock, Arc::new(AtomicI64::new(it.ahead_ns)))).collect())
+    }
+
+    /// Renews the offset of a known clock, also in every clone.
+    pub(crate) fn update(&self, sighting: &Sighting) {
+        if let Some(offset) = self.offset(sighting.clock) {
+            offset.store(sighting.ahead_ns, Ordering::Relaxed);
+        }
+    }
+
+    fn offset(&self, clock: ClockId) -> Option<&AtomicI64> {
+        self.0.iter().find(|(known, _)| *known == clock).map(|(_, offset)| &**offset)
+    }
+
+    fn ahead_ns(&self, clock: ClockId) -> Option<i64> {
+        self.offset(clock).map(|offset| offset.load(Ordering::Relaxed))
+    }
+
+    /// Converts `at` from `clock` to this host's clock; `None` if `clock` is unknown.
+    /// [`MonotonicTime::ZERO`] stays zero.
+    pub fn here(&self, clock: ClockId, at: MonotonicTime) -> Option<MonotonicTime> {
+        Some(set_back(at, self.ahead_ns(clock)?))
+    }
+
+    /// `stamps` on this host's clock, `own`; unchanged if the leader's clock is unknown. The
+    /// follower's are left out if its clock is unknown, or they do not fit the leader's view of it.
+    pub fn told(&self, own: ClockId, stamps: BrokerStamps) -> BrokerStamps {
+        self.aligned(own, stamps, (MonotonicTime::ZERO, MonotonicTime(u64::MAX)))
+    }
+
+    /// As [`Clocks::told`], for a request that was `sent` and `acked` at these local times.
+    ///
+    /// Where an offset would put an effect before its cause, all timestamps of that host move by
+    /// the least amount that restores the order. Stages on one clock keep their lengths.
+    pub(crate) fn aligned(
+        &self,
+        own: ClockId,
+        stamps: BrokerStamps,
+        (sent, acked): (MonotonicTime, MonotonicTime),
+    ) -> BrokerStamps {
+        if (stamps.clock, stamps.follower_clock) == (own, own) {
+            return stamps;
+        }
+        let leader = match self.ahead_ns(stamps.clock) {
+            _ if stamps.clock == own => Conversion::exact(0),
+            None => return stamps,
+            Some(ahead_ns) => {
+                Conversion::within(ahead_ns, (stamps.received, stamps.answered), (sent, acked))
+                    .unwrap_or(Conversion::exact(ahead_ns))
+            }
+        };
+        let round =
+            (leader.apply(stamps.follower_served), leader.apply(stamps.follower_acknowledged));
+        let span = (stamps.follower_received, stamps.follower_durable);
+        let follower = match stamps.follower_clock {
+            clock if clock == stamps.clock => {
+                let is_within =
+                    stamps.follower_served <= span.0 && span.1 <= stamps.follower_acknowledged;
+                is_within.then_some(leader)
+            }
+            clock if clock == own => Conversion::within(0, span, round),
+            clock => self.ahead_ns(clock).and_then(|it| Conversion::within(it, span, round)),
+        };
+        let followers = |at| follower.map_or(MonotonicTime::ZERO, |it| it.apply(at));
+        BrokerStamps {
+            clock: own,
+            received: leader.apply(stamps.received),
+            append_started: leader.apply(stamps.append_started),
+            appended: leader.apply(stamps.appended),
+            durable: leader.apply(stamps.durable),
+            follower_served: round.0,
+            follower_clock: own,
+            follower_received: followers(stamps.follower_received),
+            follower_appended: followers(stamps.follower_appended),
+            follower_durable: followers(stamps.follower_durable),
+            follower_acknowledged: round.1,
+            committed: leader.apply(stamps.committed),
+            answered: leader.apply(stamps.answered),
+        }
+    }
+}
+
+/// A remote timestamp on this host's clock. Zero stands for an event that did not happen.
+pub(crate) fn set_back(at: MonotonicTime, ahead_ns: i64) -> MonotonicTime {
+    match at {
+        MonotonicTime::ZERO => at,
+        _ => MonotonicTime(at.0.wrapping_sub(ahead_ns.cast_unsigned())),
+    }
+}
+
+/// Moves one host's timestamps of one batch to this host's clock.
+#[derive(Clone, Copy)]
+struct Conversion {
+    ahead_ns: i64,
+    /// Cuts off the excess of a clock that runs faster.
+    latest: MonotonicTime,
+}
+
+impl Conversion {
+    fn exact(ahead_ns: i64) -> Conversion {
+        Conversion { ahead_ns, latest: MonotonicTime(u64::MAX) }
+    }
+
+    /// The one nearest to `ahead_ns` that puts the remote span within the local bounds; `None` if
+    /// the span is incomplete or too long for them.
+    fn within(
+        ahead_ns: i64,
+        (first, last): (MonotonicTime, MonotonicTime),
+        (earliest, latest): (MonotonicTime, MonotonicTime),
+    ) -> Option<Conversion> {
+        let (length, room) = (last.0.checked_sub(first.0)?, latest.0.checked_sub(earliest.0)?);
+        if first == MonotonicTime::ZERO || length - length / RATES_AGREE_TO > room {
+            return None;
+        }
+        let start = first.0.saturating_add_signed(ahead_ns.saturating_neg());
+        let start = start.min(latest.0.saturating_sub(length)).max(earliest.0);
+        Some(Conversion { ahead_ns: first.0.wrapping_sub(start).cast_signed(), latest })
+    }
+
+    fn apply(self, at: MonotonicTime) -> MonotonicTime {
+        set_back(at, self.ahead_ns).min(self.latest)
+    }
+}
+
+/// Every offset that was in force, by clock and by the time on that clock from which it was.
+/// Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClockHistory(Arc<Mutex<BTreeMap<(u64, u64), Sighting>>>);
+
+impl ClockHistory {
+    /// `sighting` is in force from the local time `now` on. Returns that time on its clock.
+    pub(crate) fn add(&self, now: MonotonicTime, sighting: Sighting) -> MonotonicTime {
+        let from = now.0.wrapping_add_signed(sighting.ahead_ns);
+        self.entries().insert((sighting.clock.0, from), sighting);
+        MonotonicTime(from)
+    }
+
+    /// Those in force for `length` after `clock` showed `from`, in order. The first one also stands
+    /// for earlier times.
+    pub(crate) fn during(
+        &self,
+        clock: ClockId,
+        from: MonotonicTime,
+        length: Duration,
+    ) -> Vec<Sighting> {
+        let entries = self.entries();
+        let before = entries.range((clock.0, 0)..=(clock.0, from.0)).next_back();
+        let first = before.or_else(|| entries.range((clock.0, 0)..=(clock.0, u64::MAX)).next());
+        let Some((&first, _)) = first else { return Vec::new() };
+        let last = first.max((clock.0, from.plus(length).0));
+        entries.range(first..=last).map(|(_, sighting)| *sighting).collect()
+    }
+
+    /// The offset when `clock` showed `at`; `None` for this host's clock and unknown ones.
+    pub(crate) fn ahead_ns(&self, clock: ClockId, at: MonotonicTime) -> Option<i64> {
+        self.during(clock, at, Duration::ZERO).first().map(|it| it.ahead_ns)
+    }
+
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<(u64, u64), Sighting>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,270 @@
+//! Injected network delay: how long a frame is held, and how long it really was.
+//!
+//! A process has one table of [`Link`]s by peer address, as a host has one set of queueing
+//! disciplines. Whoever carries frames holds them: `engine::delayed` in the event loops, and a
+//! [`Timer`] on the runtimes of the controller, the object store and the relay.
+//!
+//! A sleeping thread wakes tens of microseconds late. A link learns the median of that lateness and
+//! sets its timers earlier by as much, so nothing has to spin.
+
+mod holds;
+mod timer;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::str::FromStr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use std::{fmt, io};
+
+use self::holds::Counters;
+pub(crate) use self::holds::Holds;
+pub(crate) use self::timer::Timer;
+use super::clock;
+use crate::kafka::types::MonotonicTime;
+
+/// The key of a broker's [`Holds`] in its status.
+pub(crate) const STATUS_KEY: &str = "link_delay.holds";
+/// Stands in the table for the buckets outside a broker's zone, which have no address.
+pub(crate) const OTHER_BUCKETS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+/// Lateness beyond this is a busy thread's, not a timer's.
+const LEAD_MAX_NS: u64 = 100_000;
+/// The n-th frame moves the lead by at most this over n, and later ones by [`STEP_LAST_NS`].
+const STEP_FIRST_NS: u64 = 32_000;
+const STEP_LAST_NS: u64 = 250;
+
+static LINKS: Mutex<BTreeMap<SocketAddr, Arc<Link>>> = Mutex::new(BTreeMap::new());
+
+/// The key that sets a link's round trip. Each is judged by its own links.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Setting {
+    #[default]
+    ZoneRtt,
+    ControllerRtt,
+}
+
+impl Setting {
+    /// What follows a route or a count of frames in their text.
+    fn suffix(self) -> &'static str {
+        match self {
+            Setting::ZoneRtt => "",
+            Setting::ControllerRtt => "/controller",
+        }
+    }
+
+    fn split_off(text: &str) -> (&str, Setting) {
+        let stripped = text.strip_suffix(Setting::ControllerRtt.suffix());
+        stripped.map_or((text, Setting::ZoneRtt), |rest| (rest, Setting::ControllerRtt))
+    }
+}
+
+/// The round trip that is added to a path.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Delay {
+    pub(crate) round_trip: Duration,
+    /// Each direction varies by up to half of this, either way.
+    pub(crate) jitter: Duration,
+    pub(crate) setting: Setting,
+}
+
+/// The delay to one peer. As text `ADDRESS,ROUND_TRIP_NS,JITTER_NS[/controller]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Route {
+    pub(crate) address: SocketAddr,
+    pub(crate) delay: Delay,
+}
+
+impl Route {
+    /// The arguments that give a child process this route.
+    pub(crate) fn arguments(self) -> [std::ffi::OsString; 2] {
+        ["--link-delay".into(), self.to_string().into()]
+    }
+}
+
+impl fmt::Display for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Delay { round_trip, jitter, setting } = self.delay;
+        let [round_trip, jitter] = [round_trip, jitter].map(|time| time.as_nanos());
+        write!(f, "{},{round_trip},{jitter}{}", self.address, setting.suffix())
+    }
+}
+
+impl FromStr for Route {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Route, Self::Err> {
+        let time = |ns: &str| Some(Duration::from_nanos(ns.parse::<u32>().ok()?.into()));
+        let (text, setting) = Setting::split_off(text);
+        let route = || {
+            let (address, times) = text.split_once(',')?;
+            let (round_trip, jitter) = times.split_once(',')?;
+            let delay = Delay { round_trip: time(round_trip)?, jitter: time(jitter)?, setting };
+            Some(Route { address: address.parse().ok()?, delay })
+        };
+        route().ok_or("must be IP:PORT,ROUND_TRIP,JITTER, in nanoseconds up to 4294967295")
+    }
+}
+
+/// One frame on its way.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Hold {
+    since: MonotonicTime,
+    length_ns: u64,
+    /// When to deliver the frame.
+    pub(crate) until: MonotonicTime,
+}
+
+/// Both directions of a delayed path. Threads share it without locking; a lost update costs one
+/// step of the lead.
+#[derive(Debug, Default)]
+pub(crate) struct Link {
+    delay: Delay,
+    /// Seeds the jitter, anew whenever a frame finds the link empty.
+    seed: AtomicU64,
+    /// When the last frame on its way is due.
+    busy_until_ns: AtomicU64,
+    /// How much earlier than due timers are set.
+    lead_ns: AtomicU64,
+    arrivals: AtomicU64,
+    held: Counters,
+}
+
+impl Link {
+    pub(crate) fn new(delay: Delay) -> Link {
+        let jitter = delay.jitter.min(delay.round_trip);
+        Link {
+            delay: Delay { jitter, ..delay },
+            seed: AtomicU64::new(rand::random()),
+            ..Link::default()
+        }
+    }
+
+    pub(crate) fn is_instant(&self) -> bool {
+        self.delay.round_trip.is_zero()
+    }
+
+    /// A frame enters at `now`, for half the round trip and `extra`.
+    pub(crate) fn depart(&self, now: MonotonicTime, extra: Duration) -> Hold {
+        let Delay { round_trip, jitter, .. } = self.delay;
+        let length_ns = ((round_trip - jitter) / 2 + extra).as_nanos() as u64 + self.jitter_ns(now);
+        let lead_ns = self.lead_ns.load(Relaxed).min(lead_max_ns(length_ns));
+        let until = MonotonicTime(now.0 + length_ns - lead_ns);
+        self.busy_until_ns.fetch_max(until.0, Relaxed);
+        Hold { since: now, length_ns, until }
+    }
+
+    /// Between 0 and the jitter. A connection keeps its order, so with a draw per frame each would
+    /// wait for the slowest before it, and load would lengthen the round trip. Instead the delay
+    /// drifts from one draw to the next, never falling faster than time passes.
+    fn jitter_ns(&self, now: MonotonicTime) -> u64 {
+        let span = self.delay.jitter.as_nanos() as u64;
+        let Some(period) = now.0.checked_div(span) else { return 0 };
+        let mut seed = self.seed.load(Relaxed);
+        if now.0 >= self.busy_until_ns.load(Relaxed) {
+            // Otherwise a peer that waits for each response would send most while the delay is low.
+            seed = mix(seed ^ now.0);
+            self.seed.store(seed, Relaxed);
+        }
+        let draw = |period: u64| mix(seed.wrapping_add(period)) % (span + 1);
+        let passed = now.0 % span;
+        (draw(period) * (span - passed) + draw(period + 1) * passed) / span
+    }
+
+    /// The frame was passed on at `now`.
+    pub(crate) fn arrive(&self, hold: Hold, now: MonotonicTime) {
+        if hold.length_ns == 0 {
+            return;
+        }
+        let held_ns = now.0.saturating_sub(hold.since.0);
+        self.held.record(held_ns);
+        let arrivals = self.arrivals.fetch_add(1, Relaxed) + 1;
+        let step_ns = held_ns.abs_diff(hold.length_ns);
+        let step_ns = step_ns.min((STEP_FIRST_NS / arrivals).max(STEP_LAST_NS));
+        let lead_ns = self.lead_ns.load(Relaxed);
+        let lead_ns = match held_ns > hold.length_ns {
+            true => (lead_ns + step_ns).min(lead_max_ns(hold.length_ns).max(lead_ns)),
+            false => lead_ns.saturating_sub(step_ns),
+        };
+        self.lead_ns.store(lead_ns, Relaxed);
+    }
+
+    /// Adds how long its frames were held so far.
+    pub(crate) fn add_to(&self, holds: &mut Holds) {
+        holds.add((self.delay.setting, self.delay.round_trip), &self.held);
+    }
+}
+
+fn lead_max_ns(length_ns: u64) -> u64 {
+    LEAD_MAX_NS.min(length_ns / 4 * 3)
+}
+
+/// The finaliser of SplitMix64.
+fn mix(seed: u64) -> u64 {
+    let mixed = (seed ^ (seed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    mixed ^ (mixed >> 31)
+}
+
+/// Routes that are in this process's table until this is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct Installed(Vec<(SocketAddr, Arc<Link>)>);
+
+impl Installed {
+    /// Installs the routes for event loops that start from now on. Routes without a delay are left
+    /// out.
+    pub(crate) fn new(routes: &[Route]) -> Installed {
+        let delayed = routes.iter().filter(|route| !route.delay.round_trip.is_zero());
+        let own: Vec<_> = delayed.map(|it| (it.address, Arc::new(Link::new(it.delay)))).collect();
+        links().extend(own.iter().cloned());
+        Installed(own)
+    }
+
+    pub(crate) fn holds(&self) -> Holds {
+        let mut holds = Holds::default();
+        self.0.iter().for_each(|(_, link)| link.add_to(&mut holds));
+        holds
+    }
+}
+
+impl Drop for Installed {
+    fn drop(&mut self) {
+        links().retain(|_, link| !self.0.iter().any(|(_, own)| Arc::ptr_eq(own, link)));
+    }
+}
+
+fn links() -> MutexGuard<'static, BTreeMap<SocketAddr, Arc<Link>>> {
+    LINKS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Whether this process delays anything.
+pub(crate) fn is_active() -> bool {
+    !links().is_empty()
+}
+
+pub(crate) fn link_to(address: SocketAddr) -> Option<Arc<Link>> {
+    links().get(&address).cloned()
+}
+
+pub(crate) fn routes() -> Vec<Route> {
+    links().iter().map(|(&address, link)| Route { address, delay: link.delay }).collect()
+}
+
+/// How long this process has held its frames, as an entry of a broker's status.
+pub(crate) fn status() -> (&'static str, String) {
+    let mut holds = Holds::default();
+    links().values().for_each(|link| link.add_to(&mut holds));
+    (STATUS_KEY, holds.to_string())
+}
+
+/// Waits while one frame travels to or from `peer`. Returns at once if that is not delayed.
+pub(crate) async fn cross(peer: SocketAddr) -> io::Result<()> {
+    let Some(link) = link_to(peer) else { return Ok(()) };
+    let hold = link.depart(clock::now(), Duration::ZERO);
+    Timer::default().sleep_until(hold.until).await?;
+    link.arrive(hold, clock::now());
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

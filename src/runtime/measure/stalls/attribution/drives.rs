@@ -1,0 +1,203 @@
+//! Why I/O was slow, given that a record waited for it.
+//!
+//! A drive that worked hard is not slow: the cause is then whoever gave it the work. The fitted
+//! thresholds are checked by `make stall-check`.
+
+use super::Suspect;
+use crate::runtime::measure::stalls::cause::Cause;
+use crate::runtime::measure::stalls::sample::{Drives, Process};
+use crate::runtime::measure::stalls::spans::Spans;
+
+/// Fitted: smaller discards that take long have waited for a slow drive themselves.
+pub(super) const DISCARD_BYTES_MIN: u64 = 32 << 20;
+/// Derived: a drive of 800 MB/s writes this much during the shortest stall that is sampled.
+const BURST_BYTES_MIN: u64 = 8 << 20;
+/// Fitted: a drive works hard from this share of its best speed on.
+const WORKING_SHARE: f64 = 1.0 / 3.0;
+/// Fitted: less is no work for any drive, and may be the file system's own.
+pub(super) const WORK_BYTES_MIN: u64 = 1 << 20;
+const WORK_REQUESTS_MIN: u64 = 32;
+/// Fitted: requests of this mean size take their time for their bytes.
+const LARGE_REQUEST_BYTES: u64 = 64 << 10;
+/// Derived: with time for so many requests, a working drive completes over a third of them.
+const REQUESTS_TO_JUDGE: u64 = 4;
+/// Fitted: the few samples of a shorter wait may all meet a request by chance. The drive is then
+/// slow only if it completed next to nothing.
+pub(super) const WELL_SAMPLED_NS: u64 = 50_000_000;
+/// Fitted: a limit is reached from this share of it on.
+pub(super) const LIMIT_SHARE: f64 = 0.8;
+/// Fitted: a drive that needs so long for nothing but commits does not carry the load.
+const OVERLOAD_NS: u64 = 500_000_000;
+
+/// Derived: a mirror or RAID 6 writes a byte up to so many times.
+const COPIES_MAX: u64 = 3;
+
+/// What the drives completed between two samples.
+pub(super) struct Work {
+    time_ns: u64,
+    bytes: u64,
+    requests: u64,
+    pub(super) read_bytes: u64,
+    pub(super) own_bytes: u64,
+    pub(super) other_bytes: u64,
+    /// What no volume accounts for, such as a neighbour's writes beside a mirror, or its resync.
+    pub(super) stray_bytes: u64,
+    /// What the brokers handed to the kernel meanwhile.
+    charged_bytes: u64,
+}
+
+impl Work {
+    pub(super) fn per_ns(&self, amount: u64) -> f64 {
+        amount as f64 / self.time_ns.max(1) as f64
+    }
+}
+
+impl Suspect<'_> {
+    /// `None` if the drives had nothing to do and no limit kept it from them.
+    pub(super) fn drives(&self) -> Option<Cause> {
+        let window = self.window;
+        let increase = |of: fn(Drives) -> u64| self.increase(&|process| process.drives.map(of));
+        let (first, last) = window.core()?;
+        let (during, cell) = (self.work(first, last)?, self.work(0, window.all.len() - 1)?);
+        // Before Linux 6.10 a flush is not in flight, but its time is counted when it ends.
+        let flush_ns = increase(|drives| drives.flush_ns).0.min(window.length_ns);
+        let is_flushing = window.is_most(flush_ns);
+        let own_per_ns = during.per_ns(during.own_bytes).max(cell.per_ns(cell.own_bytes));
+        if self.mostly(&|process| is_limited(process, own_per_ns, is_flushing)) {
+            return Some(Cause::DiskLimit);
+        }
+        let is_busy = |process: &Process| process.drives.is_some_and(|drives| drives.in_flight > 0);
+        let busy_ns = self.time(&is_busy).max(flush_ns);
+        if !window.is_most(busy_ns) {
+            return None;
+        }
+        // The usual bytes say nothing here: discards of free space are huge and take no time.
+        let (discard_ns, usual_ns) = increase(|drives| drives.discard_ns);
+        if window.is_most(discard_ns.saturating_sub(usual_ns))
+            && increase(|drives| drives.discarded_bytes).0 >= DISCARD_BYTES_MIN
+        {
+            return Some(Cause::Discard);
+        }
+        // A drive's cache takes a burst at once, and the flush that follows pays for it.
+        let began_ns = self.own_flush_began().filter(|_| is_flushing).unwrap_or(u64::MAX);
+        let lead = self.work(window.last_before(began_ns.min(window.wait.start)), last)?;
+        let usual_bytes = cell.per_ns(cell.bytes) * (lead.time_ns + window.length_ns) as f64;
+        let after = (window.last_before(window.wait.end) + 1).min(window.all.len() - 1);
+        let around = self.work(window.last_before(window.wait.start), after)?;
+        // A capped volume serves a light load in no time, which overstates its best speed. But a drive
+        // that writes more than usual has not slowed down.
+        let writes_more = during.per_ns(during.bytes) >= cell.per_ns(cell.bytes)
+            && self.owner(&during) != Cause::Unknown;
+        Some(if self.is_hard(&during) || writes_more {
+            self.owner(&during)
+        } else if lead.bytes >= usual_bytes as u64 + BURST_BYTES_MIN {
+            self.owner(&lead)
+        } else if self.is_too_short(&during, &around) {
+            self.owner(&around)
+        } else if window.is_most(busy_ns.saturating_sub(self.paused_ns()))
+            && (window.length_ns >= WELL_SAMPLED_NS || during.requests <= REQUESTS_TO_JUDGE)
+        {
+            Cause::Device
+        } else {
+            Cause::Unknown
+        })
+    }
+
+    pub(super) fn work(&self, from: usize, to: usize) -> Option<Work> {
+        let (all, written) = (self.window.all, &self.rules.ledgers[self.index].written);
+        let [then, now] = [from, to].map(|at| all[at].processes[self.index].drives);
+        let (then, now) = then.zip(now)?;
+        let since = |of: fn(&Drives) -> u64| of(&now).saturating_sub(of(&then));
+        Some(Work {
+            time_ns: all[to].at_ns - all[from].at_ns,
+            bytes: since(Drives::bytes),
+            requests: since(Drives::requests),
+            read_bytes: since(|drives| drives.read_bytes),
+            own_bytes: written[to].own - written[from].own,
+            other_bytes: written[to].others - written[from].others,
+            stray_bytes: since(|drives| drives.written_bytes)
+                .saturating_sub(COPIES_MAX * since(|drives| drives.volume_bytes)),
+            charged_bytes: since(|drives| drives.charged_bytes.unwrap_or(0)),
+        })
+    }
+
+    fn is_hard(&self, work: &Work) -> bool {
+        let best = &self.rules.ledgers[self.index];
+        let reaches = |amount, least, best_per_ns: f64| {
+            amount >= least && work.per_ns(amount) >= WORKING_SHARE * best_per_ns
+        };
+        reaches(work.bytes, WORK_BYTES_MIN, best.bytes_per_ns)
+            || reaches(work.requests, WORK_REQUESTS_MIN, best.requests_per_ns)
+    }
+
+    /// Whether even the drives' best speed would not show `during` the wait. Bytes are counted only
+    /// when a request ends, and those `around` it were large.
+    fn is_too_short(&self, during: &Work, around: &Work) -> bool {
+        let request_bytes = around.bytes / around.requests.max(1);
+        let most_bytes = self.rules.ledgers[self.index].bytes_per_ns * during.time_ns as f64;
+        around.bytes >= WORK_BYTES_MIN / 2
+            && request_bytes >= LARGE_REQUEST_BYTES
+            && (most_bytes as u64) < REQUESTS_TO_JUDGE * request_bytes.max(WORK_BYTES_MIN)
+    }
+
+    /// Where pauses may have been missed, unusual stolen time stands in for them.
+    fn paused_ns(&self) -> u64 {
+        let (window, evidence) = (self.window, self.rules.evidence);
+        let is_unsure = evidence.misses_short_pauses || evidence.pauses.is_none();
+        let stolen = window.increase(&|sample| sample.stolen_ns).filter(|_| is_unsure);
+        window.paused_ns.max(stolen.map_or(0, |(ns, usual_ns)| ns.saturating_sub(usual_ns)))
+    }
+
+    /// Names whoever gave the drives two thirds of `work`. A bare majority would not do, because
+    /// some file systems write the brokers' bytes twice.
+    pub(super) fn owner(&self, work: &Work) -> Cause {
+        let all = work.own_bytes + work.other_bytes + work.read_bytes + work.stray_bytes;
+        let prevails = |bytes: u64, least: u64| bytes >= least && 3 * bytes >= 2 * all;
+        let is_own = prevails(work.own_bytes, WORK_BYTES_MIN / 2);
+        let is_flush = self.own_flush_began().is_some();
+        let is_unasked = is_own && !is_flush && self.rules.evidence.is_unsynced;
+        Cause::first(&[
+            (Cause::Memory, is_unasked && self.has_just_reclaimed()),
+            (Cause::OtherWriter, prevails(work.other_bytes, WORK_BYTES_MIN)),
+            (Cause::RollFlush, is_own && is_flush),
+            (
+                Cause::WriteBack,
+                is_own && work.own_bytes >= 2 * work.charged_bytes + BURST_BYTES_MIN,
+            ),
+            (Cause::Device, is_own && self.is_syncing && self.window.length_ns >= OVERLOAD_NS),
+        ])
+    }
+
+    /// Whether nothing else held the drives up, and they had time to spare from the wait on.
+    pub(super) fn drives_keep_up(&self) -> bool {
+        let all = self.window.all;
+        let busy = |index: usize| {
+            Some((all.get(index)?.at_ns, all[index].processes[self.index].drives?.busy_ns))
+        };
+        let both = busy(self.window.last_before(self.window.wait.start)).zip(busy(all.len() - 1));
+        let is_saturated = both.is_some_and(|(then, now)| {
+            now.1.saturating_sub(then.1) as f64 >= LIMIT_SHARE * (now.0 - then.0) as f64
+        });
+        !is_saturated
+            && !matches!(self.drives(), Some(Cause::OtherWriter | Cause::Discard | Cause::Device))
+    }
+
+    /// When the brokers on these drives began to flush segments, if they did for most of the wait.
+    pub(super) fn own_flush_began(&self) -> Option<u64> {
+        let (wait, evidence) = (&self.window.wait, self.rules.evidence);
+        let sharing = evidence.drive_sharers.get(self.index)?.iter();
+        let each = sharing.filter_map(|broker| evidence.flushes.get(broker));
+        let flushes = Spans::from_iter(each.flat_map(|own| own.touching(wait)).cloned());
+        let first = flushes.touching(wait).first()?;
+        self.window.is_most(flushes.covered_ns(wait)).then_some(first.start)
+    }
+}
+
+/// A control group holds requests back before the drive counts them. Its limit is the cause if the
+/// drive has no write to work on, or if the brokers write as much as it allows.
+fn is_limited(process: &Process, own_bytes_per_ns: f64, is_flushing: bool) -> bool {
+    process.write_limit.is_some_and(|limit| {
+        (limit.writes_in_flight == 0 && !is_flushing)
+            || 1e9 * own_bytes_per_ns >= LIMIT_SHARE * limit.bytes_per_s as f64
+    })
+}

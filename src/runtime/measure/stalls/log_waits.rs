@@ -1,0 +1,84 @@
+//! Names the stalls in which a log held its writes back.
+//!
+//! No thread is blocked meanwhile, and the event loop may be busy with other logs, so samples do
+//! not show these waits. The brokers report them instead.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::cause::Cause;
+use super::finder::Episode;
+use super::spans::Spans;
+use crate::kafka::types::{Acks, BrokerId};
+use crate::runtime::measure::storage::{Awaited, LogWait};
+
+/// Each broker's waits, on the driver's clock.
+pub(crate) type LogWaits = BTreeMap<BrokerId, Vec<LogWait>>;
+
+/// The cause and the broker, if that broker's waits cover half of the slowest record's.
+pub(crate) fn explain(
+    episode: &Episode,
+    acks: Acks,
+
+    waits: &LogWaits,
+) -> Option<(Cause, BrokerId)> {
+    use Cause::*;
+    let is_on_path = |id: BrokerId| acks == Acks::All || episode.hold.leader == Some(id);
+    let candidates = waits.iter().filter(|(id, _)| is_on_path(**id)).flat_map(|(id, own)| {
+        [(Awaited::Segment, SegmentWait), (Awaited::Journal, Checkpoint)]
+            .map(|(awaited, cause)| (covered_ns(&episode.worst_ns, own, awaited), cause, *id))
+    });
+    let (time_ns, cause, broker) = candidates.max()?;
+    (time_ns >= episode.latency_ns() / 2).then_some((cause, broker))
+}
+
+/// The part of a record's wait in which some log waited too. A wait that ended after the
+/// acknowledgement did not hold the record up.
+fn covered_ns(record_ns: &Range<u64>, waits: &[LogWait], awaited: Awaited) -> u64 {
+    let inside =
+        waits.iter().filter(|wait| wait.awaited == awaited && record_ns.contains(&wait.until_ns));
+    Spans::from_iter(inside.map(|wait| wait.from_ns..wait.until_ns)).covered_ns(record_ns)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::measure::stalls::finder::Hold;
+
+    const LEADER: BrokerId = BrokerId(1);
+    const FOLLOWER: BrokerId = BrokerId(2);
+
+    fn episode() -> Episode {
+        let hold = Hold { stage: None, length_ns: 100, leader: Some(LEADER) };
+        Episode { span_ns: 100..220, worst_ns: 100..200, records: 1, hold, driver_ns: 0 }
+    }
+
+    fn waits(broker: BrokerId, awaited: Awaited, spans: &[(u64, u64)]) -> LogWaits {
+        let wait = |&(from_ns, until_ns): &(u64, u64)| LogWait { awaited, from_ns, until_ns };
+        [(broker, spans.iter().map(wait).collect())].into()
+    }
+
+    #[test]
+    fn waits_must_cover_half_of_the_record_s_and_end_before_it() {
+        for (spans, is_named) in [
+            (&[(90, 195)][..], true),
+            (&[(160, 190), (110, 140)], true),
+            (&[(110, 140), (115, 145), (120, 130)], false),
+            (&[(0, 130)], false),
+            (&[(90, 300)], false),
+        ] {
+            let waits = waits(FOLLOWER, Awaited::Segment, spans);
+            let found = explain(&episode(), Acks::All, &waits);
+            assert_eq!(found, is_named.then_some((Cause::SegmentWait, FOLLOWER)), "{spans:?}");
+        }
+    }
+
+    #[test]
+    fn a_wait_is_named_only_on_the_record_s_path() {
+        let found = |broker| {
+            explain(&episode(), Acks::Leader, &waits(broker, Awaited::Journal, &[(90, 195)]))
+        };
+        assert_eq!(found(LEADER), Some((Cause::Checkpoint, LEADER)));
+        assert_eq!(found(FOLLOWER), None);
+    }
+}

@@ -1,0 +1,15 @@
+//! Stalls: periods in which records are acknowledged much later than usual, and their causes.
+//!
+//! Each driver thread has a [`finder`], which groups its late batches and signals when a response
+//! is overdue. Meanwhile `machine::stall_sampler` takes [`sample`]s of the brokers' threads and
+//! devices, and notes the machine's pauses. After the cell, [`attribution`] names each stall's
+//! [`cause`] from those and from the [`log_waits`] that the brokers report.
+
+pub(crate) mod attribution;
+pub(crate) mod cause;
+pub(crate) mod finder;
+pub(crate) mod log_waits;
+pub(crate) mod sample;
+pub(crate) mod spans;
+pub(crate) mod thinning;
+pub(crate) mod unpaused;

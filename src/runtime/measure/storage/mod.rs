@@ -1,0 +1,245 @@
+//! What the logs of a process have done to the disk, and how often its event loops stalled.
+
+pub(crate) mod stalls;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+use self::stalls::StalledRead;
+use super::clock;
+use crate::kafka::types::{LogLayout, MonotonicTime, Preparation};
+
+/// Older marks and waits are dropped; their counters remain.
+const MARKS_MAX: usize = 1 << 14;
+/// The same for reads after stalls.
+const STALLED_READS_MAX: usize = 1 << 16;
+/// Derived: even a drive of 13 GB/s takes this long to flush a segment of 64 MiB.
+const FLUSH_MIN_NS: u64 = 5_000_000;
+
+macro_rules! counters {
+    ($(#[doc = $help:literal] $variant:ident = $name:literal,)*) => {
+        /// A count that only grows.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Counter {
+            $(#[doc = $help] $variant,)*
+        }
+
+        impl Counter {
+            pub(crate) const ALL: &[Counter] = &[$(Counter::$variant,)*];
+
+            /// Its name in results and metrics.
+            pub(crate) fn name(self) -> &'static str {
+                [$($name,)*][self as usize]
+            }
+
+            /// What it counts, without a full stop.
+            pub(crate) fn help(self) -> &'static str {
+                [$($help,)*][self as usize].trim_matches([' ', '.'])
+            }
+        }
+    };
+}
+
+counters! {
+    /// Syncs and synced writes of commit groups.
+    Syncs = "syncs",
+    /// Records in commit groups.
+    Records = "records",
+    /// Bytes of batches written to segments.
+    PayloadBytes = "payload_bytes",
+    /// Bytes that align writes to segments with the block.
+    PaddingBytes = "padding_bytes",
+    /// Bytes written to journals, headers and padding included.
+    JournalBytes = "journal_bytes",
+    /// Zeros written to prepare segments.
+    ZeroFillBytes = "zero_fill_bytes",
+    /// Writes of commit groups over written blocks: recycled, zero-filled or a journal's.
+    Overwrites = "overwrites",
+    /// Writes of commit groups that extend a file or fill reserved space.
+    AllocatingWrites = "allocating_writes",
+    /// Segments rolled.
+    Rolls = "rolls",
+    /// Journal checkpoints completed.
+    Checkpoints = "checkpoints",
+    /// Segments deleted by retention.
+    Deletions = "deletions",
+    /// Segments whose file was not ready, or whose writes were slowed to the drive's rate.
+    SegmentWaits = "segment_waits",
+    /// Times a full journal held appends back.
+    JournalWaits = "journal_waits",
+    /// Bytes of batches that a new leader queued for another upload to the remote WAL.
+    RepublishedBytes = "republished_bytes",
+    /// Time in which a shard had batches left to republish.
+    RepublishNs = "republish_ns",
+    /// Event-loop iterations that took 1 ms or longer.
+    Stalls = "event_loop_stalls",
+    /// Time in event-loop iterations of 1 ms or longer.
+    StallNs = "event_loop_stall_ns",
+}
+
+/// What a log's writes can wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Awaited {
+    /// The next segment's file, or the seals of earlier ones.
+    Segment,
+    /// Space in a full journal.
+    Journal,
+}
+
+/// A period in which a log held its writes back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogWait {
+    pub(crate) awaited: Awaited,
+    pub(crate) from_ns: u64,
+    pub(crate) until_ns: u64,
+}
+
+/// A broker's counters as it reports them. Times are on its own clock.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StorageReport {
+    /// Differs after a restart, which resets the counters.
+    pub(crate) process: u32,
+    pub(crate) at_ns: u64,
+    pub(crate) layout: String,
+    pub(crate) preparation: String,
+    /// By [`Counter::name`], since the process started.
+    pub(crate) counts: BTreeMap<String, u64>,
+    /// When the last of [`Counter::AllocatingWrites`] was issued.
+    #[serde(default)]
+    pub(crate) last_allocation_ns: Option<u64>,
+    pub(crate) marks: Vec<(u64, String)>,
+    pub(crate) stalled_reads: Vec<StalledRead>,
+    #[serde(default)]
+    pub(crate) waits: Vec<LogWait>,
+    /// The start and end of background jobs, which flush and prepare segments.
+    #[serde(default)]
+    pub(crate) flushes_ns: Vec<(u64, u64)>,
+    /// Whether marks, flushes, waits or stalled reads of the requested period were dropped.
+    pub(crate) is_truncated: bool,
+}
+
+/// Counters, and when the rare events among them happened.
+#[derive(Debug, Default)]
+pub(crate) struct StorageCounters {
+    counts: [AtomicU64; Counter::ALL.len()],
+    last_allocation_ns: AtomicU64,
+    marks: Mutex<VecDeque<(MonotonicTime, Counter)>>,
+    stalled_reads: Mutex<VecDeque<StalledRead>>,
+    waits: Mutex<VecDeque<LogWait>>,
+    flushes_ns: Mutex<VecDeque<(u64, u64)>>,
+}
+
+impl StorageCounters {
+    /// Those of this process.
+    pub(crate) fn global() -> &'static StorageCounters {
+        static GLOBAL: LazyLock<StorageCounters> = LazyLock::new(StorageCounters::default);
+        &GLOBAL
+    }
+
+    pub(crate) fn add(&self, counter: Counter, amount: u64) {
+        self.counts[counter as usize].fetch_add(amount, Ordering::Relaxed);
+    }
+
+    /// Counts a write of a commit group.
+    pub(crate) fn count_write(&self, overwrites: bool) {
+        if overwrites {
+            self.add(Counter::Overwrites, 1);
+        } else {
+            self.add(Counter::AllocatingWrites, 1);
+            self.last_allocation_ns.store(clock::now().0, Ordering::Relaxed);
+        }
+    }
+
+    /// Counts a roll, checkpoint or deletion, and notes its time.
+    pub(crate) fn mark(&self, counter: Counter) {
+        self.add(counter, 1);
+        push_bounded(&self.marks, (clock::now(), counter), MARKS_MAX);
+    }
+
+    /// Notes a wait that ends now.
+    pub(crate) fn waited(&self, awaited: Awaited, since: MonotonicTime) {
+        let wait = LogWait { awaited, from_ns: since.0, until_ns: clock::now().0 };
+        push_bounded(&self.waits, wait, MARKS_MAX);
+    }
+
+    /// Runs a background job, and notes its start and end if it took long.
+    pub(crate) fn time_flush(&self, job: impl FnOnce()) {
+        let from_ns = clock::now().0;
+        job();
+        let until_ns = clock::now().0;
+        if until_ns >= from_ns + FLUSH_MIN_NS {
+            push_bounded(&self.flushes_ns, (from_ns, until_ns), MARKS_MAX);
+        }
+    }
+
+    pub(crate) fn get(&self, counter: Counter) -> u64 {
+        self.counts[counter as usize].load(Ordering::Relaxed)
+    }
+
+    fn add_stalled_read(&self, read: StalledRead) {
+        push_bounded(&self.stalled_reads, read, STALLED_READS_MAX);
+    }
+
+    /// All counters, and the events from `since` on.
+    pub(crate) fn report(
+        &self,
+        since: MonotonicTime,
+        layout: LogLayout,
+        preparation: Preparation,
+    ) -> StorageReport {
+        let marks = selected(&self.marks, |(at, _)| *at >= since);
+        let stalled_reads = selected(&self.stalled_reads, |read| read.read_ns >= since.0);
+        let waits = selected(&self.waits, |wait| wait.until_ns >= since.0);
+        let flushes_ns = selected(&self.flushes_ns, |(_, until_ns)| *until_ns >= since.0);
+        let count = |counter: &Counter| (counter.name().to_owned(), self.get(*counter));
+        StorageReport {
+            process: std::process::id(),
+            at_ns: clock::now().0,
+            layout: layout.name().to_owned(),
+            preparation: preparation.name().to_owned(),
+            counts: Counter::ALL.iter().map(count).collect(),
+            last_allocation_ns: Some(self.last_allocation_ns.load(Ordering::Relaxed))
+                .filter(|ns| *ns > 0),
+            is_truncated: marks.len() == MARKS_MAX
+                || flushes_ns.len() == MARKS_MAX
+                || waits.len() == MARKS_MAX
+                || stalled_reads.len() == STALLED_READS_MAX,
+            marks: marks.iter().map(|(at, counter)| (at.0, counter.name().to_owned())).collect(),
+            stalled_reads,
+            waits,
+            flushes_ns,
+        }
+    }
+}
+
+fn push_bounded<T>(queue: &Mutex<VecDeque<T>>, item: T, limit: usize) {
+    let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+    if queue.len() == limit {
+        queue.pop_front();
+    }
+    queue.push_back(item);
+}
+
+fn selected<T: Copy>(queue: &Mutex<VecDeque<T>>, is_wanted: impl Fn(&T) -> bool) -> Vec<T> {
+    let queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+    queue.iter().copied().filter(is_wanted).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_says_that_it_has_dropped_waits() {
+        let (counters, start) = (StorageCounters::default(), clock::now());
+        let report = || counters.report(start, LogLayout::Segments, Preparation::Fallocate);
+        counters.waited(Awaited::Segment, start);
+        assert!(!report().is_truncated);
+        (0..MARKS_MAX).for_each(|_| counters.waited(Awaited::Segment, start));
+        assert!(report().is_truncated);
+    }
+}
