@@ -50,7 +50,7 @@ impl BrokerKeys {
     pub(super) fn nearest(&self, typed: &str) -> Option<&str> {
         let typed = typed.to_ascii_lowercase().replace(['_', '-'], ".");
         let near = self.0.keys().filter(|key| key.len().abs_diff(typed.len()) <= EDITS_MAX);
-        let (count, key) = near.map(|key| (edits(&typed, key), key)).min()?;
+        let (count, key) = near.map(|key| (strsim::levenshtein(&typed, key), key)).min()?;
         (count <= EDITS_MAX).then_some(key)
     }
 
@@ -77,18 +77,4 @@ impl BrokerKeys {
         let from = least.map_or("up".to_owned(), |least| format!("from {least}"));
         (!is_valid).then(|| format!("must be a whole number {from} to {most}"))
     }
-}
-
-/// The Levenshtein distance.
-fn edits(one: &str, other: &str) -> usize {
-    let mut row = Vec::from_iter(0..=other.len());
-    for (done, letter) in one.bytes().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], done + 1);
-        for (at, wanted) in other.bytes().enumerate() {
-            let least =
-                (diagonal + usize::from(letter != wanted)).min(1 + row[at].min(row[at + 1]));
-            diagonal = std::mem::replace(&mut row[at + 1], least);
-        }
-    }
-    row[other.len()]
 }

@@ -15,6 +15,7 @@ pub mod describe;
 mod each_broker;
 pub(crate) mod endpoint;
 pub mod groups;
+mod http;
 pub(crate) mod inspection;
 pub mod leadership;
 pub mod link;

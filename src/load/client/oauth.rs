@@ -15,12 +15,13 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use rustls::StreamOwned;
 use serde_json::{Value, json};
 
+use super::http::Response;
 use super::sasl::{Login, Mechanism};
 use crate::runtime::engine::tls::Tls;
 use crate::runtime::measure::{clock, threads};
 
 /// HTTP statuses after which the request is repeated.
-const TRANSIENT: [&str; 6] = ["408", "429", "500", "502", "503", "504"];
+const TRANSIENT: [u16; 6] = [408, 429, 500, 502, 503, 504];
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 /// Assumed for a token that states no expiry.
 const LIFETIME_S: u64 = 600;
@@ -138,23 +139,21 @@ impl Endpoint {
     /// A token, and its `expires_in`.
     fn token(&self) -> Result<(String, Option<u64>), String> {
         let response = self.post_with_retries()?;
-        let (head, body) = response.split_once("\r\n\r\n").ok_or("the response is not HTTP")?;
-        let status = head.lines().next().and_then(|line| line.split_once(' '));
-        let status = status.map_or("", |(_, status)| status);
-        let is_chunked = head.to_ascii_lowercase().contains("transfer-encoding: chunked");
-        let body = if is_chunked { dechunked(body).unwrap_or_default() } else { body.to_owned() };
-        let body: Value = serde_json::from_str(&body).unwrap_or_default();
-        match body["access_token"].as_str().filter(|_| status.starts_with("200")) {
-            Some(token) => Ok((token.to_owned(), body["expires_in"].as_u64())),
-            None if is_transient(&response) => Err(format!("HTTP {status}, also when retried")),
-            None => {
+        let Response { code, reason, body } =
+            Response::parse(&response).ok_or("the response is not HTTP")?;
+        let status = format!("{code} {reason}");
+        let body: Value = serde_json::from_str(&String::from_utf8_lossy(&body)).unwrap_or_default();
+        match body["access_token"].as_str() {
+            Some(token) if code == 200 => Ok((token.to_owned(), body["expires_in"].as_u64())),
+            _ if is_transient(&response) => Err(format!("HTTP {status}, also when retried")),
+            _ => {
                 let error = body["error"].as_str().unwrap_or("no access_token");
                 Err(format!("HTTP {status}, {error}: check the client id, secret and scope"))
             }
         }
     }
 
-    fn post_with_retries(&self) -> Result<String, String> {
+    fn post_with_retries(&self) -> Result<Vec<u8>, String> {
         let Timing { mut backoff, backoff_total: mut left, .. } = self.timing;
         loop {
             let response = self.post()?;
@@ -168,7 +167,7 @@ impl Endpoint {
         }
     }
 
-    fn post(&self) -> Result<String, String> {
+    fn post(&self) -> Result<Vec<u8>, String> {
         let Endpoint { authority, path, tls, credentials, parameters, timing } = self;
         let mut body = "grant_type=client_credentials".to_owned();
         body.extend(parameters.iter().map(|(name, it)| format!("&{name}={}", form_encoded(it))));
@@ -202,31 +201,17 @@ impl Endpoint {
 }
 
 /// Whether the endpoint was busy, or closed the connection without a response.
-fn is_transient(response: &str) -> bool {
-    let status = response.split_whitespace().nth(1);
-    response.is_empty() || status.is_some_and(|status| TRANSIENT.contains(&status))
+fn is_transient(response: &[u8]) -> bool {
+    response.is_empty() || Response::parse(response).is_some_and(|it| TRANSIENT.contains(&it.code))
 }
 
-fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<String> {
+fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<Vec<u8>> {
     stream.write_all(request.as_bytes())?;
     let mut response = Vec::new();
     match stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response) {
         // Many servers close without TLS's close_notify. A truncated body fails as JSON.
         Err(error) if response.is_empty() => Err(error),
-        _ => Ok(String::from_utf8_lossy(&response).into_owned()),
-    }
-}
-
-fn dechunked(mut rest: &str) -> Option<String> {
-    let mut body = String::new();
-    loop {
-        let (length, after) = rest.trim_start().split_once("\r\n")?;
-        let (chunk, after) = after.split_at_checked(usize::from_str_radix(length, 16).ok()?)?;
-        if chunk.is_empty() {
-            return Some(body);
-        }
-        body.push_str(chunk);
-        rest = after;
+        _ => Ok(response),
     }
 }
 

@@ -1,5 +1,8 @@
 //! Reads the fields of an X.509 certificate (RFC 5280), also of version 1, which rustls rejects.
 
+use asn1_rs::{FromBer, Header};
+use chrono::NaiveDate;
+
 const BOOLEAN: u8 = 0x01;
 const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
@@ -141,18 +144,11 @@ impl<'a> Certificate<'a> {
 struct Der<'a>(&'a [u8]);
 
 impl<'a> Der<'a> {
-    /// The tag and the contents of the next value.
+    /// The tag and the contents of the next value. As in BER, its length may have leading zeros.
     fn any(&mut self) -> Option<(u8, &'a [u8])> {
-        let (&[tag, first], rest) = self.0.split_first_chunk::<2>()?;
-        let (length, rest) = match first {
-            0..=0x7f => (usize::from(first), rest),
-            0x81..=0x83 => {
-                let (digits, rest) = rest.split_at_checked(usize::from(first - 0x80))?;
-                (digits.iter().fold(0, |length, digit| (length << 8) | usize::from(*digit)), rest)
-            }
-            _ => return None,
-        };
-        let (contents, rest) = rest.split_at_checked(length)?;
+        let tag = *self.0.first()?;
+        let (rest, header) = Header::from_ber(self.0).ok()?;
+        let (contents, rest) = rest.split_at_checked(header.length().definite().ok()?)?;
         self.0 = rest;
         Some((tag, contents))
     }
@@ -202,10 +198,8 @@ impl<'a> Der<'a> {
         if year < 1970 {
             return Some(0);
         }
-        // Years that begin in March end with the leap day.
-        let (year, month) = if month < 3 { (year - 1, month + 9) } else { (year, month - 3) };
-        let leap_days = year / 4 - year / 100 + year / 400;
-        let days = 365 * year + leap_days + (153 * month + 2) / 5 + day - 719_469;
+        let first = NaiveDate::from_ymd_opt(year as i32, month as u32, 1)?;
+        let days = first.to_epoch_days() as u64 + day - 1;
         Some(((days * 24 + hour) * 60 + minute) * 60 + second)
     }
 }
