@@ -1,5 +1,5 @@
 # ackmark: what durability costs an acknowledged write.
-# The comment above a target is its help text, and `##` starts a group: `make help`.
+# The comment above a target is its help text, and `##` starts a group: `make help-all`.
 
 # Where brokers keep their data during a run: DATA=/mnt/nvme make run
 DATA ?= .
@@ -47,10 +47,19 @@ CALIBRATE = scripts/calibrate/calibrate.py --ackmark $(ACKMARK) --data "$(DATA)"
 # Read by src/main.rs. Sources unpacked inside another repository must not take its commit.
 STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
 
+# What `make help` lists.
+FIRST_TARGETS = run quick build test-quick test help-all probe compare-kafka ci-demo experiments check clean
+# Prints the help texts of the targets in $1, or of all under their headings.
+list_targets = awk -v only='$1' \
+	'/^\#\# / && !only { printf "%s%s\n", gap, substr($$0, 4); gap = "\n" } \
+	/^\# / { text = substr($$0, 3) } \
+	/^[a-z0-9-]+:/ && text { sub(":.*", ""); if (!only || index(" " only " ", " " $$0 " ")) printf "  make %-18s %s\n", $$0, text } \
+	!/^\#/ { text = "" }' $(MAKEFILE_LIST)
+
 .DEFAULT_GOAL := help
 
 ## Start here
-.PHONY: run quick build test-quick test help
+.PHONY: run quick build test-quick test help help-all
 
 # store the default workload's result (under two minutes), then survey this machine: BUDGET=3m
 run: build
@@ -75,12 +84,13 @@ test-quick: check-sources
 test: check-sources
 	CARGO="$(CARGO)" scripts/test.sh
 
-# list the targets
+# list the targets to begin with
 help:
-	@awk '/^## / { printf "%s%s\n", gap, substr($$0, 4); gap = "\n" } \
-	      /^# / { text = substr($$0, 3) } \
-	      /^[a-z0-9-]+:/ && text { sub(":.*", ""); printf "  make %-18s %s\n", $$0, text } \
-	      !/^#/ { text = "" }' $(MAKEFILE_LIST)
+	@$(call list_targets,$(FIRST_TARGETS))
+
+# list every target: experiments, benchmarks, packaging and long tests too
+help-all:
+	@$(call list_targets,)
 
 ## Measure this machine
 .PHONY: probe throughput compare-kafka kafka peer ci-demo
