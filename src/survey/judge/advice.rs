@@ -1,22 +1,19 @@
 //! What to try next, and whether that is known to be enough.
 
-use super::LATE_SHARE_MAX;
 use super::cause::Bottleneck;
 use super::evidence::Evidence;
 use super::outcome::{Decision, Doubt, Reason};
 use super::queues::Lag;
 use super::wait::Wait;
+use super::{LATE_SHARE_MAX, MARGIN};
+use crate::analysis::results::culprit::culprit;
 use crate::analysis::results::stalls::Cause;
-use crate::survey::findings::brokers::culprit;
 use crate::survey::need::{Outcome, RECORDS_PER_S_MIN};
 use crate::survey::plan::{REPLICAS, two_digits};
 use crate::survey::rolls::Rolls;
 use crate::survey::stored::Record;
 
-/// Advice on a latency leaves this factor as a margin, since queues grow long before a limit is reached.
-/// The value is a convention.
-pub(in crate::survey) const MARGIN: f64 = 2.0;
-/// The same for a rate alone. Derived: verdicts are decided from 25 % below the limit on.
+/// The margin of advice on a rate alone. Derived: verdicts are decided from 25 % below the limit on.
 const RATE_MARGIN: f64 = 1.0 / 0.75;
 /// Derived: below this share of a drive's speed, half the load shortens its stalls by under 3 %.
 const IDLE_SHARE: f64 = 0.05;

@@ -20,3 +20,6 @@ pub(super) const BACKLOG_S_MIN: f64 = 0.5;
 /// With fewer device bytes per byte appended, retention deleted records before they were written.
 /// The value is a convention.
 pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;
+/// Advice on a latency leaves this factor as a margin, since queues grow long before a limit is reached.
+/// The value is a convention.
+pub(super) const MARGIN: f64 = 2.0;

@@ -1,11 +1,11 @@
 //! Whether full windows were the producers' own limit, or came from brokers that the load slowed down.
 
-use super::advice::MARGIN;
+use super::MARGIN;
 use super::queues::Run;
 use super::wait::windows_were_full;
+use crate::analysis::results::culprit::culprit;
 use crate::config::workload::PRODUCERS_MAX;
 use crate::kafka::types::SystemKind;
-use crate::survey::findings::brokers::culprit;
 use crate::survey::producers::round_trips_s;
 
 /// Brokers with room take up to so many times as long as for their fastest request. Derived: a commit

@@ -2,7 +2,8 @@
 
 use crate::survey::budget::{self, VERDICT_S_MIN, WriteCap};
 use crate::survey::drive::{Drive, PROBE_ERROR};
-use crate::survey::judge::advice::{Effect, MARGIN, lower_need, more_bandwidth};
+use crate::survey::judge::MARGIN;
+use crate::survey::judge::advice::{Effect, lower_need, more_bandwidth};
 use crate::survey::need::{Finding, Need};
 use crate::survey::questions::reasons;
 use crate::survey::stored::Record;

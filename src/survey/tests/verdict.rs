@@ -394,10 +394,13 @@ fn shares_add_up_however_many_causes_there_are() {
 
 #[test]
 fn no_stage_of_the_judge_uses_a_later_one() {
-    let stages = ["drive_use", "queues", "wait", "evidence", "outcome", "cause", "advice"];
+    let stages =
+        ["drive_use", "queues", "wait", "windows", "evidence", "outcome", "cause", "advice"];
+    let files = std::fs::read_dir("src/survey/judge").unwrap().count();
+    assert_eq!(files, stages.len() + 1, "every file but mod.rs must be a stage");
     for (at, stage) in stages.iter().enumerate() {
         let source = std::fs::read_to_string(format!("src/survey/judge/{stage}.rs")).unwrap();
-        for later in stages[at + 1..].iter().chain(&["questions", "screen"]) {
+        for later in stages[at + 1..].iter().chain(&["findings", "questions", "screen"]) {
             assert!(!source.contains(&format!("{later}::")), "{stage} uses {later}");
         }
     }

@@ -15,6 +15,7 @@ use crate::kafka::types::{LogLayout, Offset, Preparation, TopicId};
 fn a_power_loss_never_leaves_a_later_segment_without_the_first() {
     let (_root, settings) = fsync(LogLayout::Journal);
     let spec = segment_spec(&settings.log, Preparation::Growing, 1);
+    let mut with_later_segments = 0;
     for seed in 0..64 {
         let drive = Drive::new(seed, 512);
         let (directory, _mounted) = (drive.path().join("t-0"), drive.mount());
@@ -30,5 +31,7 @@ fn a_power_loss_never_leaves_a_later_segment_without_the_first() {
         drive.lose_power();
         let left = list_segments(&directory).unwrap();
         assert!(left.first().is_none_or(|first| *first == Offset::ZERO), "seed {seed}: {left:?}");
+        with_later_segments += usize::from(left.len() > 1);
     }
+    assert!(with_later_segments > 0, "no power loss left a later segment");
 }

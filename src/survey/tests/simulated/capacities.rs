@@ -31,14 +31,26 @@ fn synced(world: World, p99_ms: f64) -> Case {
     max(&case(world, Ackmark, "fsync", 0.0, Some(p99_ms)))
 }
 
-/// The names of the counts that one world adds to.
-fn score(seed: u64) -> Vec<&'static str> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Count {
+    Exact,
+    TooLow,
+    TooWide,
+    TooHigh,
+    TooHighButListedUntested,
+    NotExact,
+    NothingHeld,
+    RefusedForRoom,
+}
+
+/// The counts that one world adds to.
+fn score(seed: u64) -> Vec<Count> {
     let (case, factor) = draw(seed);
     let (world, need) = (&case.world, case.need.as_ref().unwrap());
     let truth = need.bytes_per_s / factor;
     let answer = match max(&case).run() {
         Err(SurveyError::Room(_)) => {
-            return vec!["at least, or nothing held", "refused for space or memory"];
+            return vec![Count::NotExact, Count::RefusedForRoom];
         }
         answer => answer.unwrap(),
     };
@@ -53,20 +65,19 @@ fn score(seed: u64) -> Vec<&'static str> {
             Met { has_spent_credit: runs.iter().any(|run| run.has_spent_credit), ..runs[own] };
         let need = Need { bytes_per_s: held / 1.1, ..need.clone() };
         counts.push(match is_beyond_the_run(world, &need, met, &answer.screen) {
-            true => "too high, with the trouble listed as untested",
-            false => "MISS: too high",
+            true => Count::TooHighButListedUntested,
+            false => Count::TooHigh,
         });
     }
     if capacity.is_at_least || capacity.outcome() == Outcome::Inconclusive {
-        counts.push("at least, or nothing held");
-        counts.extend((held == 0.0).then_some("MISS: nothing held"));
+        counts.push(Count::NotExact);
+        counts.extend((held == 0.0).then_some(Count::NothingHeld));
     } else {
-        counts.push("exact");
-        counts.extend((held < 0.75 * truth).then_some("MISS: too low"));
-        counts
-            .extend((capacity.fails_bytes_per_s.unwrap() > 1.3 * held).then_some("MISS: too wide"));
+        counts.push(Count::Exact);
+        counts.extend((held < 0.75 * truth).then_some(Count::TooLow));
+        counts.extend((capacity.fails_bytes_per_s.unwrap() > 1.3 * held).then_some(Count::TooWide));
     }
-    if counts != ["exact"] {
+    if counts != [Count::Exact] {
         let order = Vec::from_iter(capacity.trials.iter().map(|trial| trial.bytes_per_s / 1e6));
         eprintln!(
             "{counts:?}, seed {seed}, truly {:.1} MB/s, tried {order:?}\n{world:?}\n{}",
@@ -79,13 +90,12 @@ fn score(seed: u64) -> Vec<&'static str> {
 
 fn check(seeds: Range<u64>) {
     let (worlds, counts) = ((seeds.end - seeds.start) as f64, tally(seeds, &score));
-    let count = |name| counts.get(name).copied().unwrap_or(0.0);
-    assert_eq!(count("MISS: broken"), 0.0);
-    assert!(count("MISS: too high") <= 0.01 * worlds);
-    assert!(count("too high, with the trouble listed as untested") <= 0.1 * worlds);
-    assert!(count("at least, or nothing held") <= 0.2 * worlds);
-    assert!(count("MISS: too low") <= 0.1 * count("exact"));
-    assert!(count("MISS: too wide") <= 0.2 * count("exact"));
+    let count = |name| counts.get(&name).copied().unwrap_or(0.0);
+    assert!(count(Count::TooHigh) <= 0.01 * worlds);
+    assert!(count(Count::TooHighButListedUntested) <= 0.1 * worlds);
+    assert!(count(Count::NotExact) <= 0.2 * worlds);
+    assert!(count(Count::TooLow) <= 0.1 * count(Count::Exact));
+    assert!(count(Count::TooWide) <= 0.2 * count(Count::Exact));
 }
 
 #[test]

@@ -175,9 +175,8 @@ fn an_interrupted_survey_keeps_its_first_round_and_starts_no_unbroken_run() {
 #[test]
 fn a_small_cap_on_writes_shortens_the_unbroken_runs() {
     let case = Case::new(World::default(), None).with("--budget 100s");
-    let [full, capped] = [case.clone(), case.with("--max-write 3GB")].map(|case| {
-        case.run().unwrap().survey.cells(Part::HalfTails).first().map(|it| it.repeats[0].measured_s)
-    });
+    let [full, capped] = [case.clone(), case.with("--max-write 3GB")]
+        .map(|case| case.run().unwrap().survey.cells(Part::HalfTails)[0].repeats[0].measured_s);
     assert!(capped < full, "{capped:?} {full:?}");
 }
 

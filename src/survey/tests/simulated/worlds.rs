@@ -1,6 +1,7 @@
 //! Draws machines and loads by a seed, and counts how often their verdicts are right.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -121,8 +122,26 @@ pub(super) fn is_beyond_the_run(world: &World, need: &Need, met: Met, screen: &s
     carries(&as_met, need, need.bytes_per_s)
 }
 
-/// The names of the counts that one world adds to.
-fn score(seed: u64, is_whole: bool) -> Vec<&'static str> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Count {
+    FarFromLimit,
+    DecidedAtOnce,
+    Decided,
+    Undecided,
+    RefusedForRoom,
+    Fails,
+    AdviceCalledEnough,
+    HoldsAfterAdvice,
+    AdviceNotEnough,
+    ClearlyHolding,
+    WrongFails,
+    ClearlyFailing,
+    HoldsButListedUntested,
+    WrongHolds,
+}
+
+/// The counts that one world adds to.
+fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     let (case, factor) = draw(seed);
     let (case, distance) = (Case { is_whole, ..case }, (factor - 1.0).abs());
     let need = case.need.as_ref().unwrap();
@@ -132,94 +151,94 @@ fn score(seed: u64, is_whole: bool) -> Vec<&'static str> {
         answer => Some(answer.unwrap()),
     };
     let follow = |flags: &str| run(&Case { is_whole: false, ..case.with(flags) });
-    let mut counts = Vec::from_iter((distance > 0.25).then_some("over 25 % from the limit"));
+    let mut counts = Vec::from_iter((distance > 0.25).then_some(Count::FarFromLimit));
     let Some(mut answer) = run(&case) else {
-        return [counts, vec!["refused for space or memory"]].concat();
+        return [counts, vec![Count::RefusedForRoom]].concat();
     };
     if answer.mode.outcome == Outcome::Fails {
-        counts.push("fails");
+        counts.push(Count::Fails);
         if let Some(flags) = &answer.mode.sufficient_advice {
-            counts.push("fails, with advice called enough");
+            counts.push(Count::AdviceCalledEnough);
             let has_held = follow(flags).is_some_and(|after| after.mode.outcome == Outcome::Holds);
-            counts.push(if has_held {
-                "holds after that advice"
-            } else {
-                "MISS: advice was not enough"
-            });
+            counts.push(if has_held { Count::HoldsAfterAdvice } else { Count::AdviceNotEnough });
         }
     }
     let is_budget =
         |advice: &&str| advice.starts_with("--budget") || advice.starts_with("--max-write");
     if distance > 0.25 {
-        counts.extend((answer.mode.outcome != Outcome::Inconclusive).then_some("decided at once"));
+        counts
+            .extend((answer.mode.outcome != Outcome::Inconclusive).then_some(Count::DecidedAtOnce));
         answer = answer.mode.advice.as_deref().filter(is_budget).and_then(follow).unwrap_or(answer);
         counts.push(if answer.mode.outcome == Outcome::Inconclusive {
-            "MISS: undecided"
+            Count::Undecided
         } else {
-            "decided"
+            Count::Decided
         });
     }
     if distance > 0.1 {
         let deciding =
             answer.machine.state.borrow().runs.iter().rfind(|run| !run.is_of_search).copied();
-        counts.push(if holds { "truly holds, by over 10 %" } else { "truly fails, by over 10 %" });
+        counts.push(if holds { Count::ClearlyHolding } else { Count::ClearlyFailing });
         counts.extend(match (holds, answer.mode.outcome) {
-            (true, Outcome::Fails) => Some("MISS: wrong FAILS"),
+            (true, Outcome::Fails) => Some(Count::WrongFails),
             (false, Outcome::Holds)
                 if is_beyond_the_run(&case.world, need, deciding.unwrap(), &answer.screen) =>
             {
-                Some("HOLDS, with the trouble listed as untested")
+                Some(Count::HoldsButListedUntested)
             }
-            (false, Outcome::Holds) => Some("MISS: wrong HOLDS"),
+            (false, Outcome::Holds) => Some(Count::WrongHolds),
             _ => None,
         });
     }
-    for miss in counts.iter().filter(|name| name.starts_with("MISS")) {
-        eprintln!("{miss}, seed {seed}, at {factor:.2} of the limit\n{case:?}\n{}", answer.screen);
+    let misses = [Count::Undecided, Count::AdviceNotEnough, Count::WrongFails, Count::WrongHolds];
+    for miss in counts.iter().filter(|count| misses.contains(count)) {
+        eprintln!(
+            "{miss:?}, seed {seed}, at {factor:.2} of the limit\n{case:?}\n{}",
+            answer.screen
+        );
     }
     counts
 }
 
-/// Counts and prints the names that `score` gives to each world.
-pub(super) fn tally(
+/// Adds up and prints the counts that `score` gives to each world. It fails if any world panicked.
+pub(super) fn tally<C: Debug + Ord + Send>(
     seeds: Range<u64>,
-    score: &(dyn Fn(u64) -> Vec<&'static str> + Sync),
-) -> BTreeMap<&'static str, f64> {
+    score: &(dyn Fn(u64) -> Vec<C> + Sync),
+) -> BTreeMap<C, f64> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let of_seed = |seed: u64| {
-        let scored = catch_unwind(AssertUnwindSafe(|| score(seed)));
-        scored.unwrap_or_else(|_| {
-            eprintln!("MISS: broken, seed {seed}\n{:?}", draw(seed));
-            vec!["MISS: broken"]
-        })
-    };
-    let mut counts = BTreeMap::<&str, f64>::new();
+    let of_seed = |seed: u64| catch_unwind(AssertUnwindSafe(|| score(seed))).map_err(|_| seed);
+    let mut counts = BTreeMap::new();
+    let mut broken = Vec::new();
     std::thread::scope(|scope| {
         let shares = (0..threads).map(|first| seeds.clone().skip(first).step_by(threads));
-        let workers = Vec::from_iter(
-            shares.map(|own| scope.spawn(move || Vec::from_iter(own.flat_map(of_seed)))),
-        );
-        for name in workers.into_iter().flat_map(|worker| worker.join().unwrap()) {
-            *counts.entry(name).or_default() += 1.0;
+        let workers =
+            Vec::from_iter(shares.map(|own| scope.spawn(move || Vec::from_iter(own.map(of_seed)))));
+        for scored in workers.into_iter().flat_map(|worker| worker.join().unwrap()) {
+            match scored {
+                Ok(own) => {
+                    own.into_iter().for_each(|count| *counts.entry(count).or_default() += 1.0)
+                }
+                Err(seed) => broken.push(seed),
+            }
         }
     });
     eprintln!("simulated worlds {seeds:?}: {counts:#?}");
+    assert!(broken.is_empty(), "these seeds panicked: {broken:?}");
     counts
 }
 
 /// The steps after the verdict run in one world of every `whole_every`.
 fn check(seeds: Range<u64>, whole_every: u64) {
     let counts = tally(seeds, &|seed| score(seed, seed.is_multiple_of(whole_every)));
-    let count = |name| counts.get(name).copied().unwrap_or(0.0);
-    let [holding, failing] = ["truly holds, by over 10 %", "truly fails, by over 10 %"].map(count);
-    assert_eq!(count("MISS: broken"), 0.0);
-    assert!(count("MISS: wrong FAILS") <= 0.01 * holding);
-    assert!(count("MISS: wrong HOLDS") <= 0.01 * failing);
-    assert!(count("HOLDS, with the trouble listed as untested") <= 0.1 * (holding + failing));
-    assert!(count("decided") >= 0.9 * count("over 25 % from the limit"));
-    let advised = count("fails, with advice called enough");
-    assert!(advised >= 0.5 * count("fails"));
-    assert!(count("holds after that advice") >= 0.9 * advised);
+    let count = |name| counts.get(&name).copied().unwrap_or(0.0);
+    let [holding, failing] = [Count::ClearlyHolding, Count::ClearlyFailing].map(count);
+    assert!(count(Count::WrongFails) <= 0.01 * holding);
+    assert!(count(Count::WrongHolds) <= 0.01 * failing);
+    assert!(count(Count::HoldsButListedUntested) <= 0.1 * (holding + failing));
+    assert!(count(Count::Decided) >= 0.9 * count(Count::FarFromLimit));
+    let advised = count(Count::AdviceCalledEnough);
+    assert!(advised >= 0.5 * count(Count::Fails));
+    assert!(count(Count::HoldsAfterAdvice) >= 0.9 * advised);
 }
 
 #[test]
