@@ -32,15 +32,6 @@ pub(crate) struct Flushing {
     pub(crate) interval_ms: Option<u64>,
 }
 
-impl Flushing {
-    /// The table of a workload.
-    pub(crate) fn toml(self) -> String {
-        let (messages, interval_ms) =
-            (self.messages.unwrap_or(i64::MAX as u64), self.interval_ms.unwrap_or(DAY_MS));
-        format!("\n[flush]\nmessages = {messages}\ninterval = \"{interval_ms}ms\"\n")
-    }
-}
-
 /// The value of `property` in a list of `kafka_properties`.
 pub(crate) fn property<'a>(list: &'a str, property: &str) -> Option<&'a str> {
     list.split(',').find_map(|pair| pair.strip_prefix(property)?.strip_prefix('='))

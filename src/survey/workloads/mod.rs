@@ -1,0 +1,183 @@
+//! The workloads of a survey, as files that `ackmark run` accepts.
+
+mod file;
+
+use std::time::Duration;
+
+use self::file::File;
+use super::judge::BACKLOG_S_MIN;
+use super::need::Need;
+use super::stored::Record;
+use super::system::System;
+use crate::harness::runner::session::{Cutoff, Method};
+use crate::kafka::types::DurabilityMode::{
+    self, Direct, DirectDsync, DirectFsync, Fsync, PageCache,
+};
+
+/// The modes that every survey compares.
+pub(super) const MODES: [DurabilityMode; 3] = [PageCache, Fsync, DirectDsync];
+/// The modes in which both followers are paused.
+pub(super) const OUTAGE_MODES: [DurabilityMode; 2] = [PageCache, Fsync];
+/// The modes that a need may name.
+pub(crate) const ALL_MODES: [DurabilityMode; 5] =
+    [PageCache, Fsync, Direct, DirectFsync, DirectDsync];
+/// What a write that reaches the device is padded by, or rewrites.
+pub(super) const BLOCK_BYTES: f64 = 4096.0;
+pub(super) const MANY_PARTITIONS: u32 = 300;
+/// The round trip between zones where distance is emulated.
+pub(super) const ZONE_RTT_MS: u8 = 1;
+/// Above light load. Without it, requests of one record would use up the CPUs.
+pub(super) const LINGER: Duration = Duration::from_millis(1);
+/// The batch size of a paced load on ackmark's brokers.
+pub(super) const BATCH_BYTES: u64 = 512 << 10;
+/// The slices of each preset. The first half of them only fills the logs.
+pub(super) const PRESET_SLICES: usize = 20;
+
+/// The mode that results call `name`, if a survey can measure it.
+pub(super) fn mode_named(name: &str) -> Option<DurabilityMode> {
+    ALL_MODES.into_iter().find(|mode| mode.name() == name)
+}
+
+/// One workload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Part {
+    PeakSynced,
+    PeakCached,
+    Light,
+    Half,
+    /// As `Light` and `Half`, in one unbroken run of each cell.
+    LightTails,
+    HalfTails,
+    /// As `Half` under fsync, with retention, for each preset.
+    Preset,
+    Heavy,
+    Gate,
+    NoGate,
+    NoWait,
+    /// As `Gate`, with one follower paused instead of both.
+    OneFollower,
+    /// As `Light` and `Gate`, across zones.
+    Distant,
+    DistantGate,
+    Partitions,
+    Steady,
+    /// One unbroken run of each deciding mode.
+    Need,
+    /// The same on ackmark's brokers, if `Need` runs on Kafka.
+    Control,
+    /// After a failure, the same on ackmark's brokers under the preset `fast`, and at a lighter load.
+    Fast,
+    Lowered,
+    /// A brief one of each other mode.
+    OtherModes,
+    Rebuild,
+}
+
+/// What a workload depends on besides the record. None of it is taken from an earlier survey.
+#[derive(Clone, Debug)]
+pub(super) struct Site {
+    /// The modes that the disks support.
+    pub(super) modes: Vec<DurabilityMode>,
+    pub(super) free_bytes: u64,
+    pub(super) memory_bytes: u64,
+    /// The measured length of each unbroken run.
+    pub(super) run_s: f64,
+}
+
+impl Part {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Part::PeakSynced => "survey-peak-synced",
+            Part::PeakCached => "survey-peak-cached",
+            Part::Light => "survey-light",
+            Part::Half => "survey-half",
+            Part::LightTails => "survey-light-tails",
+            Part::HalfTails => "survey-half-tails",
+            Part::OtherModes => "survey-other-modes",
+            Part::Preset => "survey-preset",
+            Part::Heavy => "survey-heavy",
+            Part::Gate => "survey-gate",
+            Part::NoGate => "survey-no-gate",
+            Part::NoWait => "survey-no-wait",
+            Part::OneFollower => "survey-one-follower",
+            Part::Distant => "survey-distant",
+            Part::DistantGate => "survey-distant-gate",
+            Part::Partitions => "survey-partitions",
+            Part::Steady => "survey-steady",
+            Part::Need => System::Ackmark.profile().workload_name,
+            Part::Fast => "survey-fast",
+            Part::Lowered => "survey-lowered",
+            Part::Control => "survey-control",
+            Part::Rebuild => "survey-rebuild",
+        }
+    }
+
+    pub(super) fn name_in(self, record: &Record) -> &'static str {
+        if self == Part::Need { record.profile().workload_name } else { self.name() }
+    }
+
+    /// The limit against which each broker's late records are counted, where only a client can see them.
+    pub(super) fn late_limit(self, record: &Record) -> Option<Duration> {
+        let limit_s = record.need.as_ref()?.p99_ms.map_or(BACKLOG_S_MIN, |ms| ms / 1e3);
+        let is_of_client = self == Part::Need && !record.profile().has_own_brokers;
+        is_of_client.then(|| Duration::from_secs_f64(limit_s))
+    }
+
+    /// Whether it is an unbroken run that the judge looks at.
+    pub(super) fn is_judged(self) -> bool {
+        matches!(self, Part::Need | Part::Control | Part::Fast | Part::Lowered | Part::OtherModes)
+    }
+
+    /// How often one repeat of its step measures each cell.
+    pub(super) fn slices(self) -> usize {
+        if self == Part::Preset { PRESET_SLICES } else { 1 }
+    }
+
+    /// An unbroken run ends early after `records_max`.
+    pub(super) fn method(self, records_max: f64) -> Method {
+        let is_peak = matches!(self, Part::PeakSynced | Part::PeakCached);
+        let is_unbroken =
+            is_peak || self.is_judged() || matches!(self, Part::LightTails | Part::HalfTails);
+        let keeps_clusters =
+            matches!(self, Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Preset);
+        Method {
+            keeps_clusters,
+            warms_topics: keeps_clusters || is_unbroken || self == Part::Partitions,
+            cutoff: is_unbroken.then_some(Cutoff { records_max, stall_max: Duration::ZERO }),
+            keeps_partial: matches!(self, Part::Need | Part::Control),
+            samples_threads: is_peak,
+            writes_back: self == Part::PeakCached,
+            ..Method::default()
+        }
+    }
+
+    /// The `available` modes that it may measure.
+    pub(super) fn modes(
+        self,
+        need: Option<&Need>,
+        available: &[DurabilityMode],
+    ) -> Vec<DurabilityMode> {
+        let decides =
+            |mode: &DurabilityMode| need.is_some_and(|need| need.is_decided_by(mode.name()));
+        let is_own = |mode: &DurabilityMode| match self {
+            Part::PeakCached => *mode == PageCache,
+            Part::PeakSynced => *mode != PageCache,
+            Part::Preset => *mode == Fsync,
+            // The check after a fault needs one writer for each partition.
+            Part::Rebuild if need.is_some_and(|need| need.setup.producers.are_independent()) => {
+                false
+            }
+            Part::Need | Part::Fast | Part::Lowered | Part::Rebuild => decides(mode),
+            Part::Control => {
+                decides(mode) && need.is_some_and(|need| need.system.profile().has_control)
+            }
+            Part::OtherModes => !decides(mode),
+            _ => true,
+        };
+        available.iter().copied().filter(is_own).collect()
+    }
+
+    pub(super) fn toml(self, record: &Record, site: &Site, repeats: usize) -> String {
+        File::of(self, record, site).into_toml(self, record, repeats)
+    }
+}
