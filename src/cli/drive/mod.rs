@@ -121,20 +121,20 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
             super::say(&not_deleted(&name, "interrupted twice"));
         }
     })?;
-    let driver = Driver { arguments, topics, stop };
+    let command = DriveCommand { arguments, topics, stop };
     match &arguments.workload {
-        Some(file) => driver.run_workload(file),
-        None => driver.judge(),
+        Some(file) => command.run_workload(file),
+        None => command.judge(),
     }
 }
 
-struct Driver<'a> {
+struct DriveCommand<'a> {
     arguments: &'a DriveArguments,
     topics: RunTopics,
     stop: Arc<AtomicBool>,
 }
 
-impl Driver<'_> {
+impl DriveCommand<'_> {
     fn judge(&self) -> Result<Exit, Failure> {
         let DriveArguments { out, budget, access, topic, dry_run, .. } = self.arguments;
         topic.check().map_err(Failure::unusable)?;
@@ -281,7 +281,7 @@ impl Driver<'_> {
         plan: Plan,
         finish: impl FnOnce(RunResult) -> Result<Exit, Failure>,
     ) -> Result<Exit, Failure> {
-        let Driver { arguments, topics, stop } = self;
+        let DriveCommand { arguments, topics, stop } = self;
         self.announce(&plan)?;
         if arguments.dry_run {
             return plan

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use super::Driver;
+use super::DriveCommand;
 use super::guard::SpaceGuard;
 use super::space::size;
 use super::target::{Plan, Target};
@@ -22,14 +22,14 @@ use crate::survey::capacity::{End, Goal};
 use crate::survey::need::Need;
 use crate::survey::questions::capacity::megabytes;
 use crate::survey::run::existing::PlannedVerdict;
-use crate::survey::run::{Options, Outcome};
+use crate::survey::run::{Options, SurveyRun};
 
 /// Derived: the load reaches `--up-to` with its fourth doubling.
 const FIRST_SHARE: f64 = 1.0 / 16.0;
 const STOP_POLL: Duration = Duration::from_millis(50);
 
 struct ClusterRig<'a> {
-    driver: &'a Driver<'a>,
+    command: &'a DriveCommand<'a>,
     target: &'a Target,
     options: &'a Options,
     /// The plan for a light load on the same topic.
@@ -39,7 +39,7 @@ struct ClusterRig<'a> {
     failure: Option<Failure>,
 }
 
-impl Driver<'_> {
+impl DriveCommand<'_> {
     /// `sample` and `plan` show that the cluster takes a topic for `need`.
     pub(super) fn search(
         &self,
@@ -80,12 +80,12 @@ impl Driver<'_> {
         .map_err(|error| Failure::failed(&error))?;
         let (limit, started) = (guard.limit(), Instant::now());
         let mut rig =
-            ClusterRig { driver: self, target, options, sample, limit, started, failure: None };
+            ClusterRig { command: self, target, options, sample, limit, started, failure: None };
         let found = Series { first, goal, budget, bytes_max, say: &say }.run(&mut rig);
         guard.finish().iter().for_each(|reason| say(&format!("ackmark: {reason}")));
         let is_interrupted = rig.halted() == Some(End::Interrupt);
         let exit = match found {
-            Ok(outcome) => survey::conclude(outcome, out, &time, budget, is_interrupted),
+            Ok(measured) => survey::conclude(measured, out, &time, budget, is_interrupted),
             Err(End::MaxWrite | End::Space) => Err(Failure::unusable(format!(
                 "{bound} is {}: too little for one load",
                 size(bytes_max.0)
@@ -98,23 +98,23 @@ impl Driver<'_> {
 }
 
 impl ClusterRig<'_> {
-    fn measure(&self, attempt: &Attempt) -> Result<Outcome, Failure> {
-        let ClusterRig { driver, target, options, .. } = *self;
-        let arguments = driver.arguments;
+    fn measure(&self, attempt: &Attempt) -> Result<SurveyRun, Failure> {
+        let ClusterRig { command, target, options, .. } = *self;
+        let arguments = command.arguments;
         let length = (arguments.budget, Some(attempt.run_s));
         let (verdict, plan) =
             target.plan_verdict(&arguments.topic, &attempt.need, options, length)?;
         let Some(plan) = plan else {
-            let outcome = verdict.finish(None);
+            let measured = verdict.finish(None);
             return Err(Failure::invalid(
-                outcome.survey.foregone_reason().unwrap_or_default().to_owned(),
+                measured.survey.foregone_reason().unwrap_or_default().to_owned(),
             ));
         };
         let run_id = uuid::Uuid::new_v4().to_string();
-        let result = driver.load(target, plan, run_id, Arc::clone(&self.limit))?;
+        let result = command.load(target, plan, run_id, Arc::clone(&self.limit))?;
         // A topic that is left is tried again, and named, at the end.
         if !arguments.keep_topics && self.halted().is_none() {
-            driver.topics.delete(&target.access, &target.servers());
+            command.topics.delete(&target.access, &target.servers());
         }
         Ok(verdict.finish(Some(result)))
     }
@@ -129,7 +129,7 @@ impl Rig for ClusterRig<'_> {
         self.sample.written_per_s(need)
     }
 
-    fn run(&mut self, attempt: &Attempt) -> Result<Outcome, End> {
+    fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End> {
         self.measure(attempt).map_err(|failure| {
             self.failure = Some(failure);
             End::Error
@@ -147,6 +147,6 @@ impl Rig for ClusterRig<'_> {
         if self.limit.is_reached() {
             return Some(End::Space);
         }
-        self.driver.stop.load(Ordering::Relaxed).then_some(End::Interrupt)
+        self.command.stop.load(Ordering::Relaxed).then_some(End::Interrupt)
     }
 }

@@ -23,7 +23,7 @@ use crate::config::hosts::HostFile;
 use crate::config::units::{duration_from_str, show_duration};
 use crate::harness::runner::reason::with_sources;
 use crate::survey::need;
-use crate::survey::run::{BUDGETS, Options, Outcome, Request, SurveyError};
+use crate::survey::run::{BUDGETS, Options, Request, SurveyError, SurveyRun};
 use crate::survey::schedule::Step;
 use crate::survey::stored::{self, Record};
 use crate::survey::system::System;
@@ -91,19 +91,19 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
         .for_each(directories::remove_leftovers);
     directories::prepare_out(&arguments.out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());
-    let outcome = survey::run::run(&request, &interrupt, &say).map_err(failure)?;
-    conclude(outcome, &arguments.out, &time, request.budget, interrupt.load(Ordering::Relaxed))
+    let measured = survey::run::run(&request, &interrupt, &say).map_err(failure)?;
+    conclude(measured, &arguments.out, &time, request.budget, interrupt.load(Ordering::Relaxed))
 }
 
 /// Prints and stores what was measured, and returns the exit status.
 pub(super) fn conclude(
-    outcome: Outcome,
+    measured: SurveyRun,
     out: &Path,
     time: &str,
     budget: Duration,
     is_interrupted: bool,
 ) -> Result<Exit, Failure> {
-    let Outcome { mut survey, workloads, error } = outcome;
+    let SurveyRun { mut survey, workloads, error } = measured;
     if survey.is_empty() {
         return Err(error.map_or_else(|| nothing_measured(budget, is_interrupted), failure));
     }

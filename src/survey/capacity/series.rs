@@ -10,7 +10,7 @@ use crate::survey::findings::verdict::{self, ModeVerdict};
 use crate::survey::judge::evidence::Flaw;
 use crate::survey::need::Need;
 use crate::survey::questions::capacity::{megabytes, outcome_word};
-use crate::survey::run::Outcome;
+use crate::survey::run::SurveyRun;
 use crate::survey::schedule::Cost;
 
 /// Cited: by default Kafka measures a client against its quota over eleven windows of a second.
@@ -22,7 +22,7 @@ pub(crate) trait Rig {
     /// What all replicas are planned to write in a second of `need`.
     fn written_per_s(&self, need: &Need) -> f64;
     /// Runs the load on a new topic, and ends once its backlog has drained or was deleted.
-    fn run(&mut self, attempt: &Attempt) -> Result<Outcome, End>;
+    fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End>;
     fn rest(&self, time: Duration);
     /// Set once no further load may run.
     fn halted(&self) -> Option<End>;
@@ -40,9 +40,9 @@ pub(crate) struct Series<'a> {
 
 impl Series<'_> {
     /// Fails only if no load was run.
-    pub(crate) fn run(&self, rig: &mut dyn Rig) -> Result<Outcome, End> {
+    pub(crate) fn run(&self, rig: &mut dyn Rig) -> Result<SurveyRun, End> {
         let total = Cost { seconds: self.budget.as_secs_f64(), bytes: self.bytes_max.0 };
-        let (mut trials, mut outcomes) = (Vec::new(), Vec::new());
+        let (mut trials, mut runs) = (Vec::new(), Vec::new());
         let (mut ended_at, mut written_bytes, mut rest) = (rig.elapsed(), 0, Duration::ZERO);
         let end = loop {
             let search = Search {
@@ -70,12 +70,12 @@ impl Series<'_> {
                 seconds % 60,
                 attempt.run_s
             ));
-            let outcome = match rig.run(&attempt) {
-                Ok(outcome) => outcome,
+            let measured = match rig.run(&attempt) {
+                Ok(measured) => measured,
                 Err(end) => break rig.halted().unwrap_or(end),
             };
-            written_bytes += outcome.survey.record.written_bytes.unwrap_or(0);
-            let mode = verdict::of_step(&outcome.survey);
+            written_bytes += measured.survey.record.written_bytes.unwrap_or(0);
+            let mode = verdict::of_step(&measured.survey);
             let took_s = rig
                 .elapsed()
                 .saturating_sub(std::mem::replace(&mut ended_at, rig.elapsed()))
@@ -89,7 +89,7 @@ impl Series<'_> {
                 .is_some_and(|run| matches!(run.evidence.flaw, Some(Flaw::EndedEarly(_))));
             (self.say)(&format!("            {}", outcome_word(&trial)));
             trials.push(trial);
-            outcomes.push(outcome);
+            runs.push(measured);
             if has_ended_early {
                 break rig.halted().unwrap_or(End::Error);
             }
@@ -97,12 +97,12 @@ impl Series<'_> {
         };
         let capacity = Capacity::of(self.goal, trials, end);
         let stored = capacity.stored_trial().ok_or(end)?;
-        let mut both = outcomes.into_iter().zip(&capacity.trials);
-        let (mut outcome, _) = both.find(|(_, trial)| std::ptr::eq(*trial, stored)).ok_or(end)?;
-        let record = &mut outcome.survey.record;
+        let mut both = runs.into_iter().zip(&capacity.trials);
+        let (mut measured, _) = both.find(|(_, trial)| std::ptr::eq(*trial, stored)).ok_or(end)?;
+        let record = &mut measured.survey.record;
         (record.budget_s, record.written_bytes) = (total.seconds, Some(written_bytes));
         record.capacity = Some(capacity);
-        Ok(outcome)
+        Ok(measured)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use super::{Options, Outcome, SurveyError, feasible, sizing};
+use super::{Options, SurveyError, SurveyRun, feasible, sizing};
 use crate::analysis::results::described;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
@@ -104,7 +104,7 @@ impl PlannedVerdict {
         self.record.foregone = Some(Finding { outcome, reason, advice: Some(advice) });
     }
 
-    pub(crate) fn finish(mut self, mut result: Option<RunResult>) -> Outcome {
+    pub(crate) fn finish(mut self, mut result: Option<RunResult>) -> SurveyRun {
         if let Some(result) = &mut result {
             let repeats = result.cells.iter().flat_map(|cell| &cell.repeats);
             let load_s: f64 =
@@ -119,7 +119,7 @@ impl PlannedVerdict {
         let workloads =
             Vec::from_iter(result.as_ref().map(|_| (Part::Need.name_in(&self.record), self.text)));
         let survey = Survey { record: self.record, results: Vec::from_iter(result) };
-        Outcome { survey, workloads, error: None }
+        SurveyRun { survey, workloads, error: None }
     }
 }
 

@@ -4,11 +4,13 @@ mod cost;
 pub(crate) mod existing;
 pub(super) mod feasible;
 pub(super) mod machine;
+mod planner;
 pub(crate) mod preview;
 mod probes;
 mod real;
 mod room;
 mod searching;
+mod sessions;
 mod sizing;
 mod steps;
 
@@ -20,6 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use self::machine::Machine;
+use self::planner::Planner;
 use self::probes::{PROBE_BYTES_MIN, Probes};
 use self::real::RealMachine;
 use self::steps::{DELETION_SHARE, Steps};
@@ -132,7 +135,7 @@ pub(crate) enum SurveyError {
 }
 
 /// What was measured, even if the survey ended early.
-pub(crate) struct Outcome {
+pub(crate) struct SurveyRun {
     pub(crate) survey: Survey,
     /// Name and TOML of each workload that has a result.
     pub(crate) workloads: Vec<(&'static str, String)>,
@@ -151,7 +154,7 @@ pub(crate) fn run(
     request: &Request,
     interrupt: &AtomicBool,
     say: &dyn Fn(&str),
-) -> Result<Outcome, SurveyError> {
+) -> Result<SurveyRun, SurveyError> {
     preview::check(request)?;
     run_on(&RealMachine::prepare(request)?, request, interrupt, say)
 }
@@ -161,7 +164,7 @@ pub(super) fn run_on(
     request: &Request,
     interrupt: &AtomicBool,
     say: &dyn Fn(&str),
-) -> Result<Outcome, SurveyError> {
+) -> Result<SurveyRun, SurveyError> {
     let (options, started_at) = (&request.options, time::rfc3339(SystemTime::now()));
     // A mode that is missing is refused before the probes write.
     modes(options.need.as_ref(), machine)?;
@@ -172,21 +175,22 @@ pub(super) fn run_on(
     let steps = plan(request, probes, (&host, drive), devices, started_at)?;
     let mut runner = Runner { request, interrupt, say, steps };
     if let (Some(need), Some(goal)) = (&options.need, options.goal)
-        && !runner.steps.record.drive.is_memory
+        && !runner.steps.planner.record.drive.is_memory
     {
         return runner.search(need, goal);
     }
     let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
     // The signal that interrupts a survey may have reached its nodes too.
-    let death = runner.steps.check_nodes().err().filter(|_| !interrupt.load(Ordering::Relaxed));
+    let death =
+        runner.steps.sessions.check_nodes().err().filter(|_| !interrupt.load(Ordering::Relaxed));
     let error = death.or(error);
-    let notes = &mut runner.steps.record.notes;
+    let notes = &mut runner.steps.planner.record.notes;
     notes.extend(error.iter().map(|error| format!("{ENDED_EARLY}: {}", with_sources(error))));
     if interrupt.load(Ordering::Relaxed) {
         notes.push("interrupted: only finished rounds are included".to_owned());
     }
-    Ok(Outcome { error, ..runner.steps.outcome() })
+    Ok(SurveyRun { error, ..runner.steps.so_far() })
 }
 
 /// Sizes the steps to a machine with so many `devices`.
@@ -246,9 +250,9 @@ fn plan<'a>(
         memory_bytes: host.memory_bytes,
         run_s: VERDICT_S_MIN,
     };
-    let mut steps = Steps::new(request, probes, site, record, budget, peak);
-    steps.widen_for_verdict();
-    Ok(steps)
+    let mut planner = Planner::new(request, &probes, site, record, budget, peak);
+    planner.widen_for_verdict();
+    Ok(Steps::new(planner, probes))
 }
 
 fn write_cap(options: &Options, devices: usize) -> Result<f64, SurveyError> {
@@ -278,12 +282,18 @@ impl Runner<'_> {
     /// if its verdict is known already.
     fn prepare(&mut self) -> Result<Option<Schedule>, SurveyError> {
         let options = &self.request.options;
-        let total = self.steps.budget.total;
-        self.steps.budget.steps.iter().try_for_each(|step| self.steps.parse(*step))?;
-        if let Some((need, run_s)) = options.need.as_ref().zip(self.steps.run_s(Step::Need)) {
-            let (_, run_bytes_per_s) = self.steps.size(Step::Need);
+        let total = self.steps.planner.budget.total;
+        self.steps
+            .planner
+            .budget
+            .steps
+            .iter()
+            .try_for_each(|step| self.steps.planner.parse(*step))?;
+        if let Some((need, run_s)) = options.need.as_ref().zip(self.steps.planner.run_s(Step::Need))
+        {
+            let (_, run_bytes_per_s) = self.steps.planner.size(Step::Need);
             let cap = WriteCap { bytes: total.bytes, run_bytes_per_s };
-            if !feasible::admits(&mut self.steps.record, need, run_s, cap) {
+            if !feasible::admits(&mut self.steps.planner.record, need, run_s, cap) {
                 return Ok(None);
             }
         }
@@ -291,15 +301,19 @@ impl Runner<'_> {
         let singles = self.planned(&[&Step::FIRST[..], &Step::LAST].concat());
 
         let all = Vec::from_iter(singles.iter().copied().chain(schedule.steps()));
-        self.steps.check_locked_memory(&all)?;
-        self.steps.check_room(&all).map_err(SurveyError::Room)?;
-        let cuts = self.steps.cuts(&all);
-        self.steps.record.notes.extend(cuts);
+        self.steps.planner.check_locked_memory(&all)?;
+        self.steps.planner.check_room(&all).map_err(SurveyError::Room)?;
+        let cuts = self.steps.planner.cuts(&all);
+        self.steps.planner.record.notes.extend(cuts);
         for &step in &all {
-            match self.steps.check(step) {
+            match self.steps.planner.check(step) {
                 // A verdict does not depend on the rounds.
                 Err(error) if options.need.is_some() && !singles.contains(&step) => {
-                    self.steps.record.notes.push(format!("{} was left out: {error}", step.label()));
+                    self.steps
+                        .planner
+                        .record
+                        .notes
+                        .push(format!("{} was left out: {error}", step.label()));
                     schedule.end(step);
                 }
                 checked => checked?,
@@ -321,25 +335,29 @@ impl Runner<'_> {
     fn fit_writes(&mut self) -> Schedule {
         let mut schedule = self.schedule();
         if self.request.options.need.is_none() && schedule.missing_bytes() > 0.0 {
-            while schedule.missing_bytes() > 0.0 && self.steps.budget.shorten_runs() {
+            while schedule.missing_bytes() > 0.0 && self.steps.planner.budget.shorten_runs() {
                 schedule = self.schedule();
             }
-            self.steps.record.notes.push("--max-write shortened the unbroken runs".to_owned());
+            self.steps
+                .planner
+                .record
+                .notes
+                .push("--max-write shortened the unbroken runs".to_owned());
         }
         schedule
     }
 
     /// Schedules the rounds within what the steps that run once leave for them.
     fn schedule(&self) -> Schedule {
-        let (steps, total) = (&self.request.steps, self.steps.budget.total);
+        let (steps, total) = (&self.request.steps, self.steps.planner.budget.total);
         let reserved = self.reserved(&Step::FIRST).plus(self.reserved(&Step::LAST));
-        let probe_bytes = self.steps.probe_cost().bytes;
+        let probe_bytes = self.steps.planner.probe_cost().bytes;
         let allowed = Cost {
             seconds: (total.seconds - reserved.seconds).max(1.0),
             bytes: self.steps.bytes_left() - reserved.bytes - WATCHING_PROBES * probe_bytes,
         };
-        let has_rates = self.steps.record.plan.half_per_s.is_some();
-        Schedule::new(steps, has_rates, allowed, |step| self.steps.guess(step))
+        let has_rates = self.steps.planner.record.plan.half_per_s.is_some();
+        Schedule::new(steps, has_rates, allowed, |step| self.steps.planner.guess(step))
     }
 
     /// States the time, the wear and the space that `all` steps take.
@@ -348,39 +366,43 @@ impl Runner<'_> {
             return self.search_cost();
         }
         let expected = self.expected_bytes(schedule);
-        let largest = all.iter().map(|step| self.steps.occupied_bytes(*step)).fold(0.0, f64::max);
-        let probes = WATCHING_PROBES * self.steps.probe_cost().bytes;
+        let largest =
+            all.iter().map(|step| self.steps.planner.occupied_bytes(*step)).fold(0.0, f64::max);
+        let probes = WATCHING_PROBES * self.steps.planner.probe_cost().bytes;
         let occupied = largest + schedule.round_bytes() + probes;
-        let steady = self.steps.budget.cap_for_steady_state.map_or(String::new(), |bytes| {
-            format!(" To outlast the drive's cache, steady state needs {}.", max_write(bytes))
-        });
+        let steady =
+            self.steps.planner.budget.cap_for_steady_state.map_or(String::new(), |bytes| {
+                format!(" To outlast the drive's cache, steady state needs {}.", max_write(bytes))
+            });
         let warm_up = self.request.options.kafka.as_ref().map_or("", |_| KAFKA_WARM_UP);
         format!(
             "This takes {} and writes about {} GB (--max-write: {} GB), of which up to {} GB are on \
              the disk at once.{steady}{warm_up}",
             show_duration(self.request.budget),
             number(expected / 1e9),
-            number(self.steps.budget.total.bytes / 1e9),
-            number(occupied.min(expected).min(self.steps.site.free_bytes as f64) / 1e9),
+            number(self.steps.planner.budget.total.bytes / 1e9),
+            number(occupied.min(expected).min(self.steps.planner.site.free_bytes as f64) / 1e9),
         )
     }
 
     /// Keeps the `steps` that the budget has room for. Each of them runs once.
     fn planned(&self, steps: &[Step]) -> Vec<Step> {
-        let is_planned =
-            |step: &Step| self.steps.budget.has(*step) && self.steps.run_s(*step).is_some();
+        let is_planned = |step: &Step| {
+            self.steps.planner.budget.has(*step) && self.steps.planner.run_s(*step).is_some()
+        };
         steps.iter().copied().filter(is_planned).collect()
     }
 
     fn reserved(&self, steps: &[Step]) -> Cost {
-        let cost = |step| self.steps.guess(step).plus(self.steps.probe_cost());
+        let cost = |step| self.steps.planner.guess(step).plus(self.steps.planner.probe_cost());
         self.planned(steps).into_iter().map(cost).fold(Cost::default(), Cost::plus)
     }
 
     fn expected_bytes(&self, schedule: &Schedule) -> f64 {
         let singles = self.reserved(&Step::FIRST).plus(self.reserved(&Step::LAST));
-        let probes = WATCHING_PROBES * self.steps.probe_cost().bytes;
-        (schedule.expected_bytes() + singles.bytes + probes).min(self.steps.budget.total.bytes)
+        let probes = WATCHING_PROBES * self.steps.planner.probe_cost().bytes;
+        (schedule.expected_bytes() + singles.bytes + probes)
+            .min(self.steps.planner.budget.total.bytes)
     }
 
     fn measure(&mut self, schedule: Schedule) -> Result<(), SurveyError> {
@@ -395,7 +417,7 @@ impl Runner<'_> {
     fn try_advice(&mut self) -> Result<(), SurveyError> {
         let mut verdict = self.steps.judge();
         for step in [Step::Fast, Step::Lowered] {
-            let (Some(so_far), record) = (&verdict, &mut self.steps.record) else { break };
+            let (Some(so_far), record) = (&verdict, &mut self.steps.planner.record) else { break };
             let need = match step {
                 Step::Fast => {
                     (so_far.asks_for_fast() && !record.is_fast()).then(|| so_far.need.clone())
@@ -407,11 +429,15 @@ impl Runner<'_> {
                 if record.profile().has_control { KAFKA_EXTRA_TIME } else { Duration::ZERO };
             let seconds = self.left(self.request.budget + extra).as_secs_f64();
             let left = Cost { seconds, bytes: self.steps.bytes_left() };
-            self.steps.trial_s =
-                trial_s(&need, self.steps.record.budget_s, left, self.steps.size(step));
-            if self.steps.trial_s.is_some()
+            self.steps.planner.trial_s = trial_s(
+                &need,
+                self.steps.planner.record.budget_s,
+                left,
+                self.steps.planner.size(step),
+            );
+            if self.steps.planner.trial_s.is_some()
                 && !self.is_interrupted()
-                && self.steps.check(step).is_ok()
+                && self.steps.planner.check(step).is_ok()
             {
                 self.announce(step.label());
                 self.steps.repeat(step, self.interrupt, self.say)?;
@@ -423,17 +449,17 @@ impl Runner<'_> {
 
     /// These runs have their own length. No deadline breaks them off, which would lose them.
     fn run_once(&mut self, steps: &[Step]) -> Result<(), SurveyError> {
-        self.steps.stop_clusters();
+        self.steps.sessions.stop_clusters();
         for step in self.planned(steps) {
             if self.is_interrupted() {
                 break;
             }
-            let Cost { seconds, bytes } = self.steps.guess(step);
+            let Cost { seconds, bytes } = self.steps.planner.guess(step);
             let left = self.request.budget.saturating_sub(self.elapsed());
             let fits = bytes <= self.steps.bytes_left() && seconds / 2.0 <= left.as_secs_f64();
             if !fits && step != Step::Need {
                 let note = format!("--budget or --max-write left no room for {}", step.label());
-                self.steps.record.notes.push(note);
+                self.steps.planner.record.notes.push(note);
                 continue;
             }
             if step == Step::Steady || self.is_short_of_space() {
@@ -459,7 +485,7 @@ impl Runner<'_> {
                 && let Some(announced) = announced_bytes.take()
             {
                 self.steps.calibrate();
-                schedule.revise(|step| self.steps.guess(step));
+                schedule.revise(|step| self.steps.planner.guess(step));
                 last = self.reserved(&Step::LAST);
                 let expected = self.expected_bytes(&schedule);
                 if (expected / announced).max(announced / expected) > CORRECTED_FROM {
@@ -480,7 +506,7 @@ impl Runner<'_> {
             }
             let (started, written) = (self.elapsed(), self.steps.written_bytes());
             if turn.replace((round, step)) != Some((round, step)) {
-                self.steps.stop_clusters();
+                self.steps.sessions.stop_clusters();
                 self.announce(&format!("round {round}: {}", step.label()));
             }
             // The first throughput may overrun, since all else depends on it.
@@ -506,10 +532,14 @@ impl Runner<'_> {
         let missed = Vec::from_iter(schedule.missed().map(Step::label)).join(", ");
         let is_plain = self.request.options.need.is_none();
         if is_plain && !missed.is_empty() && !self.is_interrupted() {
-            self.steps.record.notes.push(format!("--budget left no room for {missed}"));
+            self.steps.planner.record.notes.push(format!("--budget left no room for {missed}"));
         }
         if schedule.is_short_of_bytes() {
-            self.steps.record.notes.push("--max-write left some figures fewer rounds".to_owned());
+            self.steps
+                .planner
+                .record
+                .notes
+                .push("--max-write left some figures fewer rounds".to_owned());
         }
         self.steps.calibrate();
         if turn.is_some_and(|(_, step)| step != Step::Throughput) {
@@ -524,7 +554,7 @@ impl Runner<'_> {
     }
 
     fn is_short_of_space(&self) -> bool {
-        self.steps.machine.free_bytes() < self.steps.site.free_bytes / 2
+        self.steps.machine.free_bytes() < self.steps.planner.site.free_bytes / 2
     }
 
     /// The time for measuring if everything is to be cleaned up by `end`.

@@ -34,22 +34,26 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     let (facts, machine) = (HostFacts::size(), RealMachine::unopened(request));
     let Draft { mut runner, schedule, all, host, assumption } = draft(request, &machine, &facts)?;
     let steps = &runner.steps;
-    let (plan, devices, topology) = (steps.record.plan, steps.record.devices, &facts.topology);
+    let (plan, devices, topology) =
+        (steps.planner.record.plan, steps.planner.record.devices, &facts.topology);
     let is_pinned = options.settings.get("pin").map_or(plan.pin, |value| value == "true");
     let sizes = [
         ("usable cores", format!("{} ({} CPUs)", host.cores, host.cpus)),
         ("drives", format!("{devices} ({} GB free)", number(host.free_bytes as f64 / 1e9))),
         ("shards per broker", plan.shards.to_string()),
         ("driver threads", plan.driver_threads.to_string()),
-        ("partitions", steps.record.partitions().to_string()),
+        ("partitions", steps.planner.record.partitions().to_string()),
         (
             "segments",
-            format!("{}, if space allows", show_size(segments::wanted_bytes(&steps.record))),
+            format!(
+                "{}, if space allows",
+                show_size(segments::wanted_bytes(&steps.planner.record))
+            ),
         ),
     ];
     let mut sizes = Vec::from(sizes.map(|(name, value)| (name.to_owned(), value)));
     if let Some(need) = &options.need
-        && let Some((_, workload)) = steps.workloads(Step::Need, &steps.site).pop()
+        && let Some((_, workload)) = steps.planner.workloads(Step::Need, &steps.planner.site).pop()
     {
         sizes.push((
             "load".to_owned(),
@@ -62,9 +66,10 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     }
     let sizes = Block::Labelled(sizes);
 
-    let mut warnings = [Vec::from_iter(steps.cuts(&all)), topology.warnings(is_pinned)].concat();
+    let mut warnings =
+        [Vec::from_iter(steps.planner.cuts(&all)), topology.warnings(is_pinned)].concat();
     warnings.extend(all.iter().filter_map(|step| {
-        let shortage = steps.shortage(*step)?;
+        let shortage = steps.planner.shortage(*step)?;
         Some(format!("at that speed there is no room for {}: it {shortage}", step.label()))
     }));
     if options.need.is_none() && schedule.missing_bytes() > 0.0 {
@@ -74,7 +79,7 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
         if options.goal.is_some() {
             return "short steps at rising loads, and then whole runs".to_owned();
         }
-        let cost = schedule.expected(*step).unwrap_or_else(|| runner.steps.guess(*step));
+        let cost = schedule.expected(*step).unwrap_or_else(|| runner.steps.planner.guess(*step));
         format!("{}: {:.0} s, {} GB", step.label(), cost.seconds, number(cost.bytes / 1e9))
     };
     let blocks = [
@@ -84,10 +89,10 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
         Block::paragraph(format!("{} {assumption}", runner.cost(&schedule, &all))),
         Block::Warnings(warnings),
     ];
-    runner.steps.check_locked_memory(&all)?;
+    runner.steps.planner.check_locked_memory(&all)?;
     // Only a trial write can check O_DIRECT.
-    runner.steps.site.modes.retain(|mode| !mode.is_direct());
-    all.iter().try_for_each(|step| runner.steps.check(*step))?;
+    runner.steps.planner.site.modes.retain(|mode| !mode.is_direct());
+    all.iter().try_for_each(|step| runner.steps.planner.check(*step))?;
     Ok(document::text(&blocks, document::WIDTH))
 }
 
@@ -125,12 +130,12 @@ fn draft<'a>(
     let free_bytes = machine.free_bytes_without_leftovers();
     let host = sizing::describe(std::slice::from_ref(facts), free_bytes, &drive, options);
     let steps = plan(request, probes, (&host, drive), devices, String::new())?;
-    steps.budget.steps.iter().try_for_each(|step| steps.parse(*step))?;
+    steps.planner.budget.steps.iter().try_for_each(|step| steps.planner.parse(*step))?;
     let mut runner = Runner { request, interrupt: &NEVER, say: &|_| {}, steps };
     let schedule = runner.fit_writes();
     let (first, last) = (runner.planned(&Step::FIRST), runner.planned(&Step::LAST));
     let all = [first, schedule.steps().collect(), last].concat();
-    runner.steps.check_room(&all).map_err(SurveyError::Room)?;
+    runner.steps.planner.check_room(&all).map_err(SurveyError::Room)?;
     Ok(Draft { runner, schedule, all, host, assumption })
 }
 

@@ -6,6 +6,7 @@
 
 use std::rc::Rc;
 
+use super::planner::Planner;
 use super::steps::Steps;
 use super::{DELETION_REST, SurveyError};
 use crate::config::cells::Cell;
@@ -54,6 +55,48 @@ impl Shortage {
 }
 
 impl Steps<'_> {
+    /// Whether a repeat of `step` fits beside the older data.
+    pub(super) fn has_free_space(&self, step: Step) -> bool {
+        self.planner.needed_bytes(&self.planner.sized(step)) <= self.machine.free_bytes()
+    }
+
+    /// Returns whether there is room for a repeat of `step`, after deleting older data if necessary.
+    pub(super) fn make_room(&mut self, step: Step) -> Result<bool, SurveyError> {
+        let workloads = self.planner.sized(step);
+        let needed = self.planner.needed_bytes(&workloads);
+        let mut free = self.machine.free_bytes();
+        // The logs of standing clusters may all double their reservations at once.
+        let standing = workloads.iter().filter(|(part, _)| part.method(0.0).keeps_clusters);
+        let growth = standing.map(|(_, workload)| segment_of_each_log(workload)).sum::<u64>();
+        let occupied = self.planner.site.free_bytes.saturating_sub(free);
+        if needed <= self.planner.site.free_bytes
+            && free < needed.saturating_add(growth.min(occupied))
+        {
+            self.delete()?;
+            if matches!(step, Step::Need | Step::Fast | Step::Lowered) {
+                self.machine.sleep(DELETION_REST);
+            }
+            free = self.machine.free_bytes();
+        }
+        let free =
+            if needed > self.planner.site.free_bytes { self.planner.site.free_bytes } else { free };
+        let Err(shortage) = self.planner.check_memory(&workloads).and(check_space(needed, free))
+        else {
+            return Ok(true);
+        };
+        let sets_rates = step == Step::Throughput && self.planner.record.need.is_none();
+        if step == Step::Need || sets_rates || self.planner.request.steps == [step] {
+            return Err(SurveyError::Room(shortage));
+        }
+        let lead = format!("no room for {}", step.label());
+        if !self.planner.record.notes.iter().any(|note| note.starts_with(&lead)) {
+            self.planner.record.notes.push(format!("{lead}: it {shortage}"));
+        }
+        Ok(false)
+    }
+}
+
+impl Planner<'_> {
     /// Refuses a survey of `all` steps that cannot fit, whatever the drive's speed.
     pub(super) fn check_room(&self, all: &[Step]) -> Result<(), Shortage> {
         let is_plain = self.record.need.is_none();
@@ -105,42 +148,6 @@ impl Steps<'_> {
         let workloads = self.sized(step);
         let space = check_space(self.needed_bytes(&workloads), self.site.free_bytes);
         self.check_memory(&workloads).and(space).err()
-    }
-
-    /// Whether a repeat of `step` fits beside the older data.
-    pub(super) fn has_free_space(&self, step: Step) -> bool {
-        self.needed_bytes(&self.sized(step)) <= self.machine.free_bytes()
-    }
-
-    /// Returns whether there is room for a repeat of `step`, after deleting older data if necessary.
-    pub(super) fn make_room(&mut self, step: Step) -> Result<bool, SurveyError> {
-        let workloads = self.sized(step);
-        let needed = self.needed_bytes(&workloads);
-        let mut free = self.machine.free_bytes();
-        // The logs of standing clusters may all double their reservations at once.
-        let standing = workloads.iter().filter(|(part, _)| part.method(0.0).keeps_clusters);
-        let growth = standing.map(|(_, workload)| segment_of_each_log(workload)).sum::<u64>();
-        let occupied = self.site.free_bytes.saturating_sub(free);
-        if needed <= self.site.free_bytes && free < needed.saturating_add(growth.min(occupied)) {
-            self.delete()?;
-            if matches!(step, Step::Need | Step::Fast | Step::Lowered) {
-                self.machine.sleep(DELETION_REST);
-            }
-            free = self.machine.free_bytes();
-        }
-        let free = if needed > self.site.free_bytes { self.site.free_bytes } else { free };
-        let Err(shortage) = self.check_memory(&workloads).and(check_space(needed, free)) else {
-            return Ok(true);
-        };
-        let sets_rates = step == Step::Throughput && self.record.need.is_none();
-        if step == Step::Need || sets_rates || self.request.steps == [step] {
-            return Err(SurveyError::Room(shortage));
-        }
-        let lead = format!("no room for {}", step.label());
-        if !self.record.notes.iter().any(|note| note.starts_with(&lead)) {
-            self.record.notes.push(format!("{lead}: it {shortage}"));
-        }
-        Ok(false)
     }
 
     fn sized(&self, step: Step) -> Vec<(Part, Rc<Workload>)> {
@@ -236,7 +243,7 @@ mod tests {
         let machine = RealMachine::unopened(&request);
         let probes = Probes::new(&machine, 0.0);
         let mut steps = plan(&request, probes, (&host, drive), 1, String::new()).unwrap();
-        let all = steps.budget.steps.clone();
+        let all = steps.planner.budget.steps.clone();
         look(&mut steps, &all)
     }
 
@@ -250,11 +257,12 @@ mod tests {
             ((SMALL_VOLUME, 512 * MIB), 2),
         ] {
             planned(room, 3e8, |steps, all| {
-                steps.check_room(all).unwrap();
-                let short = Vec::from_iter(all.iter().filter_map(|step| steps.shortage(*step)));
+                steps.planner.check_room(all).unwrap();
+                let short =
+                    Vec::from_iter(all.iter().filter_map(|step| steps.planner.shortage(*step)));
                 assert!(short.is_empty(), "{room:?}: {short:?}");
                 assert_eq!(
-                    steps.cuts(all).unwrap_or_default().matches(" of ").count(),
+                    steps.planner.cuts(all).unwrap_or_default().matches(" of ").count(),
                     cuts,
                     "{room:?}"
                 );
@@ -264,7 +272,7 @@ mod tests {
 
     #[test]
     fn the_amount_that_a_refusal_names_is_the_least_that_suffices() {
-        let check = |room| planned(room, 3e8, |steps, all| steps.check_room(all));
+        let check = |room| planned(room, 3e8, |steps, all| steps.planner.check_room(all));
         let Err(Shortage::Space { needed: space, .. }) = check((MIB, AMPLE)) else { panic!() };
         let Err(Shortage::Memory { needed: memory, .. }) = check((AMPLE, MIB)) else { panic!() };
         check((space, memory)).unwrap();
@@ -274,17 +282,19 @@ mod tests {
     #[test]
     fn a_long_survey_needs_memory_for_its_results() {
         planned((AMPLE, 512 * MIB), 3e8, |steps, all| {
-            steps.record.budget_s = 1_200.0;
-            assert!(matches!(steps.check_room(all), Err(Shortage::Memory { .. })));
+            steps.planner.record.budget_s = 1_200.0;
+            assert!(matches!(steps.planner.check_room(all), Err(Shortage::Memory { .. })));
         });
     }
 
     #[test]
     fn a_slice_that_would_fill_the_volume_is_left_out_with_one_note() {
         planned((SMALL_VOLUME, AMPLE), 3e9, |steps, all| {
-            steps.check_room(all).unwrap();
+            steps.planner.check_room(all).unwrap();
             assert_eq!([(); 2].map(|()| steps.make_room(Step::Half).unwrap()), [false; 2]);
-            let [note] = &steps.record.notes[..] else { panic!("{:?}", steps.record.notes) };
+            let [note] = &steps.planner.record.notes[..] else {
+                panic!("{:?}", steps.planner.record.notes)
+            };
             assert!(note.contains("half load: it needs") && note.ends_with("1900 MB"), "{note}");
         });
     }

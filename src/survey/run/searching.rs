@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use super::steps::Steps;
-use super::{DELETION_REST, Outcome, Runner, SurveyError};
+use super::{DELETION_REST, Runner, SurveyError, SurveyRun};
 use crate::config::units::show_duration;
 use crate::harness::runner::reason::with_sources;
 use crate::kafka::types::cold::ColdSort;
@@ -41,19 +41,19 @@ impl Runner<'_> {
         format!(
             "The search takes up to {} and writes up to {} GB (--max-write).{warm_up}",
             show_duration(self.request.budget),
-            number(self.steps.budget.total.bytes / 1e9),
+            number(self.steps.planner.budget.total.bytes / 1e9),
         )
     }
 
     /// `--need max`
-    pub(super) fn search(self, need: &Need, goal: Goal) -> Result<Outcome, SurveyError> {
-        self.steps.check(Step::Need)?;
-        self.steps.check_locked_memory(&[Step::Need])?;
+    pub(super) fn search(self, need: &Need, goal: Goal) -> Result<SurveyRun, SurveyError> {
+        self.steps.planner.check(Step::Need)?;
+        self.steps.planner.check_locked_memory(&[Step::Need])?;
         (self.say)(&format!("{} Ctrl-C ends it early.", self.search_cost()));
         let probed_bytes = self.steps.written_bytes();
         let series = Series {
             first: Need {
-                bytes_per_s: FIRST_SHARE * self.steps.peak_bytes_per_s(),
+                bytes_per_s: FIRST_SHARE * self.steps.planner.peak_bytes_per_s(),
                 ..need.clone()
             },
             goal,
@@ -64,22 +64,22 @@ impl Runner<'_> {
         let mut rig = OwnRig { runner: self, warm_up: None, error: None };
         let found = series.run(&mut rig);
         let OwnRig { runner: Runner { mut steps, .. }, error, .. } = rig;
-        if let Some(mut kafka) = steps.warm.take() {
+        if let Some(mut kafka) = steps.sessions.warm.take() {
             kafka.stop_clusters();
-            steps.retired.push(kafka);
+            steps.sessions.retired.push(kafka);
         }
         let mut error = error.or(steps.delete().err());
-        let Ok(mut outcome) = found else {
-            return error.map_or_else(|| Ok(steps.outcome()), Err);
+        let Ok(mut measured) = found else {
+            return error.map_or_else(|| Ok(steps.so_far()), Err);
         };
         // A lack of space only ends the search, and its answer says so.
         error.take_if(|error| matches!(error, SurveyError::Room(_)));
-        let record = &mut outcome.survey.record;
+        let record = &mut measured.survey.record;
         record.written_bytes = record.written_bytes.map(|bytes| bytes + probed_bytes as u64);
         record
             .notes
             .extend(error.iter().map(|error| format!("{ENDED_EARLY}: {}", with_sources(error))));
-        Ok(Outcome { error, ..outcome })
+        Ok(SurveyRun { error, ..measured })
     }
 }
 
@@ -92,14 +92,14 @@ impl Rig for OwnRig<'_> {
         self.runner.steps.written_per_s(need)
     }
 
-    fn run(&mut self, attempt: &Attempt) -> Result<Outcome, End> {
+    fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End> {
         let (began, runner) = (self.runner.elapsed(), &mut self.runner);
-        let outcome = runner.steps.attempt(attempt, runner.interrupt, runner.say);
-        if runner.steps.warm.is_some() {
+        let measured = runner.steps.attempt(attempt, runner.interrupt, runner.say);
+        if runner.steps.sessions.warm.is_some() {
             let took = runner.elapsed() - began;
             self.warm_up.get_or_insert(took.saturating_sub(Duration::from_secs_f64(attempt.run_s)));
         }
-        outcome.map_err(|error| {
+        measured.map_err(|error| {
             let end = if matches!(error, SurveyError::Room(_)) { End::Space } else { End::Error };
             // The signal that interrupts a survey may have reached its nodes too.
             self.error = (!self.runner.is_interrupted()).then_some(error);
@@ -120,7 +120,7 @@ impl Rig for OwnRig<'_> {
 
 impl Steps<'_> {
     fn written_per_s(&self, need: &Need) -> f64 {
-        self.for_one_run(need, VERDICT_S_MIN).size(Step::Need).1
+        self.for_one_run(need, VERDICT_S_MIN).planner.size(Step::Need).1
     }
 
     /// Runs `attempt` as a verdict of its own. Its files stay until space is short.
@@ -129,13 +129,13 @@ impl Steps<'_> {
         attempt: &Attempt,
         stop: &AtomicBool,
         say: &dyn Fn(&str),
-    ) -> Result<Outcome, SurveyError> {
+    ) -> Result<SurveyRun, SurveyError> {
         let mut run_s = attempt.run_s;
         let mut own = loop {
             let mut own = self.for_one_run(&attempt.need, run_s);
-            own.widen_for_verdict();
+            own.planner.widen_for_verdict();
             run_s = (run_s * 0.7).floor();
-            if own.shortage(Step::Need).is_none() || run_s < attempt.need.run_s_min() {
+            if own.planner.shortage(Step::Need).is_none() || run_s < attempt.need.run_s_min() {
                 break own;
             }
         };
@@ -143,12 +143,12 @@ impl Steps<'_> {
             self.delete()?;
             self.machine.sleep(DELETION_REST);
         }
-        own.warm = self.warm.take();
+        own.sessions.warm = self.sessions.warm.take();
         let repeated = own.repeat(Step::Need, stop, say);
-        let outcome = own.outcome();
-        let ended = repeated.and(own.check_nodes());
+        let measured = own.so_far();
+        let ended = repeated.and(own.sessions.check_nodes());
         self.take_over(own);
-        ended.map(|()| outcome)
+        ended.map(|()| measured)
     }
 
     /// Runs one short step after a verdict, and returns whether any mode had a load left to try.
@@ -159,10 +159,10 @@ impl Steps<'_> {
             let search = Search {
                 first: &Need { durability: vec![mode.durability.clone()], ..verdict.need.clone() },
                 up_to_bytes_per_s: f64::INFINITY,
-                total: self.budget.total,
+                total: self.planner.budget.total,
                 written_per_s: &|need| self.written_per_s(need),
             };
-            let trials = verdict::trials(&self.record, &verdict.need, mode);
+            let trials = verdict::trials(&self.planner.record, &verdict.need, mode);
             let mut need = search.short_step(&trials)?;
             // Doubling would take too long to reach a throughput that is known already.
             if let ([own], Some(peak)) = (&trials[..], self.peak_of(&mode.durability))
@@ -177,14 +177,14 @@ impl Steps<'_> {
             (Attempt { need, run_s: SHORT_S_MIN, is_whole: false }, self.machine.elapsed());
         let survey = match self.attempt(&attempt, stop, &|_| {}) {
             Err(SurveyError::Room(_)) => return Ok(false),
-            outcome => outcome?.survey,
+            measured => measured?.survey,
         };
         let Some(slice) = Slice::all(survey.cells(Part::Need).first()).pop().flatten() else {
             return Ok(false);
         };
         let took_s = (self.machine.elapsed() - began).as_secs_f64();
-        self.record.trials.push(slice);
-        self.record.short_steps.extend(Trial::of(
+        self.planner.record.trials.push(slice);
+        self.planner.record.short_steps.extend(Trial::of(
             &attempt.need,
             &verdict::of_step(&survey),
             false,
