@@ -41,6 +41,31 @@ const STEADY_S_MIN: f64 = 5.0;
 /// last window begins, which may be after half of it, and its rate is only estimated.
 const STEADY_CACHE_FILLS: f64 = 2.5;
 
+/// Each step's share of the time. Tails get the most, since only a long run meets rare stalls, and the
+/// rounds of slices get what is left. The values are conventions.
+mod time_share {
+    pub(super) const TAILS: f64 = 0.39;
+    pub(super) const SECOND_TAILS: f64 = 0.12;
+    pub(super) const PRESET: f64 = 0.065;
+    pub(super) const OTHER_MODES: f64 = 0.07;
+    pub(super) const STEADY: f64 = 0.28;
+    /// The other shares shrink to this part of themselves to make room for the steady state.
+    pub(super) const BESIDE_STEADY: f64 = 0.7;
+    /// A step that runs alone leaves time for the probes and for deleting.
+    pub(super) const STEADY_ALONE: f64 = 0.95;
+    pub(super) const THROUGHPUT_ALONE: f64 = 0.75;
+}
+
+/// Each step's share of the cap on writes, which follows its rate and its length. These are conventions too.
+mod bytes_share {
+    pub(super) const HALF_TAILS: f64 = 0.35;
+    pub(super) const THROUGHPUT: f64 = 0.3;
+    pub(super) const STEADY: f64 = 0.3;
+    pub(super) const OTHER: f64 = 0.05;
+    pub(super) const BESIDE_STEADY: f64 = 0.6;
+    pub(super) const ALONE: f64 = 0.8;
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Budget {
     pub(super) total: Cost,
@@ -155,7 +180,8 @@ impl Budget {
         bytes_per_s: f64,
     ) {
         let needed = STEADY_CACHE_FILLS * cache_bytes;
-        let (own, total) = (self.bytes(Step::Steady), self.total.bytes);
+        let own = self.bytes(Step::Steady);
+        let total = self.total.bytes;
         if !self.has(Step::Steady) || self.steady_s() * bytes_per_s < needed || own >= needed {
             return;
         }
@@ -174,7 +200,8 @@ impl Budget {
     }
 
     fn steady_s(&self) -> f64 {
-        let share = if self.is_only(Step::Steady) { 0.95 } else { 0.28 };
+        let share =
+            if self.is_only(Step::Steady) { time_share::STEADY_ALONE } else { time_share::STEADY };
         share * self.total.seconds - STEADY_OVERHEAD_S
     }
 
@@ -188,14 +215,14 @@ impl Budget {
 
     /// What one repeat of a step of unbroken runs may write.
     pub(super) fn bytes(&self, step: Step) -> f64 {
-        let beside_steady = if self.has(Step::Steady) { 0.6 } else { 1.0 };
+        let beside_steady = if self.has(Step::Steady) { bytes_share::BESIDE_STEADY } else { 1.0 };
         let share = match step {
-            _ if self.is_only(step) => 0.8,
+            _ if self.is_only(step) => bytes_share::ALONE,
             Step::Need => VERDICT_BYTES_SHARE,
-            Step::Steady => 0.3,
-            Step::HalfTails => 0.35 * beside_steady,
-            Step::Throughput => 0.3 * beside_steady,
-            _ => 0.05,
+            Step::Steady => bytes_share::STEADY,
+            Step::HalfTails => bytes_share::HALF_TAILS * beside_steady,
+            Step::Throughput => bytes_share::THROUGHPUT * beside_steady,
+            _ => bytes_share::OTHER,
         };
         let extra = if step == Step::Steady { self.steady_extra_bytes } else { 0.0 };
         f64::from(self.run_tenths) / 10.0 * share * (self.total.bytes - self.steady_extra_bytes)
@@ -206,15 +233,17 @@ impl Budget {
     /// no unbroken runs, or they would be too short to tell anything.
     pub(super) fn run_s(&self, step: Step, runs: usize, bytes_per_s: f64) -> Option<f64> {
         let budget_s = self.total.seconds;
-        let beside_steady = if self.has(Step::Steady) { 0.7 } else { 1.0 };
+        let beside_steady = if self.has(Step::Steady) { time_share::BESIDE_STEADY } else { 1.0 };
         let for_tails = beside_steady * (1.0 - FIRST_ROUND_S / budget_s);
         let each = |share: f64| measured_s(share * budget_s / runs as f64 - RUN_OVERHEAD_S);
         let timed = match step {
             Step::Need => each_run_s(budget_s, runs, self.is_only(step)),
-            Step::Preset => each(0.065 * beside_steady).min(60.0),
-            Step::OtherModes => each(0.07),
-            Step::LightTails if self.has(Step::HalfTails) => each(0.12 * for_tails),
-            Step::HalfTails | Step::LightTails => each(0.39 * for_tails),
+            Step::Preset => each(time_share::PRESET * beside_steady).min(60.0),
+            Step::OtherModes => each(time_share::OTHER_MODES),
+            Step::LightTails if self.has(Step::HalfTails) => {
+                each(time_share::SECOND_TAILS * for_tails)
+            }
+            Step::HalfTails | Step::LightTails => each(time_share::TAILS * for_tails),
             Step::Throughput if self.has(Step::Need) => budget_s / 60.0,
             Step::Throughput if self.is_only(step) => {
                 // These runs fill the budget, so the last would be broken off if each took longer.
@@ -222,7 +251,7 @@ impl Budget {
                     * (RUN_OVERHEAD_SYNCS * self.sync_s - RUN_OVERHEAD_S).max(0.0)
                     + ROUND_CPU_S * (1.0 / self.cpu_share - 1.0);
                 each(
-                    0.75 / (budget_s / THROUGHPUT_ROUND_S).ceil().min(10.0)
+                    time_share::THROUGHPUT_ALONE / (budget_s / THROUGHPUT_ROUND_S).ceil().min(10.0)
                         - (FIXED_S + slow_s) / budget_s,
                 )
             }

@@ -119,9 +119,10 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         cautions.push(format!("the engines differ: base has {base}; new has {new}"));
     }
     let segment_bytes = |survey: &Survey| {
-        stalls::runs(survey)
-            .filter(|_| survey.record.cluster.is_none())
-            .find_map(|(part, _)| segments::bytes_of(survey.result(part)?))
+        if survey.record.cluster.is_some() {
+            return None;
+        }
+        stalls::runs(survey).find_map(|(part, _)| segments::bytes_of(survey.result(part)?))
     };
     if let [Some(base), Some(new)] = [base, new].map(segment_bytes)
         && base != new
@@ -152,7 +153,10 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
 }
 
 fn engines(survey: &Survey) -> Option<String> {
-    let result = survey.results.first().filter(|_| survey.record.system() == System::Ackmark)?;
+    if survey.record.system() != System::Ackmark {
+        return None;
+    }
+    let result = survey.results.first()?;
     let driver = if result.has_epoll_driver() { "epoll" } else { "uring" };
     Some(format!("brokers on {} and the driver on {driver}", result.cells.first()?.factors.engine))
 }
@@ -242,7 +246,10 @@ impl Pair {
         same_within: f64,
         surveys: [&Survey; 2],
     ) -> Option<Pair> {
-        let (metric, part) = column.basis.filter(|_| !base.is_missing() || !new.is_missing())?;
+        if base.is_missing() && new.is_missing() {
+            return None;
+        }
+        let (metric, part) = column.basis?;
         let both = base.figure().zip(new.figure()).filter(|(base, new)| {
             // A lower bound says nothing against a figure that may be above it.
             let is_open = |bound: &Figure, other: &Figure| {
@@ -276,7 +283,9 @@ impl Pair {
             },
         );
         let differs = unlike.is_none() && change.is_some();
-        let (row, base, new) = (row.to_owned(), base.clone(), new.clone());
+        let row = row.to_owned();
+        let base = base.clone();
+        let new = new.clone();
         Some(Pair { row, column, base, new, ratio, differs, unlike, is_slower })
     }
 }

@@ -170,7 +170,10 @@ pub(super) fn slowdown(samples: &[Sample]) -> Option<Slowdown> {
     (2..samples.len()).find_map(|at| {
         let (before, after) = samples.split_at(at);
         let slow = &after[..after.iter().take_while(|sample| is_slow(sample, before)).count()];
-        let to_bytes_per_s = speed(slow).filter(|_| slow.len() >= SLOW_SAMPLES)?;
+        if slow.len() < SLOW_SAMPLES {
+            return None;
+        }
+        let to_bytes_per_s = speed(slow)?;
         let from_bytes_per_s = speed(before)?;
         // The change may lie within the first slow sample.
         let [fast_logs, slow_logs] = [before, &slow[1..]]

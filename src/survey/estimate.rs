@@ -34,13 +34,16 @@ impl Estimate {
     fn signed(rounds: &[Option<f64>]) -> Option<Estimate> {
         let values: Vec<f64> =
             rounds.iter().flatten().copied().filter(|value| value.is_finite()).collect();
-        let (value, range) = biweight(&values).filter(|_| 2 * values.len() > rounds.len())?;
+        if 2 * values.len() <= rounds.len() {
+            return None;
+        }
+        let (value, range) = biweight(&values)?;
         Some(Estimate { value, range, rounds: values.len() })
     }
 
     /// A `mean` that counts every stall, with a range from the spread of the `parts` of its run.
     pub(super) fn of_mean(mean: f64, parts: &[f64]) -> Estimate {
-        let factor = repeat_factor(parts).filter(|_| parts.len() >= ROUNDS_MIN);
+        let factor = if parts.len() >= ROUNDS_MIN { repeat_factor(parts) } else { None };
         let range = factor.map(|factor| (mean / factor, mean * factor));
         Estimate { value: mean, range, rounds: parts.len() }
     }

@@ -78,9 +78,9 @@ impl Figure {
 
     /// `(0.9-1.6)`
     pub(super) fn range_text(self) -> String {
-        match self.estimate.range.filter(|_| !self.lower_bound) {
-            Some((low, high)) => format!("({}-{})", number(low), number(high)),
-            None => "(?)".to_owned(),
+        match self.estimate.range {
+            Some((low, high)) if !self.lower_bound => format!("({}-{})", number(low), number(high)),
+            _ => "(?)".to_owned(),
         }
     }
 

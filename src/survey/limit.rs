@@ -135,7 +135,7 @@ impl Evidence {
                 .map(|busy| busy - foreign),
             other_cpus: foreign,
             syncing: stage(Stage::FollowerSync).map(|sync| sync / (sync + others)),
-            in_transit: in_transit(stage).filter(|_| !cell.links.is_empty()),
+            in_transit: if cell.links.is_empty() { None } else { in_transit(stage) },
         }
     }
 

@@ -16,6 +16,10 @@ use crate::kafka::types::DurabilityMode::PageCache;
 
 /// Derived: after 30 s, Kafka's requests time out and its followers leave the ISR.
 const ROLL_STALL_MAX: Duration = Duration::from_secs(25);
+/// A run is planned for this multiple of the batches that it needs, since their number varies.
+const BATCHES_MARGIN: f64 = 1.05;
+/// A linger that the user did not choose must not decide the verdict. The value is a convention.
+const LINGERS_PER_LIMIT: f64 = 10.0;
 
 /// The lowest rate that `--need` takes. Below it, a slice has too few records for a percentile.
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
@@ -99,7 +103,9 @@ impl Need {
     /// Unless the user chose it, it is the Java producer's, or on ackmark's brokers at most a tenth of
     /// the limit.
     pub(super) fn linger(&self) -> Duration {
-        let most = self.p99_ms.map_or(LINGER, |ms| Duration::from_secs_f64(ms / 1e4).min(LINGER));
+        let most = self.p99_ms.map_or(LINGER, |ms| {
+            Duration::from_secs_f64(ms / (1e3 * LINGERS_PER_LIMIT)).min(LINGER)
+        });
         let own = if self.records_per_s() > UNBATCHED_PER_S_MAX { most } else { Duration::ZERO };
         let default = if self.system.profile().has_own_brokers { own } else { JAVA_LINGER };
         self.linger_us.map_or(default, Duration::from_micros)
@@ -137,7 +143,10 @@ impl Need {
             self.linger().as_secs_f64() / f64::from(self.setup.producers.count.unwrap_or(1));
         let batch_s =
             (1.0 / self.records_per_s() as f64 + linger_s).min(1.0 / self.batches_per_s());
-        self.p99_ms.map_or(0.0, |_| 1.05 * BATCHES_MIN * batch_s).max(VERDICT_S_MIN).ceil()
+        self.p99_ms
+            .map_or(0.0, |_| BATCHES_MARGIN * BATCHES_MIN * batch_s)
+            .max(VERDICT_S_MIN)
+            .ceil()
     }
 
     pub(super) fn is_decided_by(&self, mode: &str) -> bool {

@@ -7,6 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::budget::Budget;
 
 pub(super) const REPLICAS: u32 = 3;
+/// The heavy load is three quarters of the throughput.
+const HEAVY_OVER_HALF: f64 = 1.5;
+/// However little space there is, a cell has time to warm up. The value is a convention.
+const CELL_S_MIN: f64 = 0.3;
 /// Rates in a plan count records of this size.
 pub(super) const RECORD_BYTES: f64 = 1024.0;
 /// Below this speed per replica, windows are smaller and timeouts longer. Fitted on throttled
@@ -142,7 +146,7 @@ impl Plan {
             .min(has_room_for.max(host.disk_bytes_per_s));
         let fitting_s = host.free_bytes as f64 / (4.0 * f64::from(REPLICAS) * bearable);
         let minutes = budget.total.seconds / 60.0;
-        let cell_s = (minutes / 10.0).clamp(1.0, 5.0).min(fitting_s).max(0.3);
+        let cell_s = (minutes / 10.0).clamp(1.0, 5.0).min(fitting_s).max(CELL_S_MIN);
         let waits_ms =
             SLICE_WAITS * 1e3 * host.round_trip.as_secs_f64().max(1.0 / host.syncs_per_s);
         let slice_scale = (minutes / 10.0).max(waits_ms / f64::from(SLICE_MS_MIN));
@@ -190,7 +194,7 @@ impl Plan {
 
     /// Three quarters of the slowest mode's throughput.
     pub(super) fn heavy_rate(&self) -> u32 {
-        two_digits(1.5 * f64::from(self.half_rate()))
+        two_digits(HEAVY_OVER_HALF * f64::from(self.half_rate()))
     }
 
     pub(super) fn light_rate(&self) -> u32 {

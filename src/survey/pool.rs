@@ -87,7 +87,10 @@ impl Pool {
 
     /// The quantile in ms. As in [`Estimate::of`], the range is for another survey's figure.
     pub(super) fn estimate(&self, quantile: f64) -> Option<Estimate> {
-        let value = self.quantile_ms(quantile).filter(|_| self.supports(quantile))?;
+        if !self.supports(quantile) {
+            return None;
+        }
+        let value = self.quantile_ms(quantile)?;
         let rounds = self.totals.len();
         let figure = |weights: &[u64]| self.weighted_ms(quantile, weights).unwrap_or(value);
         let (low, high) = bootstrap::prediction_interval(rounds, &figure);

@@ -43,12 +43,14 @@ pub(super) struct Rolls {
 
 impl Rolls {
     pub(super) fn of(record: &Record, result: &RunResult, cell: &Cell) -> Option<Rolls> {
-        let (repeat, records_per_s) = (cell.repeats.first()?, cell.rate.asked_per_s?);
+        let repeat = cell.repeats.first()?;
+        let records_per_s = cell.rate.asked_per_s?;
         let segment_bytes = segments::bytes_of(result)?;
         let wanted_bytes = segments::wanted_bytes(record) as f64;
         let partitions = f64::from(cell.factors.partitions);
         let log_bytes_per_s = records_per_s * stored_record_bytes(cell) / partitions;
-        let (speed, syncs_per_s) = (record.disk_speed()?, record.drive.syncs_per_s);
+        let speed = record.disk_speed()?;
+        let syncs_per_s = record.drive.syncs_per_s;
         let is_fast = record.is_fast() || result.workload.name == Part::Fast.name();
         let is_paced = cell.factors.system != SystemKind::Kafka.name()
             && (record.has_setting("write_back", "paced")
@@ -73,7 +75,8 @@ impl Rolls {
         };
         // After a run without rolls, the final write-back flushed less than a roll would have.
         let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
-        let flushed_s = record.write_back_of(result).filter(|_| is_cached && marks.is_empty());
+        let flushed_s =
+            if is_cached && marks.is_empty() { record.write_back_of(result) } else { None };
         Some(Rolls {
             segment_bytes,
             scale: (segment_bytes as f64 / wanted_bytes).min(1.0),

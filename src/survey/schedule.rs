@@ -296,7 +296,8 @@ impl Schedule {
     /// Drops a step that has nothing left to measure.
     pub(super) fn end(&mut self, step: Step) {
         for it in self.accounts.iter_mut().filter(|account| account.step == step) {
-            (it.share, it.units_min) = (0.0, 0);
+            it.share = 0.0;
+            it.units_min = 0;
         }
     }
 

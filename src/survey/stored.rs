@@ -224,7 +224,8 @@ impl Record {
         if let Some(took_s) = self.advice_write_back_s.get(&result.workload.name) {
             return Some(*took_s);
         }
-        let (own, control) = (self.need_write_back_s, self.control_write_back_s);
+        let own = self.need_write_back_s;
+        let control = self.control_write_back_s;
         let times = [(Part::Need, own), (Part::OtherModes, own), (Part::Control, control)];
         times.into_iter().find(|(part, _)| part.name_in(self) == result.workload.name)?.1
     }

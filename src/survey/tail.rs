@@ -61,19 +61,20 @@ impl<'a> Tail<'a> {
     /// A second whose median exceeds `backlog_ms` forms one stall with its neighbours.
     fn late_in_stalls(&self, limit_ms: f64, backlog_ms: f64) -> Late {
         let limit_ns = limit_ms * 1e6;
-        let (mut stalls, mut is_backlogged) = (Vec::new(), false);
+        let mut stalls = Vec::new();
+        let mut is_backlogged = false;
         for second in self.seconds {
             let late = second.records as f64 * late_share(second, limit_ns);
             let is_mostly_late = second.p50_ns.is_some_and(|ns| ns as f64 > backlog_ms * 1e6);
-            match stalls.last_mut().filter(|_| is_backlogged || is_mostly_late) {
-                Some(stall) => *stall += late,
-                None => stalls.push(late),
+            match stalls.last_mut() {
+                Some(stall) if is_backlogged || is_mostly_late => *stall += late,
+                _ => stalls.push(late),
             }
             is_backlogged = is_mostly_late;
         }
         let missing = self.records.missing_share();
-        let (counted, estimated) =
-            (self.records.share_above(limit_ms) - missing, stalls.iter().sum::<f64>());
+        let counted = self.records.share_above(limit_ms) - missing;
+        let estimated = stalls.iter().sum::<f64>();
         match estimated > 0.0 {
             true => stalls.iter_mut().for_each(|stall| *stall *= counted / estimated),
             false => stalls = vec![counted],
@@ -113,8 +114,10 @@ impl<'a> Tail<'a> {
     /// Takes the range from how much the late share differs between the seconds. Lateness that
     /// comes in most of them varies far less than a Poisson count of those seconds would.
     fn by_seconds(&self, quantile: f64) -> Option<Estimate> {
-        let value =
-            self.records.quantile_ms(quantile).filter(|_| self.records.supports(quantile))?;
+        if !self.records.supports(quantile) {
+            return None;
+        }
+        let value = self.records.quantile_ms(quantile)?;
         let whole = self.seconds.iter().filter(|second| second.second < self.length_s as u64);
         let shares = Vec::from_iter(whole.map(|second| late_share(second, value * 1e6)));
         let is_common = 2 * shares.iter().filter(|share| **share > 0.0).count() > shares.len();
@@ -125,11 +128,15 @@ impl<'a> Tail<'a> {
     }
 
     fn estimate(&self, quantile: f64, scale: f64) -> Option<Estimate> {
-        let value =
-            self.records.quantile_ms(quantile).filter(|_| self.records.supports(quantile))?;
+        if !self.records.supports(quantile) {
+            return None;
+        }
+        let value = self.records.quantile_ms(quantile)?;
         let allowed = 1.0 - quantile;
-        let (fastest, slowest) = (self.records.quantile_ms(0.5)?, self.worst_ms());
-        let (mut low, mut high) = (value, value);
+        let fastest = self.records.quantile_ms(0.5)?;
+        let slowest = self.worst_ms();
+        let mut low = value;
+        let mut high = value;
         while low > fastest && self.late(low).at_least(scale) <= allowed {
             low = (low / STEP).max(fastest);
         }

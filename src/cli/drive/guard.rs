@@ -79,12 +79,14 @@ impl SpaceGuard {
         volumes: &[Volume],
         stop: Arc<AtomicBool>,
     ) -> io::Result<SpaceGuard> {
-        let (mut threads, allowances) =
-            (Periodic::default(), Arc::new(Allowances::new(volumes, stop)));
+        let mut threads = Periodic::default();
+        let allowances = Arc::new(Allowances::new(volumes, stop));
         for broker in brokers.iter().filter(|broker| broker.log_dirs.is_ok()) {
-            let (access, endpoint, allowances) =
-                (access.clone(), broker.endpoint.clone(), Arc::clone(&allowances));
-            let (mut kept, mut is_denied) = (None::<Client>, false);
+            let access = access.clone();
+            let endpoint = broker.endpoint.clone();
+            let allowances = Arc::clone(&allowances);
+            let mut kept = None::<Client>;
+            let mut is_denied = false;
             threads.add("free-space", INTERVAL, move |is_last| {
                 if is_last || is_denied {
                     return;

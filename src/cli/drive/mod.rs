@@ -314,8 +314,8 @@ impl DriveCommand<'_> {
         limit: Arc<WriteLimit>,
     ) -> Result<RunResult, Failure> {
         let Plan { workload, unbroken, external, .. } = plan;
-        let (external, live) =
-            (external.with_write_limit(limit), self.arguments.live.start(&workload)?);
+        let external = external.with_write_limit(limit);
+        let live = self.arguments.live.start(&workload)?;
         let subject = Subject::External(target.found.bootstrap, target.access.clone());
         let settings = Settings { workload, subject, run_id };
         let outcome =

@@ -47,7 +47,8 @@ impl DriveCommand<'_> {
         (need, goal, options): (&Need, Goal, &Options),
         (sample, plan): (&PlannedVerdict, &Plan),
     ) -> Result<Exit, Failure> {
-        let (out, budget) = (&self.arguments.out, self.arguments.budget);
+        let out = &self.arguments.out;
+        let budget = self.arguments.budget;
         let up_to = goal.up_to_bytes_per_s.unwrap_or(need.bytes_per_s);
         let (bytes_max, bound) = match options.cluster_write_bytes_max() {
             cap if cap <= plan.room_bytes => ((cap, End::MaxWrite), "--max-write"),
@@ -78,7 +79,8 @@ impl DriveCommand<'_> {
             Arc::clone(&self.stop),
         )
         .map_err(|error| Failure::failed(&error))?;
-        let (limit, started) = (guard.limit(), Instant::now());
+        let limit = guard.limit();
+        let started = Instant::now();
         let mut rig =
             ClusterRig { command: self, target, options, sample, limit, started, failure: None };
         let found = Series { first, goal, budget, bytes_max, say: &say }.run(&mut rig);

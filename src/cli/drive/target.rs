@@ -178,7 +178,8 @@ impl Target {
         }
         let external = self.probe(&workload, TopicWishes::default())?;
         subject::check_factors(&workload, &external).map_err(|error| Failure::usage(&error))?;
-        let (load, replicas) = (TopicLoad::all(&workload), workload.cluster.replication_factor);
+        let load = TopicLoad::all(&workload);
+        let replicas = workload.cluster.replication_factor;
         let stored = space::stored_bytes(&load, self.retention(&workload, &external));
         let volumes = space::plan(&self.found.brokers, replicas, stored, Placement::Even);
         let mut announcement = Vec::new();
@@ -216,7 +217,8 @@ impl Target {
     }
 
     fn retention(&self, workload: &Workload, external: &External) -> Option<Retention> {
-        let (limit_bytes, defaults) = (workload.cluster.retention_bytes?, &self.found.defaults);
+        let limit_bytes = workload.cluster.retention_bytes?;
+        let defaults = &self.found.defaults;
         if !external.knows(RETENTION_KEY) {
             None
         } else if external.knows(HWM_GATE) {

@@ -32,7 +32,8 @@ impl<'a> Bracket<'a> {
             .find_map(|(at, trial)| Some((at, trial.limit_bytes_per_s?)));
         let limit = latest.filter(|(at, limit)| !refutes(&trials[at + 1..], *limit));
         let bracket = Bracket { held: None, lower: None, upper: None, failed: None, limit };
-        let (mut passed, mut others) = (Vec::new(), Vec::new());
+        let mut passed = Vec::new();
+        let mut others = Vec::new();
         for (at, trial) in trials.iter().enumerate() {
             // Later short steps still guide the search, or one bad second would hold it down for good.
             let is_later = limit.is_some_and(|(met_at, _)| met_at < at);

@@ -97,7 +97,8 @@ impl Capacity {
 impl Record {
     /// What `gate` and `trend` follow of a search, or why they cannot. `None` for any other survey.
     pub(crate) fn capacity_figure(&self) -> Option<Result<CapacityFigure, &'static str>> {
-        let (capacity, need) = (self.capacity.as_ref()?, self.need.as_ref()?);
+        let capacity = self.capacity.as_ref()?;
+        let need = self.need.as_ref()?;
         if matches!(capacity.ended_by, End::Interrupt | End::Error) {
             return Some(Err("its search ended early"));
         }

@@ -16,6 +16,12 @@ use crate::survey::schedule::Cost;
 pub(in crate::survey) const SETTLED: f64 = 1.3;
 /// Whole runs are this far apart, so that two of them can settle a search.
 const STRIDE: f64 = 1.25;
+/// A load within this factor of one that was tried would only repeat it.
+const DISTINCT: f64 = 1.03;
+/// A load that is meant to settle the search stays this far below the bound, as it is then rounded.
+const WITHIN_ROUNDING: f64 = 0.98;
+/// While nothing has passed, the load falls by two doublings at a time.
+const DESCENT: f64 = 4.0;
 /// Short steps end once they are this close, since a load near its limit is inconclusive.
 const NARROW: f64 = 1.15;
 /// The screen has a row for each.
@@ -107,7 +113,7 @@ impl Search<'_> {
             (Some(lower), Some(upper), _) if upper <= NARROW * lower => return None,
             // An overloaded system shows its limit, so the steps go to either side of that.
             (lower, Some(upper), Some(limit)) if lower.is_none_or(|lower| lower < limit) => {
-                if upper > 1.03 * NARROW * limit {
+                if upper > DISTINCT * NARROW * limit {
                     NARROW * limit
                 } else if lower.is_none_or(|lower| SETTLED * lower < upper) {
                     upper / STRIDE
@@ -115,7 +121,7 @@ impl Search<'_> {
                     return None;
                 }
             }
-            (None, Some(upper), _) => upper / 4.0,
+            (None, Some(upper), _) => upper / DESCENT,
             (Some(lower), Some(upper), _) => (lower * upper).sqrt(),
         };
         let need = self.at(wanted);
@@ -140,7 +146,7 @@ impl Search<'_> {
         let known = match bracket.limit {
             Some((_, limit)) if misses > 0 => limit / STRIDE.sqrt(),
             _ if misses > 0 => f64::INFINITY,
-            _ => rate(bracket.lower).unwrap_or(upper.bytes_per_s / 4.0),
+            _ => rate(bracket.lower).unwrap_or(upper.bytes_per_s / DESCENT),
         };
         known.min(upper.bytes_per_s / divisor)
     }
@@ -156,11 +162,11 @@ impl Search<'_> {
         }
         let whole = trials.iter().filter(|trial| trial.is_whole).map(|trial| trial.bytes_per_s);
         let undecided = whole.filter(|rate| held < *rate && *rate < failed);
-        let (lowest, highest) =
-            (undecided.clone().fold(failed, f64::min), undecided.fold(held, f64::max));
+        let lowest = undecided.clone().fold(failed, f64::min);
+        let highest = undecided.fold(held, f64::max);
         let (from, wanted) = if lowest > SETTLED * held {
             let middle = rate(bracket.upper).map_or(2.0 * held, |upper| (held * upper).sqrt());
-            (held, middle.max(0.98 * SETTLED * held))
+            (held, middle.max(WITHIN_ROUNDING * SETTLED * held))
         } else if failed > SETTLED * highest {
             (highest, STRIDE * highest)
         } else {
@@ -176,7 +182,7 @@ impl Search<'_> {
     /// The nearest load that is allowed, with three significant digits.
     fn at(&self, bytes_per_s: f64) -> Need {
         let record_bytes = f64::from(self.first.record_bytes);
-        let lightest = (LIGHTEST_PER_S * record_bytes).min(self.first.bytes_per_s / 4.0);
+        let lightest = (LIGHTEST_PER_S * record_bytes).min(self.first.bytes_per_s / DESCENT);
         let mut need = Need { bytes_per_s: bytes_per_s.max(lightest), ..self.first.clone() };
         // The shortest whole run must fit beside the short steps.
         need.bytes_per_s *=

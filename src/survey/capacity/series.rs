@@ -42,8 +42,11 @@ impl Series<'_> {
     /// Fails only if no load was run.
     pub(crate) fn run(&self, rig: &mut dyn Rig) -> Result<SurveyRun, End> {
         let total = Cost { seconds: self.budget.as_secs_f64(), bytes: self.bytes_max.0 };
-        let (mut trials, mut runs) = (Vec::new(), Vec::new());
-        let (mut ended_at, mut written_bytes, mut rest) = (rig.elapsed(), 0, Duration::ZERO);
+        let mut trials = Vec::new();
+        let mut runs = Vec::new();
+        let mut ended_at = rig.elapsed();
+        let mut written_bytes = 0;
+        let mut rest = Duration::ZERO;
         let end = loop {
             let search = Search {
                 first: &self.first,
@@ -63,7 +66,8 @@ impl Series<'_> {
             if let Some(end) = rig.halted() {
                 break end;
             }
-            let (seconds, load) = (time.as_secs(), megabytes(attempt.need.bytes_per_s));
+            let seconds = time.as_secs();
+            let load = megabytes(attempt.need.bytes_per_s);
             (self.say)(&format!(
                 "[{}:{:02} left] {load} MB/s for up to {} s",
                 seconds / 60,
@@ -100,7 +104,8 @@ impl Series<'_> {
         let mut both = runs.into_iter().zip(&capacity.trials);
         let (mut measured, _) = both.find(|(_, trial)| std::ptr::eq(*trial, stored)).ok_or(end)?;
         let record = &mut measured.survey.record;
-        (record.budget_s, record.written_bytes) = (total.seconds, Some(written_bytes));
+        record.budget_s = total.seconds;
+        record.written_bytes = Some(written_bytes);
         record.capacity = Some(capacity);
         Ok(measured)
     }

@@ -54,7 +54,8 @@ impl Trial {
         took_s: f64,
     ) -> Option<Trial> {
         let run = mode.run.as_ref()?;
-        let (evidence, lateness) = (&run.evidence, run.evidence.lateness.as_ref());
+        let evidence = &run.evidence;
+        let lateness = run.evidence.lateness.as_ref();
         let queues = [evidence.producers, evidence.followers, evidence.drive, evidence.consumers];
         let is_level = queues.iter().all(|queue| matches!(queue, Queue::Level | Queue::Unseen));
         let is_throttled =

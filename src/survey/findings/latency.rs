@@ -137,8 +137,8 @@ impl Latency {
         drift: f64,
     ) -> Latency {
         let series = writer.series(survey, load, mode);
-        let (p50, cached) =
-            (series.p50(), writer.series(survey, load, DurabilityMode::PageCache).p50());
+        let p50 = series.p50();
+        let cached = writer.series(survey, load, DurabilityMode::PageCache).p50();
         let tail = load.unbroken_runs().and_then(|part| match survey.record.method {
             Method::Slices => Some(TailLatency::of_slices(&series, drift)),
             Method::UnbrokenRuns => {
@@ -211,7 +211,7 @@ fn curve(records: &Pool) -> Vec<(f64, f64)> {
         let nines = f64::from(step) / f64::from(POINTS_PER_DECADE);
         let quantile = 1.0 - 10_f64.powf(-nines);
         let is_known = records.supports(quantile) && !records.is_unanswered_at(quantile);
-        Some((nines, records.quantile_ms(quantile).filter(|_| is_known)?))
+        if is_known { Some((nines, records.quantile_ms(quantile)?)) } else { None }
     };
     (POINTS_PER_DECADE / 3..=CURVE_DECADES * POINTS_PER_DECADE).map_while(point).collect()
 }

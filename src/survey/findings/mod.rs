@@ -92,7 +92,11 @@ fn counted_repeats(cell: &Cell) -> impl Iterator<Item = (usize, &Repeat)> {
 fn rounds(cell: Option<&Cell>, figure: impl Fn(usize, &Repeat) -> Option<f64>) -> Rounds {
     let repeats = cell.into_iter().flat_map(counted_repeats);
     repeats
-        .map(|(at, repeat)| figure(at, repeat).filter(|_| repeat.status == Status::Complete))
+        .map(
+            |(at, repeat)| {
+                if repeat.status == Status::Complete { figure(at, repeat) } else { None }
+            },
+        )
         .collect()
 }
 

@@ -115,10 +115,10 @@ impl Held {
         };
         Held {
             reads: figure(leader, |outage| {
-                Some(outage.reads.as_ref().filter(|_| outage.recovered)?.held_ns)
+                outage.recovered.then_some(outage.reads.as_ref()?.held_ns)
             }),
             writes: figure(all, |outage| {
-                Some(outage.writes.as_ref().filter(|_| outage.recovered)?.held_ns)
+                outage.recovered.then_some(outage.writes.as_ref()?.held_ns)
             }),
             controller: figure(all, |outage| Some(outage.causes?.controller_ns())),
         }
@@ -234,7 +234,8 @@ fn counted_outages(cell: &Cell) -> impl Iterator<Item = &outages::Outage> {
 
 /// The events that reach into the measured part; `None` if some are missing.
 fn events<'a>(cell: &'a Cell, repeat: &Repeat) -> Option<Vec<&'a IsrEvent>> {
-    let (isr, from_ns) = (cell.isr.as_ref()?, repeat.measured_from_ns?);
+    let isr = cell.isr.as_ref()?;
+    let from_ns = repeat.measured_from_ns?;
     let is_cut = isr.left_out_events > 0 && isr.events.last()?.repeat <= repeat.repeat;
     let own =
         isr.events.iter().filter(|entry| entry.repeat == repeat.repeat).map(|entry| &entry.event);

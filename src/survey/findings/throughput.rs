@@ -41,7 +41,10 @@ impl Peak {
         let part = if mode == PageCache { Part::PeakCached } else { Part::PeakSynced };
         let cell = find(survey, part, |factors| factors.durability == mode.name())?;
         let writing_back = |index: usize, repeat: &Repeat| {
-            let left_s = record.write_back_s.get(index).filter(|_| part == Part::PeakCached)?;
+            if part != Part::PeakCached {
+                return None;
+            }
+            let left_s = record.write_back_s.get(index)?;
             Some(left_s / (left_s + repeat.measured_s + cell.warmup_s().unwrap_or(0.0)))
         };
         // The last record was due when the load ended, so its latency is the length of the drain.

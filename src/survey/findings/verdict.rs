@@ -237,9 +237,12 @@ fn cell<'a>(survey: &'a Survey, mode: &str) -> Option<(Part, &'a Cell)> {
 }
 
 fn run<'a>(survey: &'a Survey, part: Part, cell: &'a Cell) -> Option<Run<'a>> {
-    let (record, result, repeat) = (&survey.record, survey.result(part)?, cell.repeats.first()?);
+    let record = &survey.record;
+    let result = survey.result(part)?;
+    let repeat = cell.repeats.first()?;
     let planned = duration_from_str(result.workload.load.get("duration")?.as_str()?).ok()?;
-    let (need, planned_s) = (record.need_of(part)?, planned.as_secs_f64());
+    let need = record.need_of(part)?;
+    let planned_s = planned.as_secs_f64();
     Some(Run { need, record, result, cell, repeat, planned_s })
 }
 
@@ -345,7 +348,8 @@ fn described(
     bottleneck: Option<Bottleneck>,
 ) -> UnbrokenRun {
     let Run { cell, repeat, .. } = run;
-    let (rolls, lateness) = (evidence.rolls.as_ref(), evidence.lateness.as_ref());
+    let rolls = evidence.rolls.as_ref();
+    let lateness = evidence.lateness.as_ref();
     let counted = |event| cell.client_view().is_none().then(|| per_log(cell, event));
     let record_bytes =
         repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64;

@@ -97,7 +97,8 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
         Reason::Lag(_) | Reason::FewBatches => 2.0,
         Reason::FewStalls => {
             let lateness = evidence.lateness.as_ref()?;
-            let (late, unseen) = (&lateness.late, lateness.unseen_share);
+            let late = &lateness.late;
+            let unseen = lateness.unseen_share;
             let decides = |scale: &f64| {
                 late.at_most(*scale) <= LATE_SHARE_MAX || late.at_least(*scale) > LATE_SHARE_MAX
             };

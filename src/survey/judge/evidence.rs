@@ -98,7 +98,8 @@ pub(super) struct Outside {
 
 impl Lateness {
     fn of(need: &Need, tail: &Tail<'_>, rolls: Option<&Rolls>) -> Option<Lateness> {
-        let (limit_ms, quantile) = (need.p99_ms?, 1.0 - LATE_SHARE_MAX);
+        let limit_ms = need.p99_ms?;
+        let quantile = 1.0 - LATE_SHARE_MAX;
         let records = &tail.records;
         Some(Lateness {
             limit_ms,
@@ -132,8 +133,8 @@ impl Evidence {
         let counted = sustained.and_then(Sustained::bandwidth);
         let speed = counted.or(record.lasting_disk_speed()).unwrap_or(f64::INFINITY);
         let drive_bytes_per_s = cell.compression_ratio() * speed / f64::from(writes_per_byte);
-        let (delivered, mean) =
-            (delivered_bytes_per_s(run), repeat.achieved_per_s * f64::from(need.record_bytes));
+        let delivered = delivered_bytes_per_s(run);
+        let mean = repeat.achieved_per_s * f64::from(need.record_bytes);
         let limit = need.p99_ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
         Evidence {
             system: need.system,

@@ -5,6 +5,7 @@
 //! none that comes after it.
 
 pub(super) mod advice;
+mod backlog;
 pub(super) mod cause;
 pub(super) mod drive_use;
 pub(super) mod evidence;
@@ -23,3 +24,6 @@ pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;
 /// Advice on a latency leaves this factor as a margin, since queues grow long before a limit is reached.
 /// The value is a convention.
 pub(super) const MARGIN: f64 = 2.0;
+/// A load within this share of what its drive sustains is too close to tell. Derived: it is half of
+/// the 10 % beyond which a verdict must be right.
+const DRIVE_TOLERANCE: f64 = 0.05;

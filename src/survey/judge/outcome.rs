@@ -115,7 +115,8 @@ fn of_lateness(evidence: &Evidence, lateness: &Lateness) -> (Outcome, Reason) {
 /// Why a load that fell short for `reason` may not have been the cluster's failure.
 fn doubt(evidence: &Evidence, reason: &Reason) -> Option<Doubt> {
     let Evidence { outside, view, wait, .. } = evidence;
-    let (stalls, is_behind) = (reason.stalls(evidence), matches!(reason, Reason::Lag(_)));
+    let stalls = reason.stalls(evidence);
+    let is_behind = matches!(reason, Reason::Lag(_));
     let is_of_consumers = matches!(reason, Reason::Lag(Lag::Consumers(_)));
     if view.throttled_responses > 0 || (is_of_consumers && view.throttled_fetches > 0) {
         return None;

@@ -1,7 +1,8 @@
 //! Whether a queue grew during a run: at the producers, the followers, the drive or the consumers.
 
+use super::backlog::Backlog;
 use super::drive_use::{Sustained, WriteBack};
-use super::{BACKLOG_S_MIN, ON_DISK_SHARE_MIN};
+use super::{BACKLOG_S_MIN, DRIVE_TOLERANCE, ON_DISK_SHARE_MIN};
 use crate::analysis::results::observed::{Verdict, keeps_up};
 use crate::analysis::results::periods::Period;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
@@ -12,11 +13,9 @@ use crate::survey::plan::REPLICAS;
 use crate::survey::rolls::{DIRTY_S_MAX, stored_record_bytes};
 use crate::survey::segments;
 use crate::survey::stored::Record;
-use crate::survey::tail::records_by_second;
 
-/// A load within this share of what its drive sustains is too close to tell. Derived: it is half of
-/// the 10 % beyond which a verdict must be right.
-const DRIVE_TOLERANCE: f64 = 0.05;
+/// Derived: one stall lengthens up to two periods, so a rise takes three to show.
+const RISING_PERIODS: usize = 3;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(in crate::survey) enum Queue {
@@ -81,41 +80,37 @@ impl Run<'_> {
     }
 
     pub(super) fn producers(&self) -> Queue {
-        let repeat = self.repeat;
-        let share = repeat.achieved_per_s / self.rate();
-        // How many seconds of load were waiting at the end of each second.
-        let backlog = Vec::from_iter(records_by_second(repeat).scan(0.0, |waiting_s, records| {
-            *waiting_s += 1.0 - records / self.rate();
-            Some(*waiting_s)
-        }));
-        let least = |seconds: &[f64]| seconds.iter().copied().fold(f64::INFINITY, f64::min);
-        let has_grown = least(&backlog[backlog.len() * 3 / 4..]) > least(&backlog) + BACKLOG_S_MIN;
-        let tolerated_s = self.need.p99_ms.map_or(0.0, |ms| ms / 1e3).max(BACKLOG_S_MIN);
-        let waiting_s = (1.0 - share) * repeat.measured_s;
-        // A drive whose burst ends late in the run leaves a small backlog that never shrinks.
-        let is_growing = backlog.last_chunk().is_some_and(|last: &[f64; 4]| {
-            last.windows(2).all(|pair| pair[1] - pair[0] > DRIVE_TOLERANCE)
-        }) && waiting_s > BACKLOG_S_MIN;
-        // A search also ends a run for its latency alone.
-        let was_abandoned = repeat.measured_s < self.planned_s
-            && (waiting_s > BACKLOG_S_MIN || self.need.p99_ms.is_none());
-        // The run may end during a roll. That backlog is no worse than one which the run worked off, or
-        // it drained afterwards, and the write-back shows that the drive has room for it.
-        let caught_up = backlog.iter().rposition(|it| *it <= BACKLOG_S_MIN).unwrap_or(0);
-        let is_passing = self.cell.factors.durability == PageCache.name()
-            && !self.need.roll_stall_max().is_zero()
-            && (backlog[..caught_up].iter().any(|earlier_s| *earlier_s >= waiting_s)
-                || repeat.counts.acknowledged_records >= repeat.counts.due_records)
-            && self.write_back().is_some()
-            && self.drive() == Queue::Level;
-        let ends_behind = is_growing || (!keeps_up(share) && waiting_s > tolerated_s);
-        if was_abandoned || (has_grown && !keeps_up(share)) {
-            Queue::Grew(Lag::Acknowledged(share))
-        } else if has_grown || (ends_behind && !is_passing) {
-            Queue::Unclear(Lag::Producers(waiting_s))
-        } else {
-            Queue::Level
+        let backlog = Backlog::of(self.repeat, self.rate());
+        let grew = Queue::Grew(Lag::Acknowledged(backlog.acknowledged_share));
+        let unclear = Queue::Unclear(Lag::Producers(backlog.final_s));
+        if self.was_abandoned_for(&backlog) {
+            return grew;
         }
+        if backlog.stayed() {
+            return if keeps_up(backlog.acknowledged_share) { unclear } else { grew };
+        }
+        if backlog.is_left_at_end(self.need.p99_ms) && !self.ended_in_a_roll(&backlog) {
+            return unclear;
+        }
+        Queue::Level
+    }
+
+    fn was_abandoned_for(&self, backlog: &Backlog) -> bool {
+        let ended_early = self.repeat.measured_s < self.planned_s;
+        // A search also ends a run for its latency alone.
+        let was_only_late = self.need.p99_ms.is_some() && backlog.final_s <= BACKLOG_S_MIN;
+        ended_early && !was_only_late
+    }
+
+    /// Whether the last backlog is that of a roll, which a longer run would have worked off.
+    fn ended_in_a_roll(&self, backlog: &Backlog) -> bool {
+        let counts = &self.repeat.counts;
+        let is_cached = self.cell.factors.durability == PageCache.name();
+        let rolls_may_stall = is_cached && !self.need.roll_stall_max().is_zero();
+        let has_drained = counts.acknowledged_records >= counts.due_records;
+        let is_passing = has_drained || backlog.worked_off_as_much();
+        let drive_has_room = self.write_back().is_some() && self.drive() == Queue::Level;
+        rolls_may_stall && is_passing && drive_has_room
     }
 
     /// Under `acks=1` producers do not feel followers that fall behind, and under `acks=all` not
@@ -123,9 +118,9 @@ impl Run<'_> {
     pub(super) fn followers(&self) -> Queue {
         let cell = self.cell;
         let mut partitions = cell.isr.iter().flat_map(|isr| &isr.partitions);
-        if partitions.any(|partition| partition.shrinks > 0)
-            || cell.client_view().is_some_and(|view| !view.isr_shrinks.is_empty())
-        {
+        let brokers_saw_shrink = partitions.any(|partition| partition.shrinks > 0);
+        let client_saw_shrink = cell.client_view().is_some_and(|view| !view.isr_shrinks.is_empty());
+        if brokers_saw_shrink || client_saw_shrink {
             return Queue::Grew(Lag::LeftIsr);
         }
         if cell.differs_in("replication_factor") {
@@ -158,7 +153,7 @@ impl Run<'_> {
                 .map(|latency| latency.ns.get("p50").map_or(0.0, |ns| *ns as f64));
             (read - written - least_ns as f64) / 1e9
         };
-        let lags_s = Vec::from_iter(self.cell.periods.iter().rev().take(3).map(lag_s));
+        let lags_s = Vec::from_iter(self.cell.periods.iter().rev().take(RISING_PERIODS).map(lag_s));
         let unread = counts.acknowledged_records.saturating_sub(counts.consumed_records);
         let unread_s = unread as f64 / self.rate();
         let behind_s = lags_s.first().map_or(unread_s, |last_s| last_s.max(unread_s));
@@ -196,9 +191,9 @@ impl Run<'_> {
             // If the run ended before the fall, only the probes have seen the drive's lasting speed.
             let is_later = fall.between_bytes.0
                 > f64::from(REPLICAS) * self.repeat.counts.acknowledged_value_bytes as f64;
-            fall.to_bytes_per_s
-                < self.need.bytes_per_s / self.cell.compression_ratio()
-                    * if is_later { PROBE_ERROR } else { 1.0 }
+            let margin = if is_later { PROBE_ERROR } else { 1.0 };
+            let needed = self.need.bytes_per_s / self.cell.compression_ratio();
+            fall.to_bytes_per_s < needed * margin
         });
         if has_slowed && !queue.has_grown() { Queue::Unclear(Lag::Slowdown) } else { queue }
     }

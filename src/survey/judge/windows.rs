@@ -23,7 +23,8 @@ pub(super) struct FewProducers {
 impl FewProducers {
     pub(super) fn of(run: Run<'_>, is_in_transit: bool) -> Option<FewProducers> {
         let Run { need, record, result, cell, repeat, .. } = run;
-        let (view, service) = (cell.client_view()?, &cell.latency.acknowledged_service);
+        let view = cell.client_view()?;
+        let service = &cell.latency.acknowledged_service;
         let setting = |key: &str| result.workload.load.get(key)?.as_f64();
         let fastest_ms = view.fastest_response_ms?;
         let trip_ms = fastest_ms.min(1e3 * round_trips_s(record).0);
@@ -41,7 +42,8 @@ impl FewProducers {
         {
             return None;
         }
-        let (count, rate) = (setting("producers")?, need.records_per_s() as f64);
+        let count = setting("producers")?;
+        let rate = need.records_per_s() as f64;
         let are_the_users = need.setup.producers.count.is_some();
         let p99_ns = service.percentiles_ns.get("p99").copied();
         let least = if run.producers().has_grown() {

@@ -15,6 +15,9 @@ use crate::survey::questions::{labelled_runs, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::workloads::{ALL_MODES, MODES};
 
+/// An axis extends by this factor, so that no point lies on its edge.
+const AXIS_MARGIN: f64 = 1.05;
+
 /// Charts under one heading.
 pub(super) struct Gallery {
     pub(super) title: &'static str,
@@ -79,14 +82,15 @@ pub(in crate::survey) fn over_time(survey: &Survey) -> Vec<Picture> {
 
 impl Curve {
     fn new(class: impl ToString, name: impl ToString, points: Vec<(f64, f64)>) -> Curve {
-        let (class, name) = (class.to_string(), name.to_string());
+        let class = class.to_string();
+        let name = name.to_string();
         Curve { class, name, points, ranges: Vec::new(), has_dots: false }
     }
 }
 
 impl Axis {
     fn linear(title: &'static str, values: impl Iterator<Item = f64>) -> Axis {
-        let scale = LinearScale { high: 1.05 * values.fold(f64::MIN_POSITIVE, f64::max) };
+        let scale = LinearScale { high: AXIS_MARGIN * values.fold(f64::MIN_POSITIVE, f64::max) };
         let ticks = scale.x_ticks(|value| format!("{}", (value * 1e3).round() / 1e3));
         Axis { title, ticks, share: Box::new(move |value| scale.share(value)) }
     }
@@ -194,7 +198,8 @@ pub(in crate::survey) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Pictu
         found.iter().flat_map(|capacity| &capacity.trials).map(|trial| trial.bytes_per_s / 1e6);
     let highest = loads.fold(0.0, f64::max);
     let x = Axis::linear("offered MB/s", [highest].into_iter());
-    let (mut curves, mut marks) = (Vec::new(), Vec::new());
+    let mut curves = Vec::new();
+    let mut marks = Vec::new();
     for (dashes, ((suffix, survey), capacity)) in surveys.iter().zip(found).enumerate() {
         for (index, name) in ["p50", "p99"].into_iter().enumerate() {
             let trials = capacity.by_load().into_iter();
@@ -209,7 +214,7 @@ pub(in crate::survey) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Pictu
             curves.push(Curve { has_dots: true, ..curve });
         }
         if let Some(ms) = survey.record.need.as_ref()?.p99_ms {
-            let points = vec![(0.0, ms), (1.05 * highest, ms)];
+            let points = vec![(0.0, ms), (AXIS_MARGIN * highest, ms)];
             curves.push(Curve::new("max d2", format!("limit of {ms} ms{suffix}"), points));
         }
         if let Some(at) = capacity.holds_bytes_per_s.map(|rate| (x.share)(rate / 1e6)) {
@@ -239,8 +244,9 @@ fn by_percentile(findings: &Findings, load: Load) -> Option<Picture> {
 
 fn outage(timeline: &Timeline) -> Vec<Picture> {
     let end_ms = timeline.points.last().map_or(0.0, |point| point.at_ms);
-    let x = Axis::linear("ms", [end_ms / 1.05].into_iter());
-    let (from, to) = ((x.share)(timeline.paused_ms), (x.share)(timeline.resumed_ms));
+    let x = Axis::linear("ms", [end_ms / AXIS_MARGIN].into_iter());
+    let from = (x.share)(timeline.paused_ms);
+    let to = (x.share)(timeline.resumed_ms);
     let draw = |title: &str, y: Axis, curves: &[Curve]| {
         let paused = Mark { from, to, label: String::new(), level: 0 };
         picture(title.to_owned(), &x, y, curves, vec![paused])

@@ -172,7 +172,9 @@ fn disturbances(survey: &Survey) -> Option<String> {
         let own = slices.iter().filter(|slice| slice.durability == mode.name());
         series.push((own.map(|slice| &slice.contamination).collect(), false));
     }
-    let (mut all, mut set_aside, mut disturbed) = (Vec::new(), 0, 0);
+    let mut all = Vec::new();
+    let mut set_aside = 0;
+    let mut disturbed = 0;
     for (slices, is_flat_out) in &series {
         let kept = kept(slices.iter().copied(), *is_flat_out);
         set_aside += kept.iter().filter(|is_kept| !**is_kept).count();

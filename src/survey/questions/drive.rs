@@ -31,7 +31,7 @@ pub(in crate::survey) fn heading(survey: &Survey) -> String {
     let size = facts["filesystem"]["total_bytes"]
         .as_f64()
         .map(|bytes| format!("{} GB ", number(bytes / 1e9)));
-    let hosts = facts["hosts"].as_array().filter(|_| survey.is_on_hosts());
+    let hosts = if survey.is_on_hosts() { facts["hosts"].as_array() } else { None };
     format!(
         "{device}{}{}; {}{} CPUs; 3 brokers {}",
         size.unwrap_or_default(),
@@ -62,7 +62,10 @@ pub(in crate::survey) fn synced_speed(record: &Record) -> Option<f64> {
 
 /// `writes 1430 MB/s unsynced, 420 with fsync; one sync takes 0.36 ms`
 pub(in crate::survey) fn speeds(record: &Record) -> Option<String> {
-    let unsynced = megabytes(record, record.disk_speed().filter(|_| !record.drive.is_memory)?);
+    if record.drive.is_memory {
+        return None;
+    }
+    let unsynced = megabytes(record, record.disk_speed()?);
     let synced =
         synced_speed(record).map(|speed| format!(", {} with fsync", megabytes(record, speed)));
     let sync = record.drive.sync_ms().map(|ms| format!("; one sync takes {} ms", number(ms)));

@@ -45,12 +45,10 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
     let no_need =
         format!("For a verdict on your own load: ackmark survey {place} --need 50MB/s --p99 10ms");
     Summary {
-        host: survey
-            .results
-            .first()
-            .filter(|_| survey.record.cluster.is_none())
-            .map(origin::host)
-            .unwrap_or_else(|| drive::heading(survey)),
+        host: match survey.results.first() {
+            Some(result) if survey.record.cluster.is_none() => origin::host(result),
+            _ => drive::heading(survey),
+        },
         setup: setup(survey),
         uncertainty: uncertainty(&sections),
         sections,
@@ -85,7 +83,8 @@ fn distance(survey: &Survey) -> Option<String> {
 }
 
 fn setup(survey: &Survey) -> String {
-    let (record, plan) = (&survey.record, &survey.record.plan);
+    let record = &survey.record;
+    let plan = &survey.record.plan;
     let settings = record.settings.iter().map(|(key, value)| format!(", {key} = {value}"));
     if !record.profile().has_own_brokers {
         let records = format!(

@@ -62,7 +62,8 @@ fn long_runs(survey: &Survey, findings: &Findings) -> Section {
 }
 
 fn sentences(Steady { seconds, gigabytes, megabytes_per_s, doubt }: &Steady) -> Vec<String> {
-    let (gigabytes, rate) = (number(*gigabytes), megabytes_per_s.quantity(" MB/s"));
+    let gigabytes = number(*gigabytes);
+    let rate = megabytes_per_s.quantity(" MB/s");
     vec![
         format!("After {seconds} s flat out and {gigabytes} GB, fsync carries {rate}."),
         doubt.as_ref().map_or("That is a steady state.".to_owned(), |why| {

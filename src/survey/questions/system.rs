@@ -113,7 +113,8 @@ pub(in crate::survey) fn kafka_modes(need: &Need) -> String {
 /// The command that gives the same verdict for Kafka, continued after `width` columns.
 pub(in crate::survey) fn kafka_command(survey: &Survey, width: usize) -> Option<String> {
     let record = &survey.record;
-    let (need, program) = (record.need.as_ref()?, record.command.first()?);
+    let need = record.need.as_ref()?;
+    let program = record.command.first()?;
     let modes = kafka_modes(need);
     if survey.is_on_hosts() {
         let limit = need.p99_ms.map(|ms| format!(" --p99 {ms}ms")).unwrap_or_default();

@@ -49,9 +49,12 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     answers.extend(findings.peak(DurabilityMode::PageCache).and_then(|peak| intake(record, peak)));
     answers.extend(findings.peaks.first().map(|_| BURST.to_owned()));
 
-    let (mut rates, mut evidence, mut machine) = (Vec::new(), Vec::new(), Vec::new());
+    let mut rates = Vec::new();
+    let mut evidence = Vec::new();
+    let mut machine = Vec::new();
     for mode in ALL_MODES {
-        let (label, peak) = (mode_label(mode.name()), findings.peak(mode));
+        let label = mode_label(mode.name());
+        let peak = findings.peak(mode);
         if peak.is_some() || record.modes.iter().any(|name| name == mode.name()) {
             let rounds = peak.map_or(&[][..], |peak| &peak.evidence);
             let rate = peak.and_then(|peak| peak.megabytes_per_s);

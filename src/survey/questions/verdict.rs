@@ -131,8 +131,11 @@ pub(in crate::survey) fn rebuild_text(mode: &ModeVerdict) -> String {
 pub(super) fn conclusion(verdict: &Verdict) -> String {
     let need = &verdict.need;
     let deciding = verdict.modes.iter().find(|mode| need.is_decided_by(&mode.durability));
-    let run =
-        deciding.and_then(|mode| mode.run.as_ref()).filter(|_| verdict.outcome == Outcome::Holds);
+    let run = if verdict.outcome == Outcome::Holds {
+        deciding.and_then(|mode| mode.run.as_ref())
+    } else {
+        None
+    };
     let length = run.map(|run| format!(", for {:.0} s", run.measured_s)).unwrap_or_default();
     let subject = subject(need);
     format!("{}: {}{subject}{length}.", verdict.outcome.name().to_uppercase(), load(need))

@@ -125,11 +125,12 @@ impl PlannedVerdict {
 
 /// What one replica of all partitions stores in a second. A batch ends when it has lingered or is full.
 fn stored_bytes_per_s(need: &Need, record: &Record) -> f64 {
-    let (records, record_bytes) =
-        (need.records_per_s() as f64, f64::from(need.record_bytes) + FRAMING_BYTES);
+    let records = need.records_per_s() as f64;
+    let record_bytes = f64::from(need.record_bytes) + FRAMING_BYTES;
     // A sticky producer has two batches open at most, and any other one for each partition.
     let each = if record.settings.contains_key("partitioner") { record.partitions() } else { 2 };
     let open = record.partitions() + each * (producers::count(record, need).unwrap_or(1) - 1);
-    let (full, lingered) = (need.batches_per_s(), f64::from(open) / need.linger().as_secs_f64());
+    let full = need.batches_per_s();
+    let lingered = f64::from(open) / need.linger().as_secs_f64();
     records * record_bytes + records.min(full + lingered) * BATCH_HEADER_BYTES
 }

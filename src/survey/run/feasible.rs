@@ -39,8 +39,8 @@ pub(in crate::survey) fn foregone(need: &Need, record: &Record, run_s: f64) -> O
         let most = number(drive.ceiling_bytes_per_s() / 1e6);
         let reason = format!("the disk alone writes {most} MB/s for each of the 3 replicas");
         let lower = lower_need(record, drive.ceiling_bytes_per_s() / MARGIN);
-        let (lower, effect) =
-            (reasons::change(record, need, &lower), reasons::effect(Effect::Untested));
+        let lower = reasons::change(record, need, &lower);
+        let effect = reasons::effect(Effect::Untested);
         let advice = format!("{} ({effect}), or {lower}", more_bandwidth(record));
         return Some(Finding::fails(reason).advising(advice));
     }

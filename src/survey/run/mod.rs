@@ -52,6 +52,8 @@ pub(crate) const BUDGETS: RangeInclusive<Duration> =
     Duration::from_secs(10)..=Duration::from_secs(7_200);
 /// The default cap for each device. A 1 TB drive is rated for some 2,400 times as much.
 const WRITE_BYTES_MAX: f64 = 250e9;
+/// An advised cap exceeds the least by this factor, since the next probes give another estimate.
+const ADVISED_MARGIN: f64 = 1.1;
 /// The time for stopping the clusters and storing the results.
 const WIND_DOWN: Duration = Duration::from_millis(800);
 const FIRST_PROBES_BYTES: f64 = 8.0 * PROBE_BYTES_MIN;
@@ -118,9 +120,9 @@ pub(crate) enum SurveyError {
     Run(#[from] RunError),
     #[error("--durability {0}: {1}")]
     NoDirect(String, String),
-    #[error("--max-write: {} GB is too little for this disk; the least is about {} GB", number(.0 / 1e9), number(1.1 * .1 / 1e9))]
+    #[error("--max-write: {} GB is too little for this disk; the least is about {} GB", number(.0 / 1e9), number(ADVISED_MARGIN * .1 / 1e9))]
     Wear(f64, f64),
-    #[error("--max-write: {} MB is too little; the least is about {} MB for the first probes alone", number(.0 / 1e6), number(1.1 * FIRST_PROBES_BYTES / 1e6))]
+    #[error("--max-write: {} MB is too little; the least is about {} MB for the first probes alone", number(.0 / 1e6), number(ADVISED_MARGIN * FIRST_PROBES_BYTES / 1e6))]
     ProbeWear(f64),
     #[error("{}: must be an existing directory", .0.display())]
     NoDirectory(PathBuf),
@@ -165,7 +167,8 @@ pub(super) fn run_on(
     interrupt: &AtomicBool,
     say: &dyn Fn(&str),
 ) -> Result<SurveyRun, SurveyError> {
-    let (options, started_at) = (&request.options, time::rfc3339(SystemTime::now()));
+    let options = &request.options;
+    let started_at = time::rfc3339(SystemTime::now());
     // A mode that is missing is refused before the probes write.
     modes(options.need.as_ref(), machine)?;
     let drives = machine.devices()?;
@@ -182,8 +185,11 @@ pub(super) fn run_on(
     let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
     // The signal that interrupts a survey may have reached its nodes too.
-    let death =
-        runner.steps.sessions.check_nodes().err().filter(|_| !interrupt.load(Ordering::Relaxed));
+    let death = if interrupt.load(Ordering::Relaxed) {
+        None
+    } else {
+        runner.steps.sessions.check_nodes().err()
+    };
     let error = death.or(error);
     let notes = &mut runner.steps.planner.record.notes;
     notes.extend(error.iter().map(|error| format!("{ENDED_EARLY}: {}", with_sources(error))));
@@ -212,11 +218,11 @@ fn plan<'a>(
     let sizes = Sizes { shards, ..options.sizes };
     let plan = sizing::beside_driver(Plan::new(host, &budget, sizes), sizes, probes.machine);
     let loads = earlier.map_or(plan, |record| record.plan);
-    let no_direct = probes
-        .machine
-        .no_direct()
-        .filter(|_| !drive.is_memory && options.kafka.is_none())
-        .map(|why| format!("O_DIRECT was not measured: {why}"));
+    let expects_direct = !drive.is_memory && options.kafka.is_none();
+    let no_direct = match probes.machine.no_direct() {
+        Some(why) if expects_direct => Some(format!("O_DIRECT was not measured: {why}")),
+        _ => None,
+    };
     let mut record = Record {
         devices,
         disk_bytes_per_s: Vec::from_iter(drive.bytes_per_s()),
@@ -268,7 +274,8 @@ fn modes(need: Option<&Need>, machine: &dyn Machine) -> Result<Vec<DurabilityMod
     for mode in ALL_MODES {
         let name = mode.name();
         let is_named = need.is_some_and(|need| need.is_decided_by(name));
-        match machine.no_direct().filter(|_| mode.is_direct()) {
+        let obstacle = if mode.is_direct() { machine.no_direct() } else { None };
+        match obstacle {
             Some(why) if is_named => return Err(SurveyError::NoDirect(name.into(), why.into())),
             None if is_named || (is_own && MODES.contains(&mode)) => modes.push(mode),
             _ => {}
@@ -349,7 +356,8 @@ impl Runner<'_> {
 
     /// Schedules the rounds within what the steps that run once leave for them.
     fn schedule(&self) -> Schedule {
-        let (steps, total) = (&self.request.steps, self.steps.planner.budget.total);
+        let steps = &self.request.steps;
+        let total = self.steps.planner.budget.total;
         let reserved = self.reserved(&Step::FIRST).plus(self.reserved(&Step::LAST));
         let probe_bytes = self.steps.planner.probe_cost().bytes;
         let allowed = Cost {
@@ -504,7 +512,8 @@ impl Runner<'_> {
             {
                 self.steps.delete()?;
             }
-            let (started, written) = (self.elapsed(), self.steps.written_bytes());
+            let started = self.elapsed();
+            let written = self.steps.written_bytes();
             if turn.replace((round, step)) != Some((round, step)) {
                 self.steps.sessions.stop_clusters();
                 self.announce(&format!("round {round}: {}", step.label()));
@@ -513,7 +522,8 @@ impl Runner<'_> {
             let is_first =
                 (round, step) == (1, Step::Throughput) && self.request.options.need.is_none();
             let until = if is_first { self.request.budget.mul_f64(OVERRUN_MAX) } else { end };
-            let (machine, time) = (self.steps.machine, self.left(until));
+            let machine = self.steps.machine;
+            let time = self.left(until);
             let mut work = |stop: &AtomicBool| self.steps.repeat(step, stop, self.say);
             let has_measured = machine.within(time, self.interrupt, &mut work)?;
             if step == Step::Throughput {

@@ -97,7 +97,8 @@ impl<'a> Planner<'a> {
     pub(super) fn workload(&self, part: Part, site: &Site) -> Result<Rc<Workload>, SurveyError> {
         let mut record = Record::new(String::new(), self.record.budget_s, self.record.plan);
         record.plan.calibrate(self.guessed_peak);
-        (record.need, record.outage) = (self.record.need.clone(), self.record.outage);
+        record.need = self.record.need.clone();
+        record.outage = self.record.outage;
         record.settings.clone_from(&self.record.settings);
         record.lowered.clone_from(&self.record.lowered);
         let text = part.toml(&record, site, 1);
@@ -124,7 +125,8 @@ impl<'a> Planner<'a> {
 
     /// How many cells `step` has, and what one writes per second on average.
     pub(super) fn size(&self, step: Step) -> (usize, f64) {
-        let (mut cells, mut bytes_per_s) = (0, 0.0);
+        let mut cells = 0;
+        let mut bytes_per_s = 0.0;
         for (_, workload) in self.workloads(step, &self.site) {
             for cell in workload.cells() {
                 let bytes = cost::of_cell(&workload, &cell, self.peak_bytes_per_s()).bytes;
@@ -178,7 +180,8 @@ impl<'a> Planner<'a> {
                 .sum();
             kept + passing.iter().map(|(_, workload)| broker_rings(workload)).max().unwrap_or(0)
         };
-        let brokers = steps.iter().map(of_step).max().filter(|_| self.machine.hosts().is_none());
+        let brokers =
+            if self.machine.hosts().is_none() { steps.iter().map(of_step).max() } else { None };
         let driver = 2 * usize::from(self.record.plan.driver_threads);
         self.machine.check_rings(brokers.unwrap_or(0) + driver)
     }

@@ -31,11 +31,13 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     if let Some(missing) = directories.iter().find(|directory| !directory.is_dir()) {
         return Err(SurveyError::NoDirectory(missing.clone()));
     }
-    let (facts, machine) = (HostFacts::size(), RealMachine::unopened(request));
+    let facts = HostFacts::size();
+    let machine = RealMachine::unopened(request);
     let Draft { mut runner, schedule, all, host, assumption } = draft(request, &machine, &facts)?;
     let steps = &runner.steps;
-    let (plan, devices, topology) =
-        (steps.planner.record.plan, steps.planner.record.devices, &facts.topology);
+    let plan = steps.planner.record.plan;
+    let devices = steps.planner.record.devices;
+    let topology = &facts.topology;
     let is_pinned = options.settings.get("pin").map_or(plan.pin, |value| value == "true");
     let sizes = [
         ("usable cores", format!("{} ({} CPUs)", host.cores, host.cpus)),
@@ -133,7 +135,8 @@ fn draft<'a>(
     steps.planner.budget.steps.iter().try_for_each(|step| steps.planner.parse(*step))?;
     let mut runner = Runner { request, interrupt: &NEVER, say: &|_| {}, steps };
     let schedule = runner.fit_writes();
-    let (first, last) = (runner.planned(&Step::FIRST), runner.planned(&Step::LAST));
+    let first = runner.planned(&Step::FIRST);
+    let last = runner.planned(&Step::LAST);
     let all = [first, schedule.steps().collect(), last].concat();
     runner.steps.planner.check_room(&all).map_err(SurveyError::Room)?;
     Ok(Draft { runner, schedule, all, host, assumption })

@@ -71,7 +71,8 @@ impl RealMachine {
             kafka: request.options.kafka.clone(),
             hosts: None,
         };
-        let (paths, started) = (request.directories.clone(), Instant::now());
+        let paths = request.directories.clone();
+        let started = Instant::now();
         RealMachine { paths, scratch: Vec::new(), hosts: None, no_direct: None, launch, started }
     }
 

@@ -155,7 +155,8 @@ impl Planner<'_> {
     }
 
     fn check_memory(&self, workloads: &[(Part, Rc<Workload>)]) -> Result<(), Shortage> {
-        let (modes, limit) = (self.site.modes.len(), self.site.memory_bytes);
+        let modes = self.site.modes.len();
+        let limit = self.site.memory_bytes;
         let each =
             workloads.iter().map(|(part, workload)| memory::needed_bytes(*part, modes, workload));
         let needed = each.max().unwrap_or(0) + memory::result_bytes(&self.record);
@@ -188,14 +189,15 @@ fn segment_of_each_log(workload: &Workload) -> u64 {
 
 /// The most that one repeat has on the disks. The logs of its cells stay until all have run.
 fn peak_bytes(part: Part, workload: &Workload) -> u64 {
-    let (cluster, cells) = (&workload.cluster, workload.cells());
+    let cluster = &workload.cluster;
+    let cells = workload.cells();
     let factor = if part.method(0.0).keeps_clusters { SLICE_FACTOR } else { 1.0 };
     let of_cell = |(index, cell): (usize, &Cell)| {
         let planned = factor * part.slices() as f64 * workload.planned_cell_bytes(cell) as f64;
         // Only the cell that is running has overdue segments.
         let segments = SPARE_SEGMENTS + if index == 0 { OVERDUE_SEGMENTS } else { 0 };
         // Kafka deletes on a timer, and does not slow down for a full disk.
-        let limit = cluster.retention_bytes.filter(|_| cell.system == SystemKind::Ackmark);
+        let limit = if cell.system == SystemKind::Ackmark { cluster.retention_bytes } else { None };
         let per_log = limit.unwrap_or(u64::MAX).saturating_add(segments * cluster.segment_bytes);
         per_log.saturating_mul(logs(cell)).min(planned as u64)
     };

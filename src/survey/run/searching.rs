@@ -24,6 +24,8 @@ use crate::survey::workloads::Part;
 
 /// The first load is this share of the guessed throughput. The value is a convention.
 const FIRST_SHARE: f64 = 0.25;
+/// A run that lacks space is cut to this share until it fits, so two cuts halve it.
+const SHORTENING: f64 = 0.7;
 
 struct OwnRig<'a> {
     runner: Runner<'a>,
@@ -93,7 +95,8 @@ impl Rig for OwnRig<'_> {
     }
 
     fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End> {
-        let (began, runner) = (self.runner.elapsed(), &mut self.runner);
+        let began = self.runner.elapsed();
+        let runner = &mut self.runner;
         let measured = runner.steps.attempt(attempt, runner.interrupt, runner.say);
         if runner.steps.sessions.warm.is_some() {
             let took = runner.elapsed() - began;
@@ -134,7 +137,7 @@ impl Steps<'_> {
         let mut own = loop {
             let mut own = self.for_one_run(&attempt.need, run_s);
             own.planner.widen_for_verdict();
-            run_s = (run_s * 0.7).floor();
+            run_s = (run_s * SHORTENING).floor();
             if own.planner.shortage(Step::Need).is_none() || run_s < attempt.need.run_s_min() {
                 break own;
             }
@@ -173,8 +176,8 @@ impl Steps<'_> {
             (2.0 * SHORT_S_MIN * self.written_per_s(&need) < self.bytes_left()).then_some(need)
         });
         let Some(need) = next else { return Ok(false) };
-        let (attempt, began) =
-            (Attempt { need, run_s: SHORT_S_MIN, is_whole: false }, self.machine.elapsed());
+        let attempt = Attempt { need, run_s: SHORT_S_MIN, is_whole: false };
+        let began = self.machine.elapsed();
         let survey = match self.attempt(&attempt, stop, &|_| {}) {
             Err(SurveyError::Room(_)) => return Ok(false),
             measured => measured?.survey,

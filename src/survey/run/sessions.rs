@@ -50,7 +50,8 @@ impl Sessions {
             session.cells().into_iter().filter_map(|(cell, repeats)| {
                 let is_cached = cell.durability == DurabilityMode::PageCache;
                 let rate = |(index, repeat): (usize, &Measured)| {
-                    let write_back = session.write_backs().get(index).filter(|_| is_cached);
+                    let write_back =
+                        if is_cached { session.write_backs().get(index) } else { None };
                     write_back.map_or(repeat.achieved_per_s, |write_back| {
                         written_back_per_s(
                             repeat.counts.acknowledged_records,

@@ -24,7 +24,8 @@ pub(super) fn probe(
     probes: &mut Probes<'_>,
     mut devices: Vec<Device>,
 ) -> Result<(Host, Drive), SurveyError> {
-    let (free_bytes, facts) = (probes.machine.free_bytes(), probes.machine.facts());
+    let free_bytes = probes.machine.free_bytes();
+    let facts = probes.machine.facts();
     let one_of_each = Vec::from_iter(devices.iter().map(|device| device.replicas[0]));
     let alone = probes.syncs(&one_of_each)?;
     devices.iter_mut().zip(&alone).for_each(|(device, per_s)| device.sync_ms = 1e3 / per_s);

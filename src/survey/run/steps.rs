@@ -308,7 +308,8 @@ impl<'a> Steps<'a> {
             .open
             .get(&Part::PeakCached)
             .and_then(|cached| self.planner.workload(Part::PeakSynced, &cached.site).ok());
-        let (mut record, sessions) = (self.planner.record.clone(), &mut self.sessions.open);
+        let mut record = self.planner.record.clone();
+        let sessions = &mut self.sessions.open;
         if let Some(cached) = sessions.get(&Part::PeakCached) {
             let times = cached.session.write_backs();
             record.write_back_s = times.iter().map(Duration::as_secs_f64).collect();

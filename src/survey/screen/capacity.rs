@@ -20,7 +20,9 @@ pub(super) fn findings(
     (verdict, capacity): (&Verdict, &Capacity),
     dropped: usize,
 ) -> Vec<Block> {
-    let (record, need, profile) = (&survey.record, &verdict.need, survey.record.profile());
+    let record = &survey.record;
+    let need = &verdict.need;
+    let profile = survey.record.profile();
     let Bracket { held, upper, failed, .. } = Bracket::of(&capacity.trials);
     let run = verdict.modes.first().and_then(|mode| mode.run.as_ref());
     let open = upper.filter(|trial| {

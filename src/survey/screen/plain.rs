@@ -77,7 +77,8 @@ pub(super) fn findings(survey: &Survey, findings: &Findings, dropped: usize) -> 
 fn cost(survey: &Survey, findings: &Findings) -> Option<String> {
     let added = |load: Load, writer: Writer| {
         let p50 = |mode| findings.latency(load, mode, writer)?.p50;
-        let (synced, cached) = (p50(Fsync)?, p50(PageCache)?);
+        let synced = p50(Fsync)?;
+        let cached = p50(PageCache)?;
         let ms = synced.value() - cached.value();
         match (ms > 0.0, synced.too_noisy || cached.too_noisy) {
             (true, false) => Some(format!("{} ms", number(ms))),
@@ -118,7 +119,8 @@ fn capacity(record: &Record, findings: &Findings) -> Option<String> {
 /// Has only the columns and rows that were measured.
 fn table(survey: &Survey, findings: &Findings, tail_load: Load) -> Table {
     let rows = [Acks::All, Acks::Leader].map(|acks| MODES.map(|mode| (acks, mode))).concat();
-    let (mut table, mut columns) = (Table::new(&["", ""]), Vec::new());
+    let mut table = Table::new(&["", ""]);
+    let mut columns = Vec::new();
     let mut add =
         |group: &str, heading: &str, of: &dyn Fn(Acks, DurabilityMode) -> Option<Figure>| {
             let figures = Vec::from_iter(rows.iter().map(|&(acks, mode)| of(acks, mode)));
@@ -220,7 +222,8 @@ fn outage(outages: &Outages, Outage { lag_ms, away_ms, .. }: Outage) -> Option<S
 
 fn zones(findings: &Findings) -> Option<String> {
     let p50 = |mode| Some(findings.latency(Load::Distant, mode, Acks::All)?.p50?.text());
-    let (cached, synced) = (p50(PageCache)?, p50(Fsync)?);
+    let cached = p50(PageCache)?;
+    let synced = p50(Fsync)?;
     Some(format!(
         "{ZONE_RTT_MS} ms apart (emulated): acks=all's p50 is {cached} ms, with fsync {synced} ms"
     ))
@@ -228,7 +231,8 @@ fn zones(findings: &Findings) -> Option<String> {
 
 fn partitions(findings: &Findings) -> Option<String> {
     let [_, many] = &findings.partitions;
-    let (segments, journal) = (many.segments.p50?.text(), many.journal.p50?.text());
+    let segments = many.segments.p50?.text();
+    let journal = many.journal.p50?.text();
     Some(format!(
         "{} partitions: fsync's p50 is {segments} ms, with a journal {journal} ms",
         many.count
@@ -237,6 +241,7 @@ fn partitions(findings: &Findings) -> Option<String> {
 
 fn long_run(Steady { seconds, gigabytes, megabytes_per_s, doubt }: &Steady) -> String {
     let state = if doubt.is_some() { "not yet steady" } else { "steady" };
-    let (rate, gigabytes) = (megabytes_per_s.text(), number(*gigabytes));
+    let rate = megabytes_per_s.text();
+    let gigabytes = number(*gigabytes);
     format!("fsync carries {rate} MB/s after {seconds} s and {gigabytes} GB: {state}")
 }

@@ -42,7 +42,8 @@ pub(super) fn findings(
     verdict: &Verdict,
     dropped: usize,
 ) -> Vec<Block> {
-    let (record, need) = (&survey.record, &verdict.need);
+    let record = &survey.record;
+    let need = &verdict.need;
     let shows = |rank: Rank| rank as usize >= dropped;
     let mut modes = Vec::from_iter(&verdict.modes);
     modes.cold_sort_by_key(|mode| {
@@ -82,7 +83,9 @@ pub(super) fn findings(
 
 /// What stands below the table, for the deciding `mode`.
 fn lines(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<Line> {
-    let (record, profile, run) = (&survey.record, survey.record.profile(), mode.run.as_ref());
+    let record = &survey.record;
+    let profile = survey.record.profile();
+    let run = mode.run.as_ref();
     let pauses = run.and_then(|run| Some(pauses_text(run.evidence.pauses?, "")));
     let tried = mode.changes.iter().map(|(change, effect)| {
         format!("{}: {}", reasons::change(record, need, change), reasons::effect(*effect))
@@ -217,9 +220,10 @@ fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVe
 
 /// The partitions, and what the need amounts to on a drive that replicas share.
 fn load(record: &Record, need: &Need) -> String {
-    let (copies, partitions) =
-        (record.copies(), counted(record.partitions() as usize, "partition"));
-    let (each, sum) = (number(need.bytes_per_s / 1e6), drive::megabytes(record, need.bytes_per_s));
+    let copies = record.copies();
+    let partitions = counted(record.partitions() as usize, "partition");
+    let each = number(need.bytes_per_s / 1e6);
+    let sum = drive::megabytes(record, need.bytes_per_s);
     match copies > 1 && record.profile().shows_machine && !need.setup.producers.compresses() {
         true => format!("{partitions}; {copies} copies of {each} MB/s are {sum} MB/s on one drive"),
         false => format!("{partitions}; records of {}", show_size(need.record_bytes.into())),
@@ -243,7 +247,8 @@ fn sustained(run: &UnbrokenRun) -> Option<String> {
 
 /// The shares of the records over the limit if stalls are the bottleneck, and otherwise its name.
 fn cause(run: &UnbrokenRun, need: &Need) -> Option<String> {
-    let (cause, shares) = (run.bottleneck?, &run.evidence.shares);
+    let cause = run.bottleneck?;
+    let shares = &run.evidence.shares;
     if cause == Bottleneck::Stalls(Cause::Unknown) && !need.system.profile().shows_machine {
         let is_named = run.client_view.as_ref().and_then(culprit).is_some();
         Some(

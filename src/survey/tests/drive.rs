@@ -62,8 +62,8 @@ fn the_slow_one_of_several_drives_is_named_with_its_own_speed() {
         let mut survey = peak(Part::PeakSynced, 3, 2e4);
         survey.record.devices = 2;
         let drive = &mut survey.record.drive;
-        (drive.devices, drive.syncs_per_s) =
-            (vec![device("sda", &[0, 2]), device("sdb", &[1])], Some(500.0));
+        drive.devices = vec![device("sda", &[0, 2]), device("sdb", &[1])];
+        drive.syncs_per_s = Some(500.0);
         drive.add_probe(0.0, &speeds);
         survey
     };

@@ -603,7 +603,8 @@ fn drift_widens_latencies_but_not_ratios() {
 #[test]
 fn two_surveys_are_compared_figure_by_figure() {
     let [mut base, mut new] = [1, 2].map(|factor| sliced(|_, repeat| slow_down(repeat, factor)));
-    (base.record.method, new.record.method) = (Method::Slices, Method::Slices);
+    base.record.method = Method::Slices;
+    new.record.method = Method::Slices;
     let text = compare(&base, &new, 0.03).text();
     let line = |start| text.lines().find(|line| line.starts_with(start)).expect("a line");
     assert!(line("O_DIRECT, acks=all: light, p50").ends_with("2.0x HIGHER"), "{text}");

@@ -38,7 +38,8 @@ fn figures(summary: &Value) -> BTreeMap<String, f64> {
 }
 
 fn assert_same_figures(then: &Value, now: &Value, count: usize) {
-    let (then, now) = (figures(then), figures(now));
+    let then = figures(then);
+    let now = figures(now);
     assert_eq!(then.len(), count);
     let differs = |(name, stored): &(&String, &f64)| {
         now.get(*name).is_none_or(|figure| (figure - *stored).abs() > 1e-9 * stored.abs())

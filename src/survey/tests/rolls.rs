@@ -22,7 +22,8 @@ fn sized(mut survey: Survey, partitions: u32, segment_mib: u64, megabytes: f64) 
     let result = &mut survey.results[0];
     result.workload.cluster.insert("segment_bytes".to_owned(), json!(segment_mib << 20));
     let factors = &mut result.cells[0].factors;
-    (factors.partitions, factors.record_bytes) = (partitions, 1024);
+    factors.partitions = partitions;
+    factors.record_bytes = 1024;
     survey.record.drive = probed(&[megabytes; 2]);
     survey
 }

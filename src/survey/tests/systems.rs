@@ -33,8 +33,9 @@ fn on(system: System, mode: &str, pause_ms: u64, view: ClientView) -> Survey {
     system.profile().workload_name.clone_into(&mut result.workload.name);
     result.workload.cluster.insert("segment_bytes".to_owned(), json!(1 << 30));
     let cell = &mut result.cells[0];
-    (cell.factors.system, cell.factors.record_bytes, cell.storage) =
-        ("kafka".to_owned(), 1024, None);
+    cell.factors.system = "kafka".to_owned();
+    cell.factors.record_bytes = 1024;
+    cell.storage = None;
     cell.steady_state.get_or_insert_default().windows =
         vec![SteadyWindow { client_view: Some(view), ..SteadyWindow::default() }];
     match system {
@@ -312,7 +313,8 @@ fn a_long_linger_needs_a_long_run_only_if_batches_do_not_fill() {
 fn the_control_gets_the_users_producers_and_flushes_as_kafka_does() {
     let mut record = on(System::Kafka, "page-cache", 0, ClientView::default()).record;
     let setup = &mut record.need.as_mut().unwrap().setup;
-    (setup.producers.count, setup.producers.in_flight) = (Some(7), Some(2));
+    setup.producers.count = Some(7);
+    setup.producers.in_flight = Some(2);
     setup.flushing = Some(Flushing { messages: Some(50), interval_ms: None });
     let site =
         Site { modes: MODES.into(), free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };

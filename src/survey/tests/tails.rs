@@ -39,7 +39,8 @@ fn each_row_shows_its_own_tail_and_is_marked_if_few_stalls_decide_it() {
 
 #[test]
 fn a_comparison_concludes_that_a_pausing_drive_is_slower() {
-    let (calm, pausing) = (tails(CALM, CALM), tails(CALM, [0, 500, 0, 500, 0, 500, 0, 500, 0]));
+    let calm = tails(CALM, CALM);
+    let pausing = tails(CALM, [0, 500, 0, 500, 0, 500, 0, 500, 0]);
     let ending = |base, new| compare(base, new, 0.03).text().lines().last().map(str::to_owned);
     for (base, new, word) in [(&calm, &pausing, "slower"), (&pausing, &calm, "faster")] {
         let text = ending(base, new).expect("a line");

@@ -69,7 +69,8 @@ fn a_tail_is_that_of_all_records_not_the_median_of_the_slices() {
 pub(super) fn fill(cell: &mut Cell, pauses_ms: &[u64]) {
     const MS: u64 = 1_000_000;
     cell.repeats.truncate(1);
-    let (repeat, mut all) = (&mut cell.repeats[0], LatencyHistogram::new());
+    let repeat = &mut cell.repeats[0];
+    let mut all = LatencyHistogram::new();
     repeat.intervals.clear();
     for (second, &pause) in (0..).zip(pauses_ms) {
         all.record_n_ns(MS, 10 * (1_000 - pause));
@@ -85,9 +86,12 @@ pub(super) fn fill(cell: &mut Cell, pauses_ms: &[u64]) {
         consumed_records: records,
         ..Counts::default()
     };
-    (repeat.measured_s, repeat.achieved_per_s) = (pauses_ms.len() as f64, 1e4);
-    (repeat.acknowledged, repeat.contamination) = (latency(&all), json!({}));
-    (cell.rate.asked_per_s, cell.isr) = (Some(1e4), None);
+    repeat.measured_s = pauses_ms.len() as f64;
+    repeat.achieved_per_s = 1e4;
+    repeat.acknowledged = latency(&all);
+    repeat.contamination = json!({});
+    cell.rate.asked_per_s = Some(1e4);
+    cell.isr = None;
 }
 
 /// A verdict on `mode` within 30 ms, from 120 s with a pause of `pause_ms` once in `every_s`.
@@ -104,7 +108,8 @@ pub(super) fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
     workload.load.insert("duration".to_owned(), json!("2m"));
     workload.cluster.insert("segment_bytes".to_owned(), json!(16 << 20));
     survey.record.need = Some(Need { durability: vec![mode.to_owned()], ..need(30.0) });
-    (survey.record.modes, survey.record.drive) = (vec![mode.to_owned()], probed(&[200.0, 200.0]));
+    survey.record.modes = vec![mode.to_owned()];
+    survey.record.drive = probed(&[200.0, 200.0]);
     survey
 }
 
@@ -165,11 +170,13 @@ fn stalls_and_not_records_are_the_events_that_decide() {
 
 #[test]
 fn the_bounds_of_the_late_share_are_seldom_wrong() {
-    let (mut random, mut survey) = (ChaCha8Rng::seed_from_u64(1), verdict("fsync", 0, 1));
+    let mut random = ChaCha8Rng::seed_from_u64(1);
+    let mut survey = verdict("fsync", 0, 1);
     let cell = &mut survey.results[0].cells[0];
     // Both have exactly 1 % of their records over 30 ms in the long run.
     for (chance, excess_ms) in [(0.05, 400), (0.5, 40)] {
-        let (mut holds, mut fails) = (0, 0);
+        let mut holds = 0;
+        let mut fails = 0;
         for _ in 0..100 {
             let pause = |_| {
                 u64::from(random.random_bool(chance)) * (30 + random.random_range(0..=excess_ms))
@@ -185,7 +192,8 @@ fn the_bounds_of_the_late_share_are_seldom_wrong() {
 
 #[test]
 fn the_range_of_a_p90_is_narrow_and_holds_the_next_runs() {
-    let (mut random, mut survey) = (ChaCha8Rng::seed_from_u64(1), verdict("fsync", 0, 1));
+    let mut random = ChaCha8Rng::seed_from_u64(1);
+    let mut survey = verdict("fsync", 0, 1);
     let cell = &mut survey.results[0].cells[0];
     let runs = Vec::from_iter((0..101).map(|_| {
         fill(cell, &[(); 9].map(|()| random.random_range(180..=260)));
@@ -394,8 +402,17 @@ fn shares_add_up_however_many_causes_there_are() {
 
 #[test]
 fn no_stage_of_the_judge_uses_a_later_one() {
-    let stages =
-        ["drive_use", "queues", "wait", "windows", "evidence", "outcome", "cause", "advice"];
+    let stages = [
+        "backlog",
+        "drive_use",
+        "queues",
+        "wait",
+        "windows",
+        "evidence",
+        "outcome",
+        "cause",
+        "advice",
+    ];
     let files = std::fs::read_dir("src/survey/judge").unwrap().count();
     assert_eq!(files, stages.len() + 1, "every file but mod.rs must be a stage");
     for (at, stage) in stages.iter().enumerate() {

@@ -88,7 +88,8 @@ pub(super) struct File<'a> {
 
 impl<'a> File<'a> {
     pub(super) fn of(part: Part, record: &Record, site: &Site) -> File<'a> {
-        let (plan, modes) = (&record.plan, &part.modes(record.need.as_ref(), &site.modes));
+        let plan = &record.plan;
+        let modes = &part.modes(record.need.as_ref(), &site.modes);
         let mut file = File::new(record);
         match (part, record.need_of(part)) {
             (Part::PeakSynced, _) => file.peak(record, site, modes, None),
@@ -330,7 +331,8 @@ impl<'a> File<'a> {
 
     /// Light load runs on one shard: spread over many, each request would find its shard asleep.
     fn light(&mut self, plan: &Plan, modes: &[DurabilityMode], acks: &[&str]) {
-        (self.partitions, self.threads) = (vec![REPLICAS], 1);
+        self.partitions = vec![REPLICAS];
+        self.threads = 1;
         self.paced(modes, plan.light_rate().into(), acks, Duration::ZERO);
         self.set("shards", 1);
         self.set("memory_bytes_max", "16MiB");
@@ -409,7 +411,8 @@ impl<'a> File<'a> {
     fn steady(&mut self, record: &Record, site: &Site) {
         self.flat_out(&record.plan, &[Fsync], None);
         self.retains_segments(record, site.free_bytes / 4);
-        (self.warmup_ms, self.duration) = (250, "steady".to_owned());
+        self.warmup_ms = 250;
+        self.duration = "steady".to_owned();
         self.fix("duration_max", format!("{}s", site.run_s));
         self.set("steady_round", format!("{}s", (site.run_s as u64 / 10).clamp(1, 60)));
     }

@@ -46,7 +46,8 @@ enum Count {
 /// The counts that one world adds to.
 fn score(seed: u64) -> Vec<Count> {
     let (case, factor) = draw(seed);
-    let (world, need) = (&case.world, case.need.as_ref().unwrap());
+    let world = &case.world;
+    let need = case.need.as_ref().unwrap();
     let truth = need.bytes_per_s / factor;
     let answer = match max(&case).run() {
         Err(SurveyError::Room(_)) => {
@@ -89,7 +90,8 @@ fn score(seed: u64) -> Vec<Count> {
 }
 
 fn check(seeds: Range<u64>) {
-    let (worlds, counts) = ((seeds.end - seeds.start) as f64, tally(seeds, &score));
+    let worlds = (seeds.end - seeds.start) as f64;
+    let counts = tally(seeds, &score);
     let count = |name| counts.get(&name).copied().unwrap_or(0.0);
     assert!(count(Count::TooHigh) <= 0.01 * worlds);
     assert!(count(Count::TooHighButListedUntested) <= 0.1 * worlds);
@@ -207,7 +209,8 @@ fn short_steps_after_a_verdict_bracket_the_highest_rate_from_either_side() {
             .with("--budget 10m")
             .run()
             .unwrap();
-        let (mode, record) = (answer.mode, answer.survey.record);
+        let mode = answer.mode;
+        let record = answer.survey.record;
         let [highest, exceeded] =
             [mode.highest_bytes_per_s, mode.exceeded_at_bytes_per_s].map(Option::unwrap);
         assert!(

@@ -19,7 +19,8 @@ pub(super) fn case(
     megabytes: f64,
     p99_ms: Option<f64>,
 ) -> Case {
-    let (bytes_per_s, durability) = (1e6 * megabytes, vec![mode.to_owned()]);
+    let bytes_per_s = 1e6 * megabytes;
+    let durability = vec![mode.to_owned()];
     Case::new(world, Some(Need { bytes_per_s, p99_ms, durability, system, ..verdict::need(0.0) }))
 }
 

@@ -140,10 +140,10 @@ impl Machine for Simulated {
 
     fn probe(&self, probe: Sequential, replicas: &[usize]) -> Result<Vec<Written>> {
         let (world, State { drive, random, .. }) = (&self.world, &mut *self.state.borrow_mut());
-        let (sharing, length_s) =
-            (world.copies.min(replicas.len() as f64), probe.length.as_secs_f64());
-        let (depth, request_bytes) =
-            (sharing * probe.writers_per_replica as f64, probe.write_bytes as f64);
+        let sharing = world.copies.min(replicas.len() as f64);
+        let length_s = probe.length.as_secs_f64();
+        let depth = sharing * probe.writers_per_replica as f64;
+        let request_bytes = probe.write_bytes as f64;
         let mut most =
             world.by_requests(depth, request_bytes).min(world.burst_factor * world.bytes_per_s);
         if probe.mode.is_synced() {
@@ -167,8 +167,8 @@ impl Machine for Simulated {
     }
 
     fn write_bare(&self, load: &BareLoad, _: bool) -> Result<Slice> {
-        let (seconds, rate_per_s) =
-            ((load.warmup + load.duration).as_secs_f64(), f64::from(load.records_per_s));
+        let seconds = (load.warmup + load.duration).as_secs_f64();
+        let rate_per_s = f64::from(load.records_per_s);
         let bytes = self.world.copies * seconds * rate_per_s * load.record_bytes as f64;
         self.state.borrow_mut().drive.spend(&self.world, seconds, bytes);
         let mut histogram = LatencyHistogram::new();
@@ -210,7 +210,8 @@ fn pieces(
     seconds: f64,
     is_done: fn(&mut Cluster<'_>) -> bool,
 ) -> Vec<Piece> {
-    let (end_s, mut pieces) = (cluster.at.time + seconds, Vec::new());
+    let end_s = cluster.at.time + seconds;
+    let mut pieces = Vec::new();
     while cluster.at.time < end_s - 1e-8 && !is_done(cluster) {
         pieces.push(cluster.advance(end_s - cluster.at.time));
     }
@@ -221,16 +222,19 @@ impl Session {
     fn new(machine: &Simulated, workload: Workload, method: Method) -> Session {
         let cells = workload.cells().into_iter().map(|planned| {
             let mut cell = measured::cell(&workload, &planned, &[], None);
-            (cell.status, cell.status_reason) = (Status::Complete, None);
+            cell.status = Status::Complete;
+            cell.status_reason = None;
             cell.set_method(if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC });
             (planned, Vec::new(), cell)
         });
-        let (machine, cells) = (machine.clone(), cells.collect());
+        let machine = machine.clone();
+        let cells = cells.collect();
         Session { machine, workload, method, cells, write_backs: Vec::new(), is_warm: false }
     }
 
     fn load(&self, cell: &Cell) -> Load {
-        let (world, workload) = (&self.machine.world, &self.workload);
+        let world = &self.machine.world;
+        let workload = &self.workload;
         let mut load = Load {
             bytes_per_s: cell
                 .pacing
@@ -255,7 +259,8 @@ impl Session {
     }
 
     fn run(&mut self, cell: &Cell) -> Trace {
-        let (load, timing) = (self.load(cell), &self.workload.load);
+        let load = self.load(cell);
+        let timing = &self.workload.load;
         let world =
             &World { round_trip_s: cell.cluster.zone_rtt.as_secs_f64(), ..self.machine.world };
         let start_s = if self.method.keeps_clusters { 0.05 } else { 0.3 + 20.0 * world.sync_s };
@@ -264,10 +269,10 @@ impl Session {
         } else {
             start_s
         }));
-        let (warmup_s, records_per_s) =
-            (timing.warmup.as_secs_f64(), load.bytes_per_s / cell.record_bytes as f64);
-        let (mut load_s, mut backlog_s_max) =
-            (warmup_s + timing.duration.as_secs_f64(), f64::INFINITY);
+        let warmup_s = timing.warmup.as_secs_f64();
+        let records_per_s = load.bytes_per_s / cell.record_bytes as f64;
+        let mut load_s = warmup_s + timing.duration.as_secs_f64();
+        let mut backlog_s_max = f64::INFINITY;
         if let Some(cutoff) = self.method.cutoff {
             backlog_s_max =
                 cutoff.under(cell.durability).backlog_max(timing.duration).as_secs_f64();
@@ -276,8 +281,10 @@ impl Session {
         let mut state = self.machine.state.borrow_mut();
         let mut cluster = Cluster::new(world, load, state.drive, load_s);
         pieces(&mut cluster, warmup_s, |_| false);
-        let (mut seconds, mut measured_s) = (Vec::new(), ((load_s - warmup_s) * 1e6).round() / 1e6);
-        let (mut overload, mut late_s) = (self.method.overload, 0.0);
+        let mut seconds = Vec::new();
+        let mut measured_s = ((load_s - warmup_s) * 1e6).round() / 1e6;
+        let mut overload = self.method.overload;
+        let mut late_s = 0.0;
         while (seconds.len() as f64) < measured_s {
             let mut second =
                 pieces(&mut cluster, (measured_s - seconds.len() as f64).min(1.0), |_| false);
@@ -292,8 +299,8 @@ impl Session {
             });
             seconds.push(second);
             if has_failed || cluster.at.time - cluster.at.acknowledged > backlog_s_max {
-                (measured_s, cluster.load_s) =
-                    (measured_s.min(seconds.len() as f64), cluster.at.time);
+                measured_s = measured_s.min(seconds.len() as f64);
+                cluster.load_s = cluster.at.time;
             }
         }
         let has_met_pause = seconds.iter().flatten().any(|piece| piece.is_paused);

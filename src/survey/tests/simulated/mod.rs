@@ -123,7 +123,8 @@ impl Case {
         survey.record.kafka_version = (system == Some(System::Kafka)).then(|| "4.4.0".to_owned());
         if let Some(need) = &self.need {
             let limit = need.p99_ms.map(|ms| format!(" --p99 {ms}ms")).unwrap_or_default();
-            let (megabytes, mode) = (need.bytes_per_s / 1e6, &need.durability[0]);
+            let megabytes = need.bytes_per_s / 1e6;
+            let mode = &need.durability[0];
             let command = format!(
                 "ackmark survey /data --need {megabytes:.0}MB/s{limit} --durability {mode}"
             );

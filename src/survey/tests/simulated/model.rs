@@ -232,9 +232,11 @@ impl<'a> Cluster<'a> {
 
     /// Goes on to the next event, but for at most `most_s`.
     pub(super) fn advance(&mut self, most_s: f64) -> Piece {
-        let (world, load, from) = (self.world, self.load, self.at);
-        let (logs, demand) =
-            (load.partitions * world.copies, FRAMING * load.bytes_per_s * world.copies);
+        let world = self.world;
+        let load = self.load;
+        let from = self.at;
+        let logs = load.partitions * world.copies;
+        let demand = FRAMING * load.bytes_per_s * world.copies;
         let (is_paused, unchanged_s) = world.pause_at(self.drive.now_s);
         let has_credit = self.drive.credit_bytes > 1.0;
         let depth = if load.is_synced { logs } else { WRITE_BACK_DEPTH };
@@ -311,7 +313,8 @@ impl<'a> Cluster<'a> {
         self.filled += appended * step_s;
         let has_rolled = self.filled >= self.roll_period_s() - EPSILON;
         if has_rolled {
-            (self.filled, self.holding) = (0.0, world.roll_hold * self.dirty);
+            self.filled = 0.0;
+            self.holding = world.roll_hold * self.dirty;
         }
         if has_rolled
             || self.dirty > cache / 2.0

@@ -75,7 +75,8 @@ impl Trace {
     }
 
     fn samples(&self, seconds: &[Vec<Piece>], endpoint: Endpoint) -> Samples {
-        let (mut samples, mut owed) = (Vec::new(), 0.5);
+        let mut samples = Vec::new();
+        let mut owed = 0.5;
         for piece in seconds.iter().flatten() {
             let [first, last] = [piece.from, piece.to].map(|at| at.time - endpoint(&at));
             let parts = ((first - last).abs() / (first.min(last) + piece.usual_s) * 4.0)
@@ -220,7 +221,8 @@ impl Trace {
             cell.storage = Some(self.storage(3 * u64::from(cell.factors.partitions)));
             let is_disk = 2.0 * self.last().commit_s > self.last().usual_s;
             let stage = if is_disk { Stage::FollowerSync } else { Stage::FetchWait };
-            let (percentile, mean_ns) = ("p99".to_owned(), [(stage.name().to_owned(), 1)].into());
+            let percentile = "p99".to_owned();
+            let mean_ns = [(stage.name().to_owned(), 1)].into();
             cell.stage_bands =
                 vec![StageBand { percentile, from_ns: 0, to_ns: 0, count: 1, mean_ns }];
         }

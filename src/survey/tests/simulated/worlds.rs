@@ -29,7 +29,8 @@ impl Dice {
     }
 
     fn world(&mut self) -> World {
-        let (bytes_per_s, cpus) = (self.between(20e6, 14e9), self.between(2.0, 129.0).floor());
+        let bytes_per_s = self.between(20e6, 14e9);
+        let cpus = self.between(2.0, 129.0).floor();
         let pause_s = self.perhaps(0.25, 0.02, 2.0);
         World {
             bytes_per_s,
@@ -143,7 +144,8 @@ enum Count {
 /// The counts that one world adds to.
 fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     let (case, factor) = draw(seed);
-    let (case, distance) = (Case { is_whole, ..case }, (factor - 1.0).abs());
+    let case = Case { is_whole, ..case };
+    let distance = (factor - 1.0).abs();
     let need = case.need.as_ref().unwrap();
     let holds = carries(&case.world, need, need.bytes_per_s);
     let run = |case: &Case| match case.run() {
