@@ -1,7 +1,11 @@
 //! An existing cluster as it was found, and the sentences on what a client saw of its brokers.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
+use super::existing::connections::ConnectionLimit;
+use super::existing::harm::Sign;
 use super::findings::brokers::{Culprit, culprit};
 use super::questions::{counted, mode_label};
 use super::stored::Survey;
@@ -26,6 +30,17 @@ pub(crate) struct Cluster {
     /// These two are the topic's. Earlier releases derived them from the number of brokers.
     pub(crate) replication_factor: Option<u32>,
     pub(crate) min_isr: Option<u32>,
+    /// Set if a broker answered too few connections for the clients that the load would have had.
+    pub(crate) connection_limit: Option<ConnectionLimit>,
+    /// Set if fewer producers ran for that reason.
+    pub(crate) producers_max: Option<u32>,
+    /// The consumers' connections to each broker, and the number that its distance asks for.
+    pub(crate) fetch_connections: u32,
+    pub(crate) fetch_connections_wanted: u32,
+    /// The quotas on the load by Kafka's key; null if the cluster did not show them.
+    pub(crate) quotas: Option<BTreeMap<String, f64>>,
+    /// Why the load was ended for the sake of other clients.
+    pub(crate) stop: Option<Sign>,
 }
 
 impl Cluster {

@@ -3,7 +3,8 @@
 //!
 //! [`plan`] sizes the load, [`workloads`] writes it as TOML, [`budget`] sets the length of the
 //! unbroken runs and [`schedule`] fills the rest with rounds. [`run`] measures and [`stored`] saves;
-//! only these two do I/O. [`findings`] computes every [`figure`] once. Medians are an [`estimate`] of
+//! only these two and [`existing`], which loads a running cluster, do I/O.
+//! [`findings`] computes every [`figure`] once. Medians are an [`estimate`] of
 //! the undisturbed [`slices`]; a [`tail`], a throughput with its [`limit`] and the [`judge`]'s verdict
 //! on a [`need`] come from unbroken runs. [`questions`] arranges the findings in the tables of a
 //! [`summary`], and [`screen`], [`page`] and [`compare`] format both.
@@ -17,6 +18,7 @@ pub(crate) mod cluster;
 pub(crate) mod compare;
 mod drive;
 mod estimate;
+pub(crate) mod existing;
 mod figure;
 mod findings;
 mod judge;

@@ -7,8 +7,32 @@ use super::settings;
 use super::stored::Record;
 use super::summary::number;
 use crate::analysis::results::schema::{Cell, RunResult, Workload};
-use crate::config::setup::producers::Demand;
+use crate::config::setup::producers::{JAVA_IN_FLIGHT, JAVA_LINGER, Producers};
 use crate::config::units::show_size;
+use crate::config::workload::producers::QUEUES_MAX;
+
+/// The slowest commit that is planned for. Derived: replicas 100 ms apart need two round trips, and
+/// connections that are half busy keep their queues short.
+const COMMIT_S_MAX: f64 = 0.4;
+/// Further producers make smaller batches, whose requests cost the brokers CPU time. So there are more
+/// than this only while they fill their batches, or for a known distance. The value is a convention.
+const UNFILLED_MAX: f64 = 16.0;
+/// No more connections than this are opened to a broker unasked.
+const CHOSEN_MAX: u32 = 256;
+
+/// What the number of producers depends on. Times are in seconds.
+#[derive(Clone, Copy, Debug)]
+struct Demand {
+    /// The load in full batches.
+    batches_per_s: f64,
+    linger_s: f64,
+    limit_s: Option<f64>,
+    partitions: u32,
+    brokers: u32,
+    /// The round trips to the brokers and between them, as far as they are known.
+    client_trip_s: f64,
+    replica_trip_s: f64,
+}
 
 /// The driver's threads if they divide the partitions.
 fn threads(record: &Record) -> u32 {
@@ -38,7 +62,9 @@ pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
         client_trip_s,
         replica_trip_s,
     };
-    producers.count.or(Some(producers.enough_for(demand).max(threads(record))))
+    let chosen = enough_for(producers, demand).max(threads(record));
+    let most = record.cluster.as_ref().and_then(|cluster| cluster.producers_max);
+    producers.count.or(Some(chosen.min(most.unwrap_or(u32::MAX))))
 }
 
 /// Only `--producers` makes their number part of a history's series.
@@ -74,4 +100,49 @@ pub(super) fn describe(workload: &Workload, measured: Option<&Cell>) -> Option<S
     }
     words.extend(text("client_id").map(|id| format!("; client id {}", id.escape_debug())));
     Some(words)
+}
+
+/// The number whose connections do not limit `demand`. Kafka serves the requests of a connection
+/// one at a time, so each carries a batch for every commit, and a window for every round trip.
+fn enough_for(producers: &Producers, demand: Demand) -> u32 {
+    let per_leader = demand.batches_per_s / f64::from(demand.partitions.min(demand.brokers).max(1));
+    let commit_s = demand.limit_s.map_or(COMMIT_S_MAX, |limit_s| COMMIT_S_MAX.min(limit_s / 2.0));
+    let filled = demand.batches_per_s * demand.linger_s.max(JAVA_LINGER.as_secs_f64());
+    let for_commits = (per_leader * commit_s).min(filled.max(UNFILLED_MAX)).ceil() as u32;
+    let window = f64::from(producers.in_flight.unwrap_or(JAVA_IN_FLIGHT));
+    let request_s = demand.client_trip_s / window + 2.0 * demand.replica_trip_s;
+    // Twice the least, as a power of two so that the noise of a measured round trip seldom changes it.
+    let for_distance =
+        ((2.0 * per_leader * request_s).ceil() as u32).min(CHOSEN_MAX).next_power_of_two();
+    for_commits.max(for_distance).min(CHOSEN_MAX).min(QUEUES_MAX / demand.partitions.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_number_grows_with_the_load_and_the_distance_but_not_with_a_loose_limit() {
+        for (megabytes, limit_s, client_trip_s, replica_trip_s, expected) in [
+            (0.1, None, 0.0, 0.0, 1),
+            (1.2, None, 0.0, 0.0, 11),
+            (50.0, Some(0.02), 0.0, 0.0, 11),
+            (50.0, Some(4.0), 0.0, 0.0, 17),
+            (50.0, Some(4.0), 0.1, 0.0, 64),
+            (50.0, Some(4.0), 0.0, 0.02, 128),
+            (1e6, None, 1.0, 0.0, 256),
+        ] {
+            let batches_per_s = megabytes * 1e6 / 15_360.0;
+            let demand = Demand {
+                batches_per_s,
+                linger_s: 0.005,
+                limit_s,
+                partitions: 9,
+                brokers: 3,
+                client_trip_s,
+                replica_trip_s,
+            };
+            assert_eq!(enough_for(&Producers::default(), demand), expected, "{demand:?}");
+        }
+    }
 }

@@ -12,6 +12,7 @@ use super::capacity::Capacity;
 use super::capacity::trial::Trial;
 use super::cluster::Cluster;
 use super::drive::Drive;
+use super::existing::harm::Sign;
 use super::findings::verdict::Verdict;
 use super::need::{Finding, Need};
 use super::outage::{Outage, Timeline};
@@ -208,6 +209,11 @@ impl Record {
             .and_then(|cluster| cluster.min_isr)
             .unwrap_or(self.replicas() - 1)
             .max(1)
+    }
+
+    /// Why the load on an existing cluster was ended for the sake of its other clients.
+    pub(super) fn stop(&self) -> Option<&Sign> {
+        self.cluster.as_ref()?.stop.as_ref()
     }
 
     pub(super) fn profile(&self) -> &'static Profile {

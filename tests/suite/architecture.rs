@@ -68,7 +68,7 @@ const MODULES: [(&str, &str); 32] = [
         "record engine storage config machine node client driver deployment measure report runner",
     ),
     ("harness/live", "measure driver runner"),
-    ("survey", "measure keys config machine results report runner"),
+    ("survey", "measure keys config machine client driver deployment results report runner live"),
     ("api", "config results compare runner deployment survey"),
     (
         "cli",

@@ -162,7 +162,7 @@ fn alter(arguments: &TopicsArguments, client: &mut Client) -> Result<(), AdminEr
 }
 
 fn delete(topics: &[String], client: &mut Client) -> Result<(), AdminError> {
-    client.delete_topics(topics)?.iter().try_for_each(|topic| {
+    client.delete_topics(topics)?.responses.iter().try_for_each(|topic| {
         let name = topic.name.as_ref().map_or("", |name| name.0.as_str());
         let what = format!("delete topic {name}");
         Ok(accepted(&what, topic.error_code, topic.error_message.as_deref())?)

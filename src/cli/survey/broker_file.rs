@@ -22,13 +22,15 @@ const TUNING: [&str; 9] = [
     "socket.",
 ];
 /// The members of those families that the run sets itself, or that its topic cannot have.
-const NOT_TUNING: [&str; 7] = [
+const NOT_TUNING: [&str; 8] = [
     "log.dir",
     "log.retention.",
     "log.segment.delete.",
     "log.initial.",
     "log.cleaner.",
     "log.cleanup.",
+    // These limits have exceptions by address, which would not match the local ones.
+    "max.connection",
     "replica.selector.",
 ];
 const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
@@ -196,6 +198,12 @@ mod tests {
 
     fn unchecked(text: &str) -> BrokerFile {
         BrokerFile::read("f", settings(text), &BrokerKeys::default()).unwrap()
+    }
+
+    #[test]
+    fn limits_on_connections_are_not_applied() {
+        let file = unchecked("max.connections.per.ip=0 max.connection.creation.rate=1");
+        assert!(file.tuning.is_empty() && file.notes[0].contains("not used"), "{:?}", file.notes);
     }
 
     #[test]

@@ -57,24 +57,62 @@ impl BrokerKeys {
     /// What `key` allows, if Kafka would refuse `value`.
     pub(super) fn refusal(&self, key: &str, value: &str) -> Option<String> {
         let (kind, valid) = self.0.get(key)?;
-        let listed = valid.strip_prefix('[').and_then(|list| list.strip_suffix(']'));
-        let among = |list: &str| {
-            let is_listed = list.split(", ").any(|name| name.eq_ignore_ascii_case(value));
-            (!is_listed).then(|| format!("must be one of {list}"))
-        };
-        let most = match kind.as_str() {
-            "int" => i32::MAX.into(),
-            "long" => i64::MAX,
-            "boolean" => return among("true, false"),
-            "string" => return among(listed?),
-            _ => return None,
-        };
-        let (least, top) = listed.and_then(|range| range.split_once(",...")).unwrap_or_default();
-        let (least, most) =
-            (least.parse::<i64>().ok(), top.trim_start_matches(',').parse().unwrap_or(most));
-        let is_valid =
-            value.parse().is_ok_and(|number: i64| least <= Some(number) && number <= most);
-        let from = least.map_or("up".to_owned(), |least| format!("from {least}"));
-        (!is_valid).then(|| format!("must be a whole number {from} to {most}"))
+        match kind.as_str() {
+            "boolean" => not_among("true, false", value, str::eq_ignore_ascii_case),
+            "string" => match valid.strip_prefix("(case insensitive) ") {
+                Some(list) => not_among(bracketed(list)?, value, str::eq_ignore_ascii_case),
+                None => not_among(bracketed(valid)?, value, str::eq),
+            },
+            "short" => not_whole(valid, value, i16::MAX.into()),
+            "int" => not_whole(valid, value, i32::MAX.into()),
+            "long" => not_whole(valid, value, i64::MAX),
+            "double" => value.parse::<f64>().is_err().then(|| "must be a number".to_owned()),
+            _ => None,
+        }
+    }
+}
+
+fn bracketed(text: &str) -> Option<&str> {
+    text.strip_prefix('[')?.strip_suffix(']')
+}
+
+fn not_among(list: &str, value: &str, is_same: fn(&str, &str) -> bool) -> Option<String> {
+    let is_listed = list.split(", ").any(|name| is_same(name, value));
+    (!is_listed).then(|| format!("must be one of {list}"))
+}
+
+/// `valid` is empty, or a range such as `[1,...]` or `[1,...,9] or -1`.
+fn not_whole(valid: &str, value: &str, type_max: i64) -> Option<String> {
+    let (range, exception) = valid.split_at(valid.find(" or ").unwrap_or(valid.len()));
+    let (least, most) = bracketed(range).and_then(|it| it.split_once(",...")).unwrap_or_default();
+    let least = least.parse::<i64>().ok();
+    let most = most.trim_start_matches(',').parse().unwrap_or(type_max);
+    let is_within =
+        value.parse().is_ok_and(|number| (least.unwrap_or(!type_max)..=most).contains(&number));
+    if is_within || exception.strip_prefix(" or ") == Some(value) {
+        return None;
+    }
+    let from = least.map_or("up".to_owned(), |least| format!("from {least}"));
+    Some(format!("must be a whole number {from} to {most}{exception}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_refused_where_kafka_refuses_it() {
+        for (kind, valid, taken, refused) in [
+            ("string", "[zstd, lz4]", "lz4", "LZ4"),
+            ("string", "(case insensitive) [A, B]", "a", "c"),
+            ("boolean", "", "TRUE", "yes"),
+            ("int", "[1,...,9] or -1", "-1", "0"),
+            ("short", "", "-3", "40000"),
+            ("double", "", "0.5", "0,5"),
+        ] {
+            let keys = BrokerKeys([("k".into(), (kind.into(), valid.into()))].into());
+            assert_eq!(keys.refusal("k", taken), None);
+            assert!(keys.refusal("k", refused).is_some(), "{refused}");
+        }
     }
 }

@@ -12,6 +12,7 @@ use crate::kafka::types::{BrokerId, DurabilityMode, ErrorCode};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::endpoint::{Endpoint, METADATA_DELAY};
+use crate::load::client::gauges::LoadGauges;
 use crate::load::client::run_topics::RunTopics;
 use crate::load::client::topics::{assigned, creatable, validate_topic, would_be_created};
 use crate::load::client::write_limit::WriteLimit;
@@ -23,7 +24,6 @@ const BOGUS_KEY: &str = "ackmark.nobody.has.this";
 const FLUSH_INTERVAL_KEY: &str = "flush.ms";
 const RETENTION_TIME_KEY: &str = "retention.ms";
 const CLEANUP_KEY: &str = "cleanup.policy";
-const RETENTION_MS: u32 = 3_600_000;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a broker that responded is used without another check.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(250);
@@ -45,7 +45,19 @@ pub struct External {
     assignment: Vec<Vec<BrokerId>>,
     /// The error and the message with which it refused to validate the run's first topic.
     refusal: Option<(ErrorCode, Option<String>)>,
-    write_limit: Option<Arc<WriteLimit>>,
+    pub(crate) load: ExternalLoad,
+}
+
+/// How one run's driver treats the cluster.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ExternalLoad {
+    pub(crate) write_limit: Option<Arc<WriteLimit>>,
+    /// Set if the cluster is watched for harm.
+    pub(crate) gauges: Option<Arc<LoadGauges>>,
+    /// The consumers' connections to each broker.
+    pub(crate) fetch_connections: usize,
+    /// The end offsets of the run's topic, if an earlier run created it.
+    pub(crate) end_offsets: Option<Vec<i64>>,
 }
 
 impl External {
@@ -64,18 +76,23 @@ impl External {
         let bogus = (BOGUS_KEY.to_owned(), "true".to_owned());
         let all = [&asked[..], &[bogus]].concat();
         let codes = would_be_created((bootstrap, access), name, &all, REQUEST_TIMEOUT)?;
-        Ok(External {
+        Ok(External { left_out: unknown(asked, &codes), ..External::unasked(bootstrap, access) })
+    }
+
+    /// A cluster that is taken to accept every setting.
+    pub(crate) fn unasked(bootstrap: SocketAddr, access: &Access) -> External {
+        External {
             bootstrap,
             access: access.clone(),
             brokers: Vec::new(),
             live: Arc::new(Mutex::new((bootstrap, Instant::now()))),
-            left_out: unknown(asked, &codes),
+            left_out: Vec::new(),
             added_settings: Vec::new(),
             topics: RunTopics::default(),
             assignment: Vec::new(),
             refusal: None,
-            write_limit: None,
-        })
+            load: ExternalLoad::default(),
+        }
     }
 
     /// Connects to every broker, so that a wrong advertised address is reported before any topic
@@ -106,8 +123,8 @@ impl External {
 
     /// Lets the records of a topic that is left behind expire. A limit in bytes would keep the active
     /// segments.
-    pub(crate) fn with_expiry(mut self) -> External {
-        self.added_settings.push((RETENTION_TIME_KEY.to_owned(), RETENTION_MS.to_string()));
+    pub(crate) fn with_expiry(mut self, time: Duration) -> External {
+        self.added_settings.push((RETENTION_TIME_KEY.to_owned(), time.as_millis().to_string()));
         self
     }
 
@@ -117,23 +134,27 @@ impl External {
         self
     }
 
-    pub(crate) fn with_write_limit(self, limit: Arc<WriteLimit>) -> External {
-        External { write_limit: Some(limit), ..self }
-    }
-
     /// Leaves out the fewest of Kafka's settings that make the cluster's topic policy accept a topic
     /// with `settings` and `shape` (partitions, replication factor). Keeps `assignment` if the
     /// cluster accepts that too.
+    ///
+    /// Kafka charges each partition of a validation that passes to the user's `controller_mutation_rate`.
+    /// So the first has only `sample_partitions`, and no other follows if it passes.
     pub(crate) fn within_policy(
         mut self,
         name: &str,
         shape: (i32, i16),
+        sample_partitions: i32,
         settings: &[Setting],
         assignment: Vec<Vec<BrokerId>>,
     ) -> Result<External, ClientError> {
         let known = settings.iter().filter(|(key, _)| self.knows(key));
         let mut wanted: Vec<Setting> = known.chain(&self.added_settings).cloned().collect();
         let broker = (self.bootstrap, &self.access);
+        let sample = assigned(creatable(name, (sample_partitions, shape.1), &wanted), &assignment);
+        if matches!(validate_topic(broker, sample, REQUEST_TIMEOUT), Ok((ErrorCode::None, _))) {
+            return Ok(External { assignment, ..self });
+        }
         let validate = |settings: &[Setting], assignment: &[Vec<BrokerId>]| {
             validate_topic(
                 broker,
@@ -166,10 +187,6 @@ impl External {
     pub(crate) fn refusal(&self) -> Option<ClientError> {
         let (error, message) = self.refusal.clone()?;
         Some(ClientError::Refused { what: "the topic was refused".to_owned(), error, message })
-    }
-
-    pub(crate) fn write_limit(&self) -> Option<Arc<WriteLimit>> {
-        self.write_limit.clone()
     }
 
     /// The brokers that were running when the run began.

@@ -1,10 +1,14 @@
 //! One broker as the cluster advertises it, and the requests that are about that broker alone.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, Instant};
 
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
-use kafka_protocol::messages::{ApiVersionsRequest, DescribeLogDirsRequest};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, DescribeLogDirsRequest, ListOffsetsRequest, TopicName,
+};
 
 use super::access::Access;
 use super::blocking::{Client, ClientError, accepted};
@@ -12,6 +16,9 @@ use crate::kafka::wire::ApiKey;
 
 /// The first version that reports free space (Kafka 3.3).
 const DESCRIBE_LOG_DIRS_VERSION: i16 = 4;
+const LIST_OFFSETS_VERSION: i16 = 5;
+/// The timestamp for which ListOffsets gives a client the high watermark.
+const LATEST: i64 = -1;
 /// A broker that was just stopped leaves the metadata within this time.
 pub(crate) const METADATA_DELAY: Duration = Duration::from_secs(1);
 
@@ -75,6 +82,28 @@ impl Client {
         let sent = Instant::now();
         self.request_in(0, ApiVersionsRequest::default())?;
         Ok(sent.elapsed())
+    }
+
+    /// The high watermarks of those `partitions` of `topic` that this broker leads.
+    pub(crate) fn high_watermarks(
+        &mut self,
+        topic: &str,
+        partitions: impl Iterator<Item = i32>,
+    ) -> Result<BTreeMap<i32, i64>, ClientError> {
+        let latest = |index| {
+            ListOffsetsPartition::default().with_partition_index(index).with_timestamp(LATEST)
+        };
+        let topic = ListOffsetsTopic::default()
+            .with_name(TopicName(topic.to_owned().into()))
+            .with_partitions(partitions.map(latest).collect());
+        let request =
+            ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+        let response = self.request(LIST_OFFSETS_VERSION, request)?;
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        Ok(partitions
+            .filter(|it| it.error_code == 0)
+            .map(|it| (it.partition_index, it.offset))
+            .collect())
     }
 
     /// The log directories that are online and report their free space.

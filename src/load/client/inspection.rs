@@ -5,21 +5,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{io, panic, thread};
 
+use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::{DescribeConfigsRequest, MetadataResponse};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{
+    DescribeConfigsRequest, MetadataRequest, MetadataResponse, TopicName,
+};
 
 use super::access::Access;
 use super::blocking::{Client, ClientError};
 use super::endpoint::{Endpoint, LogDir, METADATA_DELAY};
+use super::quotas::Quotas;
 use super::topics::{creatable, validate_once};
 use crate::kafka::wire::config_numbers::BROKER;
 use crate::runtime::measure::threads;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
+const METADATA_VERSION: i16 = 12;
+/// Delete, in a bit field of authorized operations.
+const DELETE_OPERATION: i32 = 1 << 6;
 /// The shortest of so many round trips counts.
 const ROUND_TRIPS: usize = 3;
 
@@ -35,6 +44,10 @@ pub(crate) struct Inspection {
     /// `None` if the cluster did not list its topics.
     pub(crate) topics: Option<Topics>,
     pub(crate) defaults: Defaults,
+    /// `None` if the cluster does not show them to this user.
+    pub(crate) quotas: Option<Quotas>,
+    /// Why the run's topics cannot be deleted, if that is known.
+    pub(crate) undeletable: Option<&'static str>,
 }
 
 #[derive(Debug)]
@@ -42,8 +55,8 @@ pub(crate) struct LiveBroker {
     pub(crate) endpoint: Endpoint,
     pub(crate) host: IpAddr,
     pub(crate) round_trip: Duration,
-    /// Two readings of each log directory, or why there are none. Every broker's first reading
-    /// precedes all second ones.
+    /// Two readings of each log directory that takes new partitions, or why there are none. Every
+    /// broker's first reading precedes all second ones.
     pub(crate) log_dirs: Result<Vec<[LogDir; 2]>, String>,
 }
 
@@ -64,6 +77,7 @@ pub(crate) struct Defaults {
     pub(crate) segment_bytes: Option<u64>,
     pub(crate) retention_check_ms: Option<u64>,
     pub(crate) delete_delay_ms: Option<u64>,
+    pub(crate) deletes_topics: Option<bool>,
 }
 
 impl Inspection {
@@ -88,6 +102,13 @@ impl Inspection {
             return Err(found.unreachable.into_iter().next().map_or(none, |(_, error)| error));
         };
         found.defaults = Defaults::read((bootstrap, access), &first.endpoint, topic);
+        found.undeletable = undeletable(access, &first.endpoint, topic, &found.defaults);
+        found.quotas = first
+            .endpoint
+            .connect(access, TIMEOUT)
+            .ok()
+            .and_then(|mut client| client.client_quotas())
+            .map(Quotas);
         found.topics = client.metadata(None).ok().map(|metadata| Topics::of(&metadata));
         // Before Kafka 4 only their replicas show that further brokers exist.
         let registered =
@@ -126,20 +147,72 @@ impl Inspection {
             }
         }
         let brokers = in_parallel(reached, |(endpoint, (mut client, round_trip, first))| {
-            let log_dirs = match first.and_then(|first| Ok(paired(first, &client.log_dirs()?))) {
+            let mut log_dirs = match first.and_then(|first| Ok(paired(first, &client.log_dirs()?)))
+            {
                 Ok(pairs) if pairs.is_empty() => Err("Kafka reports it from 3.3 on".to_owned()),
                 pairs => pairs.map_err(|error| error.to_string()),
             };
+            if let Ok(directories) = &mut log_dirs {
+                let settings = broker_settings(access, &endpoint).unwrap_or_default();
+                directories.retain(|[directory, _]| !is_cordoned(&directory.path, &settings));
+            }
             LiveBroker { endpoint, host: client.peer().ip(), round_trip, log_dirs }
         })?;
         let (fenced, defaults) = (Vec::new(), Defaults::default());
-        Ok(Inspection { bootstrap, brokers, unreachable, fenced, topics: None, defaults })
+        Ok(Inspection {
+            bootstrap,
+            brokers,
+            unreachable,
+            fenced,
+            topics: None,
+            defaults,
+            quotas: None,
+            undeletable: None,
+        })
     }
 
     /// The round trip to the farthest broker.
     pub(crate) fn round_trip(&self) -> Duration {
         self.brokers.iter().map(|broker| broker.round_trip).max().unwrap_or_default()
     }
+}
+
+/// A cordoned directory gets no new partition (KIP-1066). The setting may name it by a relative path.
+fn is_cordoned(path: &str, settings: &[(String, String)]) -> bool {
+    let lists = settings.iter().filter(|(key, _)| key == "cordoned.log.dirs");
+    let mut names = lists.flat_map(|(_, list)| list.split(',')).map(str::trim);
+    let is_it = |name: &str| match Path::new(name) {
+        whole if whole.is_absolute() => Path::new(path) == whole,
+        end => !name.is_empty() && Path::new(path).ends_with(end),
+    };
+    names.any(|name| name == "*" || is_it(name))
+}
+
+/// `topic` does not exist, so asking about it changes nothing.
+fn undeletable(
+    access: &Access,
+    broker: &Endpoint,
+    topic: &str,
+    defaults: &Defaults,
+) -> Option<&'static str> {
+    let connect = || broker.connect(access, TIMEOUT).ok();
+    let is_enabled = defaults.deletes_topics.or_else(|| {
+        let response = connect()?.delete_topics(&[topic.to_owned()]).ok()?;
+        Some(response.responses.first()?.error_code != ResponseError::TopicDeletionDisabled.code())
+    });
+    if is_enabled == Some(false) {
+        return Some("the cluster has delete.topic.enable=false");
+    }
+    let named = MetadataRequestTopic::default().with_name(Some(TopicName(topic.to_owned().into())));
+    let request = MetadataRequest::default()
+        .with_topics(Some(vec![named]))
+        .with_allow_auto_topic_creation(false)
+        .with_include_topic_authorized_operations(true);
+    let response = connect()?.request(METADATA_VERSION, request).ok()?;
+    // It is negative if the broker does not report them.
+    let operations = response.topics.first()?.topic_authorized_operations;
+    (operations > 0 && operations & DELETE_OPERATION == 0)
+        .then_some("this user lacks the Delete permission")
 }
 
 fn paired(first: Vec<LogDir>, second: &[LogDir]) -> Vec<[LogDir; 2]> {
@@ -151,7 +224,7 @@ fn paired(first: Vec<LogDir>, second: &[LogDir]) -> Vec<[LogDir; 2]> {
 }
 
 /// Gives each item a thread, so that distant or silent brokers are waited for only once.
-fn in_parallel<T: Send, R: Send>(
+pub(crate) fn in_parallel<T: Send, R: Send>(
     items: Vec<T>,
     ask: impl Fn(T) -> R + Sync,
 ) -> Result<Vec<R>, ClientError> {
@@ -214,6 +287,9 @@ impl Defaults {
             replication_factor: count("default.replication.factor"),
             min_isr: count("min.insync.replicas"),
             compacts: policies.map(|all| all.iter().any(|policy| policy.contains("compact"))),
+            deletes_topics: by_key
+                .get("delete.topic.enable")
+                .map(|all| !all.iter().any(|it| it.eq_ignore_ascii_case("false"))),
             segment_bytes: highest("segment.bytes"),
             retention_check_ms: highest("retention.check.interval.ms"),
             delete_delay_ms: highest("segment.delete.delay.ms")
@@ -244,6 +320,19 @@ fn broker_settings(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_listed_directories_are_cordoned() {
+        for (list, expected) in
+            [("", false), ("/b", false), ("/c, /a/b/", true), ("b", true), ("*", true)]
+        {
+            assert_eq!(
+                is_cordoned("/a/b", &[("cordoned.log.dirs".into(), list.into())]),
+                expected,
+                "{list}"
+            );
+        }
+    }
 
     #[test]
     fn the_stronger_of_two_defaults_counts_and_a_withheld_one_is_unknown() {

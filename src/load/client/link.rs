@@ -3,6 +3,7 @@
 //! A link tracks only the connection's state. A [`Dial`] opens and closes the connection.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
@@ -13,6 +14,10 @@ use crate::runtime::engine::{ConnectionId, Io};
 /// Pause before a lost connection is tried again: long enough not to burn the CPU that a restarting
 /// broker needs, short against any outage worth reporting.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Java's `reconnect.backoff.max.ms`, and the random factors that keep its clients from returning together.
+const JAVA_PAUSE_MAX: Duration = Duration::from_secs(1);
+const JAVA_JITTER: Range<f64> = 0.8..1.2;
 
 /// Opens and closes connections, on an engine or a simulated network. Outcomes arrive later as
 /// events.
@@ -60,6 +65,8 @@ pub struct Link<C = ConnectionId> {
     tls: AssertUnwindSafe<Option<Tls>>,
     state: State<C>,
     next_correlation_id: i32,
+    /// Set if the pause doubles with each connection that ends without a response.
+    growing_pause: Option<Duration>,
 }
 
 impl<C: Copy + PartialEq> Link<C> {
@@ -76,9 +83,28 @@ impl<C: Copy + PartialEq> Link<C> {
     ) -> Link<C> {
         let state = State::Down { retry_at: MonotonicTime::ZERO };
         let tls = AssertUnwindSafe(tls);
-        let mut link = Link { address, dialled: address, tls, state, next_correlation_id: 0 };
+        let mut link = Link {
+            address,
+            dialled: address,
+            tls,
+            state,
+            next_correlation_id: 0,
+            growing_pause: None,
+        };
         link.reopen_if_due(dial, MonotonicTime::ZERO);
         link
+    }
+
+    /// Has it back off as Kafka's Java client does, which spares a cluster that is in use.
+    pub(crate) fn back_off_as_java(&mut self) {
+        self.growing_pause = Some(RECONNECT_PAUSE);
+    }
+
+    /// Only a response resets the backoff: a broker at its limit accepts connections and closes them.
+    pub(crate) fn on_response(&mut self) {
+        if let Some(growing) = &mut self.growing_pause {
+            *growing = RECONNECT_PAUSE;
+        }
     }
 
     /// Sets the TLS settings, with the server's name, for the next reconnection.
@@ -141,7 +167,12 @@ impl<C: Copy + PartialEq> Link<C> {
 
     /// Marks the connection as closed and starts the backoff.
     pub fn on_closed(&mut self, now: MonotonicTime) {
-        self.state = State::Down { retry_at: now.plus(RECONNECT_PAUSE) };
+        let mut pause = RECONNECT_PAUSE;
+        if let Some(growing) = &mut self.growing_pause {
+            pause = growing.mul_f64(rand::random_range(JAVA_JITTER));
+            *growing = (2 * *growing).min(JAVA_PAUSE_MAX);
+        }
+        self.state = State::Down { retry_at: now.plus(pause) };
     }
 
     /// Closes the connection and starts the backoff.
@@ -238,6 +269,22 @@ mod tests {
         link.reopen_if_due(&mut network, due);
         assert_eq!(network.dialled, [1, 2]);
         assert!(link.owns(1) && network.closed.is_empty());
+    }
+
+    #[test]
+    fn javas_backoff_doubles_up_to_a_second_until_a_connection_has_responded() {
+        let (mut network, mut link) = lost();
+        link.back_off_as_java();
+        for _ in 0..2 {
+            for ms in [50, 100, 200, 400, 800, 1_000, 1_000] {
+                link.reopen_if_due(&mut network, link.reopen_at().unwrap());
+                link.on_connected();
+                link.on_closed(LOST);
+                let pause = link.reopen_at().unwrap().since(LOST).as_millis();
+                assert!((ms * 8 / 10..=ms * 12 / 10).contains(&pause), "{pause} for {ms}");
+            }
+            link.on_response();
+        }
     }
 
     #[test]

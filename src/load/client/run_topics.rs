@@ -5,19 +5,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_protocol::messages::TopicName;
 
 use super::access::Access;
 use super::blocking::{Client, ClientError};
+use super::errors::{self, Reaction, THROTTLE_WAIT_MAX};
 use crate::kafka::types::ErrorCode;
+use crate::kafka::wire::ApiKey;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-const ATTEMPTS: u32 = 4;
-/// The retry backoff, which is multiplied by the number of attempts so far.
-const BACKOFF: Duration = Duration::from_millis(500);
+/// Deleting is retried for this long, beside what quotas ask for. A broker restarts within it.
+const RETRY_TIME: Duration = Duration::from_secs(30);
+const BACKOFF: Duration = Duration::from_secs(1);
 const TOPICS_PER_REQUEST: usize = 100;
 
 /// The names of a run's topics. Clones share the list.
@@ -33,6 +34,53 @@ pub(crate) struct Cleanup {
     pub(crate) deleted: usize,
     /// Topics that may still exist, each with the reason.
     pub(crate) left: BTreeMap<String, String>,
+}
+
+/// The side of a cluster that deleting needs, and the clock by which it waits.
+pub(crate) trait TopicAdmin {
+    /// Returns one result for each of `names`.
+    fn delete(&self, names: &[String]) -> Result<Vec<Deletion>, ClientError>;
+    fn elapsed(&self) -> Duration;
+    fn sleep(&self, time: Duration);
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Deletion {
+    pub(crate) error: ErrorCode,
+    pub(crate) message: Option<String>,
+    pub(crate) throttle: Duration,
+}
+
+/// Sends one request through any of `servers`.
+pub(crate) fn request_deletion(
+    access: &Access,
+    servers: &str,
+    names: &[String],
+) -> Result<Vec<Deletion>, ClientError> {
+    let mut client = Client::bootstrap(access, servers, TIMEOUT)?;
+    let response = client.delete_topics(names)?;
+    let mut deletions = Vec::new();
+    for name in names {
+        let topic = TopicName(name.clone().into());
+        let result = response.responses.iter().find(|result| result.name.as_ref() == Some(&topic));
+        let result = result.ok_or_else(|| client.unexpected(ApiKey::DeleteTopics))?;
+        let mut error = ErrorCode::from_code(result.error_code);
+        // The topic may not exist, if its creation was refused too.
+        if error != ErrorCode::None && !errors::is_retriable(error) {
+            let unknown = ErrorCode::UnknownTopicOrPartition;
+            let found = client.metadata(Some(vec![topic]))?.topics;
+            if found.iter().any(|topic| topic.error_code == unknown.code()) {
+                error = unknown;
+            }
+        }
+        let message = result.error_message.as_ref().map(ToString::to_string);
+        deletions.push(Deletion {
+            error,
+            message,
+            throttle: errors::throttle(response.throttle_time_ms),
+        });
+    }
+    Ok(deletions)
 }
 
 impl RunTopics {
@@ -65,78 +113,72 @@ impl RunTopics {
         self.lock().iter().cloned().collect()
     }
 
-    /// Deletes the recorded topics through any of `servers`, retrying transient errors.
-    pub(crate) fn delete(&self, access: &Access, servers: &str) -> Cleanup {
+    /// Deletes the recorded topics. It retries transient errors, and tells `say` of a wait for a quota.
+    pub(crate) fn delete(&self, admin: &dyn TopicAdmin, say: &dyn Fn(&str)) -> Cleanup {
         let mut cleanup = Cleanup::default();
         let mut pending = self.names();
-        for attempt in 0..ATTEMPTS {
-            if pending.is_empty() {
+        let mut throttled = Duration::ZERO;
+        let started = admin.elapsed();
+        for attempt in 0.. {
+            let throttle = self.delete_once(admin, &mut pending, attempt == 0, &mut cleanup);
+            throttled += throttle;
+            let is_overdue = admin.elapsed() - started > RETRY_TIME + throttled;
+            if pending.is_empty() || is_overdue || throttled > THROTTLE_WAIT_MAX {
                 break;
             }
-            thread::sleep(BACKOFF * attempt);
-            let started = Instant::now();
-            let outcome = Client::bootstrap(access, servers, TIMEOUT).and_then(|mut client| {
-                pending.clone().chunks(TOPICS_PER_REQUEST).try_for_each(|names| {
-                    let settled = self.delete_some(&mut client, names, attempt, &mut cleanup)?;
-                    pending.retain(|name| !settled.contains(name));
-                    Ok(())
-                })
-            });
-            if let Err(error) = outcome {
-                cleanup.left.extend(pending.iter().map(|name| (name.clone(), error.to_string())));
-                // Do not retry after a timeout.
-                if started.elapsed() >= TIMEOUT {
-                    break;
-                }
+            if throttle > BACKOFF {
+                say(&format!(
+                    "waiting {} s to delete the topic, as the quota controller_mutation_rate asks",
+                    throttle.as_secs()
+                ));
             }
+            admin.sleep(throttle.max(BACKOFF));
         }
         cleanup.left.retain(|name, _| self.lock().contains(name));
         cleanup
     }
 
-    /// Returns the names that need no further attempt.
-    fn delete_some(
+    /// Leaves the names that need another attempt in `pending`, and returns the wait that a quota asks for.
+    fn delete_once(
         &self,
-        client: &mut Client,
-        names: &[String],
-        attempt: u32,
+        admin: &dyn TopicAdmin,
+        pending: &mut Vec<String>,
+        is_first: bool,
         cleanup: &mut Cleanup,
-    ) -> Result<Vec<String>, ClientError> {
-        let results = client.delete_topics(names)?;
-        let mut settled = Vec::new();
-        for name in names {
-            let topic = TopicName(name.clone().into());
-            let result = results.iter().find(|result| result.name.as_ref() == Some(&topic));
-            let result = result
-                .ok_or_else(|| client.unexpected(crate::kafka::wire::ApiKey::DeleteTopics))?;
-            let error = ErrorCode::from_code(result.error_code);
-            let reason = match &result.error_message {
-                Some(message) => format!("{error}: {message}"),
-                None => error.to_string(),
-            };
-            cleanup.left.insert(name.clone(), reason);
-            let is_gone = match error {
-                // After an interrupt its creation may still be in flight.
-                ErrorCode::UnknownTopicOrPartition if attempt == 0 => continue,
-                ErrorCode::None | ErrorCode::UnknownTopicOrPartition => true,
-                ErrorCode::NotController
-                | ErrorCode::RequestTimedOut
-                | ErrorCode::LeaderNotAvailable
-                | ErrorCode::NetworkException => continue,
-                // The topic may not exist, if its creation was refused too.
-                _ => {
-                    let found = client.metadata(Some(vec![topic]))?.topics;
-                    let unknown = ErrorCode::UnknownTopicOrPartition.code();
-                    found.iter().any(|topic| topic.error_code == unknown)
+    ) -> Duration {
+        let mut wait = Duration::ZERO;
+        for names in pending.clone().chunks(TOPICS_PER_REQUEST) {
+            let deletions = match admin.delete(names) {
+                Ok(deletions) => deletions,
+                Err(error) => {
+                    cleanup
+                        .left
+                        .extend(pending.iter().map(|name| (name.clone(), error.to_string())));
+                    // Repeating a refused login can lock the account.
+                    if matches!(error, ClientError::Login { .. } | ClientError::Refused { .. }) {
+                        pending.clear();
+                    }
+                    break;
                 }
             };
-            if is_gone {
-                self.forget(name);
+            for (name, Deletion { error, message, throttle }) in names.iter().zip(deletions) {
+                // After an interrupt its creation may still be in flight.
+                let is_absent = error == ErrorCode::UnknownTopicOrPartition && !is_first;
+                if error == ErrorCode::None || is_absent {
+                    self.forget(name);
+                }
+                if is_absent || !errors::is_retriable(error) {
+                    pending.retain(|other| other != name);
+                }
+                if errors::reaction(error) == Reaction::AwaitQuota {
+                    wait = wait.max(throttle);
+                }
+                cleanup.deleted += usize::from(error == ErrorCode::None);
+                let detail = message.map(|text| format!(": {text}")).unwrap_or_default();
+                cleanup.left.insert(name.clone(), format!("{error}{detail}"));
             }
-            cleanup.deleted += usize::from(error == ErrorCode::None);
-            settled.push(name.clone());
         }
-        Ok(settled)
+        wait
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<String>> {

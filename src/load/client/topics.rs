@@ -9,11 +9,13 @@ use kafka_protocol::messages::create_topics_request::{
 };
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
-use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicName};
+use kafka_protocol::messages::{
+    CreateTopicsRequest, DeleteTopicsRequest, DeleteTopicsResponse, TopicName,
+};
 
 use super::access::Access;
 use super::blocking::{Client, ClientError, accepted};
+use super::errors::{RETRY_BACKOFF, Reaction, reaction};
 use crate::kafka::types::{BrokerId, ErrorCode};
 use crate::kafka::wire::{ApiKey, millis};
 
@@ -21,22 +23,20 @@ const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 6;
 /// How long the controller may take to delete topics.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
-/// The pause between attempts while the cluster has no controller.
-const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl Client {
     /// Deletes the topics; returns the cluster's result for each.
     pub(crate) fn delete_topics(
         &mut self,
         names: &[String],
-    ) -> Result<Vec<DeletableTopicResult>, ClientError> {
+    ) -> Result<DeleteTopicsResponse, ClientError> {
         let topic = |name: &String| {
             DeleteTopicState::default().with_name(Some(TopicName(name.clone().into())))
         };
         let request = DeleteTopicsRequest::default()
             .with_topics(names.iter().map(topic).collect())
             .with_timeout_ms(millis(DELETE_TIMEOUT));
-        Ok(self.request(DELETE_TOPICS_VERSION, request)?.responses)
+        self.request(DELETE_TOPICS_VERSION, request)
     }
 
     /// Creates `topics`.
@@ -80,7 +80,11 @@ pub(crate) fn validate_topic(
     timeout: Duration,
 ) -> Result<(ErrorCode, Option<String>), ClientError> {
     let result = validate(broker, &[topic], timeout)?.remove(0);
-    Ok((ErrorCode::from_code(result.error_code), result.error_message.map(|text| text.to_string())))
+    match ErrorCode::from_code(result.error_code) {
+        // Kafka charges the quota last, so the topic has passed every other check.
+        code if reaction(code) == Reaction::AwaitQuota => Ok((ErrorCode::None, None)),
+        code => Ok((code, result.error_message.map(|text| text.to_string()))),
+    }
 }
 
 /// Has the partitions of `topic` take the replica lists of `assignment` in turn, if there are any.
@@ -130,11 +134,8 @@ fn validate(
         let is_without_controller = match &results {
             Ok(results) => results.iter().any(|result| {
                 matches!(
-                    ErrorCode::from_code(result.error_code),
-                    ErrorCode::NotController
-                        | ErrorCode::RequestTimedOut
-                        | ErrorCode::LeaderNotAvailable
-                        | ErrorCode::NetworkException
+                    reaction(ErrorCode::from_code(result.error_code)),
+                    Reaction::Retry | Reaction::RefreshMetadata
                 )
             }),
             // Brokers close the connection when they cannot reach the controller.

@@ -127,7 +127,11 @@ impl<'a> CellRun<'a> {
             tick_at: MonotonicTime::ZERO,
             metadata: None,
             producers: Fleet::new(spec, role),
-            fetchers: role.consumes.then(|| Fetchers::new(&spec.topic, spec.request_timeout)),
+            fetchers: role.consumes.then(|| {
+                Fetchers::new(&spec.topic, spec.request_timeout)
+                    .with_connections(role.shared.fetch_connections)
+                    .with_gauges(role.shared.gauges.clone())
+            }),
             trackers: Trackers::new(role, spec.partitions),
             fetched: Fetched::new(spec, &role.shared.topic),
             recorder,
@@ -349,6 +353,9 @@ impl<'a> CellRun<'a> {
         let ticks = now.since(began).as_nanos() / TICK.as_nanos() + 1;
         self.tick_at = began.plus(TICK * u32::try_from(ticks).unwrap_or(u32::MAX));
         self.recorder.publish(now);
+        if let Some(gauges) = &self.role.shared.gauges {
+            gauges.consumed(self.trackers.local.iter().map(|tracker| tracker.next_offset()));
+        }
         let load_length = self.warmup() + self.spec.duration;
         let counts = self.recorder.counts();
         (self.progress)(Progress {
@@ -373,7 +380,7 @@ impl<'a> CellRun<'a> {
     /// Advances the setup. Waiting for another thread has no timeout, since that thread's error is
     /// more useful.
     fn set_up(&mut self, io: &mut dyn Io, now: MonotonicTime) {
-        if self.setup_until.is_some_and(|until| now >= until) {
+        if self.setup_deadline().is_some_and(|until| now >= until) {
             let error = self.setup_failure();
             return self.fail(error);
         }
@@ -388,7 +395,10 @@ impl<'a> CellRun<'a> {
                 (false, false) => MetadataClient::describe_topic,
             };
             let client = connect(io, self.bootstrap, self.spec).with_brokers(&shared.other_brokers);
-            let client = client.with_producers(self.role.producers().len());
+            let mut client = client.with_producers(self.role.producers().len());
+            if shared.backs_off {
+                client.back_off_as_java();
+            }
             self.metadata = Some(client.with_assignment(&shared.assignment));
         }
         if self.phase == Phase::Connecting {
@@ -433,6 +443,10 @@ impl<'a> CellRun<'a> {
             CloseReason::Error(why) => self.connect_error = Some(error(&why.to_string())),
             _ => self.connect_error = Some(error("the connection was closed")),
         }
+    }
+
+    fn setup_deadline(&self) -> Option<MonotonicTime> {
+        Some(self.setup_until?.plus(self.metadata.as_ref()?.throttled()))
     }
 
     fn setup_failure(&mut self) -> DriverError {
@@ -525,7 +539,7 @@ impl App for CellRun<'_> {
         let metadata = self.metadata.as_ref().and_then(MetadataClient::deadline);
         let Some(times) = self.times else {
             return [
-                self.setup_until,
+                self.setup_deadline(),
                 self.poll_at,
                 self.producers.join_at(),
                 Some(self.tick_at),

@@ -7,6 +7,7 @@ use kafka_protocol::ResponseError;
 
 use crate::kafka::types::{ErrorCode, PartitionId};
 use crate::kafka::wire::{ApiKey, VersionRange, WireError};
+use crate::load::client::errors;
 use crate::load::driver::spec::SpecError;
 use crate::runtime::engine::EngineError;
 use crate::runtime::engine::tls::TlsError;
@@ -138,5 +139,5 @@ pub(super) fn is_unauthorized(code: ErrorCode) -> bool {
 
 /// Whether Kafka's clients give up at `code` without a retry.
 pub(super) fn is_fatal(code: ErrorCode) -> bool {
-    ResponseError::try_from_code(code.code()).is_some_and(|error| !error.is_retriable())
+    code != ErrorCode::None && !errors::is_retriable(code)
 }

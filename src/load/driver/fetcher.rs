@@ -4,7 +4,9 @@
 //! The caller tracks positions and interprets the responses. Fetches use their own connections,
 //! because a parked fetch would block produce responses.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -15,6 +17,7 @@ use crate::kafka::types::{
     BrokerId, ErrorCode, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
 };
 use crate::kafka::wire::{FetchPartitionResponse, TopicRef};
+use crate::load::client::gauges::LoadGauges;
 use crate::load::client::link::Link;
 use crate::load::driver::log_starts;
 use crate::load::driver::messages::{self, FETCH};
@@ -67,6 +70,8 @@ pub struct Fetchers {
     throttle: Throttle,
     /// Partitions whose fetch offset was out of range, each with its log start offset.
     resets: Vec<(PartitionId, Offset)>,
+    connections_per_broker: usize,
+    gauges: Option<Arc<LoadGauges>>,
 }
 
 impl Fetchers {
@@ -83,20 +88,35 @@ impl Fetchers {
             last_failure: None,
             throttle: Throttle::default(),
             resets: Vec::new(),
+            connections_per_broker: 1,
+            gauges: None,
         }
     }
 
-    /// Assigns each partition to its leader's connection, opening connections as needed.
+    /// Has the partitions of a leader take this number of connections in turn.
+    pub(super) fn with_connections(self, count: usize) -> Fetchers {
+        Fetchers { connections_per_broker: count.max(1), ..self }
+    }
+
+    pub(super) fn with_gauges(self, gauges: Option<Arc<LoadGauges>>) -> Fetchers {
+        Fetchers { gauges, ..self }
+    }
+
+    /// Assigns each partition to a connection to its leader, opening connections as needed.
     pub fn apply(&mut self, io: &mut dyn Io, view: &View) {
         let topic_id = TopicId(view.topic_id.into_bytes());
         let is_other = (self.version, self.topic.id) != (view.versions.fetch, topic_id);
         (self.version, self.topic.id) = (view.versions.fetch, topic_id);
         let partitions = |fetcher: &mut Fetcher| std::mem::take(&mut fetcher.partitions);
         let before: Vec<Vec<usize>> = self.fetchers.iter_mut().map(partitions).collect();
+        let mut led = BTreeMap::<BrokerId, usize>::new();
         for (partition, leader) in view.leaders.iter().enumerate() {
             let Some(leader) = *leader else { continue };
             let Some(address) = view.address_of(leader) else { continue };
-            match self.fetchers.iter_mut().find(|fetcher| fetcher.broker == leader) {
+            let count = led.entry(leader).or_default();
+            let turn = *count % self.connections_per_broker;
+            *count += 1;
+            match self.fetchers.iter_mut().filter(|fetcher| fetcher.broker == leader).nth(turn) {
                 Some(fetcher) => {
                     view.redirect(io, &mut fetcher.link, leader, address);
                     fetcher.partitions.push(partition);
@@ -249,7 +269,13 @@ impl Fetchers {
             self.resets.extend(log_starts::response(frame));
             return Vec::new();
         }
-        let answer = messages::read_fetch(self.version, frame, &mut self.throttle).ok();
+        fetcher.link.on_response();
+        let mut throttle = Throttle::default();
+        let answer = messages::read_fetch(self.version, frame, &mut throttle).ok();
+        self.throttle.record(throttle.longest_ms);
+        if let Some(gauges) = &self.gauges {
+            gauges.fetch_throttle.record(received, throttle.longest_ms);
+        }
         let answer =
             answer.filter(|(id, _)| pending.is_some_and(|pending| pending.correlation_id == *id));
         let Some((_, response)) = answer else {

@@ -12,6 +12,7 @@ use crate::kafka::wire::{
     self, ApiKey, FetchPartition, FetchRequest, FetchResponse, FetchTopic, Response, TopicRef,
     VersionRange,
 };
+use crate::load::client::errors::{Reaction, reaction};
 use crate::runtime::measure::evidence::Throttle;
 
 use super::CLIENT_ID;
@@ -84,19 +85,10 @@ pub fn read_fetch(
 
 /// Whether `error` requires a new fetch session.
 pub fn says_session_is_over(error: ErrorCode) -> bool {
-    matches!(error, ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch)
+    reaction(error) == Reaction::NewSession
 }
 
 /// Whether an error says that the partition's leader is not, or no longer, this broker.
 pub fn says_leader_moved(error: ErrorCode) -> bool {
-    matches!(
-        error,
-        ErrorCode::NotLeaderOrFollower
-            | ErrorCode::UnknownTopicOrPartition
-            | ErrorCode::UnknownTopicId
-            | ErrorCode::LeaderNotAvailable
-            | ErrorCode::FencedLeaderEpoch
-            | ErrorCode::UnknownLeaderEpoch
-            | ErrorCode::KafkaStorageError
-    )
+    reaction(error) == Reaction::RefreshMetadata
 }

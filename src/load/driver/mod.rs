@@ -53,7 +53,7 @@ pub use producer::PUMP_BATCHES_MAX;
 pub use progress::{Phase, Progress};
 pub use recorder::BatchFacts;
 
-const CLIENT_ID: &str = "ackmark-driver";
+const CLIENT_ID: &str = crate::load::client::quotas::DRIVER_CLIENT_ID;
 
 #[cfg(test)]
 mod tests;

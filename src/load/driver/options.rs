@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::config::workload::{ConsumerThread, LaterLoad, LingerScope, Load, Partitioner};
 use crate::kafka::types::BrokerId;
+use crate::load::client::gauges::LoadGauges;
 use crate::load::client::write_limit::WriteLimit;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::spec::CellSpec;
@@ -42,6 +43,13 @@ pub(crate) struct Options {
     pub(crate) late_limit: Option<Duration>,
     /// If set, the cell ends as interrupted once its producers reach it.
     pub(crate) write_limit: Option<Arc<WriteLimit>>,
+    pub(crate) gauges: Option<Arc<LoadGauges>>,
+    /// Whether it reconnects and asks for metadata at Java's pace. Experiments on a cluster of their own
+    /// are faster, since the pauses add to every outage that they measure.
+    pub(crate) backs_off: bool,
+    /// The consumers' connections to each broker. Each thread has at least one, and at most one for each
+    /// partition.
+    pub(crate) fetch_connections: usize,
 }
 
 impl Default for Options {
@@ -62,6 +70,9 @@ impl Default for Options {
             warmup_ns: Arc::default(),
             late_limit: None,
             write_limit: None,
+            gauges: None,
+            backs_off: false,
+            fetch_connections: 1,
         }
     }
 }
@@ -77,18 +88,10 @@ impl Options {
                 ConsumerThread::Separate => true,
             },
             pin,
-            brokers: 1,
-            later: LaterLoad::plain(),
             partitioner: load.partitioner,
             linger_scope: load.linger_scope,
-            other_brokers: Vec::new(),
-            assignment: Vec::new(),
             key_count: load.key_count,
-            topic: Arc::default(),
-            tap: Arc::default(),
-            warmup_ns: Arc::default(),
-            late_limit: None,
-            write_limit: None,
+            ..Options::default()
         }
     }
 

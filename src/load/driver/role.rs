@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::kafka::types::striping::thread_of;
 use crate::kafka::types::{BrokerId, MonotonicTime};
+use crate::load::client::gauges::LoadGauges;
 use crate::load::client::write_limit::WriteLimit;
 use crate::load::driver::CLIENT_ID;
 use crate::load::driver::accumulator::Recipe;
@@ -43,6 +44,9 @@ pub(super) struct Shared {
     pub(super) topic: Arc<StandingTopic>,
     pub(super) late_limit: Option<Duration>,
     pub(super) write_limit: Option<Arc<WriteLimit>>,
+    pub(super) gauges: Option<Arc<LoadGauges>>,
+    pub(super) backs_off: bool,
+    pub(super) fetch_connections: usize,
     warmup_ns: Arc<AtomicU64>,
     connecting: AtomicUsize,
 }
@@ -92,6 +96,9 @@ impl Role {
             assignment: options.assignment.clone(),
             late_limit: options.late_limit,
             write_limit: options.write_limit.clone(),
+            gauges: options.gauges.clone(),
+            backs_off: options.backs_off,
+            fetch_connections: options.fetch_connections.div_ceil(ranks),
             has_topic: AtomicBool::new(options.topic.exists()),
             topic: Arc::clone(&options.topic),
             has_failed: AtomicBool::new(false),

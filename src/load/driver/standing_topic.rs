@@ -18,6 +18,12 @@ impl StandingTopic {
         StandingTopic { exists: AtomicBool::new(false), end_offsets }
     }
 
+    /// A topic that an earlier run has loaded up to these offsets.
+    pub(crate) fn ending_at(offsets: &[i64]) -> StandingTopic {
+        let end_offsets = offsets.iter().copied().map(AtomicI64::new).collect();
+        StandingTopic { exists: AtomicBool::new(true), end_offsets }
+    }
+
     pub(super) fn exists(&self) -> bool {
         self.exists.load(Ordering::Relaxed)
     }

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use self::bracket::Bracket;
 use self::trial::Trial;
+use super::existing::harm::Sign;
 use super::need::{Need, Outcome};
 use super::stored::Record;
 use crate::analysis::results::capacity::CapacityFigure;
@@ -38,6 +39,15 @@ pub(super) struct Capacity {
     pub(super) ended_by: End,
     /// They are in the order of time.
     pub(super) trials: Vec<Trial>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) stops: Vec<Stop>,
+}
+
+/// A load that was ended, or not begun, for the sake of a cluster's other clients.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Stop {
+    pub(super) bytes_per_s: f64,
+    pub(super) sign: Sign,
 }
 
 /// Why a search tried no further load.
@@ -59,6 +69,10 @@ pub(crate) enum End {
     Interrupt,
     /// A run could not start or did not finish.
     Error,
+    /// A heavier load was stopped twice for their sake.
+    OtherClients,
+    /// The cluster did not recover.
+    Unhealthy,
 }
 
 impl Capacity {
@@ -67,7 +81,15 @@ impl Capacity {
         let [holds_bytes_per_s, fails_bytes_per_s] =
             [bracket.held, bracket.failed].map(|trial| trial.map(|trial| trial.bytes_per_s));
         let is_at_least = !matches!(ended_by, End::Settled | End::Undecided | End::Lightest);
-        Capacity { goal, holds_bytes_per_s, fails_bytes_per_s, is_at_least, ended_by, trials }
+        Capacity {
+            goal,
+            holds_bytes_per_s,
+            fails_bytes_per_s,
+            is_at_least,
+            ended_by,
+            trials,
+            stops: Vec::new(),
+        }
     }
 
     /// The trial whose run is stored: the one that held, or else the last at the lightest load.
@@ -99,7 +121,7 @@ impl Record {
     pub(crate) fn capacity_figure(&self) -> Option<Result<CapacityFigure, &'static str>> {
         let capacity = self.capacity.as_ref()?;
         let need = self.need.as_ref()?;
-        if matches!(capacity.ended_by, End::Interrupt | End::Error) {
+        if matches!(capacity.ended_by, End::Interrupt | End::Error | End::Unhealthy) {
             return Some(Err("its search ended early"));
         }
         if capacity.outcome() == Outcome::Inconclusive {

@@ -23,7 +23,7 @@ const WITHIN_ROUNDING: f64 = 0.98;
 /// While nothing has passed, the load falls by two doublings at a time.
 const DESCENT: f64 = 4.0;
 /// Short steps end once they are this close, since a load near its limit is inconclusive.
-const NARROW: f64 = 1.15;
+pub(super) const NARROW: f64 = 1.15;
 /// The screen has a row for each.
 const TRIALS_MAX: usize = 13;
 const SHORT_STEPS_MAX: usize = 9;

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 pub(crate) use super::search::Attempt;
-use super::search::Search;
+use super::search::{NARROW, Search};
 use super::trial::Trial;
-use super::{Capacity, End, Goal};
+use super::{Capacity, End, Goal, Stop};
+use crate::survey::existing::harm::Sign;
 use crate::survey::findings::verdict::{self, ModeVerdict};
 use crate::survey::judge::evidence::Flaw;
 use crate::survey::need::Need;
@@ -16,6 +17,10 @@ use crate::survey::schedule::Cost;
 /// Cited: by default Kafka measures a client against its quota over eleven windows of a second.
 const QUOTA_MEMORY: Duration = Duration::from_secs(12);
 
+/// A cluster gets this long to recover, within the budget. A broker restarts and catches up within it.
+const RECOVERY_MAX: Duration = Duration::from_secs(120);
+const RECOVERY_POLL: Duration = Duration::from_secs(2);
+
 /// The machine or the cluster that the loads run on.
 pub(crate) trait Rig {
     fn elapsed(&self) -> Duration;
@@ -24,6 +29,10 @@ pub(crate) trait Rig {
     /// Runs the load on a new topic, and ends once its backlog has drained or was deleted.
     fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End>;
     fn rest(&self, time: Duration);
+    /// What is worse for a running cluster than before the first load.
+    fn trouble(&self) -> Option<Sign> {
+        None
+    }
     /// Set once no further load may run.
     fn halted(&self) -> Option<End>;
 }
@@ -38,76 +47,162 @@ pub(crate) struct Series<'a> {
     pub(crate) say: &'a dyn Fn(&str),
 }
 
+/// What a series has run so far.
+#[derive(Default)]
+struct Tried {
+    trials: Vec<Trial>,
+    /// The run of each trial.
+    runs: Vec<SurveyRun>,
+    stops: Vec<Stop>,
+    /// The last run, if it does not count: it was stopped for the first time, or measured nothing.
+    set_aside: Option<(Option<Trial>, SurveyRun)>,
+    /// The lightest load that was stopped twice.
+    harmful_bytes_per_s: Option<f64>,
+    written_bytes: u64,
+    ended_at: Duration,
+    /// The pause before the next load.
+    rest: Duration,
+}
+
 impl Series<'_> {
     /// Fails only if no load was run.
     pub(crate) fn run(&self, rig: &mut dyn Rig) -> Result<SurveyRun, End> {
-        let total = Cost { seconds: self.budget.as_secs_f64(), bytes: self.bytes_max.0 };
-        let mut trials = Vec::new();
-        let mut runs = Vec::new();
-        let mut ended_at = rig.elapsed();
-        let mut written_bytes = 0;
-        let mut rest = Duration::ZERO;
+        let mut tried = Tried { ended_at: rig.elapsed(), ..Tried::default() };
         let end = loop {
-            let search = Search {
-                first: &self.first,
-                up_to_bytes_per_s: self.goal.up_to_bytes_per_s.unwrap_or(f64::INFINITY),
-                total,
-                written_per_s: &|need| rig.written_per_s(need),
-            };
-            let time = self.budget.saturating_sub(rig.elapsed() + rest);
-            let left =
-                Cost { seconds: time.as_secs_f64(), bytes: total.bytes - written_bytes as f64 };
-            let attempt = match search.next(&trials, left) {
-                Ok(attempt) => attempt,
-                Err(End::MaxWrite) => break self.bytes_max.1,
-                Err(end) => break end,
-            };
-            rig.rest(rest);
-            if let Some(end) = rig.halted() {
+            if let Err(end) = self.step(rig, &mut tried) {
                 break end;
             }
-            let seconds = time.as_secs();
-            let load = megabytes(attempt.need.bytes_per_s);
-            (self.say)(&format!(
-                "[{}:{:02} left] {load} MB/s for up to {} s",
-                seconds / 60,
-                seconds % 60,
-                attempt.run_s
-            ));
-            let measured = match rig.run(&attempt) {
-                Ok(measured) => measured,
-                Err(end) => break rig.halted().unwrap_or(end),
-            };
-            written_bytes += measured.survey.record.written_bytes.unwrap_or(0);
-            let mode = verdict::of_step(&measured.survey);
-            let took_s = rig
-                .elapsed()
-                .saturating_sub(std::mem::replace(&mut ended_at, rig.elapsed()))
-                .as_secs_f64();
-            let Some(trial) = Trial::of(&attempt.need, &mode, attempt.is_whole, took_s) else {
-                break rig.halted().unwrap_or(End::Error);
-            };
-            let has_ended_early = mode
-                .run
-                .as_ref()
-                .is_some_and(|run| matches!(run.evidence.flaw, Some(Flaw::EndedEarly(_))));
-            (self.say)(&format!("            {}", outcome_word(&trial)));
-            trials.push(trial);
-            runs.push(measured);
-            if has_ended_early {
-                break rig.halted().unwrap_or(End::Error);
-            }
-            rest = rest_after(&mode);
         };
-        let capacity = Capacity::of(self.goal, trials, end);
+        let Tried { mut trials, mut runs, stops, set_aside, written_bytes, .. } = tried;
+        match set_aside {
+            Some((Some(trial), measured)) => {
+                trials.push(trial);
+                runs.push(measured);
+            }
+            Some((None, measured)) if trials.is_empty() && !measured.survey.is_empty() => {
+                return Ok(measured);
+            }
+            _ => {}
+        }
+        let capacity = Capacity { stops, ..Capacity::of(self.goal, trials, end) };
         let stored = capacity.stored_trial().ok_or(end)?;
         let mut both = runs.into_iter().zip(&capacity.trials);
         let (mut measured, _) = both.find(|(_, trial)| std::ptr::eq(*trial, stored)).ok_or(end)?;
         let record = &mut measured.survey.record;
-        record.budget_s = total.seconds;
+        record.budget_s = self.budget.as_secs_f64();
         record.written_bytes = Some(written_bytes);
         record.capacity = Some(capacity);
         Ok(measured)
+    }
+
+    /// Runs the next load, unless the search has ended.
+    fn step(&self, rig: &mut dyn Rig, tried: &mut Tried) -> Result<(), End> {
+        let mut attempt = self.next(rig, tried)?;
+        rig.rest(std::mem::take(&mut tried.rest));
+        if let Some(sign) = rig.trouble() {
+            (self.say)(&format!("waiting for the cluster to recover: {sign}"));
+            if !self.recovers(rig) {
+                tried.stops.push(Stop { bytes_per_s: attempt.need.bytes_per_s, sign });
+                return Err(rig.halted().unwrap_or(End::Unhealthy));
+            }
+            attempt = self.next(rig, tried)?;
+        }
+        if let Some(end) = rig.halted() {
+            return Err(end);
+        }
+        let left_s = self.budget.saturating_sub(rig.elapsed()).as_secs();
+        let load = megabytes(attempt.need.bytes_per_s);
+        (self.say)(&format!(
+            "[{}:{:02} left] {load} MB/s for up to {} s",
+            left_s / 60,
+            left_s % 60,
+            attempt.run_s
+        ));
+        let counted = match rig.run(&attempt) {
+            Ok(measured) => self.count(tried, &attempt, measured, rig.elapsed()),
+            Err(End::Unhealthy) => Ok(()),
+            Err(end) => Err(end),
+        };
+        counted.map_err(|end| rig.halted().unwrap_or(end))
+    }
+
+    fn next(&self, rig: &dyn Rig, tried: &Tried) -> Result<Attempt, End> {
+        let total = Cost { seconds: self.budget.as_secs_f64(), bytes: self.bytes_max.0 };
+        let harmless = tried.harmful_bytes_per_s.map(|load| load / NARROW);
+        let search = Search {
+            first: &self.first,
+            up_to_bytes_per_s: harmless.or(self.goal.up_to_bytes_per_s).unwrap_or(f64::INFINITY),
+            total,
+            written_per_s: &|need| rig.written_per_s(need),
+        };
+        let left = Cost {
+            seconds: self.budget.saturating_sub(rig.elapsed() + tried.rest).as_secs_f64(),
+            bytes: total.bytes - tried.written_bytes as f64,
+        };
+        search.next(&tried.trials, left).map_err(|end| match end {
+            End::MaxWrite => self.bytes_max.1,
+            End::UpTo if harmless.is_some() => End::OtherClients,
+            end => end,
+        })
+    }
+
+    fn recovers(&self, rig: &dyn Rig) -> bool {
+        let deadline = self.budget.min(rig.elapsed() + RECOVERY_MAX);
+        while rig.elapsed() < deadline && rig.halted().is_none() {
+            rig.rest(RECOVERY_POLL);
+            if rig.trouble().is_none() {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Judges the run of `attempt`, which ended `now`.
+    fn count(
+        &self,
+        tried: &mut Tried,
+        attempt: &Attempt,
+        measured: SurveyRun,
+        now: Duration,
+    ) -> Result<(), End> {
+        let record = &measured.survey.record;
+        let bytes_per_s = attempt.need.bytes_per_s;
+        let mode = verdict::of_step(&measured.survey);
+        let took = now.saturating_sub(std::mem::replace(&mut tried.ended_at, now));
+        let trial = Trial::of(&attempt.need, &mode, attempt.is_whole, took.as_secs_f64());
+        tried.written_bytes += record.written_bytes.unwrap_or(0);
+        tried.rest = rest_after(&mode);
+        let follows_stop = tried.set_aside.take().is_some();
+
+        // A quota that has failed a load would only do so again.
+        let is_decided = |sign: &Sign| *sign == Sign::Throttled && trial.is_some();
+        if let Some(sign) = record.stop().filter(|sign| !is_decided(sign)) {
+            (self.say)(&format!("            stopped: {sign}"));
+            let is_second =
+                follows_stop || tried.stops.iter().any(|stop| stop.bytes_per_s == bytes_per_s);
+            tried.stops.push(Stop { bytes_per_s, sign: sign.clone() });
+            tried.rest = tried.rest.max(RECOVERY_POLL);
+            if is_second {
+                tried.harmful_bytes_per_s = Some(bytes_per_s);
+            }
+            if !is_second || trial.is_none() {
+                tried.set_aside = Some((trial, measured));
+                // A load that cannot even begin is no lighter at a lower rate.
+                return if is_second { Err(End::OtherClients) } else { Ok(()) };
+            }
+        }
+        let Some(trial) = trial else {
+            measured.survey.foregone_reason().iter().for_each(|reason| (self.say)(reason));
+            tried.set_aside = Some((None, measured));
+            return Err(End::Error);
+        };
+        (self.say)(&format!("            {}", outcome_word(&trial)));
+        tried.trials.push(trial);
+        tried.runs.push(measured);
+        match mode.run.and_then(|run| run.evidence.flaw) {
+            Some(Flaw::EndedEarly(_)) => Err(End::Error),
+            _ => Ok(()),
+        }
     }
 }
 

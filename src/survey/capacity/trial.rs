@@ -86,13 +86,21 @@ impl Trial {
             passes: match mode.outcome {
                 Outcome::Holds => true,
                 Outcome::Inconclusive => {
-                    !is_whole && is_clean && !matches!(evidence.flaw, Some(Flaw::EndedEarly(_)))
+                    !is_whole
+                        && is_clean
+                        && !matches!(evidence.flaw, Some(Flaw::EndedEarly(_) | Flaw::Stopped(_)))
                 }
                 Outcome::Fails => false,
             },
             is_driver_bound: matches!(
                 doubt,
-                Some(Doubt::Driver | Doubt::Network | Doubt::FewProducers(_))
+                Some(
+                    Doubt::Driver
+                        | Doubt::Network
+                        | Doubt::FewProducers(_)
+                        | Doubt::FewConsumers(_)
+                        | Doubt::Connections(_)
+                )
             ),
             limit_bytes_per_s: has_limit.then_some(evidence.final_bytes_per_s),
             took_s,

@@ -1,13 +1,14 @@
 //! What to try next, and whether that is known to be enough.
 
 use super::cause::Bottleneck;
-use super::evidence::Evidence;
+use super::evidence::{Evidence, Flaw};
 use super::outcome::{Decision, Doubt, Reason};
 use super::queues::Lag;
 use super::wait::Wait;
 use super::{LATE_SHARE_MAX, MARGIN};
 use crate::analysis::results::culprit::culprit;
 use crate::analysis::results::stalls::Cause;
+use crate::load::client::errors::advice_by_name;
 use crate::survey::need::{Outcome, RECORDS_PER_S_MIN};
 use crate::survey::plan::{REPLICAS, two_digits};
 use crate::survey::rolls::Rolls;
@@ -77,6 +78,12 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
             Doubt::FewProducers(enough) => {
                 return remedy(&format!("--producers {enough}, or your own number"));
             }
+            Doubt::FewConsumers(partitions) => {
+                return remedy(&format!(
+                    "--partitions {partitions}, or a client closer to the brokers"
+                ));
+            }
+            Doubt::Connections(limit) => return remedy(&limit.advice()),
             Doubt::Driver => evidence.system.profile().for_late_driver,
             Doubt::DriversMachine(_) => "repeat from an idle machine with dedicated CPUs",
             Doubt::Network => "a client closer to the brokers, or on a faster link",
@@ -85,7 +92,8 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
     }
     let rolls = evidence.rolls.as_ref();
     let for_rolls = rolls.map_or(0.0, Rolls::sufficient_run_s) / evidence.planned_s;
-    let scale = match decision.reason {
+    let scale = match &decision.reason {
+        Reason::Flaw(Flaw::Stopped(sign)) => return remedy(&sign.advice()),
         Reason::KeptUp | Reason::LateShare | Reason::Flaw(_) | Reason::Lag(Lag::OutOfSync) => {
             return None;
         }
@@ -173,12 +181,18 @@ pub(in crate::survey) fn more_bandwidth(record: &Record) -> &'static str {
 
 fn remedy(record: &Record, evidence: &Evidence, cause: Bottleneck) -> Option<String> {
     let profile = evidence.system.profile();
-    let is_quota = matches!(cause, Bottleneck::ProduceQuota | Bottleneck::FetchQuota);
+    let is_quota = matches!(cause, Bottleneck::ProduceQuota(_) | Bottleneck::FetchQuota);
     if !profile.shows_machine
         && !is_quota
         && let Some(culprit) = culprit(&evidence.view)
     {
         return Some(culprit.advice());
+    }
+    if let Some(refusal) = evidence.view.refusals.iter().max_by_key(|refusal| refusal.batches)
+        && let Some(advice) = advice_by_name(&refusal.error)
+        && !is_quota
+    {
+        return Some(advice.to_owned());
     }
     // At worst a record waits for every replica's sync in progress, and then for each one's next.
     let syncs_ms = record.drive.sync_ms().map(|ms| f64::from(2 * REPLICAS) * ms);
@@ -195,7 +209,7 @@ fn remedy(record: &Record, evidence: &Evidence, cause: Bottleneck) -> Option<Str
             ));
         }
         Bottleneck::Requests => "more IOPS or fewer --partitions",
-        Bottleneck::ProduceQuota | Bottleneck::FetchQuota => "a higher quota for this client",
+        Bottleneck::ProduceQuota(_) | Bottleneck::FetchQuota => "a higher quota for this client",
         Bottleneck::Consumers => "more --partitions and --driver-threads",
         Bottleneck::Failover => {
             "read the former leader's log, and repeat once the cluster is stable"

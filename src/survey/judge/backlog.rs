@@ -36,6 +36,12 @@ impl Backlog {
         least(last_quarter) > least(&self.by_second) + BACKLOG_S_MIN
     }
 
+    /// Whether it had stayed even without the last `seconds`.
+    pub(super) fn began_before_last(mut self, seconds: f64) -> bool {
+        self.by_second.truncate(self.by_second.len().saturating_sub(seconds.ceil() as usize));
+        self.stayed()
+    }
+
     pub(super) fn is_left_at_end(&self, limit_ms: Option<f64>) -> bool {
         let tolerated_s = limit_ms.map_or(0.0, |ms| ms / 1e3).max(BACKLOG_S_MIN);
         let is_long = !keeps_up(self.acknowledged_share) && self.final_s > tolerated_s;

@@ -1,6 +1,6 @@
 //! Why the needed load fell short, or had records over its limit.
 
-use super::evidence::Evidence;
+use super::evidence::{Evidence, QuotaKind};
 use super::outcome::{Decision, Doubt, Reason};
 use super::queues::Lag;
 use super::wait::Wait;
@@ -13,7 +13,7 @@ pub(in crate::survey) enum Bottleneck {
     Bandwidth,
     /// The drive completes no more requests, although they are small.
     Requests,
-    ProduceQuota,
+    ProduceQuota(QuotaKind),
     FetchQuota,
     Consumers,
     /// The producers' windows were full although the load hardly slowed the brokers down.
@@ -50,7 +50,7 @@ impl Bottleneck {
             !evidence.system.profile().shows_machine && !view.leader_changes.is_empty();
         Some(match decision.reason {
             Reason::Lag(Lag::Consumers(_)) if view.throttled_fetches > 0 => Bottleneck::FetchQuota,
-            _ if view.throttled_responses > 0 => Bottleneck::ProduceQuota,
+            _ if view.throttled_responses > 0 => Bottleneck::ProduceQuota(evidence.quota),
             Reason::Lag(_) if has_failed_over => Bottleneck::Failover,
             _ if decision.doubt == Some(Doubt::Network) => Bottleneck::Network,
             _ if decision.reason.few_producers(evidence).is_some() => Bottleneck::Producers,

@@ -11,7 +11,10 @@ use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::schema::Status;
 use crate::analysis::results::stalls::{Cause, PauseCost, Shares};
 use crate::kafka::types::DurabilityMode::PageCache;
+use crate::load::client::quotas::{PRODUCE_BYTES, REQUEST_TIME};
 use crate::survey::budget::VERDICT_S_MIN;
+use crate::survey::existing::connections::ConnectionLimit;
+use crate::survey::existing::harm::Sign;
 use crate::survey::need::Need;
 use crate::survey::rolls::{Rolls, has_journal, is_zero_filled};
 use crate::survey::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES, Slice};
@@ -30,6 +33,10 @@ const WAKE_UPS_PER_WRITE: f64 = 5.0;
 pub(in crate::survey) struct Evidence {
     pub(super) system: System,
     pub(super) planned_s: f64,
+    pub(super) measured_s: f64,
+    /// Whether the run was stopped for something that may pass, and had kept up until then.
+    pub(super) is_only_disturbed: bool,
+    pub(super) quota: QuotaKind,
     pub(in crate::survey) flaw: Option<Flaw>,
     pub(in crate::survey) producers: Queue,
     pub(in crate::survey) followers: Queue,
@@ -64,6 +71,8 @@ pub(in crate::survey) struct Evidence {
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::survey) enum Flaw {
     EndedEarly(String),
+    /// It was ended for the sake of a cluster's other clients.
+    Stopped(Sign),
     /// It lasted only so many seconds.
     Brief(f64),
     /// The cluster refused the topic settings of this mode.
@@ -94,6 +103,27 @@ pub(super) struct Outside {
     pub(super) others_wrote: bool,
     /// The wait for the disk was too long for late wake-ups to explain.
     pub(super) is_disk_bound: bool,
+    /// Set if fewer producers ran for the sake of this limit, and their windows were full.
+    pub(super) producers_cut_by: Option<ConnectionLimit>,
+    /// Set if the consumers had too few connections for their distance.
+    pub(super) few_consumers: Option<FewConsumers>,
+}
+
+/// What kept the consumers from having more connections.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum FewConsumers {
+    /// Each partition is read over one, so the topic needs this number.
+    Partitions(u32),
+    Limit(ConnectionLimit),
+}
+
+/// The quota that throttles the producers. Responses do not say which it is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::survey) enum QuotaKind {
+    Bytes,
+    RequestTime,
+    #[default]
+    Either,
 }
 
 impl Lateness {
@@ -139,6 +169,9 @@ impl Evidence {
         Evidence {
             system: need.system,
             planned_s,
+            measured_s: repeat.measured_s,
+            is_only_disturbed: run.is_only_disturbed(),
+            quota: quota_kind(run),
             flaw: flaw(run),
             producers,
             followers: run.followers(),
@@ -171,6 +204,13 @@ impl Evidence {
                     > OTHER_WRITES
                         .limit
                         .max(LATE_SHARE_MAX * record.lasting_disk_speed().unwrap_or(0.0)),
+                producers_cut_by: match &record.cluster {
+                    Some(cluster) if cluster.producers_max.is_some() && windows_were_full(cell) => {
+                        cluster.connection_limit
+                    }
+                    _ => None,
+                },
+                few_consumers: few_consumers(run),
                 is_disk_bound: wait == Some(Wait::Disk) && exceeds_wake_ups(run, tail),
             },
         }
@@ -195,14 +235,37 @@ impl Evidence {
     }
 }
 
-fn flaw(Run { need, cell, repeat, planned_s, .. }: Run<'_>) -> Option<Flaw> {
+fn flaw(Run { need, record, cell, repeat, planned_s, .. }: Run<'_>) -> Option<Flaw> {
     let mode = &cell.factors.durability;
     if repeat.status != Status::Complete {
         Some(Flaw::EndedEarly(repeat.status_reason.clone().unwrap_or("no reason given".into())))
+    } else if let Some(sign) = record.stop() {
+        Some(Flaw::Stopped(sign.clone()))
     } else if mode != PageCache.name() && cell.differs_in("durability") {
         Some(Flaw::NotInMode(mode.clone()))
     } else {
         (!need.is_decided_by(mode) || planned_s < VERDICT_S_MIN).then_some(Flaw::Brief(planned_s))
+    }
+}
+
+fn few_consumers(Run { record, .. }: Run<'_>) -> Option<FewConsumers> {
+    let cluster = record.cluster.as_ref()?;
+    let partitions = cluster.fetch_connections_wanted * cluster.brokers;
+    let lack =
+        cluster.connection_limit.map_or(FewConsumers::Partitions(partitions), FewConsumers::Limit);
+    (cluster.fetch_connections < cluster.fetch_connections_wanted).then_some(lack)
+}
+
+fn quota_kind(run: Run<'_>) -> QuotaKind {
+    let Some(cluster) = &run.record.cluster else { return QuotaKind::Either };
+    let quota = |key: &str| cluster.quotas.as_ref()?.get(key).copied();
+    let per_broker =
+        run.stored_bytes_per_s() / f64::from(cluster.brokers.min(run.record.partitions()));
+    match (quota(PRODUCE_BYTES), quota(REQUEST_TIME)) {
+        (Some(_), None) => QuotaKind::Bytes,
+        (Some(most), Some(_)) if per_broker > most => QuotaKind::Bytes,
+        (None, Some(_)) => QuotaKind::RequestTime,
+        _ => QuotaKind::Either,
     }
 }
 

@@ -1,11 +1,13 @@
 //! The one rule by which a load holds: no queue that can be seen grew, and the p99 is within its limit.
 
 use super::LATE_SHARE_MAX;
-use super::evidence::{Evidence, Flaw, Lateness};
+use super::evidence::{Evidence, FewConsumers, Flaw, Lateness};
 use super::queues::{Lag, Queue};
 use super::wait::Wait;
 use super::windows::FewProducers;
 use crate::analysis::results::stalls::Cause;
+use crate::survey::existing::connections::ConnectionLimit;
+use crate::survey::existing::harm::Sign;
 use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -37,6 +39,10 @@ pub(in crate::survey) enum Doubt {
     OtherProcesses,
     /// The number of producers was not the user's, and so many should be enough.
     FewProducers(u32),
+    /// The consumers need this number of partitions for their distance.
+    FewConsumers(u32),
+    /// The load had fewer clients than planned, to keep within this limit.
+    Connections(ConnectionLimit),
 }
 
 impl Decision {
@@ -62,17 +68,29 @@ impl Decision {
         ];
         let worst = checks.into_iter().flatten().max_by_key(|(outcome, _)| *outcome);
         let (outcome, reason) = worst.unwrap_or((Holds, Reason::KeptUp));
+        if let Some(stop @ Flaw::Stopped(sign)) = &evidence.flaw
+            && !(outcome == Fails && had_failed(evidence, &reason, sign))
+        {
+            return Decision {
+                outcome: Inconclusive,
+                reason: Reason::Flaw(stop.clone()),
+                doubt: None,
+            };
+        }
         let doubt = if outcome == Fails { doubt(evidence, &reason) } else { None };
         Decision { outcome: if doubt.is_some() { Inconclusive } else { outcome }, reason, doubt }
     }
 }
 
 impl Reason {
+    fn is_of_producers(&self) -> bool {
+        matches!(self, Reason::LateShare | Reason::Lag(Lag::Acknowledged(_)))
+    }
+
     /// Set if the producers' own connections explain it.
     pub(super) fn few_producers(&self, evidence: &Evidence) -> Option<FewProducers> {
-        let is_theirs = matches!(self, Reason::LateShare | Reason::Lag(Lag::Acknowledged(_)));
         let is_drive_full = evidence.fills_drive || evidence.drive.has_grown();
-        if is_theirs && !is_drive_full && !evidence.outside.is_driver_the_limit {
+        if self.is_of_producers() && !is_drive_full && !evidence.outside.is_driver_the_limit {
             evidence.few_producers
         } else {
             None
@@ -86,6 +104,19 @@ impl Reason {
             Reason::Lag(_) => None,
             _ => evidence.shares.main_cause(),
         }
+    }
+}
+
+/// Whether a run that fell short for `reason` would have failed without being stopped for `sign`.
+fn had_failed(evidence: &Evidence, reason: &Reason, sign: &Sign) -> bool {
+    match reason {
+        // The load's own connections may have been among those that were shut out.
+        _ if matches!(sign, Sign::ShutOut { .. }) => false,
+        Reason::Lag(Lag::LeftIsr) => true,
+        Reason::Lag(_) => !evidence.is_only_disturbed,
+        _ => evidence.lateness.as_ref().is_some_and(|it| {
+            it.late.at_least(1.0) * evidence.measured_s > LATE_SHARE_MAX * evidence.planned_s
+        }),
     }
 }
 
@@ -120,6 +151,17 @@ fn doubt(evidence: &Evidence, reason: &Reason) -> Option<Doubt> {
     let is_of_consumers = matches!(reason, Reason::Lag(Lag::Consumers(_)));
     if view.throttled_responses > 0 || (is_of_consumers && view.throttled_fetches > 0) {
         return None;
+    }
+    if is_of_consumers && let Some(few) = outside.few_consumers {
+        return Some(match few {
+            FewConsumers::Partitions(count) => Doubt::FewConsumers(count),
+            FewConsumers::Limit(limit) => Doubt::Connections(limit),
+        });
+    }
+    if reason.is_of_producers()
+        && let Some(limit) = outside.producers_cut_by
+    {
+        return Some(Doubt::Connections(limit));
     }
     if let Some(few) = reason.few_producers(evidence) {
         return (!few.are_the_users).then_some(Doubt::FewProducers(few.enough));

@@ -8,6 +8,7 @@ use crate::analysis::results::periods::Period;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
 use crate::kafka::types::DurabilityMode::PageCache;
 use crate::survey::drive::PROBE_ERROR;
+use crate::survey::existing::harm::Sign;
 use crate::survey::need::{Need, asked_mode};
 use crate::survey::plan::REPLICAS;
 use crate::survey::rolls::{DIRTY_S_MAX, stored_record_bytes};
@@ -95,8 +96,16 @@ impl Run<'_> {
         Queue::Level
     }
 
+    /// Whether the load was stopped for something that may pass, and had no backlog before that.
+    pub(super) fn is_only_disturbed(&self) -> bool {
+        let disturbed_s = self.record.stop().and_then(Sign::disturbed_s);
+        disturbed_s.is_some_and(|seconds| {
+            !Backlog::of(self.repeat, self.rate()).began_before_last(seconds)
+        })
+    }
+
     fn was_abandoned_for(&self, backlog: &Backlog) -> bool {
-        let ended_early = self.repeat.measured_s < self.planned_s;
+        let ended_early = self.repeat.measured_s < self.planned_s && self.record.stop().is_none();
         // A search also ends a run for its latency alone.
         let was_only_late = self.need.p99_ms.is_some() && backlog.final_s <= BACKLOG_S_MIN;
         ended_early && !was_only_late
@@ -122,6 +131,9 @@ impl Run<'_> {
         let client_saw_shrink = cell.client_view().is_some_and(|view| !view.isr_shrinks.is_empty());
         if brokers_saw_shrink || client_saw_shrink {
             return Queue::Grew(Lag::LeftIsr);
+        }
+        if let Some(Sign::FollowersBehind { .. }) = self.record.stop() {
+            return Queue::Grew(Lag::Followers);
         }
         if cell.differs_in("replication_factor") {
             return Queue::Unclear(Lag::OutOfSync);
@@ -157,7 +169,9 @@ impl Run<'_> {
         let unread = counts.acknowledged_records.saturating_sub(counts.consumed_records);
         let unread_s = unread as f64 / self.rate();
         let behind_s = lags_s.first().map_or(unread_s, |last_s| last_s.max(unread_s));
-        if unread == 0 && behind_s <= BACKLOG_S_MIN {
+        // A load that is stopped is not drained.
+        let is_read = unread == 0 || self.record.stop().is_some();
+        if is_read && behind_s <= BACKLOG_S_MIN {
             return Queue::Level;
         }
         // One stall lengthens one period, and the drain after the load makes up for it.

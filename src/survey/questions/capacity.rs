@@ -60,6 +60,8 @@ pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
         End::MaxWrite => "by --max-write",
         End::Space => "by the free space",
         End::Interrupt => "by Ctrl-C",
+        End::OtherClients => "by a load that was stopped twice to protect other clients",
+        End::Unhealthy => "by a cluster that did not recover",
         End::Error => "by a run that did not finish",
     })
 }

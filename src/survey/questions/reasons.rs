@@ -4,7 +4,7 @@ use super::preset;
 use crate::analysis::results::stalls::Cause;
 use crate::survey::judge::advice::{Change, Effect};
 use crate::survey::judge::cause::Bottleneck;
-use crate::survey::judge::evidence::{Evidence, Flaw};
+use crate::survey::judge::evidence::{Evidence, Flaw, QuotaKind};
 use crate::survey::judge::outcome::{Decision, Doubt, Reason};
 use crate::survey::judge::queues::Lag;
 use crate::survey::judge::wait::Wait;
@@ -29,6 +29,15 @@ pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> Str
         (Some(Doubt::Network), _) => "the network did not deliver the load to the brokers".into(),
         (Some(Doubt::OtherProcesses), _) => {
             "it fell short while other processes used the machine".to_owned()
+        }
+        (Some(Doubt::FewConsumers(_)), _) => {
+            "ackmark's consumers had too few connections for this distance".to_owned()
+        }
+        (Some(Doubt::Connections(limit)), _) => {
+            format!("it fell short with fewer clients than planned, as {limit}")
+        }
+        (_, Reason::Flaw(Flaw::Stopped(sign))) => {
+            format!("the load was stopped to protect other clients: {sign}")
         }
         (_, Reason::KeptUp) => "it keeps up".to_owned(),
         (_, Reason::Flaw(Flaw::EndedEarly(why))) => format!("its run ended early ({why})"),
@@ -83,7 +92,11 @@ pub(in crate::survey) fn cause(cause: Bottleneck) -> String {
             "too few producers: their windows were full, though the load hardly slowed the brokers"
                 .to_owned()
         }
-        Bottleneck::ProduceQuota => "a produce quota".to_owned(),
+        Bottleneck::ProduceQuota(QuotaKind::Bytes) => "a produce quota".to_owned(),
+        Bottleneck::ProduceQuota(QuotaKind::RequestTime) => "a request-time quota".to_owned(),
+        Bottleneck::ProduceQuota(QuotaKind::Either) => {
+            "a produce quota or a request-time quota".to_owned()
+        }
         Bottleneck::FetchQuota => "a fetch quota".to_owned(),
         Bottleneck::Consumers => "fetches that deliver less than the producers write".to_owned(),
         Bottleneck::Network => "the network between this machine and the brokers".to_owned(),

@@ -14,12 +14,22 @@ use crate::harness::runner::session::{Method, Overload};
 use crate::survey::budget::{Budget, VERDICT_S_MIN, WriteCap};
 use crate::survey::cluster::Cluster;
 use crate::survey::drive::Drive;
+use crate::survey::existing::harm::Sign;
 use crate::survey::need::{self, Finding, Need};
 use crate::survey::plan::Plan;
 use crate::survey::producers;
 use crate::survey::schedule::{Cost, Step};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{ALL_MODES, Part, Site};
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RunLength {
+    WholeBudget,
+    /// One load of a search, which decides itself how long it runs.
+    Step {
+        seconds: f64,
+    },
+}
 
 pub(crate) struct PlannedVerdict {
     record: Record,
@@ -33,13 +43,17 @@ pub(crate) struct PlannedVerdict {
 }
 
 impl PlannedVerdict {
-    /// `step_s` is set for one load of a search, which decides itself how long it runs.
     pub(crate) fn new(
         cluster: Cluster,
         need: &Need,
         options: &Options,
-        (time, step_s): (Duration, Option<f64>),
+        time: Duration,
+        length: RunLength,
     ) -> Result<PlannedVerdict, SurveyError> {
+        let step_s = match length {
+            RunLength::WholeBudget => None,
+            RunLength::Step { seconds } => Some(seconds),
+        };
         let cap_bytes = options.cluster_write_bytes_max();
         let budget =
             Budget::new(Cost { seconds: time.as_secs_f64(), bytes: cap_bytes }, &[Step::Need]);
@@ -102,6 +116,18 @@ impl PlannedVerdict {
     /// Gives the verdict on a cluster that cannot take the topic.
     pub(crate) fn decide(&mut self, outcome: need::Outcome, reason: String, advice: String) {
         self.record.foregone = Some(Finding { outcome, reason, advice: Some(advice) });
+    }
+
+    /// Records why the load was stopped. That is the verdict if it `was_measured` for too short a time.
+    pub(crate) fn stopped(&mut self, sign: Sign, was_measured: bool) {
+        if !was_measured {
+            self.decide(
+                need::Outcome::Inconclusive,
+                format!("the load was stopped at its start: {sign}"),
+                sign.advice(),
+            );
+        }
+        self.record.cluster.get_or_insert_default().stop = Some(sign);
     }
 
     pub(crate) fn finish(mut self, mut result: Option<RunResult>) -> SurveyRun {

@@ -20,7 +20,7 @@ use crate::survey::compare::compare;
 use crate::survey::drive::Drive;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::run::Options;
-use crate::survey::run::existing::PlannedVerdict;
+use crate::survey::run::existing::{PlannedVerdict, RunLength};
 use crate::survey::stored::Survey;
 use crate::survey::system::System;
 use crate::survey::workloads::{MODES, Part, Site};
@@ -114,9 +114,15 @@ fn an_existing_cluster_gets_one_bounded_topic_within_the_cap_on_writes() {
     let need = Need { system: System::Existing, ..need(30.0) };
     let load = |brokers, cap| {
         let options = Options { write_bytes_max: Some(cap), ..Options::default() };
-        PlannedVerdict::new(cluster(brokers), &need, &options, (Duration::from_secs(600), None))
-            .unwrap()
-            .load()
+        PlannedVerdict::new(
+            cluster(brokers),
+            &need,
+            &options,
+            Duration::from_secs(600),
+            RunLength::WholeBudget,
+        )
+        .unwrap()
+        .load()
     };
     for (brokers, replicas, min_isr) in [(1, 1, 1), (2, 2, 1), (9, 3, 2)] {
         let (workload, _) = load(brokers, 1_000_000_000).unwrap();

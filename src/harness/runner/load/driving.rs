@@ -19,6 +19,7 @@ use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::run::RunError;
 use crate::kafka::types::{Acks, ErrorCode};
 use crate::load::client::cluster_view::unfenced;
+use crate::load::client::gauges::LoadGauges;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::options::Options;
@@ -56,7 +57,10 @@ impl BlockRun<'_, '_> {
             options.other_brokers = external.broker_addresses();
             options.brokers = options.other_brokers.len().max(1);
             options.assignment = external.assignment().to_vec();
-            options.write_limit = external.write_limit();
+            options.write_limit.clone_from(&external.load.write_limit);
+            options.gauges.clone_from(&external.load.gauges);
+            options.fetch_connections = external.load.fetch_connections;
+            options.backs_off = true;
         }
         if workload.has_distance() || self.run.deployment.hosts().is_some() {
             options.assignment = assignment(&workload.cluster);
@@ -217,7 +221,8 @@ impl BlockRun<'_, '_> {
                 }
                 let lost = setting_up && running.is_err();
                 let is_cut_off = cutoff.is_some_and(|it| it.is_reached(&spec, &now))
-                    || overload.as_mut().is_some_and(|it| it.watch(&spec, &now));
+                    || overload.as_mut().is_some_and(|it| it.watch(&spec, &now))
+                    || options.gauges.as_ref().is_some_and(|it| report_to(it, &spec, &now));
                 halt.store(lost || is_cut_off || stop.load(Ordering::Relaxed), Ordering::Relaxed);
             };
             let error = match observe_cell(bootstrap, &spec, &options, &halt, &mut show) {
@@ -236,4 +241,15 @@ impl BlockRun<'_, '_> {
             thread::sleep(REGISTER_POLL);
         }
     }
+}
+
+/// Shows the load's progress to those who watch its cluster, and returns whether they end it.
+fn report_to(gauges: &LoadGauges, spec: &CellSpec, now: &driver::Progress) -> bool {
+    gauges.topic.get_or_init(|| spec.topic.clone());
+    if let (LoadMode::OpenLoop { rate, .. }, Phase::Measuring) = (spec.load, now.phase) {
+        let due = rate.records_per_s() * now.elapsed.saturating_sub(spec.warmup).as_secs_f64();
+        let waiting = (due as u64).saturating_sub(now.records_acknowledged);
+        gauges.waiting_records.store(waiting, Ordering::Relaxed);
+    }
+    gauges.take_stop()
 }

@@ -417,7 +417,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let Some(cluster) = cluster else { return };
         let delete = |address: SocketAddr| {
             let client = Client::connect(&address.to_string(), DELETE_TIMEOUT);
-            let results = client.and_then(|mut it| it.delete_topics(&[topic.to_owned()]));
+            let results =
+                client.and_then(|mut it| Ok(it.delete_topics(&[topic.to_owned()])?.responses));
             results.is_ok_and(|results| results.iter().all(|it| it.error_code == 0))
         };
         let mut addresses = cluster.brokers().iter().filter_map(Member::address);

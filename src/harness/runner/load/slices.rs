@@ -12,6 +12,7 @@ use crate::analysis::results::clocks::Link;
 use crate::analysis::results::measured::Measured;
 use crate::config::cells::{Block, Cell};
 use crate::config::workload::{Arrival, Pacing};
+use crate::harness::deployment::System;
 use crate::harness::deployment::hosts::prefix;
 use crate::harness::deployment::monitor::agent::HostRequest;
 use crate::harness::machine::flushers;
@@ -184,7 +185,13 @@ impl BlockRun<'_, '_> {
         }
         for cell in &block.cells {
             if let Some(slices) = &mut self.run.slices {
-                slices.topics.insert(cell.index, Arc::new(StandingTopic::new(cell.partitions)));
+                let end_offsets = match &self.system {
+                    System::External(external) => external.load.end_offsets.as_deref(),
+                    _ => None,
+                };
+                let topic = end_offsets
+                    .map_or_else(|| StandingTopic::new(cell.partitions), StandingTopic::ending_at);
+                slices.topics.insert(cell.index, Arc::new(topic));
             }
             let least = WARM_UP_RECORDS * f64::from(cell.partitions) / WARM_UP.as_secs_f64();
             let (rate_per_s, duration) = match (self.system.audited(), cell.pacing.rate_per_s()) {

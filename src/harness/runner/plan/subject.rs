@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::cluster::object_storage::StoreError;
 use crate::config::hosts::HostFile;
@@ -259,8 +260,10 @@ pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitE
 /// What a run asks of its topics on an external cluster, beyond its workload.
 #[derive(Debug, Default)]
 pub(crate) struct TopicWishes {
-    /// They keep their records for an hour.
-    pub(crate) expires: bool,
+    /// How long they keep their records.
+    pub(crate) expiry: Option<Duration>,
+    /// None will be created, so only a validation at full size shows whether the cluster takes one.
+    pub(crate) is_dry_run: bool,
     /// They set `cleanup.policy`, since the cluster's default may be to compact.
     pub(crate) avoids_compaction: bool,
     /// The replica lists that their partitions take in turn.
@@ -287,12 +290,14 @@ pub(crate) fn probe_external(
             external = external.without_compaction();
         }
     }
-    if wishes.expires {
-        external = external.with_expiry();
+    if let Some(time) = wishes.expiry {
+        external = external.with_expiry(time);
     }
     let partitions = first.map_or(1, |cell| cell.partitions as i32);
     let shape = (partitions, workload.cluster.replication_factor as i16);
-    external.with_brokers()?.within_policy(&name, shape, &settings, wishes.assignment)
+    let one_for_each_list = partitions.min(wishes.assignment.len().max(1) as i32);
+    let sample = if wishes.is_dry_run { partitions } else { one_for_each_list };
+    external.with_brokers()?.within_policy(&name, shape, sample, &settings, wishes.assignment)
 }
 
 /// Checks that the cluster supports the topic setting of every factor that varies.

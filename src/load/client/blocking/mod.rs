@@ -15,6 +15,7 @@ use rustls::StreamOwned;
 use super::access::Access;
 use super::sasl::{LoginError, Talk};
 use crate::kafka::types::ErrorCode;
+use crate::kafka::wire::client_quotas::{self, QuotaEntry};
 use crate::kafka::wire::{self, Request, Response, WireError};
 use crate::runtime::engine::tls::{CLIENT_CERTIFICATE_HINT, Tls, TlsError};
 
@@ -222,19 +223,8 @@ impl Client {
         let api = request.api();
         self.correlation_id += 1;
         let frame = wire::encode_request(self.correlation_id, self.client_id, version, request)?;
-        self.send(&frame).map_err(|source| self.broken(api, source))?;
-        let size_bytes = self.receive_size().map_err(|source| self.broken(api, source))?;
-        if TLS_RECORD_PREFIXES.contains(&(size_bytes >> 16)) {
-            return Err(ClientError::Encrypted { address: self.address.clone() });
-        }
-        let size_bytes_max = self.response_bytes_max;
-        if size_bytes as usize > size_bytes_max {
-            let address = self.address.clone();
-            return Err(ClientError::Size { address, size_bytes, size_bytes_max });
-        }
-        let mut answer = vec![0; size_bytes as usize];
-        self.stream.read_exact(&mut answer).map_err(|source| self.broken(api, source))?;
-        let (correlation_id, response) = wire::parse_response(api, version, Bytes::from(answer))?;
+        let answer = self.exchange(api, &frame)?;
+        let (correlation_id, response) = wire::parse_response(api, version, answer)?;
         if correlation_id != self.correlation_id {
             return Err(self.unexpected(api));
         }
@@ -265,6 +255,32 @@ impl Client {
             _ => source,
         };
         ClientError::Broken { address: self.address.clone(), api, source }
+    }
+
+    /// Sends `frame` and reads the next response. Errors name `api`.
+    fn exchange(&mut self, api: wire::ApiKey, frame: &Bytes) -> Result<Bytes, ClientError> {
+        self.send(frame).map_err(|source| self.broken(api, source))?;
+        let size_bytes = self.receive_size().map_err(|source| self.broken(api, source))?;
+        if TLS_RECORD_PREFIXES.contains(&(size_bytes >> 16)) {
+            return Err(ClientError::Encrypted { address: self.address.clone() });
+        }
+        let size_bytes_max = self.response_bytes_max;
+        if size_bytes as usize > size_bytes_max {
+            let address = self.address.clone();
+            return Err(ClientError::Size { address, size_bytes, size_bytes_max });
+        }
+        let mut answer = vec![0; size_bytes as usize];
+        self.stream.read_exact(&mut answer).map_err(|source| self.broken(api, source))?;
+        Ok(Bytes::from(answer))
+    }
+
+    /// Every quota of the cluster; `None` if it does not show them to this user.
+    pub(super) fn client_quotas(&mut self) -> Option<Vec<QuotaEntry>> {
+        let served = &self.versions.as_ref()?.api_keys;
+        served.iter().find(|api| api.api_key == client_quotas::API_KEY && api.min_version == 0)?;
+        self.correlation_id += 1;
+        let request = client_quotas::request(self.correlation_id, self.client_id);
+        client_quotas::entries(&self.exchange(wire::ApiKey::DescribeConfigs, &request).ok()?)
     }
 
     fn send(&mut self, frame: &Bytes) -> io::Result<()> {

@@ -24,6 +24,7 @@ use self::known::KnownBrokers;
 pub use self::view::View;
 use crate::kafka::types::{Acks, BrokerId, ErrorCode, MonotonicTime, ProducerId};
 use crate::kafka::wire::{self, ApiKey, Request, Response, VersionRange};
+use crate::load::client::errors::{self, Reaction, THROTTLE_WAIT_MAX};
 use crate::load::client::link::Link;
 use crate::load::client::topics::{assigned, creatable};
 use crate::load::client::versions::{self, API_VERSIONS_VERSION};
@@ -119,6 +120,9 @@ pub struct MetadataClient {
     lacks_write_permission: bool,
     /// The retriable error of the latest response.
     last_error: Option<DriverError>,
+    backs_off: bool,
+    /// How long quotas have delayed the creation of the topic.
+    throttled: Duration,
 }
 
 impl MetadataClient {
@@ -148,6 +152,8 @@ impl MetadataClient {
             wants_operations: spec.acks == Acks::None,
             lacks_write_permission: false,
             last_error: None,
+            backs_off: false,
+            throttled: Duration::ZERO,
         }
     }
 
@@ -189,6 +195,17 @@ impl MetadataClient {
     /// Sets the number of producers that need an id if they are idempotent.
     pub(super) fn with_producers(self, producers: usize) -> MetadataClient {
         MetadataClient { producers, ..self }
+    }
+
+    /// Gives it, and the links to the leaders that it finds, Java's backoffs.
+    pub(super) fn back_off_as_java(&mut self) {
+        self.backs_off = true;
+        self.link.back_off_as_java();
+    }
+
+    /// The time that does not count against the timeout of the setup.
+    pub(super) fn throttled(&self) -> Duration {
+        self.throttled
     }
 
     /// The address of the current connection.
@@ -244,8 +261,12 @@ impl MetadataClient {
 
     /// Handles a closed connection by moving to the next known broker.
     pub fn on_closed(&mut self, now: MonotonicTime) {
-        self.pending = None;
         self.link.on_closed(now);
+        self.try_next_broker();
+    }
+
+    fn try_next_broker(&mut self) {
+        self.pending = None;
         let next = self.known.select(self.known.current() + 1, &mut self.link);
         self.link.redirect(next);
     }
@@ -254,7 +275,7 @@ impl MetadataClient {
     pub fn on_tick(&mut self, io: &mut dyn Io, now: MonotonicTime) -> Result<(), DriverError> {
         if self.pending.is_some_and(|pending| pending.at.plus(self.request_timeout) <= now) {
             self.link.give_up(io, now);
-            self.on_closed(now);
+            self.try_next_broker();
         }
         if let Some(controller) = self.controller.take() {
             self.link.give_up(io, now);
@@ -300,7 +321,8 @@ impl MetadataClient {
         else {
             return Ok(None);
         };
-        self.send_at = now.plus(RETRY_BACKOFF);
+        self.link.on_response();
+        self.send_at = now.plus(if self.backs_off { errors::RETRY_BACKOFF } else { RETRY_BACKOFF });
         let address = self.link.address();
         let answer = |source| DriverError::Answer { address, source };
         let (correlation_id, response) =
@@ -363,6 +385,7 @@ impl MetadataClient {
         let topic = || name.to_string();
         let Some(result) = response.topics.first() else { return Ok(()) };
         self.last_error = None;
+        let throttle = errors::throttle(response.throttle_time_ms);
         match ErrorCode::from_code(result.error_code) {
             ErrorCode::None => self.step = self.after_create(),
             // An earlier attempt created the topic, but its response was lost.
@@ -371,14 +394,26 @@ impl MetadataClient {
             }
             ErrorCode::TopicAlreadyExists => return Err(DriverError::TopicExists(topic())),
             ErrorCode::NotController => self.step = Step::FindController,
-            ErrorCode::RequestTimedOut
-            | ErrorCode::LeaderNotAvailable
-            | ErrorCode::NetworkException => self.check(ApiKey::CreateTopics, result.error_code)?,
+            code if errors::reaction(code) == Reaction::AwaitQuota
+                && self.throttled + throttle <= THROTTLE_WAIT_MAX =>
+            {
+                self.throttled += throttle;
+                self.send_at = self.send_at.plus(throttle);
+            }
+            code if matches!(
+                errors::reaction(code),
+                Reaction::Retry | Reaction::RefreshMetadata
+            ) =>
+            {
+                self.check(ApiKey::CreateTopics, result.error_code)?
+            }
             code => {
                 let reason = result.error_message.as_ref();
                 let mut reason = reason.map_or(String::new(), |words| format!(": {words}"));
                 if crate::load::driver::error::is_unauthorized(code) {
                     reason += " (the user needs the Create permission on it; see --topic-prefix)";
+                } else if errors::reaction(code) == Reaction::AwaitQuota {
+                    reason.extend(errors::advice(code).map(|advice| format!(" ({advice})")));
                 }
                 return Err(DriverError::TopicRefused { topic: topic(), code, reason });
             }
@@ -423,6 +458,7 @@ impl MetadataClient {
         if view.topic_id.is_nil() && view.leaders.iter().any(Option::is_some) {
             view.versions.fetch = view.versions.fetch.min(FETCH_BY_NAME_MAX);
         }
+        view.backs_off = self.backs_off;
         view.producer_ids.clone_from(&self.producer_ids);
         self.step = Step::Settled;
         Ok(view)

@@ -31,6 +31,8 @@ pub struct View {
     pub not_ready: Vec<PartitionId>,
     /// The negotiated API versions.
     pub versions: Versions,
+    /// Whether new links get Java's backoff.
+    pub backs_off: bool,
 }
 
 impl View {
@@ -55,6 +57,7 @@ impl View {
             brokers,
             tls: BTreeMap::new(),
             versions,
+            backs_off: false,
         };
         let mut ready = vec![false; partitions];
         for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
@@ -76,7 +79,11 @@ impl View {
 
     /// Starts to connect to `broker` at `address`.
     pub fn connect(&self, io: &mut dyn Io, broker: BrokerId, address: SocketAddr) -> Link {
-        Link::open_with(io, address, self.tls.get(&broker).cloned())
+        let mut link = Link::open_with(io, address, self.tls.get(&broker).cloned());
+        if self.backs_off {
+            link.back_off_as_java();
+        }
+        link
     }
 
     /// Has `link` reconnect to `broker` at `address`.

@@ -25,6 +25,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::config::workload::LingerScope;
 use crate::kafka::types::{Acks, BrokerId, MonotonicTime, PartitionId, Spares};
 use crate::kafka::wire::{self, ProduceParams, ProduceResults};
+use crate::load::client::gauges::LoadGauges;
 use crate::load::client::link::Link;
 use crate::load::client::write_limit::WriteLimit;
 use crate::load::driver::error::DriverError;
@@ -150,6 +151,7 @@ struct Rules {
     injected_slowdown: f64,
     late_limit: Option<Duration>,
     write_limit: Option<Arc<WriteLimit>>,
+    gauges: Option<Arc<LoadGauges>>,
 }
 
 /// One producer, with its connections to all leaders.
@@ -230,6 +232,7 @@ impl Producer {
                 injected_slowdown: spec.injected_slowdown,
                 late_limit: role.shared.late_limit,
                 write_limit: role.shared.write_limit.clone(),
+                gauges: role.shared.gauges.clone(),
             },
             began: MonotonicTime::ZERO,
             source: Source::new(spec, role, number),

@@ -7,6 +7,7 @@ use bytes::BytesMut;
 
 use crate::kafka::types::{BrokerId, ErrorCode, MonotonicTime};
 use crate::kafka::wire::{self, ApiKey, ProducePartitionResponse};
+use crate::load::client::errors::{Reaction, reaction};
 use crate::load::driver::error::{self, DriverError};
 use crate::load::driver::messages;
 use crate::load::driver::outcome::Failure;
@@ -53,6 +54,10 @@ impl Producer {
         // Responses arrive in request order, so this finds the first entry.
         let position = response.and_then(|(correlation_id, throttle_time_ms)| {
             self.evidence.throttle.record(throttle_time_ms);
+            if let Some(gauges) = &self.rules.gauges {
+                gauges.produce_throttle.record(received, throttle_time_ms);
+            }
+            channel.link.on_response();
             channel.in_flight.iter().position(|out| out.correlation_id == correlation_id)
         });
         let Some(position) = position.filter(|_| results.iter().len() > 0) else {
@@ -91,6 +96,10 @@ impl Producer {
             };
             if result.error == ErrorCode::None {
                 self.has_acknowledgement = true;
+                if let Some((gauges, base)) = self.rules.gauges.as_ref().zip(result.base_offset) {
+                    let end = base.plus(i64::from(out.facts.dues.records()));
+                    gauges.acknowledged(index_of(partition), broker, end);
+                }
                 self.evidence.note_response(received.since(request.sent));
                 round.recorder.stalls.leader = Some(broker);
                 self.count_late(round.recorder, broker, &out.facts, received);
@@ -296,17 +305,5 @@ fn appended_nothing(failure: Failure) -> bool {
 
 /// Whether a retry would fail in the same way.
 fn is_final(failure: Failure) -> bool {
-    matches!(
-        failure,
-        Failure::Broker(
-            ErrorCode::MessageTooLarge
-                | ErrorCode::CorruptMessage
-                | ErrorCode::InvalidRecord
-                | ErrorCode::InvalidRequest
-                | ErrorCode::InvalidRequiredAcks
-                | ErrorCode::UnsupportedVersion
-                | ErrorCode::InvalidTopic
-                | ErrorCode::PolicyViolation
-        )
-    ) || matches!(failure, Failure::Broker(code) if error::is_unauthorized(code))
+    matches!(failure, Failure::Broker(code) if reaction(code) == Reaction::GiveUp)
 }

@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct SpaceGuard {
-    threads: Periodic,
+    _threads: Periodic,
     allowances: Arc<Allowances>,
 }
 
@@ -105,7 +105,7 @@ impl SpaceGuard {
                 }
             })?;
         }
-        Ok(SpaceGuard { threads, allowances })
+        Ok(SpaceGuard { _threads: threads, allowances })
     }
 
     pub(super) fn limit(&self) -> Arc<WriteLimit> {
@@ -113,8 +113,7 @@ impl SpaceGuard {
     }
 
     /// Why it stopped the run, if it did.
-    pub(super) fn finish(self) -> Option<String> {
-        drop(self.threads);
+    pub(super) fn reason(&self) -> Option<String> {
         self.allowances.reason()
     }
 }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use clap::Args;
-
 use crate::kafka::types::BrokerId;
 use crate::kafka::types::cold::ColdSort;
 use crate::load::client::endpoint::Endpoint;
@@ -12,20 +10,15 @@ use crate::load::client::inspection::Defaults;
 /// The replication factor that Kafka's documentation advises.
 const USUAL_REPLICAS: u32 = 3;
 
-#[derive(Debug, Args)]
-pub(super) struct TopicFlags {
-    /// Replicas of each partition [default: one for each broker up to 3, or the cluster's default if
-    /// that is higher]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
-    replication_factor: Option<u32>,
-    /// The topic's min.insync.replicas [default: 2 from three replicas on, or the cluster's default
-    /// if that is higher]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
-    min_isr: Option<u32>,
+/// What the user asked for.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Replication {
+    pub(crate) replication_factor: Option<u32>,
+    pub(crate) min_isr: Option<u32>,
 }
 
-impl TopicFlags {
-    pub(super) fn check(&self) -> Result<(), String> {
+impl Replication {
+    pub(crate) fn check(&self) -> Result<(), String> {
         match self.min_isr.zip(self.replication_factor) {
             Some((min_isr, replicas)) if min_isr > replicas => Err(format!(
                 "--min-isr {min_isr}: must be at most --replication-factor, which is {replicas}"
@@ -95,7 +88,7 @@ mod tests {
             (3, (Some(3), Some(2)), (None, Some(1)), (3, 1)),
             (5, unset, (None, Some(4)), (4, 4)),
         ] {
-            let flags = TopicFlags { replication_factor: asked.0, min_isr: asked.1 };
+            let flags = Replication { replication_factor: asked.0, min_isr: asked.1 };
             let defaults = Defaults {
                 replication_factor: defaults.0,
                 min_isr: defaults.1,
@@ -107,7 +100,7 @@ mod tests {
                 "{brokers} {defaults:?} {flags:?}"
             );
         }
-        assert!(TopicFlags { replication_factor: Some(2), min_isr: Some(3) }.check().is_err());
+        assert!(Replication { replication_factor: Some(2), min_isr: Some(3) }.check().is_err());
     }
 
     #[test]

@@ -1,39 +1,29 @@
 //! `ackmark drive`: the load alone, against a cluster that runs elsewhere.
-//!
-//! The cluster may be in use. `target` reads it and plans the run by the rules of `topic` and
-//! `space`, `briefing` says what was found, and `guard` watches the free space during the run.
-
-mod briefing;
-mod guard;
-mod search;
-mod space;
-mod target;
-mod topic;
+//! [`crate::survey::existing`] plans, runs and watches it.
 
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
 
-use crate::analysis::results::schema::{INTERRUPTED, RunResult};
+use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
-use crate::config::workload::Preset;
-use crate::harness::runner::run::{self, RunError, Settings};
-use crate::harness::runner::subject::{self, Subject};
+use crate::config::workload::{Preset, Workload};
+use crate::harness::runner::subject;
 use crate::load::client::access::Access;
 use crate::load::client::run_topics::RunTopics;
-use crate::load::client::write_limit::WriteLimit;
+use crate::survey::capacity::End;
+use crate::survey::existing::real::{Conduct, RealCluster};
+use crate::survey::existing::search::ClusterSearch;
+use crate::survey::existing::target::{Plan, Prepared, Target};
+use crate::survey::existing::topic::Replication;
+use crate::survey::existing::{DriveError, Question, Remote, briefing, verdict};
 use crate::survey::plan::Sizes;
-use crate::survey::run::Options;
+use crate::survey::run::{Options, SurveyRun};
 use crate::survey::system::System;
 use crate::survey::{settings, stored};
 
-use self::guard::SpaceGuard;
-use self::target::{Plan, Target};
-use self::topic::TopicFlags;
 use super::access::AccessArguments;
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
@@ -57,7 +47,7 @@ const PREFIX_LENGTH_MAX: usize = 150;
 pub struct DriveArguments {
     /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
     #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
-    #[arg(conflicts_with_all = ["NeedFlags", "ProducerFlags", "TopicFlags", "budget", "max_write", "driver_threads"])]
+    #[arg(conflicts_with_all = ["NeedFlags", "ProducerFlags", "TopicFlags", "budget", "max_write", "driver_threads", "not_in_use"])]
     workload: Option<PathBuf>,
     #[command(flatten)]
     overrides: Overrides,
@@ -70,6 +60,10 @@ pub struct DriveArguments {
     /// List the run's topics at the end instead of deleting them
     #[arg(long)]
     keep_topics: bool,
+    /// The cluster has no other clients: go on when it answers no new connection, falls behind in
+    /// replication or throttles the load
+    #[arg(long)]
+    not_in_use: bool,
     /// Print what was found in the cluster and what is planned, and create nothing
     #[arg(long)]
     dry_run: bool,
@@ -91,6 +85,18 @@ pub struct DriveArguments {
     /// Threads that the producers share; without --producers, each is one producer [default: by the cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
+}
+
+#[derive(Debug, Args)]
+struct TopicFlags {
+    /// Replicas of each partition [default: one for each broker up to 3, or the cluster's default if
+    /// that is higher]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    replication_factor: Option<u32>,
+    /// The topic's min.insync.replicas [default: 2 from three replicas on, or the cluster's default
+    /// if that is higher]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    min_isr: Option<u32>,
 }
 
 fn topic_prefix(text: &str) -> Result<String, String> {
@@ -121,7 +127,21 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
             super::say(&not_deleted(&name, "interrupted twice"));
         }
     })?;
-    let command = DriveCommand { arguments, topics, stop };
+    let show = |workload: &Workload| {
+        arguments.live.start(workload).map_err(|failure| match failure.exit {
+            Exit::Usage => DriveError::Unusable(failure.message),
+            _ => DriveError::Failed(failure.message),
+        })
+    };
+    let conduct = Conduct {
+        topics,
+        keeps_topics: arguments.keep_topics,
+        is_in_use: !arguments.not_in_use,
+        stop,
+        say: &super::say,
+        show: &show,
+    };
+    let command = DriveCommand { arguments, conduct, time: time::folder_name(SystemTime::now()) };
     match &arguments.workload {
         Some(file) => command.run_workload(file),
         None => command.judge(),
@@ -130,54 +150,91 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
 
 struct DriveCommand<'a> {
     arguments: &'a DriveArguments,
-    topics: RunTopics,
-    stop: Arc<AtomicBool>,
+    conduct: Conduct<'a>,
+    /// It names the folder of the results.
+    time: String,
 }
 
 impl DriveCommand<'_> {
     fn judge(&self) -> Result<Exit, Failure> {
-        let DriveArguments { out, budget, access, topic, dry_run, .. } = self.arguments;
-        topic.check().map_err(Failure::unusable)?;
+        let DriveArguments { budget, access, topic, dry_run, .. } = self.arguments;
+        let replication =
+            Replication { replication_factor: topic.replication_factor, min_isr: topic.min_isr };
+        replication.check().map_err(Failure::unusable)?;
         let mut inherited =
             Inherited { threads: self.arguments.driver_threads, ..Inherited::default() };
         let (servers, access) = access
             .resolve_taking(&producer_file::keys(), &mut inherited.properties)
             .map_err(Failure::unusable)?;
-        let options = self.verdict_options(inherited)?;
+        let options = &self.verdict_options(inherited)?;
         let need = options
             .need
             .as_ref()
             .ok_or_else(|| Failure::unusable("name a WORKLOAD, or --need".to_owned()))?;
         check_resolvable(&servers)?;
         self.prepare_out(stored::NAME)?;
-        let target = self.read(servers, access)?;
-        // A search chooses the length of each run later.
-        let length = (*budget, options.goal.map(|_| 1.0));
-        let (verdict, plan) = target.plan_verdict(topic, need, &options, length)?;
-        let time = time::folder_name(SystemTime::now());
-        let Some(plan) = plan else {
-            let outcome = verdict.finish(None);
-            if *dry_run {
-                let reason = outcome.survey.foregone_reason().unwrap_or_default();
-                self.tell([format!("The load would not be run: {reason}.")])?;
-                return Ok(Exit::Done);
+        let question = Question { need, options, replication, budget: *budget };
+        self.on_cluster(servers, access, |cluster, target| {
+            self.tell(briefing::quotas(target, need, *dry_run))?;
+            let (planned, plan) = match target.prepare(&question).map_err(failure)? {
+                Prepared::Known(known) => return self.without_load(cluster, *known),
+                Prepared::Planned(planned) => *planned,
+            };
+            if options.goal.is_some() {
+                return self.search(
+                    cluster,
+                    ClusterSearch::new(target, &question, &planned, &plan),
+                    &plan,
+                );
             }
-            target.found.unreachable.iter().for_each(|(_, error)| super::say(&error.to_string()));
-            return survey::conclude(
-                outcome,
-                out,
-                &time,
-                *budget,
-                self.stop.load(Ordering::Relaxed),
-            );
-        };
-        if let Some(goal) = options.goal {
-            return self.search(&target, (need, goal, &options), (&verdict, &plan));
-        }
-        self.drive(&target, plan, |result| {
-            let is_interrupted = result.is_interrupted();
-            survey::conclude(verdict.finish(Some(result)), out, &time, *budget, is_interrupted)
+            self.announce(cluster, &plan)?;
+            if *dry_run {
+                return end_dry_run(&plan);
+            }
+            let measured = verdict::run(target, planned, plan).map_err(failure)?;
+            let is_interrupted = measured.survey.results.iter().any(RunResult::is_interrupted);
+            self.conclude(measured, is_interrupted)
         })
+    }
+
+    fn without_load(&self, cluster: &RealCluster<'_>, known: SurveyRun) -> Result<Exit, Failure> {
+        if self.arguments.dry_run {
+            let reason = known.survey.foregone_reason().unwrap_or_default();
+            self.tell([format!("The load would not be run: {reason}.")])?;
+            return Ok(Exit::Done);
+        }
+        self.tell(cluster.found().unreachable.iter().map(|(_, error)| error.to_string()))?;
+        self.conclude(known, cluster.halted() == Some(End::Interrupt))
+    }
+
+    fn search(
+        &self,
+        cluster: &RealCluster<'_>,
+        mut search: ClusterSearch<'_>,
+        plan: &Plan,
+    ) -> Result<Exit, Failure> {
+        self.tell([search.announcement()])?;
+        self.tell(plan.topic_notes.clone())?;
+        if self.arguments.dry_run {
+            return end_dry_run(plan);
+        }
+        let found = search.find(&super::say);
+        let is_interrupted = cluster.halted() == Some(End::Interrupt);
+        let exit = match found {
+            Some(measured) => self.conclude(measured, is_interrupted),
+            None => Err(survey::nothing_measured(self.arguments.budget, is_interrupted)),
+        };
+        search.error.map_or(exit, |error| Err(failure(error)))
+    }
+
+    fn conclude(&self, measured: SurveyRun, is_interrupted: bool) -> Result<Exit, Failure> {
+        survey::conclude(
+            measured,
+            &self.arguments.out,
+            &self.time,
+            self.arguments.budget,
+            is_interrupted,
+        )
     }
 
     /// The brokers are not the run's, so only the producers can be set.
@@ -221,10 +278,18 @@ impl DriveCommand<'_> {
              elsewhere; emulated distance needs `ackmark run`"
             )));
         }
-        let target = self.read(servers, access)?;
-        let plan = target.plan_workload(workload)?;
-        let time = time::folder_name(SystemTime::now());
-        self.drive(&target, plan, |result| super::run::finish(&arguments.out, &time, &result))
+        self.on_cluster(servers, access, |cluster, target| {
+            let plan = target.plan_workload(workload).map_err(failure)?;
+            self.announce(cluster, &plan)?;
+            if arguments.dry_run {
+                return end_dry_run(&plan);
+            }
+            super::run::finish(
+                &arguments.out,
+                &self.time,
+                &cluster.load(plan).map_err(failure)?.result,
+            )
+        })
     }
 
     fn prepare_out(&self, name: &str) -> Result<(), Failure> {
@@ -247,116 +312,72 @@ impl DriveCommand<'_> {
         Ok(())
     }
 
-    fn read(&self, servers: String, access: Access) -> Result<Target, Failure> {
-        let target = Target::read(servers, access, &self.topics)?;
-        self.tell(briefing::warnings(&target.found, &target.cluster, self.topics.prefix()))?;
-        if self.arguments.dry_run {
-            self.tell(briefing::inventory(&target.found))?;
-        }
-        Ok(target)
-    }
-
-    /// States the plan, or refuses it if it does not fit.
-    fn announce(&self, plan: &Plan) -> Result<(), Failure> {
-        if self.arguments.dry_run {
-            self.tell(briefing::details(plan))?;
-        }
-        if let Some(shortage) = space::shortage(&plan.volumes) {
-            let sizes = if plan.unbroken.is_some() {
-                "--budget, --max-write or --need"
-            } else {
-                "load.duration, load.repeats or matrix.rate"
-            };
-            return Err(Failure::unusable(format!("{shortage}: make room, or lower {sizes}")));
-        }
-        self.tell(
-            plan.announcement.iter().chain(&plan.topic_notes).chain(&plan.workload.notes).cloned(),
-        )
-    }
-
-    /// Runs `plan`, passes its result to `finish`, and deletes the topics whatever happened.
-    fn drive(
+    /// Reads the cluster, does `work` on it, and deletes the topics whatever happened. `work` stores its
+    /// result first, since the clean-up may be slow, or be interrupted.
+    fn on_cluster(
         &self,
-        target: &Target,
-        plan: Plan,
-        finish: impl FnOnce(RunResult) -> Result<Exit, Failure>,
+        servers: String,
+        access: Access,
+        work: impl FnOnce(&RealCluster<'_>, &Target<'_>) -> Result<Exit, Failure>,
     ) -> Result<Exit, Failure> {
-        let DriveCommand { arguments, topics, stop } = self;
-        self.announce(&plan)?;
-        if arguments.dry_run {
-            return plan
-                .external
-                .refusal()
-                .map_or(Ok(Exit::Done), |error| Err(Failure::failed(&error)));
-        }
-        let Target { access, run_id, found, .. } = target;
-        super::say(&format!("topics of this run are named {}*-{run_id}", topics.prefix()));
-        let guard = SpaceGuard::start(access, &found.brokers, &plan.volumes, Arc::clone(stop))
+        let cluster = RealCluster::read(&servers, access, self.conduct.clone())
             .map_err(|error| Failure::failed(&error))?;
-        let mut outcome = self.load(target, plan, run_id.clone(), guard.limit());
-        if let (Some(reason), Ok(result)) = (guard.finish(), &mut outcome)
-            && result.is_interrupted()
-        {
-            super::say(&format!("ackmark: {reason}"));
-            explain_stop(result, &reason);
+        let target = Target::new(&cluster, servers, self.arguments.dry_run);
+        self.tell(briefing::warnings(&target, self.conduct.topics.prefix()))?;
+        if self.arguments.dry_run {
+            self.tell(briefing::inventory(cluster.found()))?;
         }
-        // Stored first: the clean-up may be slow, or be interrupted.
-        let exit = outcome.and_then(finish);
-        self.clean_up(target);
+        let exit = work(&cluster, &target);
+        cluster.lack_of_space().iter().for_each(|reason| super::say(&format!("ackmark: {reason}")));
+        self.clean_up(&cluster);
         exit
     }
 
-    fn load(
-        &self,
-        target: &Target,
-        plan: Plan,
-        run_id: String,
-        limit: Arc<WriteLimit>,
-    ) -> Result<RunResult, Failure> {
-        let Plan { workload, unbroken, external, .. } = plan;
-        let external = external.with_write_limit(limit);
-        let live = self.arguments.live.start(&workload)?;
-        let subject = Subject::External(target.found.bootstrap, target.access.clone());
-        let settings = Settings { workload, subject, run_id };
-        let outcome =
-            run::run_on(&settings, Some(&external), unbroken, &self.stop, &mut live.progress());
-        if let Err(RunError::Driver(error)) = &outcome
-            && let Some(topic) = error.uncreated_topic()
-        {
-            self.topics.forget(topic);
+    /// States the plan, or refuses it if it does not fit.
+    fn announce(&self, cluster: &RealCluster<'_>, plan: &Plan) -> Result<(), Failure> {
+        if self.arguments.dry_run {
+            self.tell(briefing::details(plan))?;
         }
-        outcome.map_err(super::run::failure)
+        plan.check_space().map_err(failure)?;
+        self.tell(
+            plan.announcement.iter().chain(&plan.topic_notes).chain(&plan.workload.notes).cloned(),
+        )?;
+        if !self.arguments.dry_run {
+            let prefix = self.conduct.topics.prefix();
+            super::say(&format!("topics of this run are named {prefix}*-{}", cluster.run_id));
+        }
+        Ok(())
     }
 
-    fn clean_up(&self, target: &Target) {
+    fn clean_up(&self, cluster: &RealCluster<'_>) {
+        let topics = &self.conduct.topics;
         if self.arguments.keep_topics {
-            self.topics.names().iter().for_each(|name| super::say(&format!("kept topic {name}")));
-        } else {
-            delete(&self.topics, &target.access, &target.servers());
+            return topics
+                .names()
+                .iter()
+                .for_each(|name| super::say(&format!("kept topic {name}")));
         }
+        let cleanup = topics.delete(cluster, &super::say);
+        match cleanup.deleted {
+            0 => {}
+            1 => super::say("deleted 1 topic"),
+            count => super::say(&format!("deleted {count} topics")),
+        }
+        cleanup.left.iter().for_each(|(name, reason)| super::say(&not_deleted(name, reason)));
     }
 }
 
-/// Gives `reason` wherever `result` says that the user interrupted it.
-fn explain_stop(result: &mut RunResult, reason: &str) {
-    let mut reasons = vec![&mut result.status_reason];
-    for cell in &mut result.cells {
-        reasons.push(&mut cell.status_reason);
-        reasons.extend(cell.repeats.iter_mut().map(|repeat| &mut repeat.status_reason));
-    }
-    for text in reasons.into_iter().flatten() {
-        *text = text.replace(INTERRUPTED, reason);
-    }
+fn end_dry_run(plan: &Plan) -> Result<Exit, Failure> {
+    plan.external.refusal().map_or(Ok(Exit::Done), |error| Err(Failure::failed(&error)))
 }
 
-fn delete(topics: &RunTopics, access: &Access, servers: &str) {
-    let cleanup = topics.delete(access, servers);
-    match cleanup.deleted {
-        0 => {}
-        1 => super::say("deleted 1 topic"),
-        count => super::say(&format!("deleted {count} topics")),
+fn failure(error: DriveError) -> Failure {
+    match error {
+        DriveError::Survey(error) => survey::failure(error),
+        DriveError::Run(error) => super::run::failure(error),
+        DriveError::Unusable(_) => Failure::usage(&error),
+        DriveError::Client(_) | DriveError::Failed(_) => Failure::failed(&error),
     }
-    cleanup.left.iter().for_each(|(name, reason)| super::say(&not_deleted(name, reason)));
 }
 
 fn not_deleted(topic: &str, reason: &str) -> String {

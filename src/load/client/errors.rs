@@ -1,0 +1,196 @@
+//! What a client does at each error code, as Kafka's Java client does, and what its user is told.
+//! A code without a row is given up at, and shown by its name.
+
+use std::time::Duration;
+
+use kafka_protocol::error::ResponseError;
+
+use crate::kafka::types::ErrorCode;
+
+/// Java's `retry.backoff.ms`.
+pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// A request is given up once quotas have delayed it for this long. The value is a convention.
+pub(crate) const THROTTLE_WAIT_MAX: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reaction {
+    /// Sends it again after the backoff.
+    Retry,
+    /// Asks who leads or coordinates, and sends it there after the backoff.
+    RefreshMetadata,
+    /// Sends it again after the response's `throttle_time_ms`.
+    AwaitQuota,
+    /// Fetches all partitions in a new session, at once.
+    NewSession,
+    /// Kafka does not call it retriable, but an idempotent producer sends the batch again in order.
+    Resend,
+    GiveUp,
+}
+
+/// Errors, the reaction to them, and what the user can do if they last.
+const TABLE: &[(&[ResponseError], Reaction, &str)] = {
+    use Reaction::*;
+    use ResponseError::*;
+    &[
+        (
+            &[
+                LeaderNotAvailable,
+                NotLeaderOrFollower,
+                ReplicaNotAvailable,
+                FencedLeaderEpoch,
+                UnknownLeaderEpoch,
+                PreferredLeaderNotAvailable,
+                EligibleLeadersNotAvailable,
+                ElectionNotNeeded,
+            ],
+            RefreshMetadata,
+            "repeat once every partition has a stable leader",
+        ),
+        (
+            &[UnknownTopicOrPartition, UnknownTopicId, InconsistentTopicId],
+            RefreshMetadata,
+            "check that nothing else deletes the run's topics",
+        ),
+        (&[NotController], RefreshMetadata, "check that the cluster has an active controller"),
+        (
+            &[NotCoordinator, CoordinatorNotAvailable],
+            RefreshMetadata,
+            "check that the internal topics have leaders",
+        ),
+        (
+            &[NetworkException, ListenerNotFound],
+            RefreshMetadata,
+            "check the brokers' listeners and network",
+        ),
+        (&[KafkaStorageError], RefreshMetadata, "look for a full or offline log directory"),
+        (&[RequestTimedOut], Retry, "look for a slow follower or controller"),
+        (
+            &[NotEnoughReplicas, NotEnoughReplicasAfterAppend],
+            Retry,
+            "bring the missing replicas back into the ISR",
+        ),
+        (
+            &[
+                CoordinatorLoadInProgress,
+                OffsetNotAvailable,
+                UnstableOffsetCommit,
+                ShareSessionLimitReached,
+            ],
+            Retry,
+            "repeat once the brokers have settled",
+        ),
+        (&[CorruptMessage], Retry, "the broker's log says why it took a batch for corrupt"),
+        (
+            &[ThrottlingQuotaExceeded],
+            AwaitQuota,
+            "use fewer --partitions, or raise this user's controller_mutation_rate",
+        ),
+        (
+            &[
+                FetchSessionIdNotFound,
+                InvalidFetchSessionEpoch,
+                FetchSessionTopicIdError,
+                ShareSessionNotFound,
+                InvalidShareSessionEpoch,
+            ],
+            NewSession,
+            "raise max.incremental.fetch.session.cache.slots",
+        ),
+        (
+            &[OutOfOrderSequenceNumber, UnknownProducerId, InvalidProducerEpoch],
+            Resend,
+            "look for the error that an earlier batch met",
+        ),
+        (
+            &[TopicAuthorizationFailed, ClusterAuthorizationFailed],
+            GiveUp,
+            "grant this user Create, Describe, Write, Read and Delete on the topics of --topic-prefix",
+        ),
+        (
+            &[SaslAuthenticationFailed, UnsupportedSaslMechanism, IllegalSaslState],
+            GiveUp,
+            "check the login and its sasl.mechanism",
+        ),
+        (
+            &[MessageTooLarge, RecordListTooLarge],
+            GiveUp,
+            "lower --batch-size and --record-bytes, or raise message.max.bytes",
+        ),
+        (
+            &[
+                PolicyViolation,
+                InvalidConfig,
+                InvalidPartitions,
+                InvalidReplicationFactor,
+                InvalidReplicaAssignment,
+                InvalidTopicException,
+            ],
+            GiveUp,
+            "choose a --replication-factor, --min-isr, --partitions or --topic-prefix that it allows",
+        ),
+        (&[TopicDeletionDisabled], GiveUp, "deleting needs delete.topic.enable=true"),
+        (&[InvalidTimestamp], GiveUp, "set this machine's clock by the brokers'"),
+        (&[UnsupportedCompressionType], GiveUp, "choose another --compression"),
+        (
+            &[
+                UnknownServerError,
+                InvalidRecord,
+                InvalidRequest,
+                InvalidRequiredAcks,
+                UnsupportedVersion,
+                UnsupportedForMessageFormat,
+            ],
+            GiveUp,
+            "the broker's log has the reason",
+        ),
+    ]
+};
+
+fn row(code: ErrorCode) -> Option<(Reaction, &'static str)> {
+    let error = ResponseError::try_from_code(code.code())?;
+    let (_, reaction, advice) = TABLE.iter().find(|(errors, ..)| errors.contains(&error))?;
+    Some((*reaction, advice))
+}
+
+/// A success is not repeated either.
+pub(crate) fn reaction(code: ErrorCode) -> Reaction {
+    row(code).map_or(Reaction::GiveUp, |(reaction, _)| reaction)
+}
+
+pub(crate) fn is_retriable(code: ErrorCode) -> bool {
+    !matches!(reaction(code), Reaction::GiveUp | Reaction::Resend)
+}
+
+pub(crate) fn advice(code: ErrorCode) -> Option<&'static str> {
+    row(code).map(|(_, advice)| advice)
+}
+
+/// As [`advice`], for an error that a result stores by its name.
+pub(crate) fn advice_by_name(name: &str) -> Option<&'static str> {
+    let errors = TABLE.iter().flat_map(|(errors, ..)| *errors);
+    advice(
+        errors
+            .map(|error| ErrorCode::from_code(error.code()))
+            .find(|code| code.to_string() == name)?,
+    )
+}
+
+/// The wait that a response asks for with [`Reaction::AwaitQuota`].
+pub(crate) fn throttle(throttle_time_ms: i32) -> Duration {
+    Duration::from_millis(throttle_time_ms.try_into().unwrap_or(0)).max(RETRY_BACKOFF)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_kafkas_retriable_errors_are_retried_and_none_has_two_rows() {
+        for error in (-1..1_000).filter_map(ResponseError::try_from_code) {
+            let code = ErrorCode::from_code(error.code());
+            assert_eq!(is_retriable(code), error.is_retriable(), "{code}");
+            assert!(TABLE.iter().filter(|row| row.0.contains(&error)).count() <= 1, "{code}");
+            assert_eq!(advice_by_name(&code.to_string()), advice(code), "{code}");
+        }
+    }
+}

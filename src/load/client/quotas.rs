@@ -1,0 +1,97 @@
+//! Which of a cluster's quotas apply to one user and client id.
+
+use std::collections::BTreeMap;
+
+use super::access::Access;
+use super::oauth;
+use crate::kafka::wire::client_quotas::QuotaEntry;
+
+pub(crate) const PRODUCE_BYTES: &str = "producer_byte_rate";
+pub(crate) const FETCH_BYTES: &str = "consumer_byte_rate";
+pub(crate) const REQUEST_TIME: &str = "request_percentage";
+/// The client id of the load, unless the user gives the producers another.
+pub(crate) const DRIVER_CLIENT_ID: &str = "ackmark-driver";
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Quotas(pub(crate) Vec<QuotaEntry>);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Quota {
+    pub(crate) value: f64,
+    /// Whether all clients of the user count against it, whatever their client id.
+    pub(crate) is_shared_by_user: bool,
+}
+
+impl Access {
+    /// `None` if the brokers derive the user from a token or a certificate.
+    pub(crate) fn user(&self) -> Option<&str> {
+        match (&self.login, &self.tls) {
+            (Some(login), _) if oauth::message_of(login).is_none() => Some(&login.user),
+            (None, None) => Some("ANONYMOUS"),
+            _ => None,
+        }
+    }
+}
+
+/// How an entry names a user or a client id. Kafka prefers them in this order, the user's first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Match {
+    Named,
+    Default,
+    Any,
+}
+
+impl Quotas {
+    /// The quotas in force, by their key. An unknown `user` gets the defaults.
+    pub(crate) fn of(&self, user: Option<&str>, client_id: &str) -> BTreeMap<String, Quota> {
+        let mut ranked = BTreeMap::new();
+        for entry in self.0.iter().filter(|entry| !entry.entity.contains_key("ip")) {
+            let matches = |kind: &str, own: Option<&str>| match entry.entity.get(kind) {
+                None => Some(Match::Any),
+                Some(None) => Some(Match::Default),
+                Some(Some(name)) => (Some(name.as_str()) == own).then_some(Match::Named),
+            };
+            if let Some(rank) = matches("user", user).zip(matches("client-id", Some(client_id))) {
+                ranked.insert(rank, &entry.values);
+            }
+        }
+        let mut quotas = BTreeMap::new();
+        for ((_, client), values) in ranked {
+            for (key, &value) in values {
+                quotas
+                    .entry(key.clone())
+                    .or_insert(Quota { value, is_shared_by_user: client == Match::Any });
+            }
+        }
+        quotas
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_most_specific_entry_applies_and_a_users_before_a_clients() {
+        let entry = |entity: &[(&str, Option<&str>)], value| QuotaEntry {
+            entity: entity
+                .iter()
+                .map(|(kind, name)| (kind.to_string(), name.map(String::from)))
+                .collect(),
+            values: [(PRODUCE_BYTES.to_owned(), value)].into(),
+        };
+        let quotas = Quotas(vec![
+            entry(&[("client-id", Some("a"))], 1.0),
+            entry(&[("user", None)], 2.0),
+            entry(&[("user", Some("shop"))], 3.0),
+            entry(&[("user", Some("shop")), ("client-id", Some("b"))], 4.0),
+        ]);
+        for (user, id, value, is_shared_by_user) in [
+            (None, "a", 2.0, true),
+            (Some("shop"), "a", 3.0, true),
+            (Some("shop"), "b", 4.0, false),
+        ] {
+            assert_eq!(quotas.of(user, id)[PRODUCE_BYTES], Quota { value, is_shared_by_user });
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! What `drive` says of a cluster and of its own plan before it writes.
+
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
+
+use super::connections::Clients;
+use super::space::{TopicLoad, size};
+use super::target::{EARLY_EXPIRY, Plan, Target};
+use crate::analysis::report::numbers::latency;
+use crate::analysis::results::culprit::broker_names;
+use crate::config::units::show_duration;
+use crate::config::workload::Workload;
+use crate::harness::deployment::external::External;
+use crate::harness::runner::subject;
+use crate::load::client::inspection::Inspection;
+use crate::survey::cluster::Cluster;
+use crate::survey::need::Need;
+use crate::survey::run::existing::PlannedVerdict;
+
+/// Further topics of other runs are only counted.
+const LEFTOVERS_NAMED: usize = 3;
+
+/// What every run says first, the most important at the top.
+pub(crate) fn warnings(target: &Target<'_>, prefix: &str) -> Vec<String> {
+    let Target { found, cluster, .. } = target;
+    let mut lines =
+        Vec::from_iter(cluster.health().map(|text| format!("The cluster is degraded: {text}.")));
+    let untold = found
+        .brokers
+        .iter()
+        .filter_map(|broker| Some((broker.endpoint.id, broker.log_dirs.as_ref().err()?)));
+    let (brokers, reasons): (Vec<i32>, Vec<&String>) = untold.unzip();
+    if let Some(reason) = reasons.first() {
+        lines.push(format!(
+            "The free space of {} is unknown ({reason}), so it is neither checked nor watched. \
+             Make sure that the run fits: Kafka halts on a full disk.",
+            broker_names(&brokers)
+        ));
+    }
+    lines.extend(
+        found.undeletable.map(|reason| format!("This run cannot delete its topics: {reason}.")),
+    );
+    match &found.topics {
+        Some(topics) => lines.extend(leftovers(&topics.names, prefix)),
+        None => lines
+            .push("The cluster did not list its topics, so their health is unknown.".to_owned()),
+    }
+    lines
+}
+
+pub(super) fn is_of_a_run(topic: &str, prefix: &str) -> bool {
+    let end = topic.get(topic.len().saturating_sub(Hyphenated::LENGTH)..);
+    topic.starts_with(prefix) && end.is_some_and(|id| Uuid::try_parse(id).is_ok())
+}
+
+fn leftovers(topics: &[String], prefix: &str) -> Option<String> {
+    let mut names =
+        Vec::from_iter(topics.iter().map(String::as_str).filter(|name| is_of_a_run(name, prefix)));
+    names.sort_unstable();
+    let (named, others) = names.split_at(names.len().min(LEFTOVERS_NAMED));
+    let more =
+        if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    (!named.is_empty()).then(|| {
+        format!(
+            "Topics left by another run: {}{more}. Unless that run is still going, remove them with \
+             `ackmark topics --delete --topic NAME`.",
+            named.join(", ")
+        )
+    })
+}
+
+/// The brokers and the defaults, which a dry run lists.
+pub(crate) fn inventory(found: &Inspection) -> Vec<String> {
+    let brokers = found.brokers.iter().map(|broker| {
+        let endpoint = &broker.endpoint;
+        let rack = endpoint.rack.as_ref().map(|rack| format!(" in rack {}", rack.escape_debug()));
+        let round_trip = latency(broker.round_trip.as_nanos() as u64);
+        format!(
+            "Broker {} at {}{}: round trip {round_trip}.",
+            endpoint.id,
+            endpoint.address,
+            rack.unwrap_or_default()
+        )
+    });
+    let [replicas, min_isr] = [found.defaults.replication_factor, found.defaults.min_isr]
+        .map(|value| value.map_or("not shown".to_owned(), |value| value.to_string()));
+    brokers
+        .chain([format!(
+            "The cluster's defaults: replication factor {replicas}, min ISR {min_isr}."
+        )])
+        .collect()
+}
+
+/// The topics and the space that they take, which a dry run lists.
+pub(crate) fn details(plan: &Plan) -> Vec<String> {
+    let Plan { workload, external, volumes, .. } = plan;
+    let counts = &workload.matrix.partitions;
+    let mut lines = vec![format!(
+        "Planned: partitions {}, replication factor {}, min ISR {}.",
+        Vec::from_iter(counts.iter().map(u32::to_string)).join(" or "),
+        workload.cluster.replication_factor,
+        workload.cluster.min_isr,
+    )];
+    for (partition, replicas) in (0..counts[0]).zip(external.assignment()) {
+        let ids = Vec::from_iter(replicas.iter().map(|id| id.0));
+        lines.push(format!("Partition {partition}: {}.", broker_names(&ids)));
+    }
+    if plan.unbroken.is_some() {
+        let count = Clients::of(workload, external.load.fetch_connections as u32).connections();
+        lines.push(format!("Connections: up to {count} to each broker. The run first checks that they leave room for others."));
+    }
+    if external.has_topic_policy() {
+        lines.extend(subject::left_out(external));
+    }
+    for volume in volumes {
+        let [planned, free] = [volume.planned_bytes, volume.free_bytes as f64].map(size);
+        lines.push(format!("Space: {planned} planned of {free} free on {}.", volume.name()));
+    }
+    lines
+}
+
+/// Names the user and its quotas. Outside a dry run it does so only if others may share one.
+pub(crate) fn quotas(target: &Target<'_>, need: &Need, is_dry_run: bool) -> Option<String> {
+    let user = target.remote.user();
+    let who =
+        user.map_or("this login's user".to_owned(), |name| format!("user {}", name.escape_debug()));
+    let advice = "give ackmark a login of its own";
+    let unknown = format!(
+        "Quotas of {who}: not known. The load would use up any that its other clients share: {advice}."
+    );
+    let Some(quotas) = target.quotas(need) else { return is_dry_run.then_some(unknown) };
+    if quotas.is_empty() {
+        return is_dry_run
+            .then(|| if user.is_some() { format!("Quotas of {who}: none.") } else { unknown });
+    }
+    let list = Vec::from_iter(
+        quotas.iter().map(|(key, quota)| format!("{}={}", key.escape_debug(), quota.value)),
+    )
+    .join(", ");
+    if quotas.values().any(|quota| quota.is_shared_by_user) {
+        Some(format!(
+            "Quotas of {who}: {list}. Its other clients share them, and stall if the load uses one up: {advice}."
+        ))
+    } else {
+        is_dry_run.then(|| format!("Quotas of {who} with the load's client id: {list}."))
+    }
+}
+
+/// `stored` is the most that one copy of `load` takes.
+pub(super) fn cost(load: TopicLoad, stored: f64, replicas: usize) -> String {
+    let written = load.bytes_per_s * load.seconds;
+    let kept = if stored < written {
+        format!("Retention keeps up to {} of that", size(replicas as f64 * stored))
+    } else {
+        "All of it may stay until the topic is deleted".to_owned()
+    };
+    format!(
+        "This takes {:.0} s and writes about {} over all replicas, to one new topic, and \
+         reads it back once. {kept}. Ctrl-C ends it early.",
+        load.seconds,
+        size(replicas as f64 * written),
+    )
+}
+
+pub(super) fn clients(need: &Need, verdict: &PlannedVerdict, cluster: &Cluster) -> Vec<String> {
+    let mut lines = Vec::new();
+    if need.setup.producers.compresses() {
+        lines.push("These sizes are before compression, which brokers may undo.".to_owned());
+    }
+    lines.extend(
+        verdict.describe_producers().map(|words| format!("Client: {words}; acks={}.", need.acks)),
+    );
+    lines.extend(
+        cluster
+            .connection_limit
+            .map(|limit| format!("The load has fewer clients than planned: {limit}.")),
+    );
+    lines
+}
+
+/// Where a verdict's topic departs from the usual.
+pub(super) fn topic_notes(
+    found: &Inspection,
+    workload: &Workload,
+    external: &External,
+) -> Vec<String> {
+    let mut notes = Vec::new();
+    if found.defaults.replication_factor.is_none() {
+        notes.push(format!(
+            "The cluster does not show its defaults. The topic gets --replication-factor {} \
+             --min-isr {}: raise them if your topics have more.",
+            workload.cluster.replication_factor, workload.cluster.min_isr
+        ));
+    }
+    if external.assignment().is_empty() && external.refusal().is_none() {
+        notes.push(
+            "The cluster places the replicas itself, so some brokers may lead none.".to_owned(),
+        );
+    }
+    if found.undeletable.is_some() {
+        notes.push(match external.knows("retention.ms") {
+            true => format!(
+                "One topic will stay. Its records expire after {}.",
+                show_duration(EARLY_EXPIRY)
+            ),
+            false => "One topic will stay, with the cluster's default retention.".to_owned(),
+        });
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_topics_with_the_prefix_and_a_run_id_are_leftovers() {
+        let of_run = |name| format!("{name}-{}", Uuid::nil());
+        let mut topics = vec!["team.orders".to_owned(), of_run("other.cell-0-0")];
+        assert_eq!(leftovers(&topics, "team."), None);
+        topics.push(of_run("team.cell-0-0"));
+        assert!(leftovers(&topics, "team.").unwrap().contains(&format!(": {}. ", topics[2])));
+    }
+}

@@ -1,0 +1,157 @@
+//! How many connections a load opens to each broker, and how it keeps within the broker's limit.
+//!
+//! No request tells how many more a broker takes, and one at its limit still completes the TCP handshake.
+//! So connections are counted before the load: each counts once it has answered a request.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Remote;
+use crate::config::workload::Workload;
+use crate::load::client::blocking::ClientError;
+
+/// These watch the free space, the broker's pauses, the topic's leaders and the other clients.
+const WATCHING: u32 = 4;
+/// A thread's producers and its consumers each read the metadata over a connection of their own.
+const METADATA_PER_THREAD: u32 = 2;
+/// This fraction of a broker's free connections is left to others. The value is a convention.
+const SPARE_DIVISOR: u32 = 4;
+/// Cited: Kafka's `socket.send.buffer.bytes` lets a connection deliver 100 KiB in a round trip. Half
+/// of that is planned for, so that a consumer can catch up.
+const FETCH_BYTES_PER_TRIP: f64 = 51_200.0;
+/// No more consumers' connections than this are opened to a broker.
+const FETCH_CONNECTIONS_MAX: u32 = 256;
+/// A broker that pauses also leaves a connection unanswered, so a limit must show in two counts. The
+/// clients that waited during the first are admitted before the second.
+const RECOUNT_PAUSE: Duration = Duration::from_secs(1);
+const COUNTS_MAX: usize = 5;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ConnectionLimit {
+    pub(crate) broker: i32,
+    /// The new connections that it answered at one time.
+    pub(crate) answered: u32,
+}
+
+impl fmt::Display for ConnectionLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "broker {} answered only {} new connections", self.broker, self.answered)
+    }
+}
+
+impl ConnectionLimit {
+    pub(crate) fn advice(self) -> String {
+        format!("raise max.connections or max.connections.per.ip on broker {}", self.broker)
+    }
+}
+
+/// The clients of one load. Each has a connection to every broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Clients {
+    pub(crate) producers: u32,
+    pub(crate) consumers: u32,
+    pub(crate) threads: u32,
+    /// `load.connections`
+    pub(crate) per_producer: u32,
+}
+
+impl Clients {
+    pub(crate) fn of(workload: &Workload, consumers: u32) -> Clients {
+        Clients {
+            producers: workload.later_load().producers.max(1),
+            consumers,
+            threads: workload.load.threads as u32,
+            per_producer: workload.cells().first().map_or(1, |cell| cell.connections as u32),
+        }
+    }
+
+    /// The most that are open to one broker.
+    pub(crate) fn connections(self) -> u32 {
+        let threads = self.threads.min(self.producers);
+        let fetching = self.consumers.next_multiple_of(threads);
+        self.producers * self.per_producer + fetching + threads * METADATA_PER_THREAD + WATCHING
+    }
+
+    /// The free connections that a broker needs for these clients and for others.
+    pub(super) fn room_needed(self) -> u32 {
+        self.connections() * SPARE_DIVISOR / (SPARE_DIVISOR - 1)
+    }
+
+    /// The most of these clients that fit `limit`, with no fewer than `producers_min`.
+    pub(super) fn within(mut self, limit: ConnectionLimit, producers_min: u32) -> Option<Clients> {
+        while self.room_needed() > limit.answered {
+            if self.producers > producers_min && self.producers >= self.consumers {
+                self.producers -= 1;
+            } else if self.consumers > 1 {
+                self.consumers -= 1;
+            } else {
+                return None;
+            }
+        }
+        Some(self)
+    }
+}
+
+/// The connections that read `bytes_per_s` from one broker.
+pub(super) fn consumers_for(bytes_per_s: f64, round_trip: Duration) -> u32 {
+    let least = (bytes_per_s * round_trip.as_secs_f64() / FETCH_BYTES_PER_TRIP).ceil() as u32;
+    // It is a power of two, so that the noise of a measured round trip seldom changes it.
+    least.min(FETCH_CONNECTIONS_MAX).next_power_of_two()
+}
+
+/// What the counts so far have shown.
+#[derive(Debug, Default)]
+pub(super) struct Room {
+    answered: u32,
+    limit: Option<ConnectionLimit>,
+}
+
+impl Room {
+    /// The limit, if a broker has fewer than `wanted` connections free.
+    pub(super) fn limit_below(
+        &mut self,
+        wanted: u32,
+        remote: &dyn Remote,
+    ) -> Result<Option<ConnectionLimit>, ClientError> {
+        if self.limit.is_none() && wanted > self.answered {
+            self.limit = confirmed_limit(wanted, remote)?;
+            self.answered = wanted;
+        }
+        Ok(self.limit.filter(|limit| limit.answered < wanted))
+    }
+}
+
+fn confirmed_limit(
+    wanted: u32,
+    remote: &dyn Remote,
+) -> Result<Option<ConnectionLimit>, ClientError> {
+    let mut limits: Vec<ConnectionLimit> = Vec::new();
+    while limits.len() < COUNTS_MAX && limits.iter().filter(|it| it.answered > 0).count() < 2 {
+        let Some(limit) = remote.count_connections(wanted)? else { return Ok(None) };
+        limits.push(limit);
+        remote.sleep(RECOUNT_PAUSE);
+    }
+    Ok(limits.into_iter().max_by_key(|limit| limit.answered))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_clients_that_the_user_did_not_ask_for_give_way_to_a_limit() {
+        let wanted = Clients { producers: 16, consumers: 8, threads: 1, per_producer: 1 };
+        let within = |answered, least| {
+            let fitted = wanted.within(ConnectionLimit { broker: 1, answered }, least)?;
+            assert!(answered - fitted.connections() >= answered / 4);
+            Some((fitted.producers, fitted.consumers))
+        };
+        assert_eq!(within(40, 1), Some((16, 8)));
+        assert_eq!(within(14, 1), Some((2, 3)));
+        assert_eq!(within(32, 16), Some((16, 2)));
+        assert_eq!(within(14, 16), None);
+        assert_eq!(within(9, 1), None);
+    }
+}

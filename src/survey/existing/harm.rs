@@ -1,0 +1,217 @@
+//! The signs that a cluster's other clients suffer, and how long each must last to end a load.
+//!
+//! These rules do no I/O. Times are in seconds, and backlogs in seconds of load.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::survey::questions::counted;
+
+/// A pause may end just as one new connection times out, so it takes two in a row.
+const SHUT_OUT_TIMES: u32 = 2;
+/// One pause must not end a load. A search waits as long before it calls one overloaded.
+const SILENCE_S: f64 = 5.0;
+/// Derived: it is twice what a verdict puts down to a passing stall.
+const BACKLOG_S: f64 = 1.0;
+/// A high watermark advances by whole fetches, so its lag is compared over this time.
+const LAG_WINDOW_S: f64 = 3.0;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub(crate) enum Sign {
+    /// It answered old connections, but no new one.
+    ShutOut {
+        broker: i32,
+    },
+    Silent {
+        broker: i32,
+    },
+    UnderReplicated {
+        partitions: usize,
+    },
+    /// The high watermarks of this leader fell ever further behind what it had acknowledged.
+    FollowersBehind {
+        broker: i32,
+        seconds: f64,
+    },
+    /// A quota has decided the verdict, and others may share it.
+    Throttled,
+}
+
+impl fmt::Display for Sign {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Sign::ShutOut { broker } => write!(f, "broker {broker} answered no new connection"),
+            Sign::Silent { broker } => write!(f, "broker {broker} did not respond"),
+            Sign::UnderReplicated { partitions } => write!(
+                f,
+                "{} of other topics became under-replicated",
+                counted(*partitions, "partition")
+            ),
+            Sign::FollowersBehind { broker, seconds } => {
+                write!(f, "the followers of broker {broker} fell {seconds:.1} s behind")
+            }
+            Sign::Throttled => f.write_str("a quota throttled it, which other clients may share"),
+        }
+    }
+}
+
+impl Sign {
+    pub(crate) fn advice(&self) -> String {
+        match self {
+            Sign::ShutOut { broker } => {
+                format!("use fewer --producers, or raise max.connections on broker {broker}")
+            }
+            Sign::Silent { broker } => {
+                format!("read the log of broker {broker}, and repeat once it is healthy")
+            }
+            Sign::UnderReplicated { .. } => {
+                "find the broker that left the ISRs, and repeat once it is back".to_owned()
+            }
+            Sign::FollowersBehind { .. } => {
+                "check the network between the brokers, and num.replica.fetchers".to_owned()
+            }
+            Sign::Throttled => "raise this client's quota".to_owned(),
+        }
+    }
+
+    /// For how long before the stop the load may have been held up by something that passes. `None` if
+    /// the sign is itself a backlog.
+    pub(crate) fn disturbed_s(&self) -> Option<f64> {
+        match self {
+            Sign::FollowersBehind { .. } | Sign::Throttled => None,
+            // The last timeouts may run out after the silence has lasted long enough.
+            _ => Some(SILENCE_S + 3.0),
+        }
+    }
+}
+
+/// What became of a new connection.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Knock {
+    Answered,
+    /// It got no response, while an old connection did.
+    ShutOut,
+    Silent,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Harm {
+    brokers: BTreeMap<i32, BrokerState>,
+    was_under_replicated: bool,
+}
+
+#[derive(Debug, Default)]
+struct BrokerState {
+    answered_at_s: f64,
+    shut_out: u32,
+    is_unanswered: bool,
+    /// The times and lags since the lag became long, but for little more than a window.
+    lags: VecDeque<(f64, f64)>,
+}
+
+impl Harm {
+    pub(crate) fn on_knock(&mut self, now_s: f64, broker: i32, knock: Knock) -> Option<Sign> {
+        let state = self.brokers.entry(broker).or_default();
+        state.shut_out = if knock == Knock::ShutOut { state.shut_out + 1 } else { 0 };
+        state.is_unanswered = knock != Knock::Answered;
+        if knock == Knock::Answered {
+            state.answered_at_s = now_s;
+        }
+        if state.shut_out >= SHUT_OUT_TIMES {
+            return Some(Sign::ShutOut { broker });
+        }
+        (now_s - state.answered_at_s > SILENCE_S).then_some(Sign::Silent { broker })
+    }
+
+    /// `seconds` is how far the high watermarks of `broker` are behind its acknowledgements.
+    pub(crate) fn on_lag(&mut self, now_s: f64, broker: i32, seconds: f64) -> Option<Sign> {
+        // A follower that pauses holds them up too, and has a rule of its own.
+        let is_one_paused = self.brokers.values().any(|state| state.is_unanswered);
+        let lags = &mut self.brokers.entry(broker).or_default().lags;
+        if seconds < BACKLOG_S || is_one_paused {
+            lags.clear();
+            return None;
+        }
+        lags.push_back((now_s, seconds));
+        let before = lags.iter().rposition(|(at_s, _)| now_s - at_s >= LAG_WINDOW_S)?;
+        lags.drain(..before);
+        let is_longest = lags.iter().rev().skip(1).all(|(_, earlier)| seconds > *earlier);
+        is_longest.then_some(Sign::FollowersBehind { broker, seconds })
+    }
+
+    /// Brokers learn of a change at different times, so it takes two readings in a row.
+    pub(crate) fn on_under_replicated(&mut self, partitions: usize) -> Option<Sign> {
+        let was_before = std::mem::replace(&mut self.was_under_replicated, partitions > 0);
+        (was_before && partitions > 0).then_some(Sign::UnderReplicated { partitions })
+    }
+}
+
+/// A quota allows a burst at first, so a client that is throttled and behind will not catch up.
+pub(crate) fn on_throttle(behind_s: f64, p99_limit_s: f64) -> Option<Sign> {
+    (behind_s > BACKLOG_S + p99_limit_s).then_some(Sign::Throttled)
+}
+
+/// The size of each ISR of other topics when it was first seen.
+#[derive(Debug, Default)]
+pub(crate) struct IsrBaseline(BTreeMap<(String, i32), usize>);
+
+impl IsrBaseline {
+    /// A reassignment adds replicas that are not in sync, but takes none out of the ISR.
+    pub(crate) fn has_shrunk(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        in_sync: usize,
+        replicas: usize,
+    ) -> bool {
+        let before = *self.0.entry((topic.to_owned(), partition)).or_insert(in_sync);
+        in_sync < before.min(replicas)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The time of the first sign, with a reading every half second.
+    fn stops_at(read: impl Fn(&mut Harm, f64) -> Option<Sign>) -> Option<f64> {
+        let mut harm = Harm::default();
+        (0..120).map(|tick| f64::from(tick) / 2.0).find(|now_s| read(&mut harm, *now_s).is_some())
+    }
+
+    #[test]
+    fn a_pause_ends_no_load_but_a_long_silence_and_a_full_listener_do() {
+        let with = |knock, length_s: f64| {
+            stops_at(|harm, now_s| {
+                let is_during = (10.0..10.0 + length_s).contains(&now_s);
+                harm.on_knock(now_s, 1, if is_during { knock } else { Knock::Answered })
+            })
+        };
+        assert_eq!(with(Knock::Silent, 4.0), None);
+        assert_eq!(with(Knock::Silent, 30.0), Some(15.0));
+        assert_eq!(with(Knock::ShutOut, 0.5), None);
+        assert_eq!(with(Knock::ShutOut, 30.0), Some(10.5));
+    }
+
+    #[test]
+    fn only_a_lag_that_goes_on_growing_ends_a_load() {
+        let with = |lag: fn(f64) -> f64| stops_at(|harm, now_s| harm.on_lag(now_s, 1, lag(now_s)));
+        assert_eq!(with(|now_s| now_s / 2.0), Some(5.0));
+        assert_eq!(with(|now_s| now_s % 3.0), None);
+        assert_eq!(with(|now_s| 20.0 - now_s), None);
+        assert_eq!(with(|_| 2.0), None);
+    }
+
+    #[test]
+    fn neither_an_old_gap_nor_a_reassignment_is_newly_under_replicated() {
+        let mut baseline = IsrBaseline::default();
+        for (in_sync, replicas, expected) in
+            [(2, 3, false), (2, 6, false), (1, 1, false), (1, 3, true)]
+        {
+            assert_eq!(baseline.has_shrunk("t", 0, in_sync, replicas), expected);
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! `ackmark drive --need max`: raises the load from below, on one new topic after another.
+//!
+//! Kafka frees a deleted topic's files only after a delay, so all loads together keep to the space that
+//! one verdict may take.
+
+use std::time::Duration;
+
+use super::harm::Sign;
+use super::space::size;
+use super::target::{Plan, Prepared, Target};
+use super::{DriveError, Question, verdict};
+use crate::config::units::show_duration;
+use crate::survey::capacity::series::{Attempt, Rig, Series};
+use crate::survey::capacity::{End, Goal};
+use crate::survey::need::Need;
+use crate::survey::questions::capacity::megabytes;
+use crate::survey::run::SurveyRun;
+use crate::survey::run::existing::{PlannedVerdict, RunLength};
+
+/// Derived: the load reaches `--up-to` with its fourth doubling.
+const FIRST_SHARE: f64 = 1.0 / 16.0;
+const STOP_POLL: Duration = Duration::from_millis(50);
+
+pub(crate) struct ClusterSearch<'a> {
+    target: &'a Target<'a>,
+    question: &'a Question<'a>,
+    /// The plan for a light load on the same topic.
+    sample: &'a PlannedVerdict,
+    goal: Goal,
+    /// What all replicas may write, and what sets that bound.
+    bytes_max: (f64, End),
+    /// Set if a load could not be run. The search keeps what it had found by then.
+    pub(crate) error: Option<DriveError>,
+}
+
+impl<'a> ClusterSearch<'a> {
+    /// `sample` and `plan` show that the cluster takes a topic for the question.
+    pub(crate) fn new(
+        target: &'a Target<'a>,
+        question: &'a Question<'a>,
+        sample: &'a PlannedVerdict,
+        plan: &Plan,
+    ) -> ClusterSearch<'a> {
+        let bytes_max = match question.options.cluster_write_bytes_max() {
+            cap if cap <= plan.room_bytes => (cap, End::MaxWrite),
+            _ => (plan.room_bytes, End::Space),
+        };
+        let goal = question.options.goal.unwrap_or_default();
+        ClusterSearch { target, question, sample, goal, bytes_max, error: None }
+    }
+
+    /// The load at this share of `--up-to`.
+    fn need_at(&self, share: f64) -> Need {
+        let need = self.question.need;
+        let up_to = self.goal.up_to_bytes_per_s.unwrap_or(need.bytes_per_s);
+        Need { bytes_per_s: share * up_to, ..need.clone() }
+    }
+
+    fn bound(&self) -> &'static str {
+        if self.bytes_max.1 == End::Space { "half of the free space" } else { "--max-write" }
+    }
+
+    pub(crate) fn announcement(&self) -> String {
+        let heaviest = self.need_at(1.0);
+        let in_time = self.sample.written_per_s(&heaviest) * self.question.budget.as_secs_f64();
+        let bound =
+            if in_time < self.bytes_max.0 { "--up-to for all of --budget" } else { self.bound() };
+        let topics = match self.target.found.undeletable {
+            Some(_) => "one new topic",
+            None => "a new topic for each load",
+        };
+        format!(
+            "The load doubles from about {} MB/s up to {} MB/s, and stops within seconds where the cluster \
+             falls behind. This takes up to {} and writes up to {} over all replicas ({bound}), to \
+             {topics}. Ctrl-C ends it early.",
+            megabytes(self.need_at(FIRST_SHARE).bytes_per_s),
+            megabytes(heaviest.bytes_per_s),
+            show_duration(self.question.budget),
+            size(in_time.min(self.bytes_max.0)),
+        )
+    }
+
+    /// `None` if no load was run.
+    pub(crate) fn find(&mut self, say: &dyn Fn(&str)) -> Option<SurveyRun> {
+        let series = Series {
+            first: self.need_at(FIRST_SHARE),
+            goal: self.goal,
+            budget: self.question.budget,
+            bytes_max: self.bytes_max,
+            say,
+        };
+        let found = series.run(self);
+        match found {
+            Err(End::MaxWrite | End::Space) => {
+                let message = format!(
+                    "{} is {}: too little for one load",
+                    self.bound(),
+                    size(self.bytes_max.0)
+                );
+                self.error.get_or_insert(DriveError::Unusable(message));
+            }
+            Err(End::Unhealthy) => {
+                self.error = Some(DriveError::Failed(
+                    "the cluster did not recover, so no load was run".to_owned(),
+                ))
+            }
+            _ => {}
+        }
+        found.ok()
+    }
+
+    fn measure(&self, attempt: &Attempt) -> Result<SurveyRun, DriveError> {
+        let question = Question { need: &attempt.need, ..*self.question };
+        let length = RunLength::Step { seconds: attempt.run_s };
+        let measured = match self.target.plan_verdict(&question, length)? {
+            Prepared::Known(known) => *known,
+            Prepared::Planned(planned) => {
+                let (verdict, plan) = *planned;
+                verdict::run(self.target, verdict, plan)?
+            }
+        };
+        if self.halted().is_none() {
+            self.target.remote.delete_topics();
+        }
+        Ok(measured)
+    }
+}
+
+impl Rig for ClusterSearch<'_> {
+    fn elapsed(&self) -> Duration {
+        self.target.remote.elapsed()
+    }
+
+    fn written_per_s(&self, need: &Need) -> f64 {
+        self.sample.written_per_s(need)
+    }
+
+    fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End> {
+        self.measure(attempt).map_err(|error| {
+            if self.trouble().is_some() {
+                return End::Unhealthy;
+            }
+            self.error = Some(error);
+            End::Error
+        })
+    }
+
+    fn rest(&self, time: Duration) {
+        let end = self.elapsed() + time;
+        while self.elapsed() < end && self.halted().is_none() {
+            self.target.remote.sleep(STOP_POLL);
+        }
+    }
+
+    fn trouble(&self) -> Option<Sign> {
+        self.target.remote.trouble()
+    }
+
+    fn halted(&self) -> Option<End> {
+        self.target.remote.halted()
+    }
+}
