@@ -50,7 +50,9 @@ class Program:
 
     def run(self, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            [self.binary, *arguments],
+            # A verdict stores its command line, which must not name a path of this machine.
+            ["ackmark", *arguments],
+            executable=self.binary,
             cwd=self.directory,
             capture_output=True,
             text=True,

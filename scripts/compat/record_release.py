@@ -60,11 +60,15 @@ LAST_RECORDS = 5
 # Written at a time, so that retention frees a segment before the next one is needed.
 STEP_RECORDS = 300
 KAFKA_NEED = "--need=300/s --p99=2s"
+VERDICT = "survey . --budget=35s --need=500/s --p99=500ms"
 SURVEYS = {
     "surveys": "survey . --budget=50s",
-    "verdicts": "survey . --budget=35s --need=500/s --p99=500ms",
+    "verdicts": VERDICT,
+    "capacities": "survey . --budget=60s --need=max --up-to=2MB/s --p99=500ms",
+    "producer-verdicts": f"{VERDICT} --producer-config=producer.properties",
     "kafka-verdicts": f"survey . --budget=30s {KAFKA_NEED} --system=kafka --kafka=jars --set=level_window=200ms",
 }
+PRODUCER_FILE = "acks=all\nbatch.size=32768\nlinger.ms=10\ncompression.type=lz4\n"
 DRIVE = f"drive --budget=20s {KAFKA_NEED}"
 
 # Writes one fixture into a release's folder.
@@ -255,6 +259,7 @@ def stages(program: Program) -> list[dict[str, Recording]]:
         {"release.jsonl": partial(record_result, program)},
         clusters | survey("verdicts"),
         survey("kafka-verdicts") | {"cluster-verdicts": partial(record_drive, program)},
+        survey("capacities") | survey("producer-verdicts"),
         survey("surveys"),
     ]
 
@@ -280,6 +285,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(dir=os.environ.get("DATA", ROOT / "target")) as scratch:
         program = Program(arguments.binary.resolve(), Path(scratch).resolve())
         (program.directory / "jars").symlink_to(arguments.kafka.resolve())
+        (program.directory / "producer.properties").write_text(PRODUCER_FILE)
         ended: dict[str, Future[None]] = {}
         for stage in stages(program):
             with ThreadPoolExecutor(len(stage)) as pool:

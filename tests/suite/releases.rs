@@ -20,14 +20,20 @@ use tempfile::TempDir;
 use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_for};
 use crate::runs::Run;
 
-const RELEASES: [&str; 6] = ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28"];
+const RELEASES: [&str; 7] =
+    ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28", "f01d27b8"];
 /// Those with journals and retention, and the log end offset of their `retained-*` topics.
-const WITH_STORAGE: [(&str, i64); 4] =
-    [("ce0d03a", 905), ("be93aa37", 1805), ("5c88aec4", 1805), ("e33e8d28", 1805)];
+const WITH_STORAGE: [(&str, i64); 5] = [
+    ("ce0d03a", 905),
+    ("be93aa37", 1805),
+    ("5c88aec4", 1805),
+    ("e33e8d28", 1805),
+    ("f01d27b8", 1805),
+];
 /// Those with the preset `fast` and with verdicts from unbroken runs.
-const WITH_FAST: [&str; 2] = ["5c88aec4", "e33e8d28"];
+const WITH_FAST: [&str; 3] = ["5c88aec4", "e33e8d28", "f01d27b8"];
 /// Those with verdicts on Apache Kafka.
-const WITH_KAFKA: [&str; 1] = ["e33e8d28"];
+const WITH_KAFKA: [&str; 2] = ["e33e8d28", "f01d27b8"];
 /// Record counts, as in `scripts/compat/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
@@ -255,6 +261,24 @@ fn released_surveys_and_verdicts_are_reported_and_compared() {
                 assert!(output.status.success(), "{command:?}: {output:?}");
                 assert!(String::from_utf8_lossy(&output.stdout).contains("fsync"), "{output:?}");
             }
+        }
+    }
+}
+
+#[test]
+fn a_released_capacity_and_a_verdict_with_a_producers_file_are_reported_compared_and_followed() {
+    for (name, words) in [("capacities", "holds at least 2 MB/s"), ("producer-verdicts", "lz4")] {
+        let survey = fixture("f01d27b8", name).join("survey/stored");
+        let history = TempDir::new().unwrap();
+        let [survey, folder] = [&survey, history.path()].map(|path| path.to_str().unwrap());
+        let report = ackmark(&["report", survey]);
+        assert!(String::from_utf8_lossy(&report.stdout).contains(words), "{report:?}");
+        for command in [
+            &["compare", survey, survey][..],
+            &["trend", survey, "--history", folder, "--allow", "debug-build"],
+        ] {
+            let output = ackmark(command);
+            assert!(output.status.success(), "{command:?}: {output:?}");
         }
     }
 }

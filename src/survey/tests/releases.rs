@@ -52,7 +52,7 @@ fn assert_same_figures(then: &Value, now: &Value, count: usize) {
 
 #[test]
 fn a_released_survey_keeps_every_figure() {
-    for (release, count) in [("be93aa37", 102), ("5c88aec4", 91)] {
+    for (release, count) in [("be93aa37", 102), ("5c88aec4", 91), ("f01d27b8", 94)] {
         let (then, now) = summaries(release, "surveys");
         assert_same_figures(&then, &now, count);
     }
@@ -73,6 +73,22 @@ fn verdicts_that_were_stored_without_the_write_backs_counters_keep_their_outcome
         let (then, now) = summaries("e33e8d28", name);
         assert_same_figures(&then, &now, count);
         assert_same_outcomes(&then["verdict"], &now["verdict"]);
+    }
+}
+
+#[test]
+fn verdicts_with_independent_producers_and_capacities_keep_their_outcomes() {
+    for (name, count) in [
+        ("verdicts", 1),
+        ("producer-verdicts", 1),
+        ("kafka-verdicts", 2),
+        ("cluster-verdicts", 0),
+        ("capacities", 1),
+    ] {
+        let (then, now) = summaries("f01d27b8", name);
+        assert_same_figures(&then, &now, count);
+        assert_same_outcomes(&then["verdict"], &now["verdict"]);
+        assert_eq!(then["conclusion"], now["conclusion"]);
     }
 }
 
