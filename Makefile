@@ -289,7 +289,7 @@ sim: build
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile fast
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile remote-wal
 
-.PHONY: sim-verdicts sim-capacities
+.PHONY: sim-verdicts sim-capacities sim-clusters
 # judge simulated machines and count the wrong verdicts: WORLDS=5000, SEED=n; docs/calibration.md
 sim-verdicts:
 	SEED=$(SEED) WORLDS=$(or $(WORLDS),5000) $(CARGO) test --lib many_worlds -- --ignored --nocapture
@@ -297,6 +297,10 @@ sim-verdicts:
 # search simulated machines for their capacity and count the wrong answers: WORLDS=1000, SEED=n
 sim-capacities:
 	SEED=$(SEED) WORLDS=$(or $(WORLDS),1000) $(CARGO) test --lib many_capacities -- --ignored --nocapture
+
+# load simulated running clusters, and check that their other clients are not harmed: WORLDS=1000, SEED=n
+sim-clusters:
+	SEED=$(SEED) WORLDS=$(or $(WORLDS),1000) $(CARGO) test --lib many_clusters -- --ignored --nocapture
 
 # search the exhaustive model in wider bounds than `make test` has time for
 model:

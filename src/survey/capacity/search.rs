@@ -188,7 +188,10 @@ impl Search<'_> {
         need.bytes_per_s *=
             (self.share_s_of_bytes(&need, ALL_SHORT_SHARE) / VERDICT_S_MIN).min(1.0);
         let unit = 10_f64.powf(need.bytes_per_s.log10().floor() - 2.0);
-        let rounded = (need.bytes_per_s / unit).round() * unit;
+        // The bound itself may have more digits, and must not be run beside its own rounding.
+        let is_at_bound = need.bytes_per_s >= self.up_to_bytes_per_s;
+        let rounded =
+            if is_at_bound { need.bytes_per_s } else { (need.bytes_per_s / unit).round() * unit };
         need.bytes_per_s =
             rounded.max(RECORDS_PER_S_MIN * record_bytes).min(self.up_to_bytes_per_s);
         need

@@ -15,7 +15,7 @@ mod space;
 pub(crate) mod target;
 pub(crate) mod topic;
 pub(crate) mod verdict;
-mod watcher;
+pub(super) mod watcher;
 
 use std::time::Duration;
 

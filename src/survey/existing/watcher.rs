@@ -15,7 +15,7 @@ use crate::load::client::inspection::LiveBroker;
 use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;
 
-const INTERVAL: Duration = Duration::from_millis(500);
+pub(in crate::survey) const INTERVAL: Duration = Duration::from_millis(500);
 /// Cited: Kafka delays a connection by up to a second for `max.connection.creation.rate`.
 const ACCEPT_DELAY_MAX: Duration = Duration::from_millis(1_050);
 /// The metadata of all topics can be large, so it is read for at most this fraction of the time.
@@ -23,7 +23,7 @@ const METADATA_TIME_DIVISOR: u32 = 20;
 const METADATA_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// How long each step of a new connection to `broker` may take.
-pub(super) fn answer_timeout(broker: &LiveBroker) -> Duration {
+pub(in crate::survey) fn answer_timeout(broker: &LiveBroker) -> Duration {
     ACCEPT_DELAY_MAX + 2 * broker.round_trip
 }
 

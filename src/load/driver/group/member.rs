@@ -244,6 +244,7 @@ impl Member {
             let leaders = leaders.map(|(index, leader)| leader.filter(|_| reads(index))).collect();
             let brokers = view.brokers.clone();
             let own = View {
+                backs_off: false,
                 topic_id: view.topic_id,
                 leaders,
                 brokers,

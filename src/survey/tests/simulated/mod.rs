@@ -2,10 +2,12 @@
 //! that knows the truth.
 
 mod capacities;
+mod clusters;
 mod examples;
 mod machine;
 mod model;
 mod observers;
+mod running;
 mod worlds;
 
 use std::collections::BTreeMap;

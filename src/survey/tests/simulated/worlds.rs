@@ -16,15 +16,23 @@ use crate::survey::run::SurveyError;
 use crate::survey::system::System;
 use crate::survey::tests::{BUDGET, host, plan, verdict};
 
-struct Dice(ChaCha8Rng);
+pub(super) struct Dice(ChaCha8Rng);
 
 impl Dice {
+    pub(super) fn new(seed: u64) -> Dice {
+        Dice(ChaCha8Rng::seed_from_u64(seed))
+    }
+
+    pub(super) fn chance(&mut self, chance: f64) -> bool {
+        self.0.random_bool(chance)
+    }
+
     /// Every order of magnitude is equally likely.
-    fn between(&mut self, least: f64, most: f64) -> f64 {
+    pub(super) fn between(&mut self, least: f64, most: f64) -> f64 {
         self.0.random_range(least.ln()..most.ln()).exp()
     }
 
-    fn perhaps(&mut self, chance: f64, least: f64, most: f64) -> Option<f64> {
+    pub(super) fn perhaps(&mut self, chance: f64, least: f64, most: f64) -> Option<f64> {
         self.0.random_bool(chance).then(|| self.between(least, most))
     }
 
@@ -91,7 +99,7 @@ pub(super) fn carries(world: &World, need: &Need, bytes_per_s: f64) -> bool {
 
 /// A case, and its load as a multiple of the true limit. Worlds that carry next to nothing are drawn again.
 pub(super) fn draw(seed: u64) -> (Case, f64) {
-    let mut dice = Dice(ChaCha8Rng::seed_from_u64(seed));
+    let mut dice = Dice::new(seed);
     loop {
         let world = dice.world();
         let need = dice.need(&world);

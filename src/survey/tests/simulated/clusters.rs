@@ -1,0 +1,206 @@
+//! Verdicts and searches on simulated running clusters: they do no harm, and blame only what is at fault.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::model::UNLIMITED;
+use super::running::{Conditions, Running};
+use super::worlds::{Dice, asked_seeds, tally};
+use crate::survey::capacity::Goal;
+use crate::survey::existing::harm::Sign;
+use crate::survey::existing::search::ClusterSearch;
+use crate::survey::existing::target::{Prepared, Target};
+use crate::survey::existing::topic::Replication;
+use crate::survey::existing::{Question, Remote, verdict};
+use crate::survey::need::{Need, Outcome};
+use crate::survey::plan::Sizes;
+use crate::survey::run::Options;
+use crate::survey::stored::Survey;
+use crate::survey::system::System;
+use crate::survey::{questions, screen, tests};
+
+const HEALTHY: Conditions = Conditions {
+    brokers: 3,
+    bytes_per_s: 100e6,
+    follower_bytes_per_s: UNLIMITED,
+    quota_bytes_per_s: UNLIMITED,
+    mutations_per_s: UNLIMITED,
+    round_trip_s: 2e-4,
+    free_connections: u32::MAX,
+    surge_at_s: UNLIMITED,
+    outage_s: 0.0..0.0,
+    is_restart: false,
+};
+
+struct Driven {
+    cluster: Running,
+    survey: Survey,
+    outcome: Outcome,
+    screen: String,
+}
+
+fn need(megabytes: f64) -> Need {
+    Need {
+        system: System::Existing,
+        p99_ms: None,
+        durability: vec!["page-cache".into()],
+        bytes_per_s: 1e6 * megabytes,
+        ..tests::verdict::need(0.0)
+    }
+}
+
+/// A search goes up to the rate of `need`.
+fn drive(conditions: &Conditions, need: &Need, is_search: bool) -> Driven {
+    let cluster = Running::new(conditions.clone());
+    let options = &Options {
+        goal: is_search.then_some(Goal { up_to_bytes_per_s: Some(need.bytes_per_s) }),
+        sizes: Sizes { shards: None, driver_threads: Some(1) },
+        ..Options::default()
+    };
+    let need =
+        &Need { bytes_per_s: if is_search { 1e4 } else { need.bytes_per_s }, ..need.clone() };
+    let budget = Duration::from_secs(if is_search { 600 } else { 60 });
+    let question = Question { need, options, replication: Replication::default(), budget };
+    let target = Target::new(&cluster, "kafka:9092".to_owned(), false);
+    let measured = match target.prepare(&question).unwrap() {
+        Prepared::Known(known) => *known,
+        Prepared::Planned(both) if is_search => {
+            ClusterSearch::new(&target, &question, &both.0, &both.1).find(&|_| {}).unwrap()
+        }
+        Prepared::Planned(both) => verdict::run(&target, both.0, both.1).unwrap(),
+    };
+    cluster.delete_topics();
+    let summary = questions::answer(&measured.survey);
+    let screen = screen::render(&measured.survey, &summary);
+    Driven { cluster, survey: measured.survey, outcome: summary.verdict.unwrap().outcome, screen }
+}
+
+fn draw(seed: u64) -> (Conditions, Need) {
+    let mut dice = Dice::new(seed);
+    let bytes_per_s = dice.between(5e6, 300e6);
+    let away_at_s = dice.between(1.0, 100.0);
+    let conditions = Conditions {
+        brokers: dice.between(3.0, 13.0) as u32,
+        bytes_per_s,
+        follower_bytes_per_s: bytes_per_s * dice.perhaps(0.2, 0.1, 1.0).unwrap_or(1e3),
+        quota_bytes_per_s: bytes_per_s * dice.perhaps(0.2, 0.1, 1.0).unwrap_or(1e3),
+        mutations_per_s: dice.perhaps(0.2, 0.3, 10.0).unwrap_or(UNLIMITED),
+        round_trip_s: dice.between(1e-4, 0.08),
+        free_connections: dice.perhaps(0.4, 5.0, 300.0).map_or(u32::MAX, |count| count as u32),
+        surge_at_s: dice.perhaps(0.3, 1.0, 100.0).unwrap_or(UNLIMITED),
+        outage_s: away_at_s..away_at_s + dice.perhaps(0.3, 0.5, 25.0).unwrap_or(0.0),
+        is_restart: dice.chance(0.5),
+    };
+    let need = Need {
+        acks: if dice.chance(0.3) { "1" } else { "all" }.to_owned(),
+        partitions: dice.perhaps(0.5, 1.0, 100.0).map(|count| count as u32),
+        ..need(bytes_per_s * dice.between(0.1, 2.0) / 1e6)
+    };
+    (conditions, need)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Count {
+    Ended(Outcome),
+    Stopped,
+    FewerClients,
+    /// A load that the cluster carries failed while a broker was away.
+    FailedByOutage,
+}
+
+fn score(seed: u64) -> Vec<Count> {
+    let (conditions, need) = draw(seed);
+    let Driven { cluster, survey, outcome, screen } =
+        drive(&conditions, &need, seed.is_multiple_of(4));
+    let context = format!("seed {seed}: {conditions:?}\n{screen}");
+    assert!(cluster.topics.borrow().is_empty(), "a topic is left; {context}");
+    assert!(cluster.locked_out_s.get() <= 3.0, "the bystander was locked out; {context}");
+    assert!(cluster.longest_lag_s.get() < 10.0, "the followers were overloaded; {context}");
+
+    let truth = conditions
+        .bytes_per_s
+        .min(conditions.follower_bytes_per_s)
+        .min(conditions.quota_bytes_per_s);
+    let failed = match &survey.record.capacity {
+        Some(capacity) => capacity.fails_bytes_per_s,
+        None => (outcome == Outcome::Fails).then_some(need.bytes_per_s),
+    };
+    let is_blamed = failed.is_some_and(|load| load < 0.99 * truth);
+    assert!(!is_blamed || !conditions.outage_s.is_empty(), "the cluster was blamed; {context}");
+    let mut counts = vec![Count::Ended(outcome)];
+    counts.extend(is_blamed.then_some(Count::FailedByOutage));
+    counts.extend(
+        cluster.loads.borrow().iter().any(|load| load.1.is_some()).then_some(Count::Stopped),
+    );
+    counts.extend(survey.record.cluster.unwrap().connection_limit.map(|_| Count::FewerClients));
+    counts
+}
+
+fn check(seeds: Range<u64>) {
+    let clusters = (seeds.end - seeds.start) as f64;
+    let counts = tally(seeds, &score);
+    for met in [
+        Count::Ended(Outcome::Holds),
+        Count::Ended(Outcome::Fails),
+        Count::Stopped,
+        Count::FewerClients,
+    ] {
+        assert!(counts[&met] >= 0.1 * clusters, "{met:?}");
+    }
+}
+
+#[test]
+fn drawn_clusters_keep_no_topic_lock_nobody_out_and_are_not_blamed_for_our_limits() {
+    check(0..200);
+}
+
+#[test]
+#[ignore = "takes a minute: make sim-clusters"]
+fn many_clusters() {
+    check(asked_seeds());
+}
+
+#[test]
+fn a_connection_limit_takes_only_producers_that_the_user_did_not_ask_for() {
+    let limited = Conditions { free_connections: 14, ..HEALTHY };
+    let mut need = need(5.0);
+    assert_eq!(drive(&limited, &need, false).outcome, Outcome::Holds);
+    need.setup.producers.count = Some(16);
+    let Driven { cluster, screen, .. } = drive(&limited, &need, false);
+    assert!(cluster.loads.borrow().is_empty());
+    tests::assert_golden("cluster-without-connections", &screen);
+}
+
+#[test]
+fn a_restart_leaves_a_verdict_open_and_does_not_lower_a_capacity() {
+    let restarting = Conditions { outage_s: 15.0..35.0, is_restart: true, ..HEALTHY };
+    let verdict = drive(&restarting, &need(20.0), false);
+    assert_eq!(verdict.outcome, Outcome::Inconclusive);
+    tests::assert_golden("cluster-stopped", &verdict.screen);
+    let search = drive(&restarting, &need(20.0), true);
+    let capacity = search.survey.record.capacity.unwrap();
+    assert_eq!(
+        (capacity.holds_bytes_per_s, capacity.stops.len()),
+        (Some(20e6), 1),
+        "{}",
+        search.screen
+    );
+}
+
+#[test]
+fn a_search_stays_below_a_load_that_was_stopped_twice() {
+    let narrow = Conditions { follower_bytes_per_s: 12e6, ..HEALTHY };
+    let Driven { cluster, screen, .. } =
+        drive(&narrow, &Need { acks: "1".into(), ..need(80.0) }, true);
+    let loads = cluster.loads.borrow();
+    let first = loads.iter().position(|load| load.1.is_some()).unwrap();
+    let [(once, _), (twice, Some(Sign::FollowersBehind { .. })), later @ ..] = &loads[first..]
+    else {
+        panic!("{loads:?}")
+    };
+    assert!(
+        once == twice && !later.is_empty() && later.iter().all(|load| load.0 < *twice),
+        "{loads:?}"
+    );
+    tests::assert_golden("cluster-capacity", &screen);
+}

@@ -1,0 +1,316 @@
+//! A running cluster that is in use, behind the shipped planner, rules of harm, judge and clean-up.
+//!
+//! The queueing model carries the load. This file adds what a client meets there: limits on connections,
+//! quotas, a broker that is away for a while, and a bystander. It stands in for the watcher's threads too.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::machine::Simulated;
+use super::model::{Cluster, DriveState, Load, World};
+use crate::analysis::results::client_view::ClientView;
+use crate::config::workload::Workload;
+use crate::harness::deployment::external::External;
+use crate::harness::runner::subject::TopicWishes;
+use crate::kafka::types::{Acks, ErrorCode};
+use crate::load::client::access::Access;
+use crate::load::client::blocking::ClientError;
+use crate::load::client::endpoint::Endpoint;
+use crate::load::client::inspection::{Defaults, Inspection, LiveBroker};
+use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin};
+use crate::survey::capacity::End;
+use crate::survey::existing::connections::ConnectionLimit;
+use crate::survey::existing::harm::{self, Harm, Knock, Sign};
+use crate::survey::existing::target::Plan;
+use crate::survey::existing::watcher::{INTERVAL, answer_timeout};
+use crate::survey::existing::{DriveError, Loaded, Remote};
+use crate::survey::run::machine::Machine;
+
+/// The model's drive pauses once in this time, and so stands for the broker that is away.
+const PERIOD_S: f64 = 1e5;
+const COMMIT_S: f64 = 0.002;
+const BATCH_BYTES: f64 = 15_360.0;
+const SEND_BUFFER_BYTES: f64 = 102_400.0;
+
+#[derive(Clone, Debug)]
+pub(super) struct Conditions {
+    pub(super) brokers: u32,
+    pub(super) bytes_per_s: f64,
+    pub(super) follower_bytes_per_s: f64,
+    pub(super) quota_bytes_per_s: f64,
+    pub(super) mutations_per_s: f64,
+    pub(super) round_trip_s: f64,
+    pub(super) free_connections: u32,
+    /// From this time on, other clients hold half of those.
+    pub(super) surge_at_s: f64,
+    /// When broker 1 is away.
+    pub(super) outage_s: Range<f64>,
+    /// A restart takes it out of the bystander's ISRs, and a pause does not.
+    pub(super) is_restart: bool,
+}
+
+pub(super) struct Running {
+    conditions: Conditions,
+    found: Inspection,
+    now_s: Cell<f64>,
+    /// The quota on mutations admits none before this time.
+    mutable_at_s: Cell<f64>,
+    pub(super) run_topics: RunTopics,
+    pub(super) topics: RefCell<BTreeSet<String>>,
+    /// The longest time for which the bystander got no connection because of ours.
+    pub(super) locked_out_s: Cell<f64>,
+    pub(super) longest_lag_s: Cell<f64>,
+    /// Each load's rate, and why it was stopped.
+    pub(super) loads: RefCell<Vec<(f64, Option<Sign>)>>,
+}
+
+impl Running {
+    pub(super) fn new(conditions: Conditions) -> Running {
+        let broker = |id| LiveBroker {
+            endpoint: Endpoint { id, address: String::new(), rack: None },
+            host: [127, 0, 0, 1].into(),
+            round_trip: Duration::from_secs_f64(conditions.round_trip_s),
+            log_dirs: Ok(Vec::new()),
+        };
+        let found = Inspection {
+            bootstrap: ([127, 0, 0, 1], 0).into(),
+            brokers: (1..=conditions.brokers as i32).map(broker).collect(),
+            unreachable: Vec::new(),
+            fenced: Vec::new(),
+            topics: None,
+            defaults: Defaults::default(),
+            quotas: None,
+            undeletable: None,
+        };
+        Running {
+            conditions,
+            found,
+            now_s: Cell::default(),
+            mutable_at_s: Cell::default(),
+            run_topics: RunTopics::new("t"),
+            topics: RefCell::default(),
+            locked_out_s: Cell::default(),
+            longest_lag_s: Cell::default(),
+            loads: RefCell::default(),
+        }
+    }
+
+    fn pass(&self, seconds: f64) {
+        self.now_s.update(|now_s| now_s + seconds);
+    }
+
+    fn is_away(&self) -> bool {
+        self.conditions.outage_s.contains(&self.now_s.get())
+    }
+
+    fn free_connections(&self) -> u32 {
+        let has_surged = self.now_s.get() >= self.conditions.surge_at_s;
+        self.conditions.free_connections / if has_surged { 2 } else { 1 }
+    }
+
+    fn timeout_s(&self) -> f64 {
+        answer_timeout(&self.found.brokers[0]).as_secs_f64()
+    }
+
+    /// Runs `model` beside the rules of harm, until its load ends or they end it.
+    fn watch(
+        &self,
+        model: &mut Cluster<'_>,
+        connections: u32,
+        throttled_limit_s: Option<f64>,
+    ) -> Option<Sign> {
+        let began_s = self.now_s.get();
+        let mut harm = Harm::default();
+        let mut knock = Knock::Answered;
+        while model.at.time < model.load_s {
+            if knock != Knock::ShutOut {
+                self.sleep(INTERVAL);
+            }
+            knock = Knock::Answered;
+            if self.is_away() {
+                self.pass(self.timeout_s());
+                knock = if self.is_away() { Knock::Silent } else { Knock::Answered };
+            } else if connections >= self.free_connections() {
+                self.pass(self.timeout_s());
+                knock = Knock::ShutOut;
+                let is_by_surge = connections < self.conditions.free_connections;
+                let from_s =
+                    if is_by_surge { began_s.max(self.conditions.surge_at_s) } else { began_s };
+                self.locked_out_s.update(|most| most.max(self.now_s.get() - from_s));
+            }
+            let time_s = self.now_s.get() - began_s;
+            while model.at.time < time_s - 1e-6 {
+                model.advance(time_s - model.at.time);
+            }
+            let lag_s = model.at.acknowledged - model.at.replicated;
+            self.longest_lag_s.update(|most| most.max(lag_s));
+            let signs = [
+                harm.on_knock(time_s, 1, knock),
+                harm.on_lag(time_s, 1, lag_s),
+                harm.on_under_replicated(usize::from(self.is_away() && self.conditions.is_restart)),
+                throttled_limit_s.and_then(|limit_s| {
+                    harm::on_throttle(time_s - model.at.acknowledged.max(2.0), limit_s)
+                }),
+            ];
+            if let Some(sign) = signs.into_iter().flatten().next() {
+                return Some(sign);
+            }
+        }
+        None
+    }
+}
+
+impl TopicAdmin for Running {
+    fn delete(&self, names: &[String]) -> Result<Vec<Deletion>, ClientError> {
+        if self.is_away() {
+            return Err(ClientError::Connect {
+                address: "the controller".into(),
+                source: io::Error::other("away"),
+            });
+        }
+        let throttle =
+            Duration::from_secs_f64((self.mutable_at_s.get() - self.now_s.get()).max(0.0));
+        let delete = |name| match throttle.is_zero() {
+            false => ErrorCode::from_code(89),
+            true if self.topics.borrow_mut().remove(name) => ErrorCode::None,
+            true => ErrorCode::UnknownTopicOrPartition,
+        };
+        Ok(names
+            .iter()
+            .map(|name| Deletion { error: delete(name), message: None, throttle })
+            .collect())
+    }
+
+    fn elapsed(&self) -> Duration {
+        Duration::from_secs_f64(self.now_s.get())
+    }
+
+    fn sleep(&self, time: Duration) {
+        self.pass(time.as_secs_f64());
+    }
+}
+
+impl Remote for Running {
+    fn found(&self) -> &Inspection {
+        &self.found
+    }
+
+    fn user(&self) -> Option<&str> {
+        None
+    }
+
+    fn probe(&self, _: &Workload, _: TopicWishes) -> Result<External, ClientError> {
+        Ok(External::unasked(self.found.bootstrap, &Access::default()))
+    }
+
+    fn count_connections(&self, wanted: u32) -> Result<Option<ConnectionLimit>, ClientError> {
+        let answered = if self.is_away() { 0 } else { self.free_connections() };
+        if answered >= wanted {
+            return Ok(None);
+        }
+        self.pass(self.timeout_s());
+        self.locked_out_s.update(|most| most.max(self.timeout_s()));
+        Ok(Some(ConnectionLimit { broker: 1, answered }))
+    }
+
+    fn trouble(&self) -> Option<Sign> {
+        self.is_away().then_some(Sign::Silent { broker: 1 })
+    }
+
+    fn load(&self, plan: Plan) -> Result<Loaded, DriveError> {
+        let Conditions { round_trip_s, quota_bytes_per_s, ref outage_s, .. } = self.conditions;
+        let Plan { workload, unbroken, external, .. } = plan;
+        let mut method = unbroken.unwrap();
+        let cell = workload.cells()[0];
+        let records_per_s = cell.pacing.rate_per_s().unwrap() as f64;
+        let bytes_per_s = records_per_s * cell.record_bytes as f64;
+        self.topics
+            .borrow_mut()
+            .insert(self.run_topics.add(&self.loads.borrow().len().to_string()));
+        self.mutable_at_s
+            .set(self.now_s.get() + f64::from(cell.partitions) / self.conditions.mutations_per_s);
+
+        let leaders = f64::from(cell.partitions.min(self.conditions.brokers));
+        let producers = workload.later_load().producers;
+        let consumers = external.load.fetch_connections as u32;
+        let request_s = COMMIT_S.max((COMMIT_S + round_trip_s) / 5.0);
+        let by_producers = leaders * f64::from(producers) * BATCH_BYTES / request_s;
+        let most = by_producers.min(quota_bytes_per_s).min(self.conditions.bytes_per_s);
+        let is_throttled = most < bytes_per_s && most == quota_bytes_per_s;
+        let world = World {
+            bytes_per_s: 1e11,
+            sync_s: 1e-5,
+            copies: 1.0,
+            cpus: most / 80e6,
+            follower_bytes_per_s: self.conditions.follower_bytes_per_s,
+            consumer_bytes_per_s: leaders * f64::from(consumers) * SEND_BUFFER_BYTES / round_trip_s,
+            pause_s: outage_s.end - outage_s.start,
+            period_s: PERIOD_S,
+            // Without a cache, appends stand still whenever the drive does.
+            memory_bytes: 0.0,
+            ..World::default()
+        };
+        let load = Load {
+            bytes_per_s,
+            is_synced: false,
+            waits_for_all: cell.acks == Acks::All,
+            is_fast: false,
+            is_kafka: false,
+            partitions: cell.partitions.into(),
+            segment_bytes: 1e12,
+            linger_s: 0.005,
+        };
+        let drive = DriveState {
+            now_s: PERIOD_S - outage_s.end + self.now_s.get(),
+            ..DriveState::default()
+        };
+        let load_s = (workload.load.warmup + workload.load.duration).as_secs_f64();
+        let mut model = Cluster::new(&world, load, drive, load_s);
+        let limit_s = method.p99_limit.unwrap_or_default().as_secs_f64();
+        // Five more connections read the metadata and watch.
+        let stop =
+            self.watch(&mut model, producers + consumers + 5, is_throttled.then_some(limit_s));
+
+        method.cutoff.as_mut().unwrap().records_max = model.at.time * records_per_s;
+        let machine = Simulated::new(world, 0);
+        machine.state.borrow_mut().drive = drive;
+        let mut session = machine.open(workload, method)?;
+        session.repeat(&AtomicBool::new(false))?;
+        let mut result = session.result().unwrap();
+        let measured = &mut result.cells[0];
+        measured.devices.clear();
+        measured.storage = None;
+        let window = &mut measured.steady_state.as_mut().unwrap().windows[0];
+        window.stalls.clear();
+        window.client_view = Some(ClientView {
+            throttled_responses: is_throttled.into(),
+            fastest_response_ms: Some(1e3 * (COMMIT_S + round_trip_s)),
+            ..ClientView::default()
+        });
+        if most < bytes_per_s {
+            let full = json!({"factor": "mode", "asked": "", "verdict": "differs", "detail": ""});
+            measured.observed.retain(|seen| seen.factor != "mode");
+            measured.observed.push(serde_json::from_value(full).unwrap());
+            measured.factors.system = "kafka".to_owned();
+            // By Little's law, with five requests in flight on each connection.
+            measured.latency.acknowledged_service.mean_ns =
+                Some(5e9 * request_s * by_producers / most);
+        }
+        self.loads.borrow_mut().push((bytes_per_s, stop.clone()));
+        Ok(Loaded { result, stop })
+    }
+
+    fn delete_topics(&self) {
+        self.run_topics.delete(self, &|_| {});
+    }
+
+    fn halted(&self) -> Option<End> {
+        None
+    }
+}
