@@ -18,7 +18,8 @@ if ((${#python[@]} == 0 || ${#shell[@]} == 0)); then
 fi
 
 status=0
-ruff check --no-cache "${python[@]}" || status=1
+# By default ruff would take the Rust folders under src/ for Python packages.
+ruff check --no-cache --config 'src = ["."]' "${python[@]}" || status=1
 # One run per directory, as scripts import their siblings. Only the listed sources are judged:
 # neither exempt imports nor third-party packages, which need not be installed.
 while IFS= read -r directory; do

@@ -14,13 +14,12 @@ from typing import Any
 from unittest.mock import patch
 
 import doc_tables
+import measure
 import plan
 import rows
 import seaweedfs
 from abridge import NOTE, abridge
 from stored import OUTPUT, PICTURE, PUBLISHED, RESULT, ROOT, figure_lines, load, program
-
-import measure
 
 BASELINE = "baselines/xeon-2cpu-virtio-ext4/default"
 
