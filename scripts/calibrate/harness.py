@@ -36,6 +36,7 @@ def measured(name: str, rows: Iterator[Row]) -> Iterator[Row]:
 
 
 class Survey(NamedTuple):
+    # What the command printed, and then what `ackmark report` prints of it.
     screen: str
     stored: Any
     took_s: float
@@ -161,6 +162,7 @@ class Harness:
                 print(f"$ {subcommand} {options}\n{screen}", file=sys.stderr)
             self.keep(*Path(out).glob("*/"))
             stored = next(Path(out).glob("survey/*/survey.json"))
+            screen += subprocess.check_output([self.ackmark, "report", stored], text=True)
             return Survey(screen, json.loads(stored.read_text()), took_s)
 
 

@@ -161,7 +161,9 @@ def run_survey(options: argparse.Namespace, out: Path) -> int:
     with tempfile.TemporaryFile("w+") as screen:
         status = call(command, None, screen)
         screen.seek(0)
-        store_output(out, f"ackmark survey DIR {budget}", screen.read())
+        # The last lines name paths on this machine.
+        answer, _, _ = screen.read().partition("\nAll figures: ")
+        store_output(out, f"ackmark survey DIR {budget}", answer)
     pages = list(out.parent.glob("run/survey/*/survey.html"))
     if status < 0 or not pages:
         raise NotMeasured(f"ackmark ended with status {status}")

@@ -58,7 +58,7 @@ impl Cluster {
     }
 }
 
-/// The screen's labelled lines, the most important first. A Kafka that the survey started has only
+/// The labelled lines of the details. A Kafka that the survey started has only
 /// those that come from the client's view.
 pub(super) fn lines(survey: &Survey) -> Vec<(&'static str, String)> {
     let cluster = survey.record.cluster.as_ref();
@@ -91,7 +91,7 @@ pub(super) fn topic(survey: &Survey) -> Option<String> {
 }
 
 /// The most frequent error, in the broker's own words.
-fn refusal(view: &ClientView) -> Option<String> {
+pub(super) fn refusal(view: &ClientView) -> Option<String> {
     let refusal = view.refusals.iter().max_by_key(|refusal| refusal.batches)?;
     let message = refusal.message.as_ref().map(|text| format!(": {}", text.trim_end_matches('.')));
     Some(format!(
@@ -102,7 +102,7 @@ fn refusal(view: &ClientView) -> Option<String> {
     ))
 }
 
-fn quota(view: &ClientView) -> Option<String> {
+pub(super) fn quota(view: &ClientView) -> Option<String> {
     let throttled = |count: u64, noun: &str| {
         (count > 0).then(|| format!("{} throttled", counted(count as usize, noun)))
     };
@@ -124,7 +124,7 @@ fn changes(view: &ClientView) -> Option<String> {
     clauses(kinds.map(clause))
 }
 
-fn unloaded(view: &ClientView) -> Option<String> {
+pub(super) fn unloaded(view: &ClientView) -> Option<String> {
     let idle = view.brokers.iter().filter(|broker| broker.led_partitions == 0);
     let ids = Vec::from_iter(idle.map(|broker| broker.broker));
     (1..view.brokers.len())

@@ -67,6 +67,17 @@ impl Figure {
         format!("{}{doubt}{}", number(self.value()), if self.marked { "*" } else { "" })
     }
 
+    /// The value for a screen, which has no legend.
+    pub(super) fn in_words(self) -> String {
+        let is_uncertain = self.few_stalls.unwrap_or(self.too_noisy) || self.marked;
+        let doubt = match (self.lower_bound, is_uncertain) {
+            (true, _) => "over ",
+            (false, true) => "roughly ",
+            (false, false) => "",
+        };
+        format!("{doubt}{}", number(self.value()))
+    }
+
     /// Explains the marks of doubt that any of `figures` has.
     pub(super) fn legend(figures: &[Figure]) -> impl Iterator<Item = &'static str> {
         // A no-break space keeps each mark on the line of its meaning.

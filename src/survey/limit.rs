@@ -11,12 +11,12 @@ use crate::kafka::types::cold::ColdSort;
 use crate::runtime::measure::stage::Stage;
 
 /// A thread or the CPUs count as saturated from this share on.
-const SATURATED: f64 = 0.8;
+pub(super) const SATURATED: f64 = 0.8;
 /// The same for a thread whose control group is throttled all along. Its waits for a CPU are long,
 /// and the kernel counts each only when it ends.
 const SATURATED_UNDER_QUOTA: f64 = 0.5;
 /// Logs also sync and write metadata, so they fill a disk before they reach its sequential rate.
-const DISK_BOUND: f64 = 0.65;
+pub(super) const DISK_BOUND: f64 = 0.65;
 /// Followers wait for the disk if syncs take this share of their fetch cycle.
 const SYNC_BOUND: f64 = 0.6;
 /// The network is the limit if transfers take this share of a fetch cycle or of a produce request.

@@ -132,20 +132,22 @@ impl Step {
     pub(super) fn label(self) -> &'static str {
         match self {
             Step::Throughput => "throughput",
-            Step::Need => "the needed load, without a break",
-            Step::Fast => "the same load under the preset fast",
+            Step::Need => "your load",
+            Step::Fast => "the same load with --set preset=fast",
             Step::Lowered => "a lighter load",
-            Step::OtherModes => "a brief look at the other modes",
-            Step::LightTails => "unbroken runs at light load",
-            Step::HalfTails => "unbroken runs at half load",
-            Step::Preset => "the preset fast beside the defaults",
+            Step::OtherModes => "a few seconds of each other durability mode",
+            Step::LightTails => "tail latency at light load",
+            Step::HalfTails => "tail latency at half load",
+            Step::Preset => "latency with and without --set preset=fast",
             Step::Search => "the highest rate within the limit",
             Step::Rebuild => "rebuilding a replica",
             Step::Partitions => "many partitions",
             Step::Heavy => "latency at heavy load",
             Step::Half => "latency at half load",
             Step::Isr => "followers leaving and returning",
-            Step::IsrControls => "the same without the gate, and without the wait",
+            Step::IsrControls => {
+                "the same without the min-ISR gate, and without waiting for the controller"
+            }
             Step::Distance => "emulated distance between zones",
             Step::Light => "latency at light load",
             Step::Steady => "steady state",

@@ -66,6 +66,9 @@ pub(crate) struct Record {
     /// The bare writer's slices, by the name of the workload that it ran beside.
     #[serde(default)]
     pub(super) bare: BTreeMap<String, Vec<Slice>>,
+    /// The bare writer at the needed load, after that had missed its p99.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) control_writes: Option<ControlWrites>,
     /// The short steps after a verdict, as they were measured and as they were judged. Earlier releases
     /// have only the first.
     #[serde(default)]
@@ -110,6 +113,12 @@ pub(crate) struct Record {
     /// A verdict from slices is shown as it was stored, since no rule here can judge them.
     #[serde(default, skip_serializing)]
     pub(super) summary: StoredSummary,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct ControlWrites {
+    pub(super) slice: Slice,
+    pub(super) seconds: f64,
 }
 
 /// Where a survey's tails, throughputs and verdict come from.
@@ -172,6 +181,7 @@ impl Record {
             timeline: None,
             write_back_s: Vec::new(),
             bare: BTreeMap::new(),
+            control_writes: None,
             trials: Vec::new(),
             short_steps: Vec::new(),
             capacity: None,

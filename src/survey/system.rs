@@ -43,7 +43,7 @@ const ACKMARK: Profile = Profile {
     shows_machine: true,
     has_control: false,
     page_title: "What replicated writes cost on this machine",
-    for_late_driver: "more --driver-threads, or brokers on other --hosts",
+    for_late_driver: "use more --driver-threads, or brokers on other --hosts",
 };
 const KAFKA: Profile = Profile {
     workload_name: "survey-kafka",
@@ -52,7 +52,7 @@ const KAFKA: Profile = Profile {
     shows_machine: true,
     has_control: true,
     page_title: "Does Apache Kafka carry this load on this machine?",
-    for_late_driver: "more --driver-threads, or `ackmark drive` from an idle machine",
+    for_late_driver: "use more --driver-threads, or `ackmark drive` from an idle machine",
 };
 const EXISTING: Profile = Profile {
     workload_name: "survey-cluster",

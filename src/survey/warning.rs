@@ -19,10 +19,14 @@ pub(super) enum Warning {
     ColdKafka,
     /// An error that a fault is meant to cause.
     Refusal,
+    LittleMemory,
+    /// A step that decides no verdict had too little time or room.
+    LeftOut,
+    FewerRounds,
     Other,
 }
 
-const PHRASES: [(Warning, &[&str]); 8] = [
+const PHRASES: [(Warning, &[&str]); 11] = [
     (Warning::EndedEarly, &[ENDED_EARLY]),
     (Warning::Oversubscribed, &["oversubscribed"]),
     (Warning::VirtualMachine, &["virtual machine"]),
@@ -41,6 +45,9 @@ const PHRASES: [(Warning, &[&str]); 8] = [
     (Warning::Overheated, &["overheated"]),
     (Warning::ColdKafka, &[NOT_LEVEL, STILL_COMPILING]),
     (Warning::Refusal, &["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"]),
+    (Warning::LittleMemory, &["MiB of memory and"]),
+    (Warning::LeftOut, &["no room for", "was left out", "GB of space, which"]),
+    (Warning::FewerRounds, &["left some figures fewer rounds"]),
 ];
 
 impl Warning {

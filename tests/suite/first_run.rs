@@ -107,7 +107,7 @@ fn a_node_that_dies_in_an_idle_cluster_is_on_the_screen_and_in_the_status() {
     kill_process(survey.nodes(8)[1], Signal::KILL).unwrap();
     let screen = std::io::read_to_string(survey.process.stdout.take().unwrap()).unwrap();
     assert_eq!(survey.end(&[]), Some(3), "{screen}");
-    assert!(screen.contains("! ended early: ") && screen.contains("SIGKILL"), "{screen}");
+    assert!(screen.contains("  ended early: ") && screen.contains("SIGKILL"), "{screen}");
 }
 
 #[test]
@@ -147,8 +147,8 @@ fn everyday_spellings_are_accepted_and_an_invisible_one_is_named() {
     }
     for (line, status, words) in [
         ("survey data --dry-run --need 1Gb/s --record-size 1KB", 0, "125 MB/s"),
-        ("survey data --dry-run --need 20k msg/s --durability fsync, direct", 0, "the needed load"),
-        ("survey data --need 500M/s --max-write 200MB", 1, "! --need 500M/s is 500 million"),
+        ("survey data --dry-run --need 20k msg/s --durability fsync, direct", 0, "your load"),
+        ("survey data --need 500M/s --max-write 200MB", 1, "Warning  --need 500M/s is 500 million"),
         ("workloads ci --set engine=io_uring, epoll", 0, "epoll"),
         ("run pasted.toml --engine io_uring", 2, "pasted.toml:3:8: a no-break space (U+00A0)"),
         ("workloads comment.toml", 2, "comment.toml:3:9: "),

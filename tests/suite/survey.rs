@@ -73,9 +73,11 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
         assert_eq!(has("busiest_thread_runnable"), is_observable, "{node:?}");
     }
     let screen = String::from_utf8(output.stdout).unwrap();
-    assert!(screen.contains("! interrupted"), "{screen}");
+    assert!(screen.contains(" interrupted: only finished"), "{screen}");
     let report = ackmark(&["report", stored("survey").to_str().unwrap()]);
-    assert!(report.stdout.starts_with(screen.as_bytes()), "{report:?}");
+    let (answer, last_lines) = screen.split_once("All figures: ackmark report ").unwrap();
+    assert!(last_lines.ends_with("/survey.html\n"), "{screen}");
+    assert!(report.stdout.starts_with(answer.as_bytes()), "{report:?}");
 }
 
 #[test]
@@ -176,9 +178,13 @@ fn a_limit_below_any_round_trip_fails() {
         "{output:?}"
     );
     let screen = String::from_utf8_lossy(&output.stdout);
-    assert!(screen.contains("FAILS") && screen.contains(" --set preset=fast: "), "{output:?}");
-    // A full screen names only the flag, and leaves the whole command to the page.
+    assert!(
+        screen.contains("FAILS") && screen.contains("\nLimit ") && screen.contains("\nNext "),
+        "{output:?}"
+    );
+    // Advice that nothing has tested is left to the page.
     let page = fs::read_to_string(format!("{survey}/survey.html")).unwrap();
+    assert!(page.contains("--set preset=fast: "));
     let (_, below) = page.split_once("The preset fast keeps the same guarantees:").unwrap();
     let (command, _) = below.split_once("These were ackmark").unwrap();
     assert!(command.contains("200/s") && command.contains(" --set preset=fast"), "{command}");
@@ -240,14 +246,16 @@ fn a_capacity_is_found_up_to_its_bound_and_followed_by_the_gate() {
 #[test]
 fn a_verdict_that_is_known_beforehand_runs_no_load() {
     for (options, status, words) in [
-        ("--need 900GB/s --max-write 2GB", 1, "the disk alone writes"),
+        ("--need 900GB/s --max-write 2GB", 1, "The disk alone writes"),
         ("--need 20/s --p99 1s --budget 30s --max-write 2GB", 5, "--budget 80s"),
     ] {
         let (output, survey, _folder) = verdict(options);
         assert_eq!(output.status.code(), Some(status), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");
         assert_eq!(stored(&survey)["results"], json!([]));
-        assert!(ackmark(&["report", &survey]).stdout.starts_with(&output.stdout));
+        let screen = String::from_utf8(output.stdout).unwrap();
+        let (answer, _) = screen.split_once("All figures: ackmark report ").unwrap();
+        assert!(ackmark(&["report", &survey]).stdout.starts_with(answer.as_bytes()));
     }
 }
 

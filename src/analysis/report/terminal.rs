@@ -5,6 +5,8 @@ use super::topics::{self, gist, overview, warnings};
 use super::{origin, outages};
 use crate::analysis::results::schema::RunResult;
 
+const COLUMNS: &str = "ack: until the response; commit: until the ISR has it; x: times the page cache's p50, and the hardware's";
+
 /// One table of the outages of all `results`, and what limits its figures; empty without outages.
 pub(crate) fn events(results: &[RunResult]) -> String {
     let section = outages::section(&Vec::from_iter(results));
@@ -46,5 +48,5 @@ fn below_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) ->
     let mut rest = vec![overview::legend(result)];
     rest.extend(topics);
     rest.push(Block::section("warnings", vec![Block::Warnings(warnings)]));
-    format!("{top}\n{}", document::text(&rest, WIDTH))
+    format!("{top}{COLUMNS}\n\n{}", document::text(&rest, WIDTH))
 }

@@ -32,6 +32,9 @@ pub(crate) struct ClientView {
     pub(crate) refusals: Vec<Refusal>,
     /// The shortest time that a produce request took. It includes the first, which waited behind no other.
     pub(crate) fastest_response_ms: Option<f64>,
+    /// The CPUs that the threads of the producers and consumers used.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) driver_cpus: Option<f64>,
 }
 
 /// One broker's part in the topic, and how it responded to probes. Only the brokers of an existing

@@ -60,6 +60,15 @@ enum Role {
 }
 
 impl Culprit {
+    /// Whether it was down or paused, which no lighter load would have changed.
+    pub(crate) fn was_absent(&self) -> bool {
+        matches!(self.fault, Fault::Down { .. } | Fault::Paused { .. })
+    }
+
+    pub(crate) fn names(&self) -> String {
+        broker_names(&self.brokers)
+    }
+
     /// What was seen of it.
     pub(crate) fn words(&self) -> String {
         let names = broker_names(&self.brokers);
@@ -69,7 +78,9 @@ impl Culprit {
                 format!("{names} paused: no response for up to {longest_ms:.0} ms")
             }
             Fault::Overloaded { longest_ms } => {
-                format!("{names} was slow throughout: probes took up to {longest_ms:.0} ms")
+                format!(
+                    "{names} was slow throughout: trivial requests took up to {longest_ms:.0} ms"
+                )
             }
             Fault::LeftIsr { second } => format!("{names} left an ISR at {second} s"),
             Fault::Slow { role, late, others_late } => {
@@ -80,7 +91,7 @@ impl Culprit {
                 };
                 let [late, others] = [late, others_late].map(|share| 100.0 * share);
                 format!(
-                    "partitions {relation} {names}: {late:.1} % late; the others: {others:.1} %"
+                    "partitions {relation} {names}: {late:.1} % of the records too slow; the others: {others:.1} %"
                 )
             }
         }

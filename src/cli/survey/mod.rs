@@ -7,6 +7,8 @@ mod kafka;
 pub(super) mod producer_file;
 pub(super) mod producers;
 
+use std::io;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
@@ -117,9 +119,8 @@ pub(super) fn conclude(
         say(&format!("ackmark: {}", with_sources(&error)));
         survey.save(&std::env::temp_dir().join("ackmark-results"), time, &summary, &workloads)
     });
-    let page = saved.map_err(|error| Failure::failed(&error))?.join(stored::PAGE_FILE);
-    say(&format!("Details: {}", page.display()));
-    printed?;
+    let folder = saved.map_err(|error| Failure::failed(&error))?;
+    printed.and(name_details(&folder))?;
     let violations: Vec<String> = survey.results.iter().flat_map(RunResult::violations).collect();
     violations.iter().for_each(|sentence| say(&format!("data is wrong: {sentence}")));
     let verdict = summary.verdict.map(|it| it.outcome);
@@ -136,6 +137,20 @@ pub(super) fn conclude(
         }
         None => Ok(Exit::Invalid),
     }
+}
+
+/// Ends the screen. Scripts read the page's path from standard error, so that gets it too, unless both
+/// streams go to the same place.
+fn name_details(folder: &Path) -> Result<(), Failure> {
+    let page = format!("Details: {}", folder.join(stored::PAGE_FILE).display());
+    let place = |stream| rustix::fs::fstat(stream).ok().map(|file| (file.st_dev, file.st_ino));
+    let stdout = io::stdout();
+    let stderr = io::stderr();
+    if place(stdout.as_fd()) != place(stderr.as_fd()) {
+        say(&page);
+    }
+    let folder = questions::command::quoted(&folder.to_string_lossy());
+    print(&format!("\nAll figures: ackmark report {folder}\n{page}\n"))
 }
 
 fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {

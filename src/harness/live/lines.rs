@@ -1,15 +1,39 @@
 //! Plain lines on standard error, for pipes and logs. Standard output is for results.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::time::Duration;
 
 use crate::harness::runner::progress::Update;
 
-/// Prints a progress line if `update` warrants one. During a measurement only faults do.
-pub(super) fn show(update: &Update, steps: usize) {
-    if let Some(line) = line(update, steps) {
-        // A failed write means that standard error has no reader.
-        let _ = writeln!(io::stderr(), "{line}");
+/// Events that differ only in their numbers are printed this many times in a run.
+const REPEATS_SHOWN: usize = 4;
+
+#[derive(Default)]
+pub(super) struct Lines {
+    /// How often each kind of event has occurred.
+    events: BTreeMap<String, usize>,
+}
+
+impl Lines {
+    /// Prints a progress line if `update` warrants one. During a measurement only faults do.
+    pub(super) fn show(&mut self, update: &Update, steps: usize) {
+        if let Some(line) = self.unless_repeated(update, steps) {
+            // A failed write means that standard error has no reader.
+            let _ = writeln!(io::stderr(), "{line}");
+        }
+    }
+
+    fn unless_repeated(&mut self, update: &Update, steps: usize) -> Option<String> {
+        let Update::Event(text) = update else { return line(update, steps) };
+        let count =
+            self.events.entry(text.chars().filter(|c| c.is_alphabetic()).collect()).or_default();
+        *count += 1;
+        match *count {
+            ..REPEATS_SHOWN => line(update, steps),
+            REPEATS_SHOWN => Some(format!("{text} (further ones are not shown)")),
+            _ => None,
+        }
     }
 }
 
@@ -40,6 +64,15 @@ pub(super) fn microseconds(time: Option<Duration>) -> String {
 mod tests {
     use super::*;
     use crate::harness::runner::progress::CellId;
+
+    #[test]
+    fn a_fault_that_repeats_is_shown_only_at_first() {
+        let mut lines = Lines::default();
+        let mut shown = |text: String| lines.unless_repeated(&Update::Event(text), 1);
+        let pauses = Vec::from_iter((0..100).filter_map(|at| shown(format!("{at} s: paused"))));
+        assert_eq!(pauses[3..], ["3 s: paused (further ones are not shown)"]);
+        assert!(shown("100 s: killed".to_owned()).is_some());
+    }
 
     #[test]
     fn a_finished_cell_is_one_line() {

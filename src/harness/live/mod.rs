@@ -114,6 +114,7 @@ impl Drop for Live {
 
 fn show(told: &Receiver<Update>, state: &Mutex<State>, mut terminal: Option<Terminal>) {
     stand_back();
+    let mut lines = lines::Lines::default();
     let mut next_frame = Instant::now();
     loop {
         match told.recv_deadline(next_frame) {
@@ -121,7 +122,7 @@ fn show(told: &Receiver<Update>, state: &Mutex<State>, mut terminal: Option<Term
             Ok(update) => {
                 let mut state = held(state);
                 if terminal.is_none() {
-                    lines::show(&update, state.steps);
+                    lines.show(&update, state.steps);
                 }
                 state.apply(update, Instant::now());
             }

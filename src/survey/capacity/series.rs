@@ -11,7 +11,7 @@ use crate::survey::findings::verdict::{self, ModeVerdict};
 use crate::survey::judge::evidence::Flaw;
 use crate::survey::need::Need;
 use crate::survey::questions::capacity::{megabytes, outcome_word};
-use crate::survey::run::SurveyRun;
+use crate::survey::run::{SurveyRun, progress};
 use crate::survey::schedule::Cost;
 
 /// Cited: by default Kafka measures a client against its quota over eleven windows of a second.
@@ -110,14 +110,9 @@ impl Series<'_> {
         if let Some(end) = rig.halted() {
             return Err(end);
         }
-        let left_s = self.budget.saturating_sub(rig.elapsed()).as_secs();
-        let load = megabytes(attempt.need.bytes_per_s);
-        (self.say)(&format!(
-            "[{}:{:02} left] {load} MB/s for up to {} s",
-            left_s / 60,
-            left_s % 60,
-            attempt.run_s
-        ));
+        let what =
+            format!("{} MB/s for up to {} s", megabytes(attempt.need.bytes_per_s), attempt.run_s);
+        (self.say)(&progress(self.budget.saturating_sub(rig.elapsed()), &what));
         let counted = match rig.run(&attempt) {
             Ok(measured) => self.count(tried, &attempt, measured, rig.elapsed()),
             Err(End::Unhealthy) => Ok(()),

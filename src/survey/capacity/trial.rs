@@ -9,6 +9,7 @@ use crate::survey::judge::evidence::Flaw;
 use crate::survey::judge::outcome::{Decision, Doubt};
 use crate::survey::judge::queues::Queue;
 use crate::survey::need::{Need, Outcome};
+use crate::survey::questions::limit::Explanation;
 use crate::survey::questions::reasons;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -22,6 +23,7 @@ pub(in crate::survey) struct Trial {
     pub(in crate::survey) outcome: Outcome,
     pub(in crate::survey) reason: String,
     pub(in crate::survey) cause: Option<String>,
+    pub(in crate::survey) explanation: Option<Explanation>,
     /// What the records around the p99 mostly waited for, if every queue was level.
     pub(in crate::survey) slowest_stage: Option<String>,
     pub(in crate::survey) p50_ms: Option<f64>,
@@ -78,6 +80,7 @@ impl Trial {
             measured_s: run.measured_s,
             outcome: mode.outcome,
             reason: mode.reason.clone(),
+            explanation: mode.explanation.clone(),
             cause: run.bottleneck.map(reasons::cause),
             slowest_stage: if is_level { run.slowest_stage.clone() } else { None },
             p50_ms: run.p50_ms,

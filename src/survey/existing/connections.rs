@@ -43,6 +43,12 @@ impl fmt::Display for ConnectionLimit {
 
 impl ConnectionLimit {
     pub(crate) fn advice(self) -> String {
+        if self.answered == 0 {
+            return format!(
+                "check that broker {} is running, and its max.connections",
+                self.broker
+            );
+        }
         format!("raise max.connections or max.connections.per.ip on broker {}", self.broker)
     }
 }
@@ -117,6 +123,10 @@ impl Room {
     ) -> Result<Option<ConnectionLimit>, ClientError> {
         if self.limit.is_none() && wanted > self.answered {
             self.limit = confirmed_limit(wanted, remote)?;
+            // A broker that answered none may only have been away.
+            if let Some(absent) = self.limit.take_if(|limit| limit.answered == 0) {
+                return Ok(Some(absent));
+            }
             self.answered = wanted;
         }
         Ok(self.limit.filter(|limit| limit.answered < wanted))

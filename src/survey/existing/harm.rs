@@ -62,7 +62,7 @@ impl Sign {
     pub(crate) fn advice(&self) -> String {
         match self {
             Sign::ShutOut { broker } => {
-                format!("use fewer --producers, or raise max.connections on broker {broker}")
+                format!("raise max.connections on broker {broker}, or use fewer --producers")
             }
             Sign::Silent { broker } => {
                 format!("read the log of broker {broker}, and repeat once it is healthy")

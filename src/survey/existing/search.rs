@@ -136,10 +136,13 @@ impl Rig for ClusterSearch<'_> {
     }
 
     fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End> {
-        self.measure(attempt).map_err(|error| {
-            if self.trouble().is_some() {
-                return End::Unhealthy;
-            }
+        let measured = self.measure(attempt);
+        let has_run =
+            |run: &SurveyRun| !run.survey.results.is_empty() || run.survey.record.stop().is_some();
+        if !measured.as_ref().is_ok_and(has_run) && self.trouble().is_some() {
+            return Err(End::Unhealthy);
+        }
+        measured.map_err(|error| {
             self.error = Some(error);
             End::Error
         })

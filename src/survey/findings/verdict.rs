@@ -23,9 +23,11 @@ use crate::survey::judge::advice::{self, Change, Effect, Trials};
 use crate::survey::judge::cause::Bottleneck;
 use crate::survey::judge::drive_use::Sustained;
 use crate::survey::judge::evidence::Evidence;
-use crate::survey::judge::outcome::Decision;
+use crate::survey::judge::outcome::{Decision, Reason};
 use crate::survey::judge::queues::Run;
+use crate::survey::judge::resource::Resource;
 use crate::survey::need::{Finding, Need, Outcome, asked_mode};
+use crate::survey::questions::limit::Explanation;
 use crate::survey::questions::reasons;
 use crate::survey::rolls::Rolls;
 use crate::survey::slices::Slice;
@@ -73,6 +75,9 @@ pub(in crate::survey) struct ModeVerdict {
     /// The advice after a failed run, with what is known of each piece.
     #[serde(skip)]
     pub(in crate::survey) changes: Vec<(Change, Effect)>,
+    /// What the screen says of the run, with what was busy and what limited it.
+    #[serde(default)]
+    pub(in crate::survey) explanation: Option<Explanation>,
     /// Null if the load was not run.
     pub(in crate::survey) run: Option<UnbrokenRun>,
     /// Whether its cell ran otherwise than its label says.
@@ -161,6 +166,15 @@ impl Verdict {
 }
 
 impl ModeVerdict {
+    /// Whether it kept up but missed its p99, on a drive that has the bandwidth for bare writes.
+    pub(in crate::survey) fn asks_for_control(&self) -> bool {
+        let Some(run) = &self.run else { return false };
+        let is_only_late = Decision::of(&run.evidence).reason == Reason::LateShare;
+        self.outcome == Outcome::Fails
+            && is_only_late
+            && run.bottleneck != Some(Bottleneck::Bandwidth)
+    }
+
     pub(in crate::survey) fn is_limited_by_producers(&self) -> bool {
         self.run.as_ref().is_some_and(|run| run.bottleneck == Some(Bottleneck::Producers))
     }
@@ -276,8 +290,11 @@ fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trial
     let evidence = Evidence::of(survey, run, &tail);
     let decision = Decision::of(&evidence);
     let cause = Bottleneck::of(&evidence, &decision);
-    let (changes, next) = match (decision.outcome, cause) {
-        (Outcome::Fails, Some(cause)) => (advice::to_hold(record, &evidence, cause, trials), None),
+    let limit = Resource::of(&evidence, &decision, cause);
+    let (changes, next) = match (decision.outcome, cause.zip(limit)) {
+        (Outcome::Fails, Some((cause, limit))) => {
+            (advice::to_hold(record, &evidence, cause, limit, trials), None)
+        }
         _ => (Vec::new(), advice::to_decide(&evidence, &decision)),
     };
 
@@ -285,7 +302,13 @@ fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trial
     let hopeful = changes.iter().filter(|(_, effect)| !effect.falls_short());
     let advice = hopeful.map(|(change, _)| change).chain(&next).map(words);
     let enough = changes.iter().find(|(_, effect)| effect.is_enough());
+    let remedy = changes
+        .iter()
+        .map(|(change, _)| change)
+        .chain(&next)
+        .find(|change| matches!(change, Change::Remedy(_)));
     ModeVerdict {
+        explanation: Some(Explanation::of(record, &evidence, &decision, limit, remedy.map(words))),
         outcome: decision.outcome,
         reason: reasons::reason(&evidence, &decision),
         advice: advice.reduce(|first, second| format!("{first}, or {second}")),

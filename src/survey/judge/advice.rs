@@ -1,16 +1,17 @@
 //! What to try next, and whether that is known to be enough.
 
 use super::cause::Bottleneck;
-use super::evidence::{Evidence, Flaw};
+use super::evidence::{Evidence, Flaw, QuotaKind};
 use super::outcome::{Decision, Doubt, Reason};
 use super::queues::Lag;
+use super::resource::Resource;
 use super::wait::Wait;
 use super::{LATE_SHARE_MAX, MARGIN};
 use crate::analysis::results::culprit::culprit;
 use crate::analysis::results::stalls::Cause;
 use crate::load::client::errors::advice_by_name;
 use crate::survey::need::{Outcome, RECORDS_PER_S_MIN};
-use crate::survey::plan::{REPLICAS, two_digits};
+use crate::survey::plan::two_digits;
 use crate::survey::rolls::Rolls;
 use crate::survey::stored::Record;
 
@@ -84,9 +85,12 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
                 ));
             }
             Doubt::Connections(limit) => return remedy(&limit.advice()),
+            Doubt::Driver if evidence.usage.are_cpus_saturated() => {
+                "give the load generator more CPUs, or a machine of its own"
+            }
             Doubt::Driver => evidence.system.profile().for_late_driver,
             Doubt::DriversMachine(_) => "repeat from an idle machine with dedicated CPUs",
-            Doubt::Network => "a client closer to the brokers, or on a faster link",
+            Doubt::Network => "use a client closer to the brokers, or on a faster link",
             Doubt::OtherProcesses => "stop the other processes on this machine, and repeat",
         });
     }
@@ -94,7 +98,14 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
     let for_rolls = rolls.map_or(0.0, Rolls::sufficient_run_s) / evidence.planned_s;
     let scale = match &decision.reason {
         Reason::Flaw(Flaw::Stopped(sign)) => return remedy(&sign.advice()),
-        Reason::KeptUp | Reason::LateShare | Reason::Flaw(_) | Reason::Lag(Lag::OutOfSync) => {
+        Reason::Flaw(Flaw::EndedEarly(_)) => {
+            return remedy("remove what ended the run, and repeat");
+        }
+        Reason::Flaw(Flaw::NotInMode(_)) => {
+            return remedy("let the topic policy accept flush.messages, or leave out --durability");
+        }
+        Reason::Lag(Lag::OutOfSync) => return remedy("repeat once all replicas are in sync"),
+        Reason::KeptUp | Reason::LateShare | Reason::Flaw(Flaw::Brief(_)) => {
             return None;
         }
         Reason::Lag(Lag::Unwritten) => return remedy("--set retention_bytes=-1"),
@@ -123,9 +134,10 @@ pub(in crate::survey) fn to_hold(
     record: &Record,
     evidence: &Evidence,
     cause: Bottleneck,
+    limit: Resource,
     trials: Trials,
 ) -> Vec<(Change, Effect)> {
-    let remedy = remedy(record, evidence, cause);
+    let remedy = remedy(record, evidence, limit);
     let mut advice =
         Vec::from_iter(remedy.map(|words| (Change::Remedy(words), without(evidence, cause))));
     if evidence.system.profile().has_own_brokers && !record.is_fast() && cause.is_eased_by_fast() {
@@ -138,7 +150,9 @@ pub(in crate::survey) fn to_hold(
         && record
             .lasting_disk_speed()
             .is_some_and(|speed| evidence.carried_bytes_per_s < IDLE_SHARE * speed);
-    if !cause.ignores_load() && !stalls_while_idle {
+    let was_broker_absent =
+        limit == Resource::Broker && culprit(&evidence.view).is_some_and(|it| it.was_absent());
+    if !cause.ignores_load() && !stalls_while_idle && !was_broker_absent {
         // Only a run can tell the latency of a lighter load.
         let is_known = evidence.lateness.is_none()
             && matches!(cause, Bottleneck::Bandwidth | Bottleneck::Backlog(_))
@@ -168,7 +182,9 @@ pub(in crate::survey) fn to_hold(
 pub(in crate::survey) fn lower_need(record: &Record, bytes_per_s: f64) -> Change {
     let record_bytes = f64::from(record.record_bytes());
     if bytes_per_s < RECORDS_PER_S_MIN * record_bytes {
-        Change::Remedy("a look at the brokers' logs, since almost nothing got through".to_owned())
+        Change::Remedy(
+            "take a look at the brokers' logs, since almost nothing got through".to_owned(),
+        )
     } else {
         let unit = if bytes_per_s < 1e5 { record_bytes } else { 1e3 };
         Change::Need(unit * f64::from(two_digits(bytes_per_s / unit)))
@@ -176,53 +192,82 @@ pub(in crate::survey) fn lower_need(record: &Record, bytes_per_s: f64) -> Change
 }
 
 pub(in crate::survey) fn more_bandwidth(record: &Record) -> &'static str {
-    if record.copies() > 1 { "a drive for each broker" } else { "a faster drive" }
+    if record.copies() > 1 {
+        "use a faster drive, or a drive for each broker"
+    } else {
+        "use a faster drive"
+    }
 }
 
-fn remedy(record: &Record, evidence: &Evidence, cause: Bottleneck) -> Option<String> {
+fn remedy(record: &Record, evidence: &Evidence, limit: Resource) -> Option<String> {
     let profile = evidence.system.profile();
-    let is_quota = matches!(cause, Bottleneck::ProduceQuota(_) | Bottleneck::FetchQuota);
-    if !profile.shows_machine
-        && !is_quota
-        && let Some(culprit) = culprit(&evidence.view)
-    {
-        return Some(culprit.advice());
-    }
-    if let Some(refusal) = evidence.view.refusals.iter().max_by_key(|refusal| refusal.batches)
-        && let Some(advice) = advice_by_name(&refusal.error)
-        && !is_quota
-    {
-        return Some(advice.to_owned());
-    }
-    // At worst a record waits for every replica's sync in progress, and then for each one's next.
-    let syncs_ms = record.drive.sync_ms().map(|ms| f64::from(2 * REPLICAS) * ms);
-    let has_fast_syncs = syncs_ms
-        .zip(evidence.lateness.as_ref())
-        .is_some_and(|(ms, lateness)| MARGIN * ms <= lateness.limit_ms);
-    let words = match cause {
-        Bottleneck::Bandwidth => more_bandwidth(record),
-        Bottleneck::UsualLatency(Some(Wait::Disk)) if has_fast_syncs => more_bandwidth(record),
-        Bottleneck::Producers => {
-            return Some(format!(
-                "--producers {}, or a larger --batch-size and --linger",
-                evidence.few_producers?.enough
-            ));
+    let words = match limit {
+        Resource::Broker => return Some(culprit(&evidence.view)?.advice()),
+        Resource::Producers => {
+            let enough = evidence.few_producers?.enough;
+            return Some(format!("--producers {enough}, or a larger --batch-size and --linger"));
         }
-        Bottleneck::Requests => "more IOPS or fewer --partitions",
-        Bottleneck::ProduceQuota(_) | Bottleneck::FetchQuota => "a higher quota for this client",
-        Bottleneck::Consumers => "more --partitions and --driver-threads",
-        Bottleneck::Failover => {
+        Resource::Refusal => {
+            advice_by_name(&evidence.view.refusals.iter().max_by_key(|it| it.batches)?.error)?
+        }
+        Resource::DriveBandwidth => more_bandwidth(record),
+        Resource::DriveRequests => "get more IOPS or fewer --partitions, which need fewer syncs",
+        Resource::DriveSyncs if !evidence.is_slow_when_idle() && !evidence.are_fetches_full => {
+            more_bandwidth(record)
+        }
+        Resource::DriveSyncs => {
+            "use a drive with faster syncs, such as NVMe with power-loss protection"
+        }
+        Resource::Cpus => "give the brokers more CPUs",
+        Resource::BrokerThread if profile.has_own_brokers => {
+            "use more --shards (threads per broker) and --partitions"
+        }
+        Resource::BrokerThread => {
+            "use more --partitions, num.network.threads and num.replica.fetchers"
+        }
+        Resource::OwnBrokers => {
+            "--system kafka --durability fsync, to see how Kafka does on this drive"
+        }
+        Resource::Distance if evidence.are_fetches_full => {
+            "use more --partitions, or put less distance between the nodes"
+        }
+        Resource::Distance => "put less distance between the nodes",
+        Resource::Network => "use a faster network",
+        Resource::Replication => {
+            "check the network between the brokers, or use more --partitions and replica fetchers"
+        }
+        Resource::ProduceQuota(QuotaKind::Bytes) => {
+            "set a higher quota for this client: producer_byte_rate"
+        }
+        Resource::ProduceQuota(QuotaKind::RequestTime) => {
+            "set a higher quota for this client: request_percentage"
+        }
+        Resource::ProduceQuota(QuotaKind::Either) => "set a higher quota for this client",
+        Resource::FetchQuota => "set a higher quota for this client: consumer_byte_rate",
+        Resource::Consumers => "use more --partitions and --driver-threads",
+        Resource::Linger => "use a shorter linger: --linger",
+        Resource::Elections => {
             "read the former leader's log, and repeat once the cluster is stable"
         }
-        Bottleneck::Backlog(wait) | Bottleneck::UsualLatency(wait) => {
-            wait.and_then(Wait::remedy)?
+        Resource::Stalls(Cause::FileSystem) if !profile.has_own_brokers => {
+            "try another file system"
         }
-        Bottleneck::Network | Bottleneck::Stalls(Cause::Unknown) => return None,
-        // The advice for these causes names settings that only ackmark's brokers have.
-        Bottleneck::Stalls(Cause::BrokerBusy | Cause::FileSystem) if !profile.has_own_brokers => {
-            return None;
+        Resource::Stalls(Cause::CpuStolen) => Cause::MachinePaused.advice(),
+        Resource::Stalls(Cause::RollFlush) => {
+            "lower segment_bytes (Kafka's log.segment.bytes) with --set"
         }
-        Bottleneck::Stalls(cause) => cause.advice(),
+        Resource::Stalls(cause) => cause.advice(),
+        Resource::Unknown if evidence.wait == Some(Wait::Window) => {
+            "repeat while you watch the brokers' metrics; a larger --batch-size saves them requests"
+        }
+        Resource::Unknown if !profile.shows_machine => {
+            "repeat while you watch the brokers' CPUs, disks and network"
+        }
+        // The first three leave a verdict open, and `to_decide` has their advice.
+        Resource::LoadGenerator
+        | Resource::OtherProcesses
+        | Resource::Connections
+        | Resource::Unknown => return None,
     };
     Some(words.to_owned())
 }

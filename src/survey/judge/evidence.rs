@@ -4,18 +4,22 @@ use std::time::Duration;
 
 use super::drive_use::Sustained;
 use super::queues::{Lag, Queue, Run};
-use super::wait::{Wait, windows_were_full};
+use super::usage::Usage;
+use super::wait::{Wait, round_trip_ns, windows_were_full};
 use super::windows::FewProducers;
 use super::{BACKLOG_S_MIN, LATE_SHARE_MAX};
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::schema::Status;
 use crate::analysis::results::stalls::{Cause, PauseCost, Shares};
+use crate::config::units::{self, Scalar};
 use crate::kafka::types::DurabilityMode::PageCache;
 use crate::load::client::quotas::{PRODUCE_BYTES, REQUEST_TIME};
+use crate::runtime::measure::stage::Stage;
 use crate::survey::budget::VERDICT_S_MIN;
 use crate::survey::existing::connections::ConnectionLimit;
 use crate::survey::existing::harm::Sign;
-use crate::survey::need::Need;
+use crate::survey::need::{Need, asked_mode};
+use crate::survey::pool::Pool;
 use crate::survey::rolls::{Rolls, has_journal, is_zero_filled};
 use crate::survey::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES, Slice};
 use crate::survey::stored::Survey;
@@ -24,6 +28,14 @@ use crate::survey::tail::{Late, Tail, records_by_second};
 
 /// A drive is full from this share of its speed on. Derived: that speed is known within 10 %.
 const FULL_SHARE: f64 = 0.9;
+/// Derived from the Poisson distribution: nine controls in ten would then have met one.
+const LATE_SECONDS_EXPECTED: f64 = 2.3;
+/// A fetch cycle also has transfers and appends, so it carries less than its waits allow. The value is
+/// a convention.
+const FULL_FETCH_SHARE: f64 = 0.7;
+/// Derived: at worst a record waits for every replica's sync and fetch in progress, and then for each
+/// one's next.
+const TURNS_MAX: f64 = 6.0;
 /// Derived: a load is abandoned only after it has fallen behind for longer than this.
 const LAST_SECONDS: usize = 4;
 /// Derived: an `acks=all` record wakes the leader twice, a follower twice and the driver once.
@@ -62,9 +74,28 @@ pub(in crate::survey) struct Evidence {
     /// What the records around the p99 mostly waited for.
     pub(in crate::survey) wait: Option<Wait>,
     /// Empty for ackmark's brokers.
-    pub(super) view: ClientView,
+    pub(in crate::survey) view: ClientView,
     pub(super) outside: Outside,
     pub(super) few_producers: Option<FewProducers>,
+    pub(in crate::survey) usage: Usage,
+    /// One sync of the idle drive; zero in the page cache.
+    pub(in crate::survey) sync_ms: f64,
+    /// The longest round trip between the nodes, or to a running cluster.
+    pub(in crate::survey) round_trip_ms: f64,
+    /// Whether the followers got about all that one fetch for each sync and round trip can carry.
+    pub(super) are_fetches_full: bool,
+    /// Whether the records around the p99 spent most time on their way to the followers.
+    pub(super) waits_for_fetches: bool,
+    pub(in crate::survey) control: Option<Control>,
+}
+
+/// The same writes and syncs without brokers.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::survey) struct Control {
+    pub(in crate::survey) p99_ms: f64,
+    pub(in crate::survey) seconds: f64,
+    /// The number of its seconds that would have been late, had it fared as the brokers did.
+    expected_late_seconds: f64,
 }
 
 /// Why a run is not the one that was asked for.
@@ -86,6 +117,8 @@ pub(in crate::survey) struct Lateness {
     pub(in crate::survey) late: Late,
     /// `None` with too few batches.
     pub(super) p99_ms: Option<f64>,
+    pub(super) p50_ms: Option<f64>,
+    pub(in crate::survey) worst_ms: f64,
     /// What the rolls that the run did not meet may add to the late share.
     pub(in crate::survey) unseen_share: f64,
 }
@@ -135,6 +168,8 @@ impl Lateness {
             limit_ms,
             late: tail.late(limit_ms),
             p99_ms: if records.supports(quantile) { records.quantile_ms(quantile) } else { None },
+            worst_ms: tail.worst_ms(),
+            p50_ms: records.quantile_ms(0.5),
             unseen_share: rolls.map_or(0.0, |rolls| rolls.unseen_late_share(limit_ms)),
         })
     }
@@ -166,7 +201,24 @@ impl Evidence {
         let delivered = delivered_bytes_per_s(run);
         let mean = repeat.achieved_per_s * f64::from(need.record_bytes);
         let limit = need.p99_ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+        let mut usage = Usage::of(record, result, cell, repeat);
+        // Saturated CPUs also keep the counters flat under load.
+        let may_be_the_cpus = under_load.is_some() && usage.are_cpus_saturated();
+        if let (Some(limit), Some(_), false) = (sustained, counted, may_be_the_cpus) {
+            usage.drive_bytes_per_s_max = Some(limit.bytes_per_s);
+        }
+        let is_synced = asked_mode(&cell.factors.durability) != PageCache.name();
+        let sync_ms = if is_synced { record.drive.sync_ms().unwrap_or(0.0) } else { 0.0 };
+        let to_cluster_ms = record.cluster.as_ref().and_then(|cluster| cluster.round_trip_ms);
+        let round_trip_ms = to_cluster_ms.unwrap_or_else(|| round_trip_ns(survey) as f64 / 1e6);
         Evidence {
+            usage,
+            sync_ms,
+            round_trip_ms,
+            are_fetches_full: are_fetches_full(run, mean, sync_ms + round_trip_ms),
+            waits_for_fetches: Slice::of_repeat(cell, repeat).slowest_stage.as_deref()
+                == Some(Stage::FetchTransfer.name()),
+            control: control(run),
             system: need.system,
             planned_s,
             measured_s: repeat.measured_s,
@@ -216,6 +268,21 @@ impl Evidence {
         }
     }
 
+    /// Whether syncs and round trips can exceed the limit without any load.
+    pub(in crate::survey) fn is_slow_when_idle(&self) -> bool {
+        let worst_ms = TURNS_MAX * (self.sync_ms + self.round_trip_ms);
+        self.lateness.as_ref().is_some_and(|lateness| worst_ms > lateness.limit_ms)
+    }
+
+    /// Whether the control met the limit with room for a follower's sync after the leader's, and ran
+    /// long enough to have met what delayed the brokers.
+    pub(in crate::survey) fn is_drive_cleared(&self) -> bool {
+        self.control.zip(self.lateness.as_ref()).is_some_and(|(control, lateness)| {
+            2.0 * control.p99_ms <= lateness.limit_ms
+                && control.expected_late_seconds >= LATE_SECONDS_EXPECTED
+        })
+    }
+
     /// `tail` has the records that were due while a replica was copied. The outage before that leaves a
     /// backlog, so only the records that were never acknowledged show a lasting one.
     pub(in crate::survey) fn of_rebuild(
@@ -246,6 +313,30 @@ fn flaw(Run { need, record, cell, repeat, planned_s, .. }: Run<'_>) -> Option<Fl
     } else {
         (!need.is_decided_by(mode) || planned_s < VERDICT_S_MIN).then_some(Flaw::Brief(planned_s))
     }
+}
+
+fn control(Run { need, record, cell, repeat, .. }: Run<'_>) -> Option<Control> {
+    let writes = record.control_writes.as_ref()?;
+    if writes.slice.durability != cell.factors.durability || record.need.as_ref() != Some(need) {
+        return None;
+    }
+    let p99s_ms = repeat.intervals.iter().filter_map(|second| Some(second.p99_ns? as f64 / 1e6));
+    let late_seconds = p99s_ms.filter(|ms| !need.allows(*ms)).count();
+    Some(Control {
+        p99_ms: Pool::of([&writes.slice]).quantile_ms(1.0 - LATE_SHARE_MAX)?,
+        seconds: writes.seconds,
+        expected_late_seconds: late_seconds as f64 * writes.seconds / repeat.measured_s,
+    })
+}
+
+fn are_fetches_full(Run { result, cell, .. }: Run<'_>, bytes_per_s: f64, cycle_ms: f64) -> bool {
+    let setting = result.workload.cluster.get("replica_fetch_bytes_max");
+    let fetch_bytes =
+        setting.and_then(|size| units::size(&Scalar::Text(size.as_str()?.to_owned())).ok());
+    let per_cycle = bytes_per_s / cell.compression_ratio() * cycle_ms
+        / 1e3
+        / f64::from(cell.factors.partitions);
+    fetch_bytes.is_some_and(|most| per_cycle >= FULL_FETCH_SHARE * most as f64)
 }
 
 fn few_consumers(Run { record, .. }: Run<'_>) -> Option<FewConsumers> {

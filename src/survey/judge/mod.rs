@@ -1,8 +1,8 @@
 //! Judges a run of the needed load, in one direction.
 //!
 //! [`evidence`] reads what the run showed, [`outcome`] decides from that, [`cause`] explains the
-//! outcome, and [`advice`] acts on the cause. Each is a pure function of those before it, and imports
-//! none that comes after it.
+//! outcome, [`resource`] names the limit behind that, and [`advice`] acts on it. Each is a pure function
+//! of those before it, and imports none that comes after it.
 
 pub(super) mod advice;
 mod backlog;
@@ -11,6 +11,8 @@ pub(super) mod drive_use;
 pub(super) mod evidence;
 pub(super) mod outcome;
 pub(super) mod queues;
+pub(super) mod resource;
+pub(super) mod usage;
 pub(super) mod wait;
 mod windows;
 

@@ -92,22 +92,10 @@ impl Wait {
             Wait::Window => "full producer windows (slow responses)",
         }
     }
-
-    pub(super) fn remedy(self) -> Option<&'static str> {
-        match self {
-            Wait::Disk => Some("a drive with faster syncs"),
-            Wait::Distance => Some("less distance between the nodes"),
-            Wait::Transfer => Some("a faster network"),
-            Wait::Cpu => Some("more CPUs"),
-            Wait::Linger => Some("a shorter linger"),
-            Wait::Window => Some("a larger --batch-size, or more --producers"),
-            Wait::EventLoop | Wait::LateSends => None,
-        }
-    }
 }
 
 /// The longest round trip that was emulated, or measured between hosts.
-fn round_trip_ns(survey: &Survey) -> u64 {
+pub(in crate::survey) fn round_trip_ns(survey: &Survey) -> u64 {
     let emulated = settings::duration(&survey.record.settings, "zone_rtt").unwrap_or_default();
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let links = crate::analysis::results::clocks::merged(cells.flat_map(|cell| &cell.links));

@@ -68,6 +68,15 @@ pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
     galleries
 }
 
+/// The one picture beside the answer.
+pub(super) fn first(survey: &Survey, findings: &Findings) -> Option<Picture> {
+    match (&survey.record.capacity, &survey.record.need) {
+        (Some(_), _) => capacities(&[("", survey)]),
+        (None, Some(_)) => over_time(survey).into_iter().next(),
+        (None, None) => by_load(&[("", survey, findings)]),
+    }
+}
+
 /// The latency of each paced unbroken run, with its stalls and storage events.
 pub(in crate::survey) fn over_time(survey: &Survey) -> Vec<Picture> {
     let (titles, cells): (Vec<_>, Vec<_>) = labelled_runs(survey).into_iter().unzip();
@@ -93,6 +102,22 @@ impl Axis {
         let scale = LinearScale { high: AXIS_MARGIN * values.fold(f64::MIN_POSITIVE, f64::max) };
         let ticks = scale.x_ticks(|value| format!("{}", (value * 1e3).round() / 1e3));
         Axis { title, ticks, share: Box::new(move |value| scale.share(value)) }
+    }
+
+    /// Makes an axis for loads in MB/s, which is logarithmic if they span more than a decade.
+    fn load(lowest: f64, highest: f64) -> Axis {
+        match LogScale::of([1e6 * lowest, 1e6 * highest]) {
+            Some(scale) if highest > 10.0 * lowest => Axis {
+                title: "offered MB/s (log)",
+                ticks: scale
+                    .y_ticks(|bytes| (bytes.round() / 1e6).to_string())
+                    .into_iter()
+                    .map(flipped)
+                    .collect(),
+                share: Box::new(move |megabytes| scale.share(1e6 * megabytes)),
+            },
+            _ => Axis::linear("offered MB/s", [highest].into_iter()),
+        }
     }
 
     /// Makes an axis for the y values of `curves`, which are in ms.
@@ -196,8 +221,8 @@ pub(in crate::survey) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Pictu
         surveys.iter().map(|(_, survey)| survey.record.capacity.as_ref()).collect::<Option<_>>()?;
     let loads =
         found.iter().flat_map(|capacity| &capacity.trials).map(|trial| trial.bytes_per_s / 1e6);
-    let highest = loads.fold(0.0, f64::max);
-    let x = Axis::linear("offered MB/s", [highest].into_iter());
+    let highest = loads.clone().fold(0.0, f64::max);
+    let x = Axis::load(loads.fold(highest, f64::min), highest);
     let mut curves = Vec::new();
     let mut marks = Vec::new();
     for (dashes, ((suffix, survey), capacity)) in surveys.iter().zip(found).enumerate() {
@@ -217,8 +242,9 @@ pub(in crate::survey) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Pictu
             let points = vec![(0.0, ms), (AXIS_MARGIN * highest, ms)];
             curves.push(Curve::new("max d2", format!("limit of {ms} ms{suffix}"), points));
         }
-        if let Some(at) = capacity.holds_bytes_per_s.map(|rate| (x.share)(rate / 1e6)) {
-            marks.push(Mark { from: at, to: at, label: format!("holds{suffix}"), level: dashes });
+        // Marks have the colour of an alarm.
+        if let Some(at) = capacity.fails_bytes_per_s.map(|rate| (x.share)(rate / 1e6)) {
+            marks.push(Mark { from: at, to: at, label: format!("fails{suffix}"), level: dashes });
         }
     }
     Some(picture("Latency against load".to_owned(), &x, Axis::latency(&curves)?, &curves, marks))

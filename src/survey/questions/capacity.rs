@@ -53,7 +53,7 @@ pub(in crate::survey) fn asked(need: &Need) -> String {
 pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
     Some(match capacity.ended_by {
         End::Settled | End::Lightest => return None,
-        End::Undecided => "with the loads in between undecided; try a larger --budget",
+        End::Undecided => "with the loads in between undecided",
         End::Driver => "by the load generator or its network, which could not offer more",
         End::UpTo => "by --up-to",
         End::Budget => "by --budget",
@@ -72,7 +72,7 @@ pub(in crate::survey) fn reason(trial: &Trial) -> String {
 }
 
 pub(in crate::survey) fn outcome_word(trial: &Trial) -> &'static str {
-    if trial.passes && !trial.is_whole { "passes a short step" } else { trial.outcome.name() }
+    if trial.passes && !trial.is_whole { "passes a short test" } else { trial.outcome.name() }
 }
 
 pub(in crate::survey) fn table(capacity: &Capacity) -> Table {

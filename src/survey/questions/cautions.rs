@@ -17,14 +17,29 @@ use crate::survey::workloads::{MODES, Part};
 /// The share of disturbed slices from which the screen says so. The value is a convention.
 const DISTURBED_SHARE_NOTED: f64 = 0.1;
 
-/// The cautions that belong on the screen, in few words, the most important first.
-pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
+/// The cautions for the screen: those that may change a decision, and that its other lines do not show.
+pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
+    let mut cautions;
+    if survey.record.need.is_some() {
+        cautions = doubts(survey, survey.cells(Part::Need).iter());
+        cautions.retain(|caution| Warning::of(caution) != Warning::LeftOut);
+    } else {
+        cautions = doubts(survey, survey.results.iter().flat_map(|result| &result.cells));
+        cautions.extend(of_cpu_time(survey).map(|(_, words)| format!("in some runs, {words}")));
+    }
+    cautions.retain(|caution| Warning::of(caution) != Warning::FewerRounds);
+    cautions.extend(briefs(survey, |kind| kind == Warning::SlowCpus));
+    cautions
+}
+
+/// What ended the survey or disturbed its `cells`, in few words, the most important first.
+fn doubts<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) -> Vec<String> {
     let mut cautions = grave(survey);
     if let Some(index) = cautions.iter().position(|it| Warning::of(it) == Warning::EndedEarly) {
         let ending = cautions.remove(index);
         cautions.insert(0, Warning::EndedEarly.brief(&ending).to_owned());
     }
-    let cells = || survey.results.iter().flat_map(|result| &result.cells);
+    let cells = || cells.clone();
     let all =
         Vec::from_iter(cells().flat_map(|cell| &cell.repeats).map(|repeat| &repeat.contamination));
     let unbroken = || cells().filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
@@ -32,7 +47,7 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
         let is_hit = |seen: &Value| cause.level(seen) > 1.0;
         let is_common = all.iter().filter(|seen| is_hit(seen)).count() as f64
             > DISTURBED_SHARE_NOTED * all.len() as f64;
-        // The other causes show in the stalls, or as a lack of CPU time below.
+        // The other causes show in the stalls, or as a lack of CPU time.
         if cause.applies(true)
             && (is_common || unbroken().any(|repeat| is_hit(&repeat.contamination)))
         {
@@ -40,9 +55,15 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
             cautions.push(format!("{place}{}{}", cause.words, culprit(cause, &all)));
         }
     }
-    cautions.extend(of_cpu_time(survey));
     let mut of_cells = cells().flat_map(|cell| &cell.warnings);
     cautions.extend(of_cells.find(|it| Warning::of(it) == Warning::Overheated).cloned());
+    cautions
+}
+
+/// The cautions that stand beside the main figures.
+pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
+    let mut cautions = doubts(survey, survey.results.iter().flat_map(|result| &result.cells));
+    cautions.extend(of_cpu_time(survey).map(|(loads, words)| format!("at {loads} load, {words}")));
     let shown = [
         Part::Light,
         Part::Half,
@@ -126,7 +147,7 @@ pub(super) fn main_figures(sections: &[Section]) -> impl Iterator<Item = Figure>
 
 /// The loads whose throughput, tails or verdict were measured with too little CPU time. Stalls do
 /// not show that: a run that is flat out has none, and time that is stolen evenly causes few.
-fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = String> {
+fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = (String, &'static str)> {
     const LOADS: [(&str, &[Part]); 4] = [
         ("your", &[Part::Need, Part::OtherModes, Part::Rebuild]),
         ("light", &[Part::LightTails]),
@@ -143,7 +164,7 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = String> {
         let hit = Vec::from_iter(hit);
         let is_every = hit == ["light", "half", "full"];
         let loads = if is_every { "every".to_owned() } else { hit.join(" and ") };
-        (!hit.is_empty()).then(|| format!("at {loads} load, {}", cause.words))
+        (!hit.is_empty()).then_some((loads, cause.words))
     })
 }
 

@@ -23,7 +23,7 @@ pub(super) fn with(words: &[String], flags: &str, width: usize) -> String {
     lines.join(" \\\n")
 }
 
-fn quoted(word: &str) -> String {
+pub(crate) fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./=,:".contains(c);
     match !word.is_empty() && word.chars().all(is_plain) {
         true => word.to_owned(),

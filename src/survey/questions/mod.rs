@@ -2,11 +2,12 @@
 
 pub(crate) mod capacity;
 pub(super) mod cautions;
-mod command;
+pub(crate) mod command;
 mod distance;
 pub(super) mod drive;
 mod durability;
 pub(super) mod isr;
+pub(super) mod limit;
 pub(super) mod preset;
 pub(super) mod reasons;
 mod scale;

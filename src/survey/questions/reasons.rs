@@ -141,6 +141,6 @@ pub(in crate::survey) fn effect(effect: Effect) -> String {
     }
 }
 
-fn percent(share: f64) -> String {
+pub(super) fn percent(share: f64) -> String {
     format!("{} %", number(100.0 * share))
 }

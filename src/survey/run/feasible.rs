@@ -3,7 +3,7 @@
 use crate::survey::budget::{self, VERDICT_S_MIN, WriteCap};
 use crate::survey::drive::{Drive, PROBE_ERROR};
 use crate::survey::judge::MARGIN;
-use crate::survey::judge::advice::{Effect, lower_need, more_bandwidth};
+use crate::survey::judge::advice::{lower_need, more_bandwidth};
 use crate::survey::need::{Finding, Need};
 use crate::survey::questions::reasons;
 use crate::survey::stored::Record;
@@ -40,8 +40,7 @@ pub(in crate::survey) fn foregone(need: &Need, record: &Record, run_s: f64) -> O
         let reason = format!("the disk alone writes {most} MB/s for each of the 3 replicas");
         let lower = lower_need(record, drive.ceiling_bytes_per_s() / MARGIN);
         let lower = reasons::change(record, need, &lower);
-        let effect = reasons::effect(Effect::Untested);
-        let advice = format!("{} ({effect}), or {lower}", more_bandwidth(record));
+        let advice = format!("{}, or try {lower}", more_bandwidth(record));
         return Some(Finding::fails(reason).advising(advice));
     }
     if run_s >= least_s {

@@ -1,5 +1,6 @@
 //! Measures a survey: the runs of a verdict, rounds of slices, and then the other unbroken runs.
 
+mod control;
 mod cost;
 pub(crate) mod existing;
 pub(super) mod feasible;
@@ -66,8 +67,8 @@ const OVERRUN_MAX: f64 = 1.1;
 /// An announcement that was off by this factor is corrected. The value is a convention.
 const CORRECTED_FROM: f64 = 1.5;
 
-const KAFKA_WARM_UP: &str = " The load runs on ackmark's brokers as a control, and then on Kafka. \
-    Kafka's warm-up, and a second control if both fail, take up to 5 minutes beyond the budget.";
+const KAFKA_WARM_UP: &str = " The load runs on ackmark's own brokers for comparison, and then on Kafka. \
+    Kafka's warm-up, and one more comparison if both fail, take up to 5 minutes beyond the budget.";
 const KAFKA_EXTRA_TIME: Duration = Duration::from_secs(300);
 
 /// What was asked for.
@@ -284,6 +285,10 @@ fn modes(need: Option<&Need>, machine: &dyn Machine) -> Result<Vec<DurabilityMod
     Ok(modes)
 }
 
+pub(super) fn progress(left: Duration, what: &str) -> String {
+    format!("[{}:{:02} left] {what}", left.as_secs() / 60, left.as_secs() % 60)
+}
+
 impl Runner<'_> {
     /// Checks that every step fits the disks and the cap on writes, and announces the survey. `None`
     /// if its verdict is known already.
@@ -415,6 +420,11 @@ impl Runner<'_> {
 
     fn measure(&mut self, schedule: Schedule) -> Result<(), SurveyError> {
         self.run_once(&[Step::Need])?;
+        if !self.is_interrupted() {
+            let time = self.left(self.request.budget);
+            let left = Cost { seconds: time.as_secs_f64(), bytes: self.steps.bytes_left() };
+            self.steps.run_control(left, &|what| (self.say)(&progress(time, what)))?;
+        }
         self.try_advice()?;
         self.run_once(&[Step::OtherModes])?;
         self.run_rounds(schedule)?;
@@ -573,8 +583,7 @@ impl Runner<'_> {
     }
 
     fn announce(&self, what: &str) {
-        let left = self.request.budget.saturating_sub(self.elapsed()).as_secs();
-        (self.say)(&format!("[{}:{:02} left] {what}", left / 60, left % 60));
+        (self.say)(&progress(self.request.budget.saturating_sub(self.elapsed()), what));
     }
 
     fn elapsed(&self) -> Duration {

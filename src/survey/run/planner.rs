@@ -75,6 +75,7 @@ impl<'a> Planner<'a> {
         let record = Record {
             need: Some(need.clone()),
             modes: need.durability.clone(),
+            control_writes: None,
             ..self.record.clone()
         };
         let peak = self.guessed_peak.max(need.bytes_per_s);

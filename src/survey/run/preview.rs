@@ -79,7 +79,7 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     }
     let cost = |step: &Step| {
         if options.goal.is_some() {
-            return "short steps at rising loads, and then whole runs".to_owned();
+            return "a few seconds at each of several rising loads, and then long runs near the limit".to_owned();
         }
         let cost = schedule.expected(*step).unwrap_or_else(|| runner.steps.planner.guess(*step));
         format!("{}: {:.0} s, {} GB", step.label(), cost.seconds, number(cost.bytes / 1e9))

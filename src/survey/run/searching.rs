@@ -1,7 +1,7 @@
 //! Runs the loads of a search on a survey's own clusters: all of `--need max`, and the short steps
 //! that follow a verdict.
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::steps::Steps;
@@ -16,7 +16,7 @@ use crate::survey::capacity::trial::Trial;
 use crate::survey::capacity::{End, Goal};
 use crate::survey::findings::verdict;
 use crate::survey::need::Need;
-use crate::survey::schedule::Step;
+use crate::survey::schedule::{Cost, Step};
 use crate::survey::slices::Slice;
 use crate::survey::summary::number;
 use crate::survey::warning::ENDED_EARLY;
@@ -147,7 +147,15 @@ impl Steps<'_> {
             self.machine.sleep(DELETION_REST);
         }
         own.sessions.warm = self.sessions.warm.take();
-        let repeated = own.repeat(Step::Need, stop, say);
+        let mut repeated = own.repeat(Step::Need, stop, say).map(drop);
+        let request = self.planner.request;
+        if repeated.is_ok() && request.options.goal.is_some() && !stop.load(Ordering::Relaxed) {
+            let seconds = request.budget.saturating_sub(self.machine.elapsed()).as_secs_f64();
+            repeated = own.run_control(
+                Cost { seconds, bytes: self.bytes_left() - own.written_bytes() },
+                &|_| {},
+            );
+        }
         let measured = own.so_far();
         let ended = repeated.and(own.sessions.check_nodes());
         self.take_over(own);

@@ -46,7 +46,7 @@ pub(super) struct Steps<'a> {
     /// The modes that have failed at the needed load.
     failed: Vec<String>,
     /// What the search and the bare writer wrote.
-    other_bytes: f64,
+    pub(super) other_bytes: f64,
     deleted_at: Duration,
     deletion_share: f64,
 }

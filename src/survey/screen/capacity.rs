@@ -1,73 +1,110 @@
 //! The screen of a search for the highest load.
 
-use super::verdict::{Rank, end_to_end, unseen};
-use super::{labelled, unmeasured_rolls};
+use super::lines::{self, Line, stacked};
 use crate::analysis::report::document::Block;
-use crate::survey::capacity::Capacity;
 use crate::survey::capacity::bracket::Bracket;
-use crate::survey::cluster;
+use crate::survey::capacity::trial::Trial;
+use crate::survey::capacity::{Capacity, End};
 use crate::survey::findings::verdict::Verdict;
-use crate::survey::need::Outcome;
-use crate::survey::questions::capacity::{asked, ending, reason, table};
-use crate::survey::questions::{counted, drive, system};
+use crate::survey::questions::capacity::{ending, loads, megabytes};
+use crate::survey::questions::counted;
 use crate::survey::stored::Survey;
-use crate::survey::summary::Summary;
+use crate::survey::summary::number;
 
-/// Leaves out the lines of the `dropped` lowest ranks.
-pub(super) fn findings(
+pub(super) fn answer(
     survey: &Survey,
-    summary: &Summary,
-    (verdict, capacity): (&Verdict, &Capacity),
-    dropped: usize,
-) -> Vec<Block> {
-    let record = &survey.record;
+    verdict: &Verdict,
+    capacity: &Capacity,
+) -> (Vec<Block>, Vec<Line>) {
     let need = &verdict.need;
-    let profile = survey.record.profile();
     let Bracket { held, upper, failed, .. } = Bracket::of(&capacity.trials);
+    let short = if capacity.ended_by == End::Driver {
+        upper
+    } else {
+        failed.or(upper.filter(|trial| !trial.passes))
+    };
+    let explanation = short.and_then(|trial| trial.explanation.as_ref());
     let run = verdict.modes.first().and_then(|mode| mode.run.as_ref());
-    let open = upper.filter(|trial| {
-        trial.outcome == Outcome::Inconclusive && (trial.is_whole || trial.is_driver_bound)
-    });
-    let partitions = counted(record.partitions() as usize, "partition");
-    let mut lines = vec![
-        (Rank::Essential, "Ended", ending(capacity).map(str::to_owned)),
-        (Rank::Context, "Fails", failed.map(reason)),
-        (Rank::Detail, "Unclear", open.map(reason)),
-        (Rank::Essential, "Load", Some(format!("{}; {partitions}", asked(need)))),
-    ];
-    let ranks = std::iter::once(Rank::Detail).chain(std::iter::repeat(Rank::Machine));
-    lines.extend(
-        ranks.zip(cluster::lines(survey)).map(|(rank, (label, text))| (rank, label, Some(text))),
-    );
-    let unapplied = &need.setup.unapplied;
-    lines.extend([
-        (Rank::Detail, "Not used", (!unapplied.is_empty()).then(|| unapplied.join(", "))),
-        (Rank::Machine, "Client", system::producers(survey)),
-        (Rank::Written, "Drive", drive::speeds(record)),
-    ]);
-    if let (Some(run), Some(_)) = (run, held) {
-        let mut untested = format!("a stall rarer than one in {:.0} s", run.rarest_stall_s);
-        if let (true, Some(bytes)) = (profile.shows_machine, record.written_bytes) {
-            untested +=
-                &format!("; burst credits beyond {} GB", drive::gigabytes(record, bytes as f64));
-        }
-        lines.extend([
-            (Rank::Retention, "Consumer", Some(end_to_end(run) + " at the load that holds")),
-            (Rank::Retention, "Rolls", run.evidence.rolls.as_ref().and_then(unmeasured_rolls)),
-            (Rank::Essential, "Untested", Some(untested)),
-            (Rank::Detail, "Not seen", unseen(run, profile.shows_machine)),
-        ]);
-    }
-    if profile.has_own_brokers {
-        let how = if survey.is_on_hosts() { "ackmark drive" } else { "--system kafka" };
-        let modes = system::kafka_modes(need);
+
+    let mut top =
+        vec![Block::Headline(format!("CAPACITY: {}{}.", loads(capacity), lines::p99_limit(need)))];
+    top.extend(held.map(holding).map(Block::Paragraph));
+    top.extend(short.map(|trial| {
+        let result = explanation.map_or(&trial.reason, |it| &it.result);
+        Block::Paragraph(format!("At {} MB/s, {result}.", megabytes(trial.bytes_per_s)))
+    }));
+
+    let tested = lines::tested(survey, need, need.durability.first().map_or("", String::as_str));
+    let mut lines = vec![(
+        "Tested",
+        Some(format!("{tested}, at {}", counted(capacity.by_load().len(), "load"))),
+    )];
+    if let Some(trial) = short.or(held) {
+        let limit = match explanation {
+            Some(explanation) => explanation.limit_words.clone(),
+            None => failed.and_then(|trial| trial.cause.clone()),
+        };
+        let load = megabytes(trial.bytes_per_s);
         lines.push((
-            Rank::Context,
-            "Brokers",
-            Some(format!("ackmark's. For Kafka: {how} {modes}")),
+            "Limit",
+            Some(limit.map_or(format!("none found at {load} MB/s"), |words| {
+                format!("at {load} MB/s, {words}")
+            })),
         ));
+        lines.extend(trial.explanation.iter().flat_map(|it| lines::busy(survey, &it.usage)));
     }
-    lines.retain(|(rank, ..)| *rank as usize >= dropped);
-    let lines = labelled(lines.into_iter().map(|(_, label, text)| (label, text)).collect());
-    vec![Block::Headline(summary.conclusion.clone()), table(capacity).into(), lines]
+    lines.extend(lines::amiss(survey, need, run, explanation));
+    let stop = capacity.stops.last();
+    lines.extend([
+        (
+            "Stopped",
+            stop.map(|stop| {
+                format!(
+                    "at {} MB/s, to protect other clients: {}",
+                    megabytes(stop.bytes_per_s),
+                    stop.sign
+                )
+            }),
+        ),
+        ("Ended", ending(capacity).map(str::to_owned)),
+        ("Untested", held.and(run).map(|run| lines::untested(survey, run))),
+    ]);
+    let remedy = explanation.and_then(|it| it.remedy.as_deref()).map(lines::step);
+    let mut steps = Vec::from_iter(
+        [to_go_on(capacity), remedy, lines::for_kafka(survey, need)].into_iter().flatten(),
+    );
+    steps.dedup();
+    steps.truncate(2);
+    lines.push((
+        "Next",
+        stacked(steps).or_else(|| Some("confirm it with a larger --budget".to_owned())),
+    ));
+    (vec![Block::group(top)], lines)
+}
+
+fn holding(trial: &Trial) -> String {
+    let latency = trial
+        .p50_ms
+        .zip(trial.p99_ms)
+        .map(|(p50, p99)| format!(": p50 {} ms, p99 {} ms", number(p50), number(p99)));
+    format!(
+        "{} MB/s held for {:.0} s{}.",
+        megabytes(trial.bytes_per_s),
+        trial.measured_s,
+        latency.unwrap_or_default()
+    )
+}
+
+/// What lets another search go further, if something but the brokers ended this one.
+fn to_go_on(capacity: &Capacity) -> Option<String> {
+    let words = match capacity.ended_by {
+        End::Settled | End::Lightest | End::Driver => return None,
+        End::OtherClients | End::Unhealthy => return Some(capacity.stops.last()?.sign.advice()),
+        End::Undecided | End::Budget => "repeat with a larger --budget",
+        End::UpTo => "repeat with a higher --up-to",
+        End::MaxWrite => "repeat with a larger --max-write",
+        End::Space => "free some space, and repeat",
+        End::Interrupt | End::Error => "repeat the search",
+    };
+    Some(words.to_owned())
 }

@@ -1,56 +1,46 @@
 //! A survey on one screen, and the details that `ackmark report` prints below it.
+//!
+//! A screen gives the result, what was tested, what limited it and what to do next. Anything else is on
+//! it only if it would change the user's decision; the rest belongs in [`figures`].
 
 mod capacity;
+pub(super) mod figures;
+mod lines;
+mod modes;
 mod plain;
 mod verdict;
 
-use super::questions::{cautions, drive, isr, labelled_runs};
-use super::rolls::Rolls;
+use super::questions::{cautions, isr, labelled_runs};
 use super::stored::Survey;
-use super::summary::{Section, Summary, Table, number};
-use super::warning::Warning;
+use super::summary::{Section, Summary, Table};
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::report::stalls;
-use crate::config::units::show_size;
 
 const WIDTH: usize = 80;
-/// The command adds a line that names the page.
-const LINES_MAX: usize = 24;
 pub(super) const DETAILS_WIDTH: usize = 100;
 const STALL_ROWS: usize = 10;
+const CAUTIONS_MAX: usize = 3;
 
-/// The findings, with which the page begins too, less the `dropped` lines that matter least.
-pub(super) fn findings(survey: &Survey, summary: &Summary, dropped: usize) -> Vec<Block> {
-    match (&summary.verdict, &survey.record.capacity) {
-        (Some(verdict), Some(found)) => {
-            capacity::findings(survey, summary, (verdict, found), dropped)
-        }
-        (Some(verdict), None) => verdict::findings(survey, summary, verdict, dropped),
-        (None, _) => plain::findings(survey, &summary.findings, dropped),
+/// The screen, with which the page begins too.
+pub(super) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
+    let (mut blocks, mut lines) = match (&summary.verdict, &survey.record.capacity) {
+        (Some(verdict), Some(found)) => capacity::answer(survey, verdict, found),
+        (Some(verdict), None) => verdict::answer(survey, verdict),
+        (None, _) => plain::answer(survey, &summary.findings),
+    };
+    let mut cautions = cautions::decisive(survey);
+    if cautions.len() > CAUTIONS_MAX {
+        let more = cautions.split_off(CAUTIONS_MAX - 1).len();
+        cautions.push(format!("{more} more warnings are in the details"));
     }
+    // The next step stays last.
+    lines.insert(lines.len() - 1, ("Warning", lines::stacked(cautions)));
+    blocks.push(labelled(lines));
+    blocks
 }
 
-/// The findings, and as many cautions as fit below them.
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
-    let cautions = cautions::urgent(survey);
-    let heading = document::hanging("", &drive::heading(survey), WIDTH);
-    let top =
-        |dropped| heading.clone() + &document::text(&findings(survey, summary, dropped), WIDTH);
-    // One line is kept for the first caution, and one for the count of the others.
-    let fits = |top: &String| top.lines().count() + cautions.len().min(2) <= LINES_MAX;
-    let most = verdict::Rank::Essential as usize;
-    let top = (0..most).map(top).find(fits).unwrap_or_else(|| top(most));
-    let with_cautions = |count: usize| {
-        let mut shown = cautions[..count].to_vec();
-        let more = cautions.len() - count;
-        shown.extend((more > 0).then(|| format!("{more} more on the page")));
-        top.clone() + &document::text(&[Block::Warnings(shown)], WIDTH)
-    };
-    let mut screens = (1..=cautions.len()).rev().map(with_cautions);
-    let least = cautions.first().is_some_and(|first| Warning::of(first) == Warning::EndedEarly);
-    screens
-        .find(|screen| screen.lines().count() <= LINES_MAX)
-        .unwrap_or_else(|| with_cautions(least.into()))
+    document::text(&answer(survey, summary), WIDTH)
 }
 
 /// Every answer with its tables and method.
@@ -81,7 +71,8 @@ pub(super) fn worst_stalls(survey: &Survey) -> Vec<Block> {
 /// What [`render`] leaves out.
 pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
     let heading = [&summary.host, &summary.setup, &summary.uncertainty];
-    let mut blocks = vec![Block::group(heading.map(Block::note).into())];
+    let mut blocks =
+        vec![figures::section(survey, summary), Block::group(heading.map(Block::note).into())];
     blocks.extend(sections(summary));
     blocks.push(Block::section("Stalls", worst_stalls(survey)));
     blocks.push(Block::Warnings(summary.cautions.clone()));
@@ -92,23 +83,4 @@ pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
 fn labelled(items: Vec<(&str, Option<String>)>) -> Block {
     let item = |(label, text): (&str, Option<String>)| Some((label.to_owned(), text? + "."));
     Block::Labelled(items.into_iter().filter_map(item).collect())
-}
-
-/// What a drive that kept its speed may still do.
-fn untested(survey: &Survey) -> Option<String> {
-    let record = &survey.record;
-    let written = drive::gigabytes(record, record.drive.probes.last()?.written_bytes);
-    let is_open = !record.drive.is_memory && record.drive.slowdown().is_none();
-    is_open.then(|| format!("a write cache or burst credits beyond {written} GB"))
-}
-
-/// What is known of rolls that were not measured at their true size.
-fn unmeasured_rolls(rolls: &Rolls) -> Option<String> {
-    let why = match rolls.is_shrunken() {
-        true => format!("segments scaled down to {}", show_size(rolls.segment_bytes)),
-        false if rolls.has_begun() => "partly met".to_owned(),
-        false => "not met".to_owned(),
-    };
-    let [hold_ms, period_s] = [1e3 * rolls.unmeasured_hold_s()?, rolls.period_s].map(number);
-    Some(format!("{why}; may hold writes up to {hold_ms} ms every {period_s} s"))
 }

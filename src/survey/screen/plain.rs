@@ -1,247 +1,126 @@
 //! The screen of a survey without a need.
 
-use super::{labelled, unmeasured_rolls, untested};
-use crate::analysis::report::document::{Block, Table};
-use crate::analysis::report::stalls::{LATE_RECORDS, SHARES_WIDTH, pauses_text, shares_text};
-use crate::analysis::statistics::median::median;
+use super::lines::{self, Line, stacked};
+use super::modes;
+use crate::analysis::report::document::Block;
 use crate::kafka::types::Acks;
-use crate::kafka::types::DurabilityMode::{self, Fsync, PageCache};
+use crate::kafka::types::DurabilityMode::{DirectDsync, Fsync, PageCache};
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
-use crate::survey::findings::latency::{Latency, Load, Writer};
-use crate::survey::findings::outages::Outages;
-use crate::survey::findings::scale::Steady;
-use crate::survey::findings::stalls::Stalls;
-use crate::survey::judge::LATE_SHARE_MAX;
+use crate::survey::findings::latency::{Load, Writer};
+use crate::survey::judge::usage::Usage;
 use crate::survey::limit::Limit;
-use crate::survey::outage::Outage;
-use crate::survey::questions::{counted, drive, mode_label, preset, rate_text};
-use crate::survey::stored::{Record, Survey};
+use crate::survey::questions::{drive, rate_text};
+use crate::survey::stored::Survey;
 use crate::survey::summary::number;
-use crate::survey::workloads::{MODES, ZONE_RTT_MS};
+use crate::survey::workloads::Part;
 
-/// So many lines can give way on a full screen.
-const OPTIONAL_LINES: usize = 5;
-
-type Column = (&'static str, fn(&Latency) -> Option<Figure>);
-
-const COLUMNS: [Column; 4] = [
-    ("p50", |latency| latency.p50),
-    ("p90", |latency| latency.tail.p90),
-    ("p99", |latency| latency.tail.p99),
-    ("worst", |latency| latency.tail.worst),
-];
-
-/// Leaves out the `dropped` lines that matter least, all of which the page has.
-pub(super) fn findings(survey: &Survey, findings: &Findings, dropped: usize) -> Vec<Block> {
-    let record = &survey.record;
-    let headlines =
-        [cost(survey, findings), drive::slowdown(record).or_else(|| capacity(record, findings))];
-    // There is room for the tail of one load.
-    let load = if survey.cells(Load::Half.slices()).is_empty() { Load::Light } else { Load::Half };
-    let mut rows = findings.latencies.iter().filter(|row| row.load == load);
-    let deletions = rows.any(|row| row.tail.misses_deletions).then(|| "deletions".to_owned());
-    let mut optional: [_; OPTIONAL_LINES] = [
-        Some("a verdict on your own load: --need 50MB/s --p99 10ms".to_owned()),
-        zones(findings),
-        deletions
-            .into_iter()
-            .chain(untested(survey))
-            .reduce(|first, second| format!("{first}; {second}")),
-        preset::gain(survey, &findings.presets),
-        partitions(findings),
-    ];
-    optional[..dropped.min(OPTIONAL_LINES)].fill(None);
-    let [next, zones, untested, fast, scale] = optional;
-    vec![
-        Block::group(headlines.into_iter().flatten().map(Block::Headline).collect()),
-        table(survey, findings, load).into(),
-        labelled(vec![
-            ("Drive", drive::speeds(record)),
-            ("Slow", drive::slow_drives(record)),
-            ("Tail", findings.stalls.as_ref().map(stalls)),
-            ("Machine", findings.stalls.as_ref().and_then(pauses)),
-            ("Rolls", rolls(findings, load)),
-            ("Fast", fast),
-            ("Zones", zones),
-            ("Outage", outage(&findings.outages, record.outage())),
-            ("Scale", scale),
-            ("Long run", findings.steady.as_ref().map(long_run)),
-            ("Untested", untested),
-            ("Next", next),
-        ]),
-    ]
-}
-
-/// Says whose cost it is, and gives the drive's own beside that of the highest load.
-fn cost(survey: &Survey, findings: &Findings) -> Option<String> {
-    let added = |load: Load, writer: Writer| {
-        let p50 = |mode| findings.latency(load, mode, writer)?.p50;
-        let synced = p50(Fsync)?;
-        let cached = p50(PageCache)?;
-        let ms = synced.value() - cached.value();
-        match (ms > 0.0, synced.too_noisy || cached.too_noisy) {
-            (true, false) => Some(format!("{} ms", number(ms))),
-            (true, true) => Some(format!("{}? ms", number(ms))),
-            (false, false) => Some("nothing".to_owned()),
-            (false, true) => None,
-        }
-    };
-    let at_load = |load: Load| {
-        let time = added(load, Acks::All.into())?;
-        Some((load, format!("{time} at {}", rate_text(survey, load.slices()))))
-    };
-    let (loads, times): (Vec<_>, Vec<_>) = Load::MAIN.into_iter().filter_map(at_load).unzip();
-    let bare = added(*loads.last()?, Writer::Bare)
-        .map(|time| format!(", where it adds {time} to bare writes"));
-    Some(format!(
-        "To the p50 of acks=all on ackmark's brokers, fsync adds {}{}.",
-        times.join(" and "),
-        bare.unwrap_or_default()
-    ))
-}
-
-fn capacity(record: &Record, findings: &Findings) -> Option<String> {
-    let peak = findings.peak(Fsync)?;
-    let rate = peak.megabytes_per_s?;
-    let sum = match record.copies() {
-        1 => String::new(),
-        copies => format!(
-            " ({} on the drive, in {copies} copies)",
-            drive::megabytes(record, 1e6 * rate.value())
-        ),
-    };
-    let limit = peak.limit().filter(|limit| *limit != Limit::Unclear);
-    let limit = limit.map(|limit| format!(", limited by {}", limit.name())).unwrap_or_default();
-    Some(format!("fsync carries {} MB/s{sum}{limit}.", rate.text()))
-}
-
-/// Has only the columns and rows that were measured.
-fn table(survey: &Survey, findings: &Findings, tail_load: Load) -> Table {
-    let rows = [Acks::All, Acks::Leader].map(|acks| MODES.map(|mode| (acks, mode))).concat();
-    let mut table = Table::new(&["", ""]);
-    let mut columns = Vec::new();
-    let mut add =
-        |group: &str, heading: &str, of: &dyn Fn(Acks, DurabilityMode) -> Option<Figure>| {
-            let figures = Vec::from_iter(rows.iter().map(|&(acks, mode)| of(acks, mode)));
-            if figures.iter().any(Option::is_some) {
-                table = std::mem::take(&mut table).group(group, &[heading]);
-                columns.push(figures);
-            }
-        };
-    for load in Load::MAIN {
-        let group = format!("ms at {}", rate_text(survey, load.slices()));
-        for (heading, of) in &COLUMNS[..if load == tail_load { COLUMNS.len() } else { 1 }] {
-            add(&group, heading, &|acks, mode| of(findings.latency(load, mode, acks)?));
-        }
+pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<Line>) {
+    let (table, _) = modes::table(survey, findings, &[modes::P50, modes::P99], Figure::in_words);
+    let usage = usage_at_peak(survey);
+    let mut tested = vec![lines::brokers(survey)];
+    if survey.record.modes.iter().any(|mode| mode == DirectDsync.name()) {
+        tested.push("O_DIRECT is with O_DSYNC, and so as durable as fsync".to_owned());
     }
-    add("flat out", "MB/s", &|acks, mode| {
-        findings.peak(mode).filter(|_| acks == Acks::All)?.megabytes_per_s
-    });
-    let mut above = None;
-    for (at, &(acks, mode)) in rows.iter().enumerate() {
-        if columns.iter().any(|column| column[at].is_some()) {
-            let group = if above.replace(acks) == Some(acks) {
-                String::new()
-            } else {
-                format!("acks={acks}")
-            };
-            let figures =
-                columns.iter().map(|column| column[at].map(Figure::text).unwrap_or_default());
-            table.push([group, mode_label(mode.name()).to_owned()].into_iter().chain(figures));
-        }
+    let mut lines = vec![("Tested", stacked(tested)), ("Limit", limit(findings, usage.as_ref()))];
+    match usage {
+        Some(usage) => lines.extend(lines::busy(survey, &usage)),
+        None => lines.push(("Drive", drive::speeds(&survey.record))),
     }
-    let shown = Vec::from_iter(columns.into_iter().flatten().flatten());
-    table.with_note(legend(findings, tail_load, &shown))
+    lines.extend([
+        ("Slow", drive::slow_drives(&survey.record)),
+        lines::burst(survey, None),
+        ("Min ISR", outage(survey, findings)),
+        ("Long run", long_run(findings)),
+        ("Next", Some("test your own load: repeat with --need RATE --p99 TIME".to_owned())),
+    ]);
+    (vec![Block::group(cost(survey, findings)), table.into()], lines)
 }
 
-fn legend(findings: &Findings, tail_load: Load, shown: &[Figure]) -> String {
-    let rows = findings
-        .latencies
-        .iter()
-        .filter(|row| Load::MAIN.contains(&row.load) && row.writer != Writer::Bare);
-    let medians = rows.clone().filter_map(|row| row.p50);
-    let errors = medians.clone().filter_map(|p50| Some(p50.estimate.range?.1 / p50.value() - 1.0));
-    // Beyond 100 %, the marks on the figures say it better.
-    let error = median(errors)
-        .filter(|error| *error < 1.0)
-        .map(|error| format!("p50s typically repeat within {:.0} %", 100.0 * error));
-    let mut tails = rows.filter(|row| row.load == tail_load).map(|row| &row.tail);
-    let tails = match tails.find(|tail| tail.run_s.is_some() || tail.p90.is_some()) {
-        Some(tail) => tail.run_s.map(|seconds| format!("tails from {seconds:.0} s")),
-        None => (medians.count() > 0).then(|| "tails need more --budget or --max-write".to_owned()),
-    };
-    Vec::from_iter(error.into_iter().chain(tails).chain(Figure::legend(shown).map(str::to_owned)))
-        .join("; ")
-}
-
-fn stalls(Stalls { count, seconds, shares, .. }: &Stalls) -> String {
-    let Some(shares) = shares_text(LATE_RECORDS, shares) else {
-        return format!("no stall in {seconds:.0} s");
-    };
-    let both = format!("{} in {seconds:.0} s; {shares}", counted(*count as usize, "stall"));
-    if both.len() <= SHARES_WIDTH { both } else { shares }
-}
-
-fn pauses(stalls: &Stalls) -> Option<String> {
-    let (mode, cost) = stalls.pauses.as_ref()?;
-    Some(pauses_text(*cost, &format!("{} ", mode_label(mode))))
-}
-
-/// Describes the costliest rolls that were shrunken, or that were not met and could move a p99.
-fn rolls(findings: &Findings, load: Load) -> Option<String> {
-    let rows = findings.latencies.iter().filter(|row| row.load == load).filter_map(|row| {
-        let rolls = row.tail.rolls.as_ref()?;
-        let share = rolls.unseen_late_share(row.tail.p99.or(row.tail.worst)?.value());
-        let text = unmeasured_rolls(rolls)
-            .filter(|_| rolls.is_shrunken() || share > LATE_SHARE_MAX / 2.0)?;
-        Some((share, format!("{text} ({})", mode_label(row.mode.name()))))
-    });
-    rows.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, text)| text)
-}
-
-fn outage(outages: &Outages, Outage { lag_ms, away_ms, .. }: Outage) -> Option<String> {
-    let one = outages.one.writes.map(|time| {
-        format!("one follower stops: acks=all is held {} ms (lag limit {lag_ms} ms)", time.text())
-    });
-    let both = outages.both_in_page_cache().and_then(|(held, rejoin)| {
-        let Some(time) = held.writes.map(Figure::text) else {
-            return Some(format!(
-                "both stop: reads resume {} ms after one catches up",
-                rejoin.visible?.text()
-            ));
-        };
-        let share = held.controller.map(|time| format!(" (controller {} ms)", time.text()));
-        Some(format!(
-            "both stop for {away_ms} ms: acks=all is held {time} ms{}",
-            share.unwrap_or_default()
-        ))
-    });
-    one.into_iter().chain(both).reduce(|one, both| format!("{one}.\n{both}"))
-}
-
-fn zones(findings: &Findings) -> Option<String> {
-    let p50 = |mode| Some(findings.latency(Load::Distant, mode, Acks::All)?.p50?.text());
-    let cached = p50(PageCache)?;
+/// What fsync adds to the p50 of `writer`.
+pub(super) fn added_by_fsync(findings: &Findings, load: Load, writer: Writer) -> Option<String> {
+    let p50 = |mode| findings.latency(load, mode, writer)?.p50;
     let synced = p50(Fsync)?;
-    Some(format!(
-        "{ZONE_RTT_MS} ms apart (emulated): acks=all's p50 is {cached} ms, with fsync {synced} ms"
-    ))
+    let cached = p50(PageCache)?;
+    let ms = synced.value() - cached.value();
+    match (ms > 0.0, synced.too_noisy || cached.too_noisy) {
+        (true, false) => Some(format!("{} ms", number(ms))),
+        (true, true) => Some(format!("roughly {} ms", number(ms))),
+        (false, false) => Some("nothing".to_owned()),
+        (false, true) => None,
+    }
 }
 
-fn partitions(findings: &Findings) -> Option<String> {
-    let [_, many] = &findings.partitions;
-    let segments = many.segments.p50?.text();
-    let journal = many.journal.p50?.text();
-    Some(format!(
-        "{} partitions: fsync's p50 is {segments} ms, with a journal {journal} ms",
-        many.count
-    ))
+fn cost(survey: &Survey, findings: &Findings) -> Vec<Block> {
+    let at_each_load = |writer: Writer| {
+        let each = Load::MAIN.into_iter().filter_map(|load| {
+            Some(format!(
+                "{} at {}",
+                added_by_fsync(findings, load, writer)?,
+                rate_text(survey, load.slices())
+            ))
+        });
+        each.reduce(|first, second| format!("{first} and {second}"))
+    };
+    let Some(times) = at_each_load(Acks::All.into()) else { return Vec::new() };
+    let mut blocks = vec![Block::Headline(format!("fsync adds {times} to the p50 of acks=all."))];
+    blocks.extend(at_each_load(Writer::Bare).map(|times| {
+        Block::Paragraph(format!(
+            "The drive's own part, measured with plain file writes, is {times}."
+        ))
+    }));
+    blocks
 }
 
-fn long_run(Steady { seconds, gigabytes, megabytes_per_s, doubt }: &Steady) -> String {
-    let state = if doubt.is_some() { "not yet steady" } else { "steady" };
-    let rate = megabytes_per_s.text();
-    let gigabytes = number(*gigabytes);
-    format!("fsync carries {rate} MB/s after {seconds} s and {gigabytes} GB: {state}")
+fn limit(findings: &Findings, usage: Option<&Usage>) -> Option<String> {
+    let peak = findings.peak(Fsync)?;
+    let words = match peak.limit()? {
+        Limit::Disk | Limit::WriteBack => "the drive's bandwidth",
+        Limit::Syncs if usage.is_some_and(Usage::are_cpus_crowded) => {
+            "syncs and CPUs together: each sync waits for the drive, and then for a CPU"
+        }
+        Limit::Syncs => {
+            "the drive's sync latency under load, which followers wait for between fetches"
+        }
+        Limit::Network => "the network",
+        Limit::BrokerCpu => "the brokers' CPU time",
+        Limit::Driver => "ackmark's load generator",
+        Limit::Unclear => "not found",
+    };
+    Some(format!("at fsync's maximum of {} MB/s, {words}", peak.megabytes_per_s?.in_words()))
+}
+
+fn usage_at_peak(survey: &Survey) -> Option<Usage> {
+    let result = survey.result(Part::PeakSynced)?;
+    let cell = result.cells.iter().find(|cell| cell.factors.durability == Fsync.name())?;
+    Some(Usage::of(&survey.record, result, cell, cell.repeats.last()?))
+}
+
+fn outage(survey: &Survey, findings: &Findings) -> Option<String> {
+    let (held, _) = findings.outages.both_in_page_cache()?;
+    let away_ms = survey.record.outage().away_ms;
+    let controller = held
+        .controller
+        .map(|time| format!(", of which {} ms for the controller to readmit one", time.in_words()));
+    let writes = format!(
+        "when both followers paused for {away_ms} ms and left the ISR, acks=all waited {} ms{}",
+        held.writes?.in_words(),
+        controller.unwrap_or_default()
+    );
+    let reads = held.reads.map(|time| {
+        format!("acks=1 went on, but its consumers got nothing for {} ms", time.in_words())
+    });
+    stacked([writes].into_iter().chain(reads))
+}
+
+fn long_run(findings: &Findings) -> Option<String> {
+    findings.steady.as_ref().map(|steady| {
+        let state = if steady.doubt.is_some() { "not yet steady" } else { "steady" };
+        let rate = steady.megabytes_per_s.in_words();
+        format!(
+            "fsync carries {rate} MB/s after {} s and {} GB: {state}",
+            steady.seconds,
+            number(steady.gigabytes)
+        )
+    })
 }

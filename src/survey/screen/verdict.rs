@@ -1,279 +1,156 @@
 //! The screen of a survey with a need.
 
-use super::{WIDTH, labelled, unmeasured_rolls, untested};
-use crate::analysis::report::document::{Block, Entry, Table};
-use crate::analysis::report::stalls::{pauses_text, shares_text};
-use crate::analysis::results::stalls::Cause;
-use crate::config::units::show_size;
+use super::lines::{self, Line, stacked};
+use crate::analysis::report::document::Block;
 use crate::kafka::types::cold::ColdSort;
-use crate::survey::cluster;
-use crate::survey::figure::Figure;
-use crate::survey::findings::brokers::culprit;
-use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun, Verdict};
-use crate::survey::judge::advice::Change;
-use crate::survey::judge::cause::Bottleneck;
-use crate::survey::judge::queues::Queue;
+use crate::survey::findings::verdict::{ModeVerdict, Verdict};
+use crate::survey::judge::advice::{Change, Effect};
+use crate::survey::judge::outcome::{Decision, Reason};
 use crate::survey::need::{Need, Outcome};
-use crate::survey::questions::verdict::{rebuild_text, sentence};
-use crate::survey::questions::{counted, drive, preset, reasons, system};
-use crate::survey::stored::{Record, Survey};
-use crate::survey::summary::{Summary, number};
-use crate::survey::workloads::{Part, mode_named};
+use crate::survey::questions::{mode_label, reasons};
+use crate::survey::stored::Survey;
+use crate::survey::summary::number;
 
-/// The order in which lines leave a full screen. The page has them all.
-#[derive(Clone, Copy)]
-pub(super) enum Rank {
-    KafkaCommand,
-    Written,
-    FastCommand,
-    Retention,
-    Machine,
-    Context,
-    Detail,
-    Essential,
-}
+const STEPS_MAX: usize = 2;
+const FAST: &str = "the brokers' fastest settings (--set\u{a0}preset=fast)";
 
-type Line = (Rank, &'static str, Option<String>);
-
-/// Leaves out the lines of the `dropped` lowest ranks.
-pub(super) fn findings(
-    survey: &Survey,
-    summary: &Summary,
-    verdict: &Verdict,
-    dropped: usize,
-) -> Vec<Block> {
-    let record = &survey.record;
+pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Line>) {
     let need = &verdict.need;
-    let shows = |rank: Rank| rank as usize >= dropped;
-    let mut modes = Vec::from_iter(&verdict.modes);
-    modes.cold_sort_by_key(|mode| {
-        (!need.is_decided_by(&mode.durability), mode.outcome != verdict.outcome)
-    });
-    let mut top = vec![Block::Headline(summary.conclusion.clone())];
-    let Some(&mode) = modes.first() else { return top };
-    top.extend(system::against_control(record, verdict, mode).map(Block::paragraph));
-    top.push(Block::Paragraph(sentence(record, Part::Need, mode)));
-    // Each probe of a bursting volume begins with some credit, so its counters show a deeper fall.
-    let counted = mode.run.as_ref().and_then(|run| run.drive_sustained?.bandwidth());
-    top.extend(drive::slowdown_to(record, counted.unwrap_or(f64::INFINITY)).map(Block::Paragraph));
-    if !shows(Rank::Context) {
-        modes.retain(|mode| need.is_decided_by(&mode.durability));
-    }
-
-    let mut lines = lines(survey, need, mode);
-    lines.push((Rank::Context, "Fast", preset::gain(survey, &summary.findings.presets)));
-    lines.retain(|(rank, ..)| shows(*rank));
-    let mut bottom =
-        vec![labelled(lines.into_iter().map(|(_, label, text)| (label, text)).collect())];
-    if shows(Rank::FastCommand)
-        && mode
-            .changes
-            .iter()
-            .any(|(change, effect)| *change == Change::Fast && !effect.falls_short())
-        && let Some(command) = preset::command(record, WIDTH)
-    {
-        bottom.push(Block::paragraph("The preset fast keeps the same guarantees:"));
-        bottom.push(Block::Verbatim(command));
-    }
-    if record.profile().has_own_brokers {
-        bottom.extend(for_kafka(survey, need, shows(Rank::KafkaCommand)));
-    }
-    vec![Block::group(top), table(survey, summary, verdict, &modes).into(), Block::group(bottom)]
-}
-
-/// What stands below the table, for the deciding `mode`.
-fn lines(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<Line> {
-    let record = &survey.record;
-    let profile = survey.record.profile();
+    let headline = format!(
+        "{}: {} MB/s{}.",
+        verdict.outcome.name().to_uppercase(),
+        number(need.bytes_per_s / 1e6),
+        lines::p99_limit(need)
+    );
+    let mut deciding =
+        Vec::from_iter(verdict.modes.iter().filter(|mode| need.is_decided_by(&mode.durability)));
+    deciding.cold_sort_by_key(|mode| mode.outcome != verdict.outcome);
+    let Some((&mode, others)) = deciding.split_first() else {
+        return (vec![Block::Headline(headline)], vec![("Next", None)]);
+    };
     let run = mode.run.as_ref();
-    let pauses = run.and_then(|run| Some(pauses_text(run.evidence.pauses?, "")));
-    let tried = mode.changes.iter().map(|(change, effect)| {
-        format!("{}: {}", reasons::change(record, need, change), reasons::effect(*effect))
-    });
-    let advice = tried.reduce(|above, line| format!("{above}.\n{line}")).or(mode.advice.clone());
-    let ranks = [Rank::Essential; 2].into_iter().chain(std::iter::repeat(Rank::Detail));
-    let mut lines = Vec::from_iter(
-        ranks.zip(cluster::lines(survey)).map(|(rank, (label, text))| (rank, label, Some(text))),
-    );
-    lines.extend([
-        (Rank::Essential, "Cause", run.and_then(|run| cause(run, need))),
-        (Rank::Essential, "Try", advice),
-        (Rank::Machine, if profile.shows_machine { "Machine" } else { "Driver" }, pauses),
-    ]);
-    lines.push((Rank::Detail, "Client", system::producers(survey)));
-    let unapplied = &need.setup.unapplied;
-    lines.push((
-        Rank::Essential,
-        "Not used",
-        (!unapplied.is_empty()).then(|| unapplied.join(", ")),
-    ));
-    let rebuild =
-        mode.during_rebuild.map(|_| format!("while a replica is copied: {}", rebuild_text(mode)));
-    lines.extend([
-        (Rank::Essential, "Consumer", run.map(end_to_end)),
-        (Rank::Essential, "Load", Some(load(record, need))),
-        (Rank::Detail, "Drive", run.and_then(sustained).or_else(|| drive::speeds(record))),
-        (Rank::Detail, "Slow", drive::slow_drives(record)),
-        (Rank::Written, "Wrote", run.map(written)),
-        (Rank::Machine, "Rebuild", rebuild),
-    ]);
-    let Some(run) = run else { return lines };
-    let is_open = mode.outcome != Outcome::Fails;
-    let rolls = run.evidence.rolls.as_ref().filter(|rolls| is_open || rolls.is_shrunken());
-    lines.push((Rank::Detail, "Rolls", rolls.and_then(unmeasured_rolls)));
-    if is_open {
-        let stalls = format!("a stall rarer than one in {:.0} s", run.rarest_stall_s);
-        let has_none = run.deletions_per_log.or(run.rolls_per_log).is_some_and(|count| count < 1.0);
-        lines.extend([
-            (Rank::Essential, "Untested", Some(stalls)),
-            (Rank::Essential, "", untested(survey)),
-            (Rank::Retention, "", has_none.then(|| "retention: the logs grew too slowly".into())),
-        ]);
-    }
-    lines.push((Rank::Essential, "Not seen", unseen(run, profile.shows_machine)));
-    lines
-}
+    let explanation = mode.explanation.as_ref();
 
-/// The queues that may have grown unnoticed.
-pub(super) fn unseen(run: &UnbrokenRun, shows_machine: bool) -> Option<String> {
-    let drives = match shows_machine {
-        true => "the drive's write-back",
-        false => "the cluster's drives, segment rolls, write-back and other load",
-    };
-    let queues =
-        [(run.evidence.drive, drives), (run.evidence.consumers, "whether consumers keep up")];
-    let unseen = queues.into_iter().filter(|(queue, _)| *queue == Queue::Unseen);
-    unseen.map(|(_, words)| words.to_owned()).reduce(|first, second| first + "; " + &second)
-}
-
-/// Says that a verdict on ackmark's brokers is none on Kafka, and how to get that.
-fn for_kafka(survey: &Survey, need: &Need, has_room: bool) -> Vec<Block> {
-    if has_room && let Some(command) = system::kafka_command(survey, WIDTH) {
-        let is_direct =
-            need.durability.iter().filter_map(|name| mode_named(name)).any(|mode| mode.is_direct());
-        let lack = if is_direct { ", which has no O_DIRECT" } else { "" };
-        let lead = format!("These were ackmark's brokers. For Apache Kafka{lack}:");
-        return vec![Block::paragraph(lead), Block::Verbatim(command)];
+    let tested = lines::tested(survey, need, &mode.durability);
+    let mut lines = vec![match run {
+        Some(run) => ("Tested", Some(format!("{tested}, for {:.0} s", run.measured_s))),
+        None => (if survey.results.is_empty() { "Not run" } else { "Tested" }, Some(tested)),
+    }];
+    if let Some(explanation) = explanation {
+        lines.push(("Limit", explanation.limit_words.clone()));
+        lines.extend(lines::busy(survey, &explanation.usage));
     }
-    let how = if survey.is_on_hosts() { "ackmark drive" } else { "--system kafka" };
-    vec![Block::paragraph(format!(
-        "These were ackmark's brokers. For Kafka: {how} {}",
-        system::kafka_modes(need)
-    ))]
-}
-
-fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVerdict]) -> Table {
-    let late =
-        verdict.need.p99_ms.map(|ms| format!("% over {ms} ms\n(1 allowed)")).unwrap_or_default();
-    let headings = ["ran,\ns", &late, "p99,\nms", "worst,\nms", "flat out,\nMB/s"];
-    // Only ackmark's brokers are also run at full speed.
-    let columns = headings.len() - usize::from(!survey.record.profile().has_own_brokers);
-    let mut table = Table::new(&[""]).words(&[""]).numbers(&headings[..columns]);
-    let mut shown = Vec::new();
-    let mut rows = Vec::from_iter(modes.iter().map(|mode| (Part::Need, *mode)));
-    if survey.record.profile().has_control {
-        rows.extend(verdict.control.iter().map(|mode| (Part::Control, mode)));
-        rows.extend(verdict.fast.iter().map(|mode| (Part::Fast, mode)));
-    }
-    for (part, mode) in
-        rows.into_iter().filter(|(_, mode)| mode.run.is_some() || mode.p99_ms.is_some())
+    lines.extend(lines::amiss(survey, need, run, explanation));
+    if let (Some(sign), Some(run)) = (survey.record.stop(), run)
+        && !matches!(Decision::of(&run.evidence).reason, Reason::Flaw(_))
     {
-        let run = mode.run.as_ref();
-        let is_brief = run.is_some() && !verdict.need.is_decided_by(&mode.durability);
-        let late = run.and_then(|run| run.late_percent).map(|percent| Entry {
-            aside: if is_brief { String::new() } else { Figure::from(percent).range_text() },
-            ..number(percent.value).into()
-        });
-        let worst = run.filter(|run| run.worst_ms > 0.0).and_then(|run| {
-            Some(Figure {
-                lower_bound: run.unanswered_percent > 0.0,
-                ..Figure::of(&[Some(run.worst_ms)])?
-            })
-        });
-        let peak = mode_named(&mode.durability)
-            .and_then(|mode| summary.findings.peak(mode)?.megabytes_per_s);
-        // The outcome already says if the load did not run as asked.
-        let figures = [mode.p99().map(|p99| p99.marked_if(false)), worst, peak];
-        shown.extend(figures.into_iter().flatten());
-        let first = [
-            system::label(&survey.record, part, &mode.durability).into(),
-            if is_brief { "brief look" } else { mode.outcome.name() }.into(),
-            run.map(|run| format!("{:.0}", run.measured_s)).into(),
-            late.unwrap_or_default(),
-        ];
-        table.push(
-            first
-                .into_iter()
-                .chain(figures.map(|figure| figure.map(Figure::text).into()))
-                .take(2 + columns),
-        );
+        lines.push(("Stopped", Some(format!("early, to protect other clients: {sign}"))));
     }
-    let control = verdict
-        .control
-        .first()
-        .map(|_| format!("{}; the control is ackmark's brokers", system::name(&survey.record)));
-    table.with_note(
-        Vec::from_iter(control.into_iter().chain(Figure::legend(&shown).map(str::to_owned)))
-            .join("; "),
-    )
+    let others = others.iter().map(|other| {
+        format!("{} {}: {}", mode_label(&other.durability), other.outcome.name(), result(other))
+    });
+    lines.push((
+        "Also",
+        stacked(others.chain(comparison(verdict, mode)).chain(tried_in_vain(mode))),
+    ));
+    if mode.outcome == Outcome::Holds {
+        lines.push(("Untested", run.map(|run| lines::untested(survey, run))));
+    }
+    lines.push(("Next", stacked(next_steps(survey, need, mode).into_iter().take(STEPS_MAX))));
+    let sentence =
+        format!("{}{}.", lines::capitalised(result(mode)), latency(mode).unwrap_or_default());
+    (vec![Block::group(vec![Block::Headline(headline), Block::Paragraph(sentence)])], lines)
 }
 
-/// The partitions, and what the need amounts to on a drive that replicas share.
-fn load(record: &Record, need: &Need) -> String {
-    let copies = record.copies();
-    let partitions = counted(record.partitions() as usize, "partition");
-    let each = number(need.bytes_per_s / 1e6);
-    let sum = drive::megabytes(record, need.bytes_per_s);
-    match copies > 1 && record.profile().shows_machine && !need.setup.producers.compresses() {
-        true => format!("{partitions}; {copies} copies of {each} MB/s are {sum} MB/s on one drive"),
-        false => format!("{partitions}; records of {}", show_size(need.record_bytes.into())),
-    }
+fn result(mode: &ModeVerdict) -> &str {
+    mode.explanation.as_ref().map_or(&mode.reason, |explanation| &explanation.result)
 }
 
-pub(super) fn end_to_end(run: &UnbrokenRun) -> String {
-    let of =
-        if run.evidence.consumers == Queue::Level { "" } else { ", of the records that it got" };
-    match run.end_to_end_p99_ms {
-        Some(ms) => format!("end-to-end p99 {} ms{of}", number(ms)),
-        None => "got too few batches for an end-to-end p99".to_owned(),
+/// Behind a backlog, latency only tells how long the run lasted.
+fn latency(mode: &ModeVerdict) -> Option<String> {
+    let run = mode.run.as_ref()?;
+    if matches!(Decision::of(&run.evidence).reason, Reason::Lag(_) | Reason::Flaw(_)) {
+        return None;
+    }
+    let p99 = mode.p99()?.marked_if(false).in_words();
+    Some(format!("; p50 {} ms, p99 {p99} ms", number(run.p50_ms?)))
+}
+
+/// What ackmark's brokers did with a load that Kafka did not carry. Their defaults have stalls of their
+/// own, so the run under `fast` counts if there is one.
+fn comparison(verdict: &Verdict, mode: &ModeVerdict) -> Option<String> {
+    if mode.outcome != Outcome::Fails
+        || mode.is_limited_by_producers()
+        || verdict.control.is_empty()
+    {
+        return None;
+    }
+    let own = verdict
+        .fast
+        .iter()
+        .chain(&verdict.control)
+        .find(|own| own.durability == mode.durability)?;
+    let lead = "ackmark's own, lighter brokers";
+    match own.outcome {
+        Outcome::Holds => Some(format!("{lead} passed the same test on this machine")),
+        Outcome::Fails => Some(format!("{lead} failed here too: {}", result(own))),
+        Outcome::Inconclusive => None,
     }
 }
 
-fn sustained(run: &UnbrokenRun) -> Option<String> {
-    let limit = run.drive_sustained?;
-    let [megabytes, writes] = [limit.bytes_per_s / 1e6, limit.writes_per_s].map(number);
-    Some(format!("sustained {megabytes} MB/s in {writes} requests a second, by its counters"))
+fn tried_in_vain(mode: &ModeVerdict) -> Option<String> {
+    let failed = mode.changes.iter().filter_map(|tried| match tried {
+        (Change::Fast, Effect::Tried(Outcome::Fails, _)) => Some(format!("with {FAST}")),
+        (Change::Need(rate), Effect::Tried(Outcome::Fails, _)) => {
+            Some(format!("at {} MB/s", number(rate / 1e6)))
+        }
+        _ => None,
+    });
+    failed
+        .reduce(|first, second| format!("{first}, and {second}"))
+        .map(|ways| format!("it failed again {ways}"))
 }
 
-/// The shares of the records over the limit if stalls are the bottleneck, and otherwise its name.
-fn cause(run: &UnbrokenRun, need: &Need) -> Option<String> {
-    let cause = run.bottleneck?;
-    let shares = &run.evidence.shares;
-    if cause == Bottleneck::Stalls(Cause::Unknown) && !need.system.profile().shows_machine {
-        let is_named = run.client_view.as_ref().and_then(culprit).is_some();
-        Some(
-            if is_named {
-                "stalls, mostly at one broker"
-            } else {
-                "stalls, whose cause a client cannot see"
-            }
-            .to_owned(),
-        )
-    } else if shares.main_cause().map(Bottleneck::Stalls) == Some(cause) {
-        shares_text(&format!("over {} ms", need.p99_ms?), shares)
-    } else {
-        Some(reasons::cause(cause))
-    }
-}
-
-fn written(run: &UnbrokenRun) -> String {
-    let gigabytes = number(run.written_bytes / 1e9);
-    let Some((segment_bytes, rolls)) = run.segment_bytes.zip(run.rolls_per_log) else {
-        return format!("{gigabytes} GB over all replicas");
+/// The best comes first.
+fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
+    let search = |factor: f64| match survey.record.cluster {
+        Some(_) => format!(
+            "find the highest load with --need\u{a0}max --up-to\u{a0}{}MB/s",
+            number(factor * need.bytes_per_s / 1e6)
+        ),
+        None => "find the highest load with --need\u{a0}max".to_owned(),
     };
-    let mut events = counted(rolls as usize, "roll");
-    events.extend(
-        run.deletions_per_log.map(|all| format!(" and {}", counted(all as usize, "deletion"))),
-    );
-    format!("{gigabytes} GB in segments of {}; {events} a log", show_size(segment_bytes))
+    if mode.outcome == Outcome::Holds {
+        return lines::for_kafka(survey, need).into_iter().chain([search(2.0)]).collect();
+    }
+    if mode.outcome == Outcome::Inconclusive || mode.run.is_none() {
+        return vec![lines::step(
+            mode.advice.as_deref().unwrap_or("repeat with a larger --budget"),
+        )];
+    }
+    let is_slow_when_idle = mode.run.as_ref().is_some_and(|run| run.evidence.is_slow_when_idle());
+    let mut ranked = Vec::from_iter(mode.changes.iter().filter_map(|(change, effect)| {
+        let words = reasons::change(&survey.record, need, change);
+        Some(match (change, effect) {
+            (Change::Fast, Effect::Tried(Outcome::Holds, run_s)) => {
+                (0, format!("use {FAST}, which are as durable and held for {run_s:.0} s"))
+            }
+            (Change::Remedy(_), _) if effect.falls_short() => {
+                (1, format!("{}; that alone is not enough", lines::step(&words)))
+            }
+            (Change::Remedy(_), _) => (1, lines::step(&words)),
+            (_, Effect::Tried(Outcome::Holds, run_s)) => {
+                (2, format!("lower the load: {words} held for {run_s:.0} s"))
+            }
+            (_, Effect::Enough) => (2, format!("lower the load, and confirm it with {words}")),
+            (Change::Need(_), _) if !effect.falls_short() && !is_slow_when_idle => (3, search(1.0)),
+            (Change::Limit(_), _) => (4, format!("if you can accept more latency, try {words}")),
+            _ => return None,
+        })
+    }));
+    ranked.cold_sort_by_key(|(rank, _)| *rank);
+    if ranked.is_empty() {
+        return vec![search(1.0)];
+    }
+    ranked.into_iter().map(|(_, words)| words).collect()
 }

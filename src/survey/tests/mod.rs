@@ -27,6 +27,7 @@ use super::slices::kept;
 use super::stored::{Method, Record, Survey};
 use super::workloads::{MODES, PRESET_SLICES, Part, Site};
 use super::{page, questions, screen};
+use crate::analysis::report::document;
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::{Cell, ErrorCount, Repeat};
 use crate::config::workload::{Preset, Workload};
@@ -382,6 +383,19 @@ fn screen_of(survey: &Survey) -> String {
     screen
 }
 
+/// The first section of the details.
+fn figures_of(survey: &Survey) -> String {
+    document::text(
+        &[screen::figures::section(survey, &questions::answer(survey))],
+        screen::DETAILS_WIDTH,
+    )
+}
+
+/// The words of `text` with single blanks between them.
+fn unwrapped(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
 fn assert_golden(name: &str, screen: &str) {
     let path = format!("{}/fixtures/golden/survey/{name}.txt", env!("CARGO_MANIFEST_DIR"));
     expect_test::expect_file![path].assert_eq(screen);
@@ -390,7 +404,7 @@ fn assert_golden(name: &str, screen: &str) {
 /// On the screen or in the details below it.
 fn assert_says(survey: &Survey, phrases: &[&str]) {
     let screen = screen_of(survey) + &screen::details(survey, &questions::answer(survey));
-    let words = screen.split_whitespace().collect::<Vec<_>>().join(" ");
+    let words = unwrapped(&screen);
     for phrase in phrases {
         assert!(words.contains(phrase), "{phrase}\n{screen}");
     }
@@ -430,7 +444,7 @@ fn a_noisy_throughput_shows_its_value_with_a_mark() {
     *repeats = (0..6).map(at).collect();
     let summary = questions::answer(&survey);
     let rate = summary.findings.peaks[0].megabytes_per_s.expect("a figure");
-    assert!(screen_of(&survey).contains(" 58?\n? very noisy"));
+    assert!(figures_of(&survey).contains(" 58?\n? very noisy"));
     assert_says(&survey, &[&format!("58? {}", rate.range_text())]);
 }
 
@@ -441,7 +455,7 @@ fn a_throughput_that_lacked_cpu_time_has_a_caution() {
         for level in [0, 5_000] {
             let repeats = &mut survey.results[0].cells[0].repeats;
             repeats.iter_mut().for_each(|repeat| repeat.contamination = json!({key: level}));
-            assert_eq!(screen_of(&survey).contains(word), level > 0, "{key}");
+            assert_eq!(figures_of(&survey).contains(word), level > 0, "{key}");
         }
     }
 }
@@ -457,7 +471,8 @@ fn tails_that_lacked_cpu_time_have_a_caution() {
             });
             let screen = screen_of(&survey);
             let caution = format!("at {load} load, over 10 % of CPU time was stolen");
-            assert_eq!(screen.contains(&caution), percent > 10, "{screen}");
+            assert_eq!(screen.contains("stolen"), percent > 10, "{screen}");
+            assert_eq!(figures_of(&survey).contains(&caution), percent > 10);
         }
     }
 }
@@ -535,7 +550,7 @@ fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
         &survey,
         &["28 of 48 slices were set aside", "in 28 (mostly `make`)", "overheated"],
     );
-    let figures = |screen: &str| screen.split("\n!").next().map(str::to_owned);
+    let figures = |screen: &str| screen.split("\nWarning").next().map(str::to_owned);
     let screen = screen_of(&survey);
     assert!(screen.contains("`make`") && screen.contains("overheated"), "{screen}");
     assert_eq!(figures(&screen), figures(&calm));
@@ -548,7 +563,8 @@ fn a_range_wider_than_three_marks_its_figure_which_is_not_drawn() {
     let latency = summary.findings.latency(Load::Light, DurabilityMode::DirectDsync, Acks::All);
     let p50 = latency.and_then(|latency| latency.p50).expect("a figure");
     let value = super::summary::number(p50.value());
-    assert!(screen_of(&survey).contains(&format!(" {value}?")));
+    assert!(figures_of(&survey).contains(&format!(" {value}?")));
+    assert!(screen_of(&survey).contains(&format!("roughly {value}")));
     assert_says(&survey, &[&format!(" {value}? {}", p50.range_text())]);
     assert!(page::pictures::by_load(&[("", &survey, &summary.findings)]).is_none());
 }
@@ -564,7 +580,7 @@ fn slices_give_no_tail() {
 fn cautions_that_do_not_fit_the_screen_are_counted() {
     let mut survey = sliced(|_, _| {});
     survey.record.notes = vec!["a note".to_owned(); 30];
-    assert!(screen_of(&survey).ends_with("more on the page\n"));
+    assert!(screen_of(&survey).contains("more warnings are in the details"));
 }
 
 #[test]
@@ -670,9 +686,9 @@ fn the_gain_of_the_preset_leaves_out_the_slices_that_fill_the_logs() {
             }
         })
     };
-    let screen = screen_of(&with_slices(PRESET_SLICES));
+    let screen = figures_of(&with_slices(PRESET_SLICES));
     assert!(screen.contains("--set preset=fast: fsync's p50 at 1229 MB/s is 0.25x ("), "{screen}");
-    assert!(!screen_of(&with_slices(PRESET_SLICES / 2)).contains("preset"));
+    assert!(!figures_of(&with_slices(PRESET_SLICES / 2)).contains("preset"));
 }
 
 #[test]
@@ -730,7 +746,7 @@ fn the_screen_gives_the_whole_outage_of_one_follower() {
         }
     });
     let summary = questions::answer(&survey);
-    let screen = screen::render(&survey, &summary);
+    let screen = document::text(&[screen::figures::section(&survey, &summary)], 80);
     assert!(screen.contains("acks=all is held 115 ms (lag limit 80 ms).\n"), "{screen}");
     assert_says(&survey, &["the controller's share is 1.3 ms"]);
     assert!(!screen::details(&survey, &summary).contains("From the fetch with which"));

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::drive::probed;
 use super::verdict::{assert_is, blame, need, observe, verdict};
-use super::{assert_golden, screen_of};
+use super::{assert_golden, figures_of, screen_of};
 use crate::analysis::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
 use crate::analysis::results::stalls::Cause;
 use crate::analysis::results::steady::SteadyWindow;
@@ -164,7 +164,7 @@ fn a_broker_is_named_only_if_it_stands_out() {
             late_records,
         });
         let view = ClientView { leaders: leaders.collect(), ..ClientView::default() };
-        let screen = screen_of(&on(System::Existing, "page-cache", 100, view));
+        let screen = figures_of(&on(System::Existing, "page-cache", 100, view));
         assert_eq!(
             screen.split_once("led by ").and_then(|(_, rest)| rest.split(':').next()),
             named

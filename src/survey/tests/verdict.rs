@@ -3,7 +3,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::drive::probed;
-use super::{assert_says, screen_of, survey};
+use super::{assert_says, figures_of, screen_of, survey};
 use crate::analysis::report::stalls::shares_text;
 use crate::analysis::results::measured::latency;
 use crate::analysis::results::schema::{Cell, Counts, Interval, Status};
@@ -258,7 +258,7 @@ fn a_verdict_that_lacked_cpu_time_says_so() {
         (json!({"cgroup_throttled_us": 50_000}), "at your load, the control group's CPU quota"),
     ] {
         let mut survey = verdict("fsync", 999, 15);
-        assert!(!screen_of(&survey).contains("at your load"));
+        assert!(!figures_of(&survey).contains("at your load"));
         survey.results[0].cells[0].repeats[0].contamination = contamination;
         // Both are limits of the machine that is being judged.
         assert_is(&survey, Outcome::Fails, &[words]);
@@ -315,7 +315,7 @@ fn only_a_failed_verdict_without_the_preset_shows_the_command_that_tries_it() {
     assert!(!screen_of(&held).contains("preset"));
     failed.record.settings.insert("preset".to_owned(), "fast".to_owned());
     assert_says(&failed, &["every figure here is with --set preset=fast"]);
-    assert_eq!(screen_of(&failed).matches("--set preset=fast").count(), 1);
+    assert_eq!(figures_of(&failed).matches("--set preset=fast").count(), 1);
 }
 
 #[test]
@@ -404,6 +404,7 @@ fn shares_add_up_however_many_causes_there_are() {
 fn no_stage_of_the_judge_uses_a_later_one() {
     let stages = [
         "backlog",
+        "usage",
         "drive_use",
         "queues",
         "wait",
@@ -411,6 +412,7 @@ fn no_stage_of_the_judge_uses_a_later_one() {
         "evidence",
         "outcome",
         "cause",
+        "resource",
         "advice",
     ];
     let files = std::fs::read_dir("src/survey/judge").unwrap().count();

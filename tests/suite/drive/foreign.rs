@@ -45,6 +45,9 @@ pub(super) struct Proxy {
     volume_bytes: Option<usize>,
     /// Three copies of what was produced.
     pub(super) used_bytes: AtomicUsize,
+    /// If set, broker 1 closes any connection beyond this number.
+    connections_max: Option<usize>,
+    pub(super) connections: AtomicUsize,
     requires_sasl: bool,
     refuses_deletion: bool,
     pub(super) produced: AtomicUsize,
@@ -68,6 +71,24 @@ fn send(socket: &mut TcpStream, frame: &[u8]) -> io::Result<()> {
 impl Proxy {
     pub(super) fn with_volume(bytes: usize) -> Proxy {
         Proxy { volume_bytes: Some(bytes), ..Proxy::default() }
+    }
+
+    pub(super) fn with_connections_max(count: usize) -> Proxy {
+        Proxy { connections_max: Some(count), ..Proxy::default() }
+    }
+
+    pub(super) fn without_deletion() -> Proxy {
+        Proxy { refuses_deletion: true, ..Proxy::default() }
+    }
+
+    fn admit(&self, client: TcpStream, id: i32, broker: SocketAddr) -> io::Result<()> {
+        let (Some(most), 1) = (self.connections_max, id) else {
+            return self.serve(client, id, broker);
+        };
+        let has_room = self.connections.fetch_add(1, Relaxed) < most;
+        let ended = if has_room { self.serve(client, id, broker) } else { Ok(()) };
+        self.connections.fetch_sub(1, Relaxed);
+        ended
     }
 
     fn newest(&self, api: ApiKey) -> i16 {
@@ -177,7 +198,7 @@ impl Foreign {
             thread::spawn(move || {
                 for client in listener.incoming().map_while(Result::ok) {
                     let proxy = proxy.clone();
-                    thread::spawn(move || proxy.serve(client, id, broker));
+                    thread::spawn(move || proxy.admit(client, id, broker));
                 }
             });
         }

@@ -133,3 +133,37 @@ fn a_search_rises_from_below_to_its_bound_and_leaves_no_topic() {
     assert!(!said.contains("Topics left"), "{said}");
     assert_ends((status, said), &[0], &["up to 10m"]);
 }
+
+#[test]
+fn a_load_keeps_within_a_connection_limit_and_stops_once_new_clients_are_shut_out() {
+    let foreign = Foreign::start(Proxy::with_connections_max(24));
+    let folder = tempfile::tempdir().unwrap();
+    let proxy = &foreign.proxy;
+    let bootstrap = foreign.bootstrap;
+    let drive = |words| drive(folder.path(), bootstrap, words);
+    assert_ends(
+        drive("--need 20/s --producers 30"),
+        &[5],
+        &["Broker 1 answered only", "use --producers"],
+    );
+    assert_eq!(proxy.produced.load(Relaxed), 0);
+    thread::scope(|scope| {
+        let run = scope.spawn(|| drive("--need 20/s --budget 3m --driver-threads 1"));
+        wait("the load", || proxy.produced.load(Relaxed) > 80);
+        proxy.connections.fetch_add(24, Relaxed);
+        assert_ends(
+            run.join().unwrap(),
+            &[5],
+            &["broker 1 answered no new connection", "deleted 1 topic"],
+        );
+    });
+}
+
+#[test]
+fn a_search_that_cannot_delete_puts_all_its_loads_on_one_topic() {
+    let foreign = Foreign::start(Proxy::without_deletion());
+    let folder = tempfile::tempdir().unwrap();
+    let ended = drive(folder.path(), foreign.bootstrap, "--need max --up-to 20KB/s --budget 70s");
+    let left = format!("topic {} was not deleted", foreign.topics(1)[0]);
+    assert_ends(ended, &[0], &["left] 0.0102 MB/s", "holds at least 0.02 MB/s", &left]);
+}

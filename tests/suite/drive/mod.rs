@@ -254,10 +254,7 @@ fn a_need_gets_a_verdict_from_one_topic_that_is_deleted() {
         .unwrap();
     let [screen, said] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
     assert_eq!(output.status.code(), Some(0), "{screen}{said}");
-    assert!(
-        screen.contains("HOLDS") && screen.contains("batch size 16KiB, linger 5ms"),
-        "{screen}"
-    );
+    assert!(screen.contains("HOLDS") && said.contains("batch size 16KiB, linger 5ms"), "{screen}");
     assert!(said.starts_with("This takes") && said.contains("deleted 1 topic"), "{said}");
     wait("the deletion", || {
         command_json(cluster.address(1), &["topics", "--describe"])["topics"]
@@ -295,11 +292,14 @@ fn a_verdict_runs_the_producers_of_the_users_file_with_their_sample_records() {
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let screen =
         Vec::from_iter(String::from_utf8_lossy(&output.stdout).split_whitespace()).join(" ");
-    for words in
-        ["acks=1", "4 producers; batch size 4KiB, linger 50ms", "lz4, ratio", "Not used client.id"]
-    {
+    for words in ["acks=1", "4 producers", "lz4 (ratio", "Not used client.id"] {
         assert!(screen.contains(words), "{screen}");
     }
+    assert!(
+        String::from_utf8_lossy(&output.stderr)
+            .contains("4 producers; batch size 4KiB, linger 50ms"),
+        "{output:?}"
+    );
     let mut stored = fs::read_dir(folder.path().join("results/survey-cluster")).unwrap();
     let result = folder::load(&stored.next().unwrap().unwrap().path()).unwrap();
     let counts = &result.cells[0].counts;

@@ -12,7 +12,7 @@ mod text;
 
 pub(crate) use self::html::{article, page, page_of_articles};
 pub(crate) use self::table::{Bar, Entry, Table};
-pub(crate) use self::text::{UNLIMITED, WIDTH, hanging, text};
+pub(crate) use self::text::{UNLIMITED, WIDTH, text};
 use super::html::chart::Chart;
 
 #[derive(Debug)]

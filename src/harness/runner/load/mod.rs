@@ -52,7 +52,7 @@ use super::audit::replica_log::Logs;
 use super::deploy::deleted_logs::DeletedLogs;
 use super::deploy::deployment::Deployment;
 use super::inject::LoadOutcome;
-use super::observe::cpu_use::CpuUse;
+use super::observe::cpu_use::{AroundLoad, CpuUse};
 use super::observe::evidence::{Baseline, remote_placement};
 use super::observe::links;
 use super::observe::machine::Watch;
@@ -277,7 +277,12 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         self.watch = Some(Watch { judge, recording: recording.clone(), stalls: None });
         let (interference, flushers) = (self.run.watch_hosts(spec.load)?, self.start_flushers()?);
         let client_watch = self.watch_as_client(&spec)?;
+        let is_paced_run = self.method().cutoff.is_some() && !self.run.measurements.samples_threads;
+        let around = is_paced_run.then(|| AroundLoad::begin(self.system.seen()));
         let driven = load(self, &spec);
+        if let Some(around) = around {
+            around.end(self.system.seen(), &mut self.cpu);
+        }
         let written_back = self.finish_write_back(flushers, planned);
         drop(samplers);
         let contamination = interference.finish();

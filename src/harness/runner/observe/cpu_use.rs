@@ -2,7 +2,7 @@
 //! warm-up and drain are excluded, since their cost does not depend on the rate.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
@@ -27,6 +27,8 @@ pub(crate) struct CpuUse {
     requests: Vec<Vec<Pending>>,
     /// The samples that each host returned.
     remote: Vec<CpuUse>,
+    /// The samples of [`AroundLoad`].
+    around: Option<Box<CpuUse>>,
 }
 
 #[derive(Clone, Debug)]
@@ -37,6 +39,36 @@ struct Sample {
     threads: Vec<(String, Demand)>,
     /// The idle time of the driver's machine, if threads are sampled.
     idle: Option<Duration>,
+}
+
+impl Sample {
+    fn take(cluster: Option<&Cluster>, at: Duration, with_threads: bool) -> Sample {
+        let driver = ("driver", std::process::id());
+        let processes = || cluster.into_iter().flat_map(Cluster::processes).chain([driver]);
+        let sampled = processes().filter(|_| with_threads);
+        let threads = sampled.map(|(name, pid)| (name.to_owned(), Demand::of(pid))).collect();
+        let used =
+            processes().filter_map(|(name, pid)| Some((name.to_owned(), cpu_time(pid)?))).collect();
+        let idle = with_threads.then(idle_time).flatten();
+        Sample { at, used, threads, idle }
+    }
+}
+
+/// Samples the threads before and after a load, where that delays no record.
+pub(crate) struct AroundLoad {
+    began: Instant,
+    first: Sample,
+}
+
+impl AroundLoad {
+    pub(crate) fn begin(cluster: Option<&Cluster>) -> AroundLoad {
+        AroundLoad { began: Instant::now(), first: Sample::take(cluster, Duration::ZERO, true) }
+    }
+
+    pub(crate) fn end(self, cluster: Option<&Cluster>, cpu: &mut CpuUse) {
+        let last = Some(Sample::take(cluster, self.began.elapsed(), true));
+        cpu.around = Some(Box::new(CpuUse { first: Some(self.first), last, ..CpuUse::default() }));
+    }
 }
 
 impl CpuUse {
@@ -57,14 +89,7 @@ impl CpuUse {
         if now.phase != Phase::Measuring {
             return;
         }
-        let driver = ("driver", std::process::id());
-        let processes = || cluster.into_iter().flat_map(Cluster::processes).chain([driver]);
-        let sampled = processes().filter(|_| self.samples_threads);
-        let threads = sampled.map(|(name, pid)| (name.to_owned(), Demand::of(pid))).collect();
-        let used =
-            processes().filter_map(|(name, pid)| Some((name.to_owned(), cpu_time(pid)?))).collect();
-        let idle = self.samples_threads.then(idle_time).flatten();
-        let sample = Sample { at: now.elapsed, used, threads, idle };
+        let sample = Sample::take(cluster, now.elapsed, self.samples_threads);
         self.first.get_or_insert_with(|| sample.clone());
         self.last = Some(sample);
         if let Some((hosts, cluster)) = self.hosts.as_ref().zip(cluster) {
@@ -97,6 +122,7 @@ impl CpuUse {
             return;
         };
         process["measured_cpus"] = own.cpus(name).into();
+        let own = own.around.as_deref().unwrap_or(own);
         if let Some(share) = own.busiest_thread(name) {
             process["busiest_thread_runnable"] = share.into();
         }

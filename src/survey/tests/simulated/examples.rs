@@ -26,7 +26,8 @@ pub(super) fn case(
 
 fn expect(case: &Case, outcome: Outcome, words: &str) -> Answer {
     let answer = case.run().unwrap();
-    assert!(answer.mode.outcome == outcome && answer.screen.contains(words), "{}", answer.screen);
+    assert_eq!(answer.mode.outcome, outcome, "{}", answer.screen);
+    crate::survey::tests::assert_says(&answer.survey, &[words]);
     answer
 }
 
@@ -67,7 +68,7 @@ fn a_cap_on_requests_is_named_beside_the_partitions_that_a_large_host_implies() 
     };
     expect(&on(2.0), Holds, "3 partitions");
     let answer = expect(&on(64.0), Fails, "42 partitions");
-    assert!(answer.screen.contains("(IOPS)") && answer.mode.sufficient_advice.is_none());
+    assert!(answer.screen.contains("the drive's IOPS") && answer.mode.sufficient_advice.is_none());
     assert_golden("ackmark-iops", &answer.screen);
 }
 
@@ -233,7 +234,7 @@ fn faster_syncs_are_advised_only_where_a_lone_sync_is_slow() {
     survey.record.drive.devices.iter_mut().for_each(|device| device.sync_ms = 0.18);
     let modes = crate::survey::questions::answer(&survey).verdict.unwrap().modes;
     let advice = modes.into_iter().find(|mode| mode.durability == "fsync").unwrap().advice.unwrap();
-    assert!(advice.starts_with("a drive for each broker"), "{advice}");
+    assert!(advice.starts_with("use a faster drive, or a drive for each broker"), "{advice}");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::model::{Cluster, DriveState, Load, Piece, World};
+use super::model::{Cluster, DriveState, Load, Piece, SPREAD, UNLIMITED, World};
 use super::observers::Trace;
 use crate::analysis::results::measured::{self, Measured};
 use crate::analysis::results::method::{STANDING_TOPIC, UNBROKEN_RUN};
@@ -169,11 +169,31 @@ impl Machine for Simulated {
     fn write_bare(&self, load: &BareLoad, _: bool) -> Result<Slice> {
         let seconds = (load.warmup + load.duration).as_secs_f64();
         let rate_per_s = f64::from(load.records_per_s);
-        let bytes = self.world.copies * seconds * rate_per_s * load.record_bytes as f64;
-        self.state.borrow_mut().drive.spend(&self.world, seconds, bytes);
+        let world = World { cpus: UNLIMITED, round_trip_s: 0.0, ..self.world };
+        let writes = Load {
+            bytes_per_s: rate_per_s * load.record_bytes as f64,
+            is_synced: load.mode.is_synced(),
+            waits_for_all: false,
+            is_fast: !load.mode.is_synced(),
+            is_kafka: false,
+            partitions: load.shards.into(),
+            segment_bytes: UNLIMITED,
+            linger_s: load.linger.as_secs_f64(),
+        };
+        let drive = &mut self.state.borrow_mut().drive;
+        let mut writers = Cluster::new(&world, writes, *drive, seconds);
         let mut histogram = LatencyHistogram::new();
-        let write_s = if load.mode.is_synced() { self.world.sync_s } else { 1e-5 };
-        histogram.record_n_ns((1e9 * write_s) as u64, (seconds * rate_per_s) as u64);
+        for piece in pieces(&mut writers, seconds, |_| false) {
+            let records = (piece.to.acknowledged - piece.from.acknowledged) * rate_per_s;
+            let wait_s = piece.waits_s().iter().sum::<f64>() / 2.0;
+            for (factor, share) in SPREAD {
+                histogram.record_n_ns(
+                    (1e9 * (wait_s + factor * piece.usual_s)) as u64,
+                    (share * records) as u64,
+                );
+            }
+        }
+        *drive = writers.drive;
         Ok(Slice {
             durability: load.mode.name().to_owned(),
             rate_per_s,

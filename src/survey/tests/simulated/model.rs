@@ -118,6 +118,9 @@ pub(super) struct Piece {
     pub(super) writes: f64,
     pub(super) busy_s: f64,
     pub(super) queued_s: f64,
+    /// The CPU time that the brokers used.
+    pub(super) cpu_s: f64,
+    pub(super) waits_for_followers: bool,
     pub(super) is_paused: bool,
     pub(super) is_out_of_credit: bool,
     pub(super) has_rolled: bool,
@@ -335,6 +338,8 @@ impl<'a> Cluster<'a> {
             writes: (requests * commits).max(bytes_per_s / REQUEST_BYTES_MAX) * step_s,
             busy_s: busy * step_s,
             queued_s: step_s * if load.is_synced { commits * commit_s } else { busy * depth },
+            cpu_s: world.cpus * appended / by_cpus * step_s,
+            waits_for_followers: load.waits_for_all && appended >= by_followers,
             is_paused,
             is_out_of_credit: !has_credit,
             has_rolled,

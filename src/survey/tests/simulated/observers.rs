@@ -11,7 +11,7 @@ use crate::analysis::results::devices::{self, DeviceUse, TimeSeries};
 use crate::analysis::results::measured::{Measured, latency};
 use crate::analysis::results::periods::{Period, PeriodLatency};
 use crate::analysis::results::schema::{
-    Cell, Counts, Interval, Latency, Repeat, StageBand, Status,
+    Cell, Counts, Interval, Latency, Node, Repeat, StageBand, Status,
 };
 use crate::analysis::results::stalls::{Cause, Stall};
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
@@ -203,7 +203,7 @@ impl Trace {
             failovers: Vec::new(),
             check: None,
             group: None,
-            nodes: Vec::new(),
+            nodes: self.nodes(),
             device: json!("unknown"),
             contamination: json!({}),
         });
@@ -220,12 +220,26 @@ impl Trace {
         if !is_kafka {
             cell.storage = Some(self.storage(3 * u64::from(cell.factors.partitions)));
             let is_disk = 2.0 * self.last().commit_s > self.last().usual_s;
-            let stage = if is_disk { Stage::FollowerSync } else { Stage::FetchWait };
+            let stage = match is_disk {
+                _ if self.last().waits_for_followers => Stage::FetchTransfer,
+                true => Stage::FollowerSync,
+                false => Stage::FetchWait,
+            };
             let percentile = "p99".to_owned();
             let mean_ns = [(stage.name().to_owned(), 1)].into();
             cell.stage_bands =
                 vec![StageBand { percentile, from_ns: 0, to_ns: 0, count: 1, mean_ns }];
         }
+    }
+
+    /// The model's load generator takes no CPU time.
+    fn nodes(&self) -> Vec<Node> {
+        let cpus = sum(&self.loaded().concat(), |piece| piece.cpu_s) / self.measured_s;
+        let node = |(name, cpus): (&str, f64)| Node {
+            name: name.to_owned(),
+            process: json!({"measured_cpus": cpus}),
+        };
+        [("broker-1", cpus), ("driver", 0.0)].map(node).into()
     }
 
     fn last(&self) -> &Piece {

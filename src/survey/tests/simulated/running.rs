@@ -135,7 +135,11 @@ impl Running {
             knock = Knock::Answered;
             if self.is_away() {
                 self.pass(self.timeout_s());
-                knock = if self.is_away() { Knock::Silent } else { Knock::Answered };
+                knock = match self.is_away() {
+                    true => Knock::Silent,
+                    false if connections >= self.free_connections() => Knock::ShutOut,
+                    false => Knock::Answered,
+                };
             } else if connections >= self.free_connections() {
                 self.pass(self.timeout_s());
                 knock = Knock::ShutOut;
@@ -285,6 +289,7 @@ impl Remote for Running {
         let mut result = session.result().unwrap();
         let measured = &mut result.cells[0];
         measured.devices.clear();
+        measured.repeats[0].nodes.clear();
         measured.storage = None;
         let window = &mut measured.steady_state.as_mut().unwrap().windows[0];
         window.stalls.clear();

@@ -14,7 +14,7 @@ use super::model::{Load, UNLIMITED, World};
 use crate::survey::need::{Need, Outcome};
 use crate::survey::run::SurveyError;
 use crate::survey::system::System;
-use crate::survey::tests::{BUDGET, host, plan, verdict};
+use crate::survey::tests::{BUDGET, host, plan, unwrapped, verdict};
 
 pub(super) struct Dice(ChaCha8Rng);
 
@@ -121,11 +121,12 @@ pub(super) fn draw(seed: u64) -> (Case, f64) {
 
 /// Whether the model places the trouble after the run, and the screen lists its kind as untested.
 pub(super) fn is_beyond_the_run(world: &World, need: &Need, met: Met, screen: &str) -> bool {
+    let says = |words| unwrapped(screen).contains(words);
     let mut as_met = *world;
-    if !met.has_spent_credit && screen.contains("burst credits beyond") {
+    if !met.has_spent_credit && says("burst credits that end after") {
         as_met.bytes_per_s *= world.burst_factor;
     }
-    if !met.has_met_pause && screen.contains("a stall rarer than") {
+    if !met.has_met_pause && says("rare latency spikes") {
         as_met.pause_s = 0.0;
     }
     carries(&as_met, need, need.bytes_per_s)
@@ -147,6 +148,63 @@ enum Count {
     ClearlyFailing,
     HoldsButListedUntested,
     WrongHolds,
+    RightLimit,
+    /// A cap on IOPS bounds the MB/s of the largest requests, and no counter tells the two apart.
+    IopsCalledBandwidth,
+    WrongLimit,
+    UnknownLimit,
+}
+
+const LIMITS: [&str; 9] = [
+    "drive_bandwidth",
+    "drive_iops",
+    "drive_syncs",
+    "device",
+    "roll_flush",
+    "cpus",
+    "distance",
+    "replication",
+    "consumers",
+];
+
+/// A copy of `world` without the limit of this name.
+fn eased(mut world: World, limit: &str) -> World {
+    match limit {
+        "drive_bandwidth" => {
+            world.bytes_per_s *= 100.0;
+            world.request_bytes_per_s = UNLIMITED;
+        }
+        "drive_iops" => world.writes_per_s = UNLIMITED,
+        "drive_syncs" => world.sync_s /= 100.0,
+        "device" => world.pause_s = 0.0,
+        "roll_flush" => world.roll_hold = 0.0,
+        "cpus" => world.cpus *= 100.0,
+        "distance" => world.round_trip_s = 0.0,
+        "replication" => world.follower_bytes_per_s = UNLIMITED,
+        "consumers" => world.consumer_bytes_per_s = UNLIMITED,
+        _ => {}
+    }
+    world
+}
+
+/// A limit is the model's if easing it raises the `capacity` by a tenth or to the need, or if the need
+/// would fail for it alone.
+fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Count {
+    let helps = carries(&eased(*world, named), need, need.bytes_per_s.min(1.1 * capacity));
+    let alone = LIMITS.into_iter().filter(|other| *other != named).fold(*world, eased);
+    match named {
+        "unknown" => Count::UnknownLimit,
+        _ if LIMITS.contains(&named) && (helps || !carries(&alone, need, need.bytes_per_s)) => {
+            Count::RightLimit
+        }
+        "drive_bandwidth"
+            if world.by_requests(UNLIMITED, UNLIMITED) < world.bytes_per_s
+                && of_limit(world, need, capacity, "drive_iops") == Count::RightLimit =>
+        {
+            Count::IopsCalledBandwidth
+        }
+        _ => Count::WrongLimit,
+    }
 }
 
 /// The counts that one world adds to.
@@ -167,6 +225,20 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     };
     if answer.mode.outcome == Outcome::Fails {
         counts.push(Count::Fails);
+        let named = answer.mode.explanation.as_ref().and_then(|it| it.limit.as_deref());
+        let capacity = need.bytes_per_s / factor;
+        let count = of_limit(&case.world, need, capacity, named.unwrap_or("drive_bandwidth"));
+        if count != Count::RightLimit {
+            let right = LIMITS
+                .iter()
+                .filter(|name| of_limit(&case.world, need, capacity, name) == Count::RightLimit);
+            eprintln!(
+                "{count:?} {named:?} for {:?}, seed {seed}\n{}",
+                Vec::from_iter(right),
+                answer.screen
+            );
+        }
+        counts.push(count);
         if let Some(flags) = &answer.mode.sufficient_advice {
             counts.push(Count::AdviceCalledEnough);
             let has_held = follow(flags).is_some_and(|after| after.mode.outcome == Outcome::Holds);
@@ -246,6 +318,8 @@ fn check(seeds: Range<u64>, whole_every: u64) {
     assert!(count(Count::WrongHolds) <= 0.01 * failing);
     assert!(count(Count::HoldsButListedUntested) <= 0.1 * (holding + failing));
     assert!(count(Count::Decided) >= 0.9 * count(Count::FarFromLimit));
+    assert!(count(Count::RightLimit) >= 0.9 * count(Count::Fails));
+    assert!(count(Count::WrongLimit) <= 0.03 * count(Count::Fails));
     let advised = count(Count::AdviceCalledEnough);
     assert!(advised >= 0.5 * count(Count::Fails));
     assert!(count(Count::HoldsAfterAdvice) >= 0.9 * advised);

@@ -1,0 +1,195 @@
+//! Says in an operator's words what became of a load, and what limited it.
+
+use serde::{Deserialize, Serialize};
+
+use super::reasons::{self, percent};
+use crate::analysis::results::culprit::culprit;
+use crate::analysis::results::stalls::Cause;
+use crate::load::client::quotas::{FETCH_BYTES, PRODUCE_BYTES, REQUEST_TIME};
+use crate::survey::judge::evidence::{Evidence, Flaw, QuotaKind};
+use crate::survey::judge::outcome::{Decision, Doubt, Reason};
+use crate::survey::judge::queues::Lag;
+use crate::survey::judge::resource::Resource;
+use crate::survey::judge::usage::Usage;
+use crate::survey::limit::DISK_BOUND;
+use crate::survey::stored::Record;
+use crate::survey::summary::number;
+
+/// A search keeps one for each load, since it stores only one of its runs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::survey) struct Explanation {
+    pub(in crate::survey) result: String,
+    /// The limit's name for programs, and its description. Both are null unless the load fell short.
+    pub(in crate::survey) limit: Option<String>,
+    pub(in crate::survey) limit_words: Option<String>,
+    /// A change that acts on the limit.
+    pub(in crate::survey) remedy: Option<String>,
+    pub(in crate::survey) usage: Usage,
+}
+
+impl Explanation {
+    pub(in crate::survey) fn of(
+        record: &Record,
+        evidence: &Evidence,
+        decision: &Decision,
+        limit: Option<Resource>,
+        remedy: Option<String>,
+    ) -> Explanation {
+        Explanation {
+            result: result(evidence, decision),
+            limit: limit.map(|limit| limit.name().to_owned()),
+            limit_words: limit.map(|limit| {
+                words(record, evidence, decision, limit)
+                    + &control(evidence, limit).unwrap_or_default()
+            }),
+            remedy,
+            usage: evidence.usage.clone(),
+        }
+    }
+}
+
+/// What was seen, whoever was at fault.
+fn result(evidence: &Evidence, decision: &Decision) -> String {
+    let said = |reason: &Reason| {
+        reasons::reason(evidence, &Decision { reason: reason.clone(), doubt: None, ..*decision })
+    };
+    let late = said(&Reason::LateShare);
+    match &decision.reason {
+        Reason::KeptUp => "the brokers kept up with the load".to_owned(),
+        Reason::Lag(Lag::Acknowledged(share)) => {
+            format!("only {} of the load was acknowledged", percent(*share))
+        }
+        Reason::Lag(Lag::Producers(seconds)) => {
+            format!("the acknowledgements ended {} s behind the load", number(*seconds))
+        }
+        Reason::Lag(Lag::Drive(sustained, needed)) => {
+            let [most, needed] = [sustained.bytes_per_s, *needed].map(|rate| number(rate / 1e6));
+            format!(
+                "the page cache took {needed} MB/s for all copies, and the drive sustained {most}"
+            )
+        }
+        Reason::Flaw(Flaw::Brief(run_s)) => format!("a run of {run_s} s is too short to tell"),
+        Reason::FewBatches => "too few batches were sent to measure a p99".to_owned(),
+        Reason::FewStalls => {
+            format!("{late}, but the run was too short to tell whether that stays under 1 %")
+        }
+        Reason::SmallSegments => {
+            format!("{late}, perhaps only because the segments were shrunk to fit the free space")
+        }
+        Reason::UnmetRolls => format!(
+            "{late}, but the run ended before enough segments had filled, and flushing those may exceed the limit"
+        ),
+        reason => said(reason),
+    }
+}
+
+fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resource) -> String {
+    let quota = |key: &str| {
+        let value = record.cluster.as_ref().and_then(|cluster| cluster.quotas.as_ref()?.get(key));
+        value.map(|value| format!(" ({key}={value} on each broker)")).unwrap_or_default()
+    };
+    let throttled = format!(
+        "After a first burst, the brokers throttled the producers by up to {} ms",
+        evidence.view.longest_throttle_ms
+    );
+    match limit {
+        Resource::DriveBandwidth => "the drive's bandwidth".to_owned(),
+        Resource::DriveRequests => {
+            let most = evidence.sustained.map_or(0.0, |limit| limit.writes_per_s);
+            format!("the drive's IOPS: it completes no more than {} writes a second", number(most))
+        }
+        Resource::DriveSyncs => format!("the drive's sync latency: {} ms when idle, and more under this load", number(evidence.sync_ms)),
+        Resource::Cpus if evidence.usage.are_cpus_saturated() => "the CPUs".to_owned(),
+        Resource::Cpus => "the CPUs: threads had to queue for one, despite some idle time".to_owned(),
+        Resource::BrokerThread => {
+            let busy = evidence.usage.broker_thread.map(|share| format!(", which was busy {} of the time", percent(share)));
+            format!("a single thread of a broker{}", busy.unwrap_or_default())
+        }
+        Resource::OwnBrokers => "ackmark's own brokers".to_owned(),
+        Resource::LoadGenerator => match decision.doubt {
+            Some(Doubt::DriversMachine(cause)) => format!("the load generator's own machine ({}), so this says nothing about the brokers", cause.label()),
+            _ => "ackmark's load generator (its producers and consumers). It could not keep up, so this says nothing about the brokers".to_owned(),
+        },
+        Resource::OtherProcesses => "perhaps other processes, which used this machine during the run".to_owned(),
+        Resource::Distance if record.cluster.is_some() => format!("the distance: a round trip to the brokers takes {} ms", number(evidence.round_trip_ms)),
+        Resource::Distance => format!("the distance: a round trip between the nodes takes {} ms, and a write needs up to three", number(evidence.round_trip_ms)),
+        Resource::Network => "the network: requests spent most of their time in transit".to_owned(),
+        Resource::Replication => "the replication between the brokers: the followers fetch too slowly".to_owned(),
+        Resource::ProduceQuota(QuotaKind::Bytes) => format!("a produce quota{}. {throttled}", quota(PRODUCE_BYTES)),
+        Resource::ProduceQuota(QuotaKind::RequestTime) => format!("a request-time quota{}. {throttled}", quota(REQUEST_TIME)),
+        Resource::ProduceQuota(QuotaKind::Either) => format!("a quota on bytes or on request time. {throttled}"),
+        Resource::FetchQuota => format!("a fetch quota{}. The brokers throttled the consumers", quota(FETCH_BYTES)),
+        Resource::Connections => "a broker's connection limit, which left ackmark too few clients".to_owned(),
+        Resource::Broker => culprit(&evidence.view).map_or_else(String::new, |broker| match broker.words() {
+            seen if seen.starts_with(&broker.names()) => seen,
+            seen => format!("{} is slow. In {seen}", broker.names()),
+        }),
+        Resource::Elections => "leader elections during the run".to_owned(),
+        Resource::Refusal => "the brokers refused batches with the error below".to_owned(),
+        Resource::Producers => "too few producers. Each had all the requests in flight that it may, while the brokers responded about as fast as when idle".to_owned(),
+        Resource::Consumers if decision.doubt.is_some() => "ackmark's consumers, which need more partitions to read this fast from this distance".to_owned(),
+        Resource::Consumers => "the consumers' fetches, which deliver less than the producers write".to_owned(),
+        Resource::Linger => "the producers' linger.ms: records spend most of the allowed time waiting for their batch".to_owned(),
+        Resource::Stalls(cause) => {
+let worst = evidence.lateness.as_ref().map(|it| format!("; records waited up to {} ms", number(it.worst_ms)));
+format!("{}{}", stalls(cause), worst.unwrap_or_default())
+}
+        Resource::Unknown => unknown(record, &evidence.usage),
+    }
+}
+
+fn stalls(cause: Cause) -> &'static str {
+    match cause {
+        Cause::Device => "the drive, which pauses from time to time",
+        Cause::BrokerStopped => "something stopped a broker's process from time to time",
+        Cause::FileSystemFrozen => "something froze the file system from time to time",
+        Cause::CpuQuota => "the cgroup's CPU quota",
+        Cause::DiskLimit => "the cgroup's I/O limit",
+        Cause::Memory => "a lack of memory",
+        Cause::MachinePaused | Cause::CpuStolen => {
+            "the hypervisor, which takes this machine's CPUs away from time to time"
+        }
+        Cause::Discard => "the drive, which pauses to discard (TRIM) deleted segments",
+        Cause::OtherWriter => "another process that writes to the drive",
+        Cause::SegmentWait => "the drive, which is slow to provide new segment files",
+        Cause::Checkpoint => "the drive, while the journal is copied into the segments",
+        Cause::RollFlush => "the segment size: appends wait while a full segment is flushed",
+        Cause::WriteBack => "the kernel's write-back of dirty pages, which blocks appends",
+        Cause::FileSystem => "the file system, which blocks appends from time to time",
+        other => other.label(),
+    }
+}
+
+fn unknown(record: &Record, usage: &Usage) -> String {
+    if record.cluster.is_some() {
+        return "not visible to a client. No quota throttled the load, and no single broker stood out".to_owned();
+    }
+    let has_bandwidth = usage.drive_share().is_some_and(|share| share < DISK_BOUND);
+    let ruled_out = match (usage.busy.is_some(), has_bandwidth) {
+        (true, true) => ". It was neither the CPUs nor the drive's bandwidth",
+        (true, false) => ". It was not the CPUs",
+        (false, true) => ". It was not the drive's bandwidth",
+        (false, false) => "",
+    };
+    format!("not found{ruled_out}")
+}
+
+/// What the same writes showed without brokers. A control that may have missed rare stalls is left out.
+fn control(evidence: &Evidence, limit: Resource) -> Option<String> {
+    let control = evidence.control?;
+    let is_slow = control.p99_ms > evidence.lateness.as_ref()?.limit_ms;
+    let lead = match limit {
+        Resource::Cpus | Resource::BrokerThread | Resource::OwnBrokers if !is_slow => {
+            "The drive alone is fast enough: without brokers"
+        }
+        _ if is_slow => "Even without brokers",
+        Resource::DriveSyncs => "A replicated write waits for several syncs; without brokers",
+        _ => return None,
+    };
+    Some(format!(
+        ". {lead}, the same writes and syncs had a p99 of {} ms over {} s",
+        number(control.p99_ms),
+        control.seconds
+    ))
+}

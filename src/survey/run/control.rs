@@ -1,0 +1,72 @@
+//! After a missed p99, writes the same bytes with the same syncs without brokers. That tells the
+//! drive's part from theirs.
+
+use std::time::Duration;
+
+use super::steps::Steps;
+use super::{SurveyError, cost};
+use crate::harness::machine::bare::writer::BareLoad;
+use crate::survey::plan::REPLICAS;
+use crate::survey::schedule::Cost;
+use crate::survey::stored::ControlWrites;
+use crate::survey::workloads::{BLOCK_BYTES, Part, mode_named};
+
+/// It takes this share of the run that it explains, and at most the second of the time, bytes and space
+/// that are left. Both are conventions.
+const RUN_SHARE: f64 = 0.1;
+const LEFT_SHARE: f64 = 0.7;
+/// A shorter one has too few syncs for a tail.
+const LENGTH_S_MIN: f64 = 3.0;
+/// Each log takes a thread. With more, the control would measure the scheduler.
+const LOGS_MAX: u32 = 64;
+
+impl Steps<'_> {
+    /// Runs the control for the first deciding mode that needs one, if it fits what is `left`.
+    pub(super) fn run_control(
+        &mut self,
+        left: Cost,
+        announce: &dyn Fn(&str),
+    ) -> Result<(), SurveyError> {
+        let Some(load) = self.control_load(left) else { return Ok(()) };
+        announce("the same writes and syncs without brokers");
+        let slice = self.machine.write_bare(&load, self.planner.record.plan.pin)?;
+        self.other_bytes += written_per_s(&load) * load.duration.as_secs_f64();
+        self.planner.record.control_writes =
+            Some(ControlWrites { slice, seconds: load.duration.as_secs_f64() });
+        Ok(())
+    }
+
+    fn control_load(&mut self, left: Cost) -> Option<BareLoad> {
+        let verdict = self.judge()?;
+        let failed = verdict.modes.iter().find(|mode| mode.asks_for_control())?;
+        let mode = mode_named(&failed.durability).filter(|mode| mode.is_synced())?;
+        let record = &self.planner.record;
+        let has_journal = record.has_setting("log_layout", "journal");
+        let logs = if has_journal { record.plan.shards.into() } else { record.partitions() };
+        if !record.profile().has_own_brokers || self.machine.hosts().is_some() || logs > LOGS_MAX {
+            return None;
+        }
+        let ratio = self.so_far().survey.cells(Part::Need).first()?.compression_ratio();
+        let load = BareLoad {
+            mode,
+            shards: logs,
+            records_per_s: verdict.need.records_per_s().try_into().ok()?,
+            record_bytes: (f64::from(verdict.need.record_bytes) / ratio).ceil() as u64,
+            linger: verdict.need.linger(),
+            warmup: Duration::ZERO,
+            duration: Duration::ZERO,
+        };
+        let bytes = left.bytes.min(self.machine.free_bytes() as f64);
+        let allowed_s = LEFT_SHARE * left.seconds.min(bytes / written_per_s(&load));
+        let seconds =
+            (RUN_SHARE * failed.run.as_ref()?.measured_s).max(LENGTH_S_MIN).min(allowed_s);
+        (seconds >= LENGTH_S_MIN)
+            .then(|| BareLoad { duration: Duration::from_secs(seconds as u64), ..load })
+    }
+}
+
+fn written_per_s(load: &BareLoad) -> f64 {
+    let records = f64::from(load.records_per_s);
+    let syncs = records.min(f64::from(load.shards) / load.linger.as_secs_f64());
+    cost::bytes_of(records, load.record_bytes as u32) + f64::from(REPLICAS) * syncs * BLOCK_BYTES
+}

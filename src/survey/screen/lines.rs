@@ -1,0 +1,243 @@
+//! The lines that all screens share: what was tested, what was busy, and what else the user must know.
+
+use crate::analysis::results::culprit::culprit;
+use crate::config::units::show_size;
+use crate::kafka::types::DurabilityMode::PageCache;
+use crate::survey::cluster;
+use crate::survey::findings::verdict::UnbrokenRun;
+use crate::survey::judge::queues::Queue;
+use crate::survey::judge::resource::Resource;
+use crate::survey::judge::usage::Usage;
+use crate::survey::judge::wait::round_trip_ns;
+use crate::survey::need::Need;
+use crate::survey::questions::limit::Explanation;
+use crate::survey::questions::{counted, drive, mode_label, system};
+use crate::survey::stored::Survey;
+use crate::survey::summary::number;
+use crate::survey::workloads::Part;
+
+/// A smaller share of the CPUs is not worth its words.
+const SHARE_SHOWN: f64 = 0.02;
+
+/// A label, and its sentence without the full stop if there is one.
+pub(super) type Line = (&'static str, Option<String>);
+
+/// Gives each sentence a line of its own under one label.
+pub(super) fn stacked(sentences: impl IntoIterator<Item = String>) -> Option<String> {
+    sentences.into_iter().reduce(|above, sentence| format!("{above}.\n{sentence}"))
+}
+
+pub(super) fn capitalised(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
+}
+
+/// Makes an instruction of advice that is only flags.
+pub(super) fn step(advice: &str) -> String {
+    if advice.starts_with("--") { format!("repeat with {advice}") } else { advice.to_owned() }
+}
+
+pub(super) fn p99_limit(need: &Need) -> String {
+    need.p99_ms.map(|ms| format!(" with a p99 limit of {ms} ms")).unwrap_or_default()
+}
+
+/// `3 of ackmark's own brokers (not Kafka) on one drive (vda) and 2 CPUs`
+pub(super) fn brokers(survey: &Survey) -> String {
+    let record = &survey.record;
+    if record.cluster.is_some() {
+        return drive::heading(survey);
+    }
+    let whose = match (record.profile().has_own_brokers, record.is_fast()) {
+        (true, false) => "3 of ackmark's own brokers (not Kafka)".to_owned(),
+        (true, true) => "3 of ackmark's own brokers (not Kafka; preset=fast)".to_owned(),
+        (false, _) => format!("3 brokers of {}", system::name(record)),
+    };
+    let facts = drive::environment(survey);
+    let drives = match (record.devices, facts["device"]["name"].as_str()) {
+        (1, Some(name)) if name != "unknown" => format!("one drive ({name})"),
+        (count, _) => counted(count, "drive"),
+    };
+    let hosts =
+        facts["hosts"].as_array().map(|hosts| format!("{} of ", counted(hosts.len(), "host")));
+    let cpus = facts["cpu"]["allowed_count"].as_u64().map(|count| {
+        format!(" and {}{}", hosts.unwrap_or_default(), counted(count as usize, "CPU"))
+    });
+    let delay = record
+        .settings
+        .get("zone_rtt")
+        .map(|time| format!(", with an emulated round trip of {time}"));
+    format!("{whose} on {drives}{}{}", cpus.unwrap_or_default(), delay.unwrap_or_default())
+}
+
+pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
+    let record = &survey.record;
+    let mut parts = vec![format!("acks={}", need.acks)];
+    if durability != PageCache.name() {
+        parts.push(mode_label(durability).to_owned());
+    } else if need.setup.flushing.is_some() {
+        parts.push("periodic fsync".to_owned());
+    } else if record.cluster.is_none() {
+        parts.push("no fsync".to_owned());
+    }
+    parts.push(counted(record.partitions() as usize, "partition"));
+    parts.push(counted(record.replicas() as usize, "replica"));
+    let result = survey.result(Part::Need);
+    let producers = result.and_then(|it| it.workload.load.get("producers")?.as_u64());
+    parts.extend(
+        producers.filter(|count| *count > 0).map(|count| counted(count as usize, "producer")),
+    );
+    parts.push(format!("records of {}", show_size(need.record_bytes.into())));
+    let setup = &need.setup.producers;
+    if let (true, Some(cell)) = (setup.compresses(), survey.cells(Part::Need).first()) {
+        let source = if setup.payload_file.is_none() { " on generated records" } else { "" };
+        parts.push(format!(
+            "{} (ratio {}{source})",
+            setup.compression.name(),
+            number(cell.compression_ratio())
+        ));
+    }
+    format!("{}: {}", brokers(survey), parts.join(", "))
+}
+
+/// The CPUs, the drive and the network.
+pub(super) fn busy(survey: &Survey, usage: &Usage) -> Vec<Line> {
+    let generator = usage
+        .load_generator
+        .map(|share| format!("the load generator used {} of one CPU", percent(share * usage.cpus)));
+    if survey.record.cluster.is_some() {
+        let hidden = "the brokers' CPUs and drives are not visible from here".to_owned();
+        return vec![("Usage", stacked(generator.into_iter().chain([hidden])))];
+    }
+    if !survey.is_on_hosts() {
+        return vec![("CPUs", cpus(usage)), ("Drive", drive_use(survey, usage))];
+    }
+    let brokers = usage
+        .brokers
+        .map(|share| format!("the busiest broker used {} of its host's", percent(share)));
+    let network = format!(
+        "{} MB/s to the leaders, and twice that to their followers; round trips of up to {} ms",
+        number(usage.sent_bytes_per_s / 1e6),
+        number(round_trip_ns(survey) as f64 / 1e6)
+    );
+    vec![
+        ("CPUs", stacked(brokers.into_iter().chain(generator))),
+        ("Drive", drive_use(survey, usage)),
+        ("Network", Some(network)),
+    ]
+}
+
+fn percent(share: f64) -> String {
+    format!("{:.0} %", 100.0 * share)
+}
+
+fn cpus(usage: &Usage) -> Option<String> {
+    let busy = usage.busy?;
+    let own = [("brokers", usage.brokers?), ("load generator", usage.load_generator?)];
+    let rest = busy - own[0].1 - own[1].1 - usage.stolen;
+    let others = [("others", rest), ("steal", usage.stolen)];
+    let shown =
+        own.into_iter().chain(others.into_iter().filter(|(_, share)| *share >= SHARE_SHOWN));
+    let parts = Vec::from_iter(shown.map(|(name, share)| format!("{name} {}", percent(share))));
+    let mut text = format!("{} busy: {}", percent(busy), parts.join(", "));
+    if usage.are_cpus_crowded() && !usage.are_cpus_saturated() {
+        text +=
+            &format!(".\nthreads were queued for a CPU {} of the time", percent(usage.waiting?));
+    }
+    Some(text)
+}
+
+fn drive_use(survey: &Survey, usage: &Usage) -> Option<String> {
+    let most = usage.drive_bytes_per_s_max?;
+    let Some(written) = usage.drive_bytes_per_s else {
+        return Some(format!(
+            "can write {} MB/s; its counters are not visible",
+            number(most / 1e6)
+        ));
+    };
+    // A burst or a deep queue can beat the probes.
+    let share = match written > most {
+        true => format!(
+            "wrote {} MB/s, and sustains about {}",
+            number(written / 1e6),
+            number(most / 1e6)
+        ),
+        false => format!("wrote {} of its {} MB/s", number(written / 1e6), number(most / 1e6)),
+    };
+    let is_cached = written < survey.record.copies() as f64 * usage.sent_bytes_per_s / 2.0;
+    let what = if is_cached { "the rest is still in memory" } else { "replicas and overhead" };
+    let utilisation = usage.drive_utilisation.map(|share| format!(", %util {:.0}", 100.0 * share));
+    Some(format!(
+        "{share} ({what}); {:.0} IOPS{}",
+        usage.drive_writes_per_s?,
+        utilisation.unwrap_or_default()
+    ))
+}
+
+/// What is amiss with the cluster, its drives or the settings. `limit` has been said already.
+pub(super) fn amiss(
+    survey: &Survey,
+    need: &Need,
+    run: Option<&UnbrokenRun>,
+    limit: Option<&Explanation>,
+) -> Vec<Line> {
+    let record = &survey.record;
+    let found = record.cluster.as_ref();
+    let view = run.and_then(|run| run.client_view.as_ref());
+    let is_named =
+        |resource: Resource| limit.is_some_and(|it| it.limit.as_deref() == Some(resource.name()));
+    let broker = if is_named(Resource::Broker) { None } else { found.and(view).and_then(culprit) };
+    let quota = if is_named(Resource::FetchQuota) { None } else { view.and_then(cluster::quota) };
+    let fewer = found
+        .and_then(|it| it.connection_limit)
+        .map(|limit| format!("fewer than planned, since {limit}"));
+    let unapplied = &need.setup.unapplied;
+    let sustained = run.and_then(|run| run.drive_sustained?.bandwidth());
+    vec![
+        ("Health", found.and_then(|it| it.health())),
+        ("Broker", broker.map(|broker| broker.words())),
+        ("Refused", view.and_then(cluster::refusal)),
+        ("Quota", quota),
+        ("Clients", run.and(fewer)),
+        ("Unloaded", found.and(view).and_then(cluster::unloaded)),
+        ("Slow", drive::slow_drives(record)),
+        burst(survey, sustained),
+        ("Not used", (!unapplied.is_empty()).then(|| unapplied.join(", "))),
+    ]
+}
+
+pub(super) fn burst(survey: &Survey, sustained: Option<f64>) -> Line {
+    let fall = drive::slowdown_to(&survey.record, sustained.unwrap_or(f64::INFINITY));
+    ("Burst", fall.map(|text| text.trim_end_matches('.').replacen("The", "the", 1)))
+}
+
+/// What could still break a load that held in `run`.
+pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
+    let record = &survey.record;
+    let mut parts =
+        vec![format!("rare latency spikes, which a run of {:.0} s can miss", run.measured_s)];
+    if record.cluster.is_some() {
+        parts.push("whether the brokers' drives keep up once their page cache is full".to_owned());
+    } else if run.evidence.drive == Queue::Unseen {
+        parts.push("whether the drive keeps up once the page cache is full".to_owned());
+    } else if let (None, Some(bytes)) = (record.drive.slowdown(), record.written_bytes) {
+        parts.push(format!(
+            "whether the drive has burst credits that end after more than {} GB",
+            drive::gigabytes(record, bytes as f64)
+        ));
+    }
+    if run.evidence.consumers == Queue::Unseen {
+        parts.push("whether consumers keep up".to_owned());
+    }
+    parts.join("; ")
+}
+
+/// How to get the same answer for Kafka, if this one is for ackmark's brokers.
+pub(super) fn for_kafka(survey: &Survey, need: &Need) -> Option<String> {
+    let how =
+        if survey.is_on_hosts() { "use ackmark drive" } else { "repeat with --system\u{a0}kafka" };
+    survey
+        .record
+        .profile()
+        .has_own_brokers
+        .then(|| format!("to test Kafka itself, {how} {}", system::kafka_modes(need)))
+}

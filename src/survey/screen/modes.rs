@@ -1,0 +1,65 @@
+//! The table of a plain survey: each durability mode under `acks=all` and `acks=1`.
+
+use crate::analysis::report::document::Table;
+use crate::kafka::types::{Acks, DurabilityMode};
+use crate::survey::figure::Figure;
+use crate::survey::findings::Findings;
+use crate::survey::findings::latency::{Latency, Load};
+use crate::survey::questions::{mode_label, rate_text};
+use crate::survey::stored::Survey;
+use crate::survey::workloads::MODES;
+
+type Column = (&'static str, fn(&Latency) -> Option<Figure>);
+
+pub(super) const P50: Column = ("p50", |latency| latency.p50);
+pub(super) const P99: Column = ("p99", |latency| latency.tail.p99);
+pub(super) const ALL_COLUMNS: [Column; 4] =
+    [P50, ("p90", |latency| latency.tail.p90), P99, ("worst", |latency| latency.tail.worst)];
+
+/// There is room for the tail of one load.
+pub(super) fn tail_load(survey: &Survey) -> Load {
+    if survey.cells(Load::Half.slices()).is_empty() { Load::Light } else { Load::Half }
+}
+
+/// Has only the columns and rows that were measured. Returns its figures too.
+pub(super) fn table(
+    survey: &Survey,
+    findings: &Findings,
+    wanted: &[Column],
+    text: fn(Figure) -> String,
+) -> (Table, Vec<Figure>) {
+    let rows = [Acks::All, Acks::Leader].map(|acks| MODES.map(|mode| (acks, mode))).concat();
+    let mut table = Table::new(&["", ""]);
+    let mut columns = Vec::new();
+    let mut add =
+        |group: &str, heading: &str, of: &dyn Fn(Acks, DurabilityMode) -> Option<Figure>| {
+            let figures = Vec::from_iter(rows.iter().map(|&(acks, mode)| of(acks, mode)));
+            if figures.iter().any(Option::is_some) {
+                table = std::mem::take(&mut table).group(group, &[heading]);
+                columns.push(figures);
+            }
+        };
+    for load in Load::MAIN {
+        let group = format!("ms at {}", rate_text(survey, load.slices()));
+        for (heading, of) in if load == tail_load(survey) { wanted } else { &[P50] } {
+            add(&group, heading, &|acks, mode| of(findings.latency(load, mode, acks)?));
+        }
+    }
+    add("maximum", "MB/s", &|acks, mode| {
+        findings.peak(mode).filter(|_| acks == Acks::All)?.megabytes_per_s
+    });
+    let mut above = None;
+    for (at, &(acks, mode)) in rows.iter().enumerate() {
+        if columns.iter().any(|column| column[at].is_some()) {
+            let group = if above.replace(acks) == Some(acks) {
+                String::new()
+            } else {
+                format!("acks={acks}")
+            };
+            let figures = columns.iter().map(|column| column[at].map(text).unwrap_or_default());
+            table.push([group, mode_label(mode.name()).to_owned()].into_iter().chain(figures));
+        }
+    }
+    let shown = Vec::from_iter(columns.into_iter().flatten().flatten());
+    (table, shown)
+}
