@@ -146,7 +146,10 @@ impl Running {
                 let is_by_surge = connections < self.conditions.free_connections;
                 let from_s =
                     if is_by_surge { began_s.max(self.conditions.surge_at_s) } else { began_s };
-                self.locked_out_s.update(|most| most.max(self.now_s.get() - from_s));
+                // A broker that is away answers nobody, whatever we hold.
+                let Range { start, end } = self.conditions.outage_s;
+                let away_s = (end.min(self.now_s.get()) - start.max(from_s)).max(0.0);
+                self.locked_out_s.update(|most| most.max(self.now_s.get() - from_s - away_s));
             }
             let time_s = self.now_s.get() - began_s;
             while model.at.time < time_s - 1e-6 {
