@@ -93,6 +93,8 @@ pub(in crate::survey) struct Evidence {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct Control {
     pub(in crate::survey) p99_ms: f64,
+    /// The share of its records that were over the limit.
+    pub(in crate::survey) late_share: f64,
     pub(in crate::survey) seconds: f64,
     /// The number of its seconds that would have been late, had it fared as the brokers did.
     expected_late_seconds: f64,
@@ -274,6 +276,14 @@ impl Evidence {
         self.lateness.as_ref().is_some_and(|lateness| worst_ms > lateness.limit_ms)
     }
 
+    /// Whether the control missed the limit, with at least half of the brokers' share of late records.
+    /// Its p99 alone would not do, since a single stall decides that in so short a run.
+    pub(in crate::survey) fn is_drive_at_fault(&self) -> bool {
+        self.control.zip(self.lateness.as_ref()).is_some_and(|(control, lateness)| {
+            control.late_share > LATE_SHARE_MAX.max(lateness.late.share() / 2.0)
+        })
+    }
+
     /// Whether the control met the limit with room for a follower's sync after the leader's, and ran
     /// long enough to have met what delayed the brokers.
     pub(in crate::survey) fn is_drive_cleared(&self) -> bool {
@@ -322,8 +332,10 @@ fn control(Run { need, record, cell, repeat, .. }: Run<'_>) -> Option<Control> {
     }
     let p99s_ms = repeat.intervals.iter().filter_map(|second| Some(second.p99_ns? as f64 / 1e6));
     let late_seconds = p99s_ms.filter(|ms| !need.allows(*ms)).count();
+    let records = Pool::of([&writes.slice]);
     Some(Control {
-        p99_ms: Pool::of([&writes.slice]).quantile_ms(1.0 - LATE_SHARE_MAX)?,
+        p99_ms: records.quantile_ms(1.0 - LATE_SHARE_MAX)?,
+        late_share: records.share_above(need.p99_ms?),
         seconds: writes.seconds,
         expected_late_seconds: late_seconds as f64 * writes.seconds / repeat.measured_s,
     })

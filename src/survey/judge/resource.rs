@@ -65,18 +65,16 @@ impl Resource {
         }
         let has_busy_cpus = evidence.usage.are_cpus_saturated();
         let drive_share = evidence.usage.drive_share();
-        // The page cache writes later, so its counters under load do not tell.
-        let has_bandwidth_left =
-            evidence.sync_ms > 0.0 && drive_share.is_some_and(|share| share < SATURATED);
+        let are_cpus_fuller = has_busy_cpus
+            && !evidence.drive.has_grown()
+            && drive_share.is_some_and(|share| Some(share) < evidence.usage.busy);
         Some(match cause? {
             Bottleneck::ProduceQuota(kind) => Resource::ProduceQuota(kind),
             Bottleneck::FetchQuota => Resource::FetchQuota,
             cause if !evidence.system.profile().shows_machine => {
                 seen_by_client(evidence, decision, cause)
             }
-            Bottleneck::Bandwidth | Bottleneck::Requests if has_busy_cpus && has_bandwidth_left => {
-                Resource::Cpus
-            }
+            Bottleneck::Bandwidth | Bottleneck::Requests if are_cpus_fuller => Resource::Cpus,
             Bottleneck::Requests if drive_share >= Some(SATURATED) => Resource::DriveBandwidth,
             Bottleneck::Bandwidth => Resource::DriveBandwidth,
             Bottleneck::Requests if !evidence.waits_for_fetches => Resource::DriveRequests,
@@ -182,10 +180,11 @@ fn of_backlog(evidence: &Evidence, decision: &Decision) -> Resource {
 }
 
 fn of_stalls(evidence: &Evidence, cause: Cause) -> Resource {
-    // If most records are over the limit, the drive is slow and does not pause.
+    // If most records are over the limit, the system is slow and does not merely pause.
     let is_usual = evidence.lateness.as_ref().is_some_and(|it| it.p50_ms > Some(it.limit_ms));
     match cause {
         Cause::CpuContention => Resource::Cpus,
+        Cause::RollFlush if is_usual && evidence.usage.are_cpus_saturated() => Resource::Cpus,
         Cause::BrokerBusy => exhausted(evidence).unwrap_or(Resource::BrokerThread),
         Cause::Device if is_usual || evidence.is_drive_cleared() => of_latency(evidence),
         Cause::Unknown | Cause::Driver => of_latency(evidence),
@@ -194,9 +193,7 @@ fn of_stalls(evidence: &Evidence, cause: Cause) -> Resource {
 }
 
 fn of_latency(evidence: &Evidence) -> Resource {
-    let Evidence { usage, wait, control, .. } = evidence;
-    let limit_ms = evidence.lateness.as_ref().map_or(f64::INFINITY, |it| it.limit_ms);
-    let is_drive_slow = control.is_some_and(|control| control.p99_ms > limit_ms);
+    let Evidence { usage, wait, .. } = evidence;
     let of_drive = if usage.drive_share() >= Some(DISK_BOUND) {
         Resource::DriveBandwidth
     } else {
@@ -208,7 +205,7 @@ fn of_latency(evidence: &Evidence) -> Resource {
         Resource::Distance
     } else if evidence.is_slow_when_idle() {
         sync_or_distance(evidence)
-    } else if is_drive_slow {
+    } else if evidence.is_drive_at_fault() {
         of_drive
     } else if let Some(resource) = exhausted(evidence) {
         resource

@@ -97,44 +97,95 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
         Resource::DriveBandwidth => "the drive's bandwidth".to_owned(),
         Resource::DriveRequests => {
             let most = evidence.sustained.map_or(0.0, |limit| limit.writes_per_s);
-            format!("the drive's IOPS: it completes no more than {} writes a second", number(most))
+            format!("the drive's IOPS: it levelled off at {} writes a second", number(most))
         }
-        Resource::DriveSyncs => format!("the drive's sync latency: {} ms when idle, and more under this load", number(evidence.sync_ms)),
+        Resource::DriveSyncs => format!(
+            "the drive's sync latency: {} ms when idle, and more under this load",
+            number(evidence.sync_ms)
+        ),
         Resource::Cpus if evidence.usage.are_cpus_saturated() => "the CPUs".to_owned(),
-        Resource::Cpus => "the CPUs: threads had to queue for one, despite some idle time".to_owned(),
+        Resource::Cpus => {
+            "the CPUs: threads had to queue for one, despite some idle time".to_owned()
+        }
         Resource::BrokerThread => {
-            let busy = evidence.usage.broker_thread.map(|share| format!(", which was busy {} of the time", percent(share)));
+            let busy = evidence
+                .usage
+                .broker_thread
+                .map(|share| format!(", which was busy {} of the time", percent(share)));
             format!("a single thread of a broker{}", busy.unwrap_or_default())
         }
         Resource::OwnBrokers => "ackmark's own brokers".to_owned(),
         Resource::LoadGenerator => match decision.doubt {
-            Some(Doubt::DriversMachine(cause)) => format!("the load generator's own machine ({}), so this says nothing about the brokers", cause.label()),
-            _ => "ackmark's load generator (its producers and consumers). It could not keep up, so this says nothing about the brokers".to_owned(),
+            Some(Doubt::DriversMachine(cause)) => format!(
+                "the load generator's own machine ({}), so this says nothing about the brokers",
+                cause.label()
+            ),
+            _ => "ackmark's load generator (its producers and consumers). It could not \
+             keep up, so the brokers may carry more"
+                .to_owned(),
         },
-        Resource::OtherProcesses => "perhaps other processes, which used this machine during the run".to_owned(),
-        Resource::Distance if record.cluster.is_some() => format!("the distance: a round trip to the brokers takes {} ms", number(evidence.round_trip_ms)),
-        Resource::Distance => format!("the distance: a round trip between the nodes takes {} ms, and a write needs up to three", number(evidence.round_trip_ms)),
+        Resource::OtherProcesses => {
+            "perhaps other processes, which used this machine during the run".to_owned()
+        }
+        Resource::Distance if record.cluster.is_some() => format!(
+            "the distance: a round trip to the brokers takes {} ms",
+            number(evidence.round_trip_ms)
+        ),
+        Resource::Distance => format!(
+            "the distance: a round trip between the nodes takes {} ms, and a write \
+             needs up to three",
+            number(evidence.round_trip_ms)
+        ),
         Resource::Network => "the network: requests spent most of their time in transit".to_owned(),
-        Resource::Replication => "the replication between the brokers: the followers fetch too slowly".to_owned(),
-        Resource::ProduceQuota(QuotaKind::Bytes) => format!("a produce quota{}. {throttled}", quota(PRODUCE_BYTES)),
-        Resource::ProduceQuota(QuotaKind::RequestTime) => format!("a request-time quota{}. {throttled}", quota(REQUEST_TIME)),
-        Resource::ProduceQuota(QuotaKind::Either) => format!("a quota on bytes or on request time. {throttled}"),
-        Resource::FetchQuota => format!("a fetch quota{}. The brokers throttled the consumers", quota(FETCH_BYTES)),
-        Resource::Connections => "a broker's connection limit, which left ackmark too few clients".to_owned(),
-        Resource::Broker => culprit(&evidence.view).map_or_else(String::new, |broker| match broker.words() {
-            seen if seen.starts_with(&broker.names()) => seen,
-            seen => format!("{} is slow. In {seen}", broker.names()),
-        }),
+        Resource::Replication => {
+            "the replication between the brokers: the followers fetch too slowly".to_owned()
+        }
+        Resource::ProduceQuota(QuotaKind::Bytes) => {
+            format!("a produce quota{}. {throttled}", quota(PRODUCE_BYTES))
+        }
+        Resource::ProduceQuota(QuotaKind::RequestTime) => {
+            format!("a request-time quota{}. {throttled}", quota(REQUEST_TIME))
+        }
+        Resource::ProduceQuota(QuotaKind::Either) => {
+            format!("a quota on bytes or on request time. {throttled}")
+        }
+        Resource::FetchQuota => {
+            format!("a fetch quota{}. The brokers throttled the consumers", quota(FETCH_BYTES))
+        }
+        Resource::Connections => {
+            "a broker's connection limit, which left ackmark too few clients".to_owned()
+        }
+        Resource::Broker => {
+            culprit(&evidence.view).map_or_else(String::new, |broker| match broker.words() {
+                seen if seen.starts_with(&broker.names()) => seen,
+                seen => format!("{} is slow. In {seen}", broker.names()),
+            })
+        }
         Resource::Elections => "leader elections during the run".to_owned(),
         Resource::Refusal => "the brokers refused batches with the error below".to_owned(),
-        Resource::Producers => "too few producers. Each had all the requests in flight that it may, while the brokers responded about as fast as when idle".to_owned(),
-        Resource::Consumers if decision.doubt.is_some() => "ackmark's consumers, which need more partitions to read this fast from this distance".to_owned(),
-        Resource::Consumers => "the consumers' fetches, which deliver less than the producers write".to_owned(),
-        Resource::Linger => "the producers' linger.ms: records spend most of the allowed time waiting for their batch".to_owned(),
+        Resource::Producers => {
+            "too few producers. Each had all the requests in flight that it may, \
+             while the brokers responded about as fast as when idle"
+                .to_owned()
+        }
+        Resource::Consumers if decision.doubt.is_some() => {
+            "ackmark's consumers, which need more partitions to read this fast \
+             from this distance"
+                .to_owned()
+        }
+        Resource::Consumers => {
+            "the consumers' fetches, which deliver less than the producers write".to_owned()
+        }
+        Resource::Linger => "the producers' linger.ms: records spend most of the allowed time \
+             waiting for their batch"
+            .to_owned(),
         Resource::Stalls(cause) => {
-let worst = evidence.lateness.as_ref().map(|it| format!("; records waited up to {} ms", number(it.worst_ms)));
-format!("{}{}", stalls(cause), worst.unwrap_or_default())
-}
+            let worst = evidence
+                .lateness
+                .as_ref()
+                .map(|it| format!("; records waited up to {} ms", number(it.worst_ms)));
+            format!("{}{}", stalls(cause), worst.unwrap_or_default())
+        }
         Resource::Unknown => unknown(record, &evidence.usage),
     }
 }
@@ -167,9 +218,9 @@ fn unknown(record: &Record, usage: &Usage) -> String {
     }
     let has_bandwidth = usage.drive_share().is_some_and(|share| share < DISK_BOUND);
     let ruled_out = match (usage.busy.is_some(), has_bandwidth) {
-        (true, true) => ". It was neither the CPUs nor the drive's bandwidth",
-        (true, false) => ". It was not the CPUs",
-        (false, true) => ". It was not the drive's bandwidth",
+        (true, true) => ". Neither the CPUs nor the drive's bandwidth was used up",
+        (true, false) => ". The CPUs were not used up",
+        (false, true) => ". The drive's bandwidth was not used up",
         (false, false) => "",
     };
     format!("not found{ruled_out}")
@@ -178,18 +229,19 @@ fn unknown(record: &Record, usage: &Usage) -> String {
 /// What the same writes showed without brokers. A control that may have missed rare stalls is left out.
 fn control(evidence: &Evidence, limit: Resource) -> Option<String> {
     let control = evidence.control?;
-    let is_slow = control.p99_ms > evidence.lateness.as_ref()?.limit_ms;
+    let limit_ms = evidence.lateness.as_ref()?.limit_ms;
+    let writes = format!("the same writes and syncs (for {} s)", control.seconds);
+    if control.p99_ms > limit_ms {
+        let lead = if evidence.is_drive_at_fault() { "Even without" } else { "Without" };
+        let share = percent(control.late_share);
+        return Some(format!(". {lead} brokers, {share} of {writes} took over {limit_ms} ms"));
+    }
     let lead = match limit {
-        Resource::Cpus | Resource::BrokerThread | Resource::OwnBrokers if !is_slow => {
-            "The drive alone is fast enough: without brokers"
+        Resource::Cpus | Resource::BrokerThread | Resource::OwnBrokers => {
+            "The drive alone is fast enough:"
         }
-        _ if is_slow => "Even without brokers",
-        Resource::DriveSyncs => "A replicated write waits for several syncs; without brokers",
+        Resource::DriveSyncs => "A replicated write waits for several syncs;",
         _ => return None,
     };
-    Some(format!(
-        ". {lead}, the same writes and syncs had a p99 of {} ms over {} s",
-        number(control.p99_ms),
-        control.seconds
-    ))
+    Some(format!(". {lead} without brokers, {writes} had a p99 of {} ms", number(control.p99_ms)))
 }

@@ -119,8 +119,9 @@ pub(in crate::survey) fn change(record: &Record, need: &Need, change: &Change) -
         }
         Change::Need(bytes_per_s) => format!("--need {}MB/s", number(bytes_per_s / 1e6)),
         Change::Limit(ms) => format!("--p99 {}ms", number(*ms)),
-        Change::Run(run_s) => budget::flags_for_run(record, need, *run_s)
-            .unwrap_or("a wider margin: no budget decides a load so close to its limit".into()),
+        Change::Run(run_s) => budget::flags_for_run(record, need, *run_s).unwrap_or(
+            "lower the load: this one is too close to its limit for any budget to decide".into(),
+        ),
         Change::Space => {
             let logs = REPLICAS * record.partitions() * need.runs() as u32;
             let gigabytes = (segments::free_bytes_needed(record, logs) / 1e9).ceil();

@@ -17,6 +17,8 @@ const RUN_SHARE: f64 = 0.1;
 const LEFT_SHARE: f64 = 0.7;
 /// A shorter one has too few syncs for a tail.
 const LENGTH_S_MIN: f64 = 3.0;
+/// It leaves out the first writes to new files, and the stalls that follow the deletion of a probe's.
+const WARMUP: Duration = Duration::from_secs(1);
 /// Each log takes a thread. With more, the control would measure the scheduler.
 const LOGS_MAX: u32 = 64;
 
@@ -29,8 +31,9 @@ impl Steps<'_> {
     ) -> Result<(), SurveyError> {
         let Some(load) = self.control_load(left) else { return Ok(()) };
         announce("the same writes and syncs without brokers");
+        self.sessions.stop_clusters();
         let slice = self.machine.write_bare(&load, self.planner.record.plan.pin)?;
-        self.other_bytes += written_per_s(&load) * load.duration.as_secs_f64();
+        self.other_bytes += written_per_s(&load) * (WARMUP + load.duration).as_secs_f64();
         self.planner.record.control_writes =
             Some(ControlWrites { slice, seconds: load.duration.as_secs_f64() });
         Ok(())
@@ -53,11 +56,12 @@ impl Steps<'_> {
             records_per_s: verdict.need.records_per_s().try_into().ok()?,
             record_bytes: (f64::from(verdict.need.record_bytes) / ratio).ceil() as u64,
             linger: verdict.need.linger(),
-            warmup: Duration::ZERO,
+            warmup: WARMUP,
             duration: Duration::ZERO,
         };
         let bytes = left.bytes.min(self.machine.free_bytes() as f64);
-        let allowed_s = LEFT_SHARE * left.seconds.min(bytes / written_per_s(&load));
+        let allowed_s =
+            LEFT_SHARE * left.seconds.min(bytes / written_per_s(&load)) - WARMUP.as_secs_f64();
         let seconds =
             (RUN_SHARE * failed.run.as_ref()?.measured_s).max(LENGTH_S_MIN).min(allowed_s);
         (seconds >= LENGTH_S_MIN)

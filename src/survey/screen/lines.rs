@@ -24,7 +24,11 @@ pub(super) type Line = (&'static str, Option<String>);
 
 /// Gives each sentence a line of its own under one label.
 pub(super) fn stacked(sentences: impl IntoIterator<Item = String>) -> Option<String> {
-    sentences.into_iter().reduce(|above, sentence| format!("{above}.\n{sentence}"))
+    sentences.into_iter().reduce(|above, sentence| format!("{}\n{sentence}", ended(above)))
+}
+
+pub(super) fn ended(sentence: String) -> String {
+    if sentence.ends_with('?') { sentence } else { sentence + "." }
 }
 
 pub(super) fn capitalised(text: &str) -> String {
@@ -57,16 +61,19 @@ pub(super) fn brokers(survey: &Survey) -> String {
         (1, Some(name)) if name != "unknown" => format!("one drive ({name})"),
         (count, _) => counted(count, "drive"),
     };
-    let hosts =
-        facts["hosts"].as_array().map(|hosts| format!("{} of ", counted(hosts.len(), "host")));
-    let cpus = facts["cpu"]["allowed_count"].as_u64().map(|count| {
-        format!(" and {}{}", hosts.unwrap_or_default(), counted(count as usize, "CPU"))
-    });
+    let cpus = facts["cpu"]["allowed_count"].as_u64().map(|count| counted(count as usize, "CPU"));
+    let machine = match (facts["hosts"].as_array(), cpus) {
+        (Some(hosts), Some(cpus)) => {
+            format!("{} of {cpus}, with {drives}", counted(hosts.len(), "host"))
+        }
+        (None, Some(cpus)) => format!("{drives} and {cpus}"),
+        (_, None) => drives,
+    };
     let delay = record
         .settings
         .get("zone_rtt")
         .map(|time| format!(", with an emulated round trip of {time}"));
-    format!("{whose} on {drives}{}{}", cpus.unwrap_or_default(), delay.unwrap_or_default())
+    format!("{whose} on {machine}{}", delay.unwrap_or_default())
 }
 
 pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
@@ -141,7 +148,7 @@ fn cpus(usage: &Usage) -> Option<String> {
     let mut text = format!("{} busy: {}", percent(busy), parts.join(", "));
     if usage.are_cpus_crowded() && !usage.are_cpus_saturated() {
         text +=
-            &format!(".\nthreads were queued for a CPU {} of the time", percent(usage.waiting?));
+            &format!(".\nsome thread was queued for a CPU {} of the time", percent(usage.waiting?));
     }
     Some(text)
 }
@@ -165,7 +172,8 @@ fn drive_use(survey: &Survey, usage: &Usage) -> Option<String> {
     };
     let is_cached = written < survey.record.copies() as f64 * usage.sent_bytes_per_s / 2.0;
     let what = if is_cached { "the rest is still in memory" } else { "replicas and overhead" };
-    let utilisation = usage.drive_utilisation.map(|share| format!(", %util {:.0}", 100.0 * share));
+    let utilisation =
+        usage.drive_utilisation.map(|share| format!(", %util\u{a0}{:.0}", 100.0 * share));
     Some(format!(
         "{share} ({what}); {:.0} IOPS{}",
         usage.drive_writes_per_s?,
@@ -221,7 +229,7 @@ pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
         parts.push("whether the drive keeps up once the page cache is full".to_owned());
     } else if let (None, Some(bytes)) = (record.drive.slowdown(), record.written_bytes) {
         parts.push(format!(
-            "whether the drive has burst credits that end after more than {} GB",
+            "whether the drive has burst credits beyond the {} GB of this whole survey",
             drive::gigabytes(record, bytes as f64)
         ));
     }

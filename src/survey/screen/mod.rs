@@ -81,6 +81,7 @@ pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
 
 /// The sentences that there are, each beside its label.
 fn labelled(items: Vec<(&str, Option<String>)>) -> Block {
-    let item = |(label, text): (&str, Option<String>)| Some((label.to_owned(), text? + "."));
+    let item =
+        |(label, text): (&str, Option<String>)| Some((label.to_owned(), lines::ended(text?)));
     Block::Labelled(items.into_iter().filter_map(item).collect())
 }

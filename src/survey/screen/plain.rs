@@ -65,9 +65,7 @@ fn cost(survey: &Survey, findings: &Findings) -> Vec<Block> {
     let Some(times) = at_each_load(Acks::All.into()) else { return Vec::new() };
     let mut blocks = vec![Block::Headline(format!("fsync adds {times} to the p50 of acks=all."))];
     blocks.extend(at_each_load(Writer::Bare).map(|times| {
-        Block::Paragraph(format!(
-            "The drive's own part, measured with plain file writes, is {times}."
-        ))
+        Block::Paragraph(format!("To plain file writes, without brokers, it adds {times}."))
     }));
     blocks
 }
@@ -83,6 +81,9 @@ fn limit(findings: &Findings, usage: Option<&Usage>) -> Option<String> {
             "the drive's sync latency under load, which followers wait for between fetches"
         }
         Limit::Network => "the network",
+        Limit::BrokerCpu if usage.is_some_and(|usage| !usage.are_cpus_saturated()) => {
+            "the brokers' CPU time: a thread was nearly always running or queued for a CPU"
+        }
         Limit::BrokerCpu => "the brokers' CPU time",
         Limit::Driver => "ackmark's load generator",
         Limit::Unclear => "not found",

@@ -129,6 +129,7 @@ fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
         )];
     }
     let is_slow_when_idle = mode.run.as_ref().is_some_and(|run| run.evidence.is_slow_when_idle());
+    let may_search = !is_slow_when_idle && survey.record.stop().is_none();
     let mut ranked = Vec::from_iter(mode.changes.iter().filter_map(|(change, effect)| {
         let words = reasons::change(&survey.record, need, change);
         Some(match (change, effect) {
@@ -143,7 +144,7 @@ fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
                 (2, format!("lower the load: {words} held for {run_s:.0} s"))
             }
             (_, Effect::Enough) => (2, format!("lower the load, and confirm it with {words}")),
-            (Change::Need(_), _) if !effect.falls_short() && !is_slow_when_idle => (3, search(1.0)),
+            (Change::Need(_), _) if !effect.falls_short() && may_search => (3, search(1.0)),
             (Change::Limit(_), _) => (4, format!("if you can accept more latency, try {words}")),
             _ => return None,
         })

@@ -54,6 +54,16 @@ fn a_busy_drive_is_at_its_limit_only_if_the_load_falls_behind() {
 }
 
 #[test]
+fn one_stall_of_the_plain_writes_does_not_put_the_drive_at_fault() {
+    let slow = case(World { sync_s: 0.01, ..World::default() }, Ackmark, "fsync", 1.0, Some(5.0));
+    let answer = expect(&slow, Fails, "Even without brokers, 100 %");
+    let mut evidence = answer.mode.run.unwrap().evidence;
+    assert!(evidence.is_drive_at_fault());
+    evidence.control.as_mut().unwrap().late_share = 0.03;
+    assert!(!evidence.is_drive_at_fault());
+}
+
+#[test]
 fn a_drive_that_needs_a_deep_queue_gets_its_run() {
     let world = World { request_bytes_per_s: 2e6, ..World::default() };
     expect(&case(world, Ackmark, "page-cache", 20.0, None), Holds, "");

@@ -123,7 +123,7 @@ pub(super) fn draw(seed: u64) -> (Case, f64) {
 pub(super) fn is_beyond_the_run(world: &World, need: &Need, met: Met, screen: &str) -> bool {
     let says = |words| unwrapped(screen).contains(words);
     let mut as_met = *world;
-    if !met.has_spent_credit && says("burst credits that end after") {
+    if !met.has_spent_credit && says("burst credits beyond") {
         as_met.bytes_per_s *= world.burst_factor;
     }
     if !met.has_met_pause && says("rare latency spikes") {
