@@ -89,6 +89,9 @@ pub(super) struct WriteCap {
     pub(super) bytes: f64,
     /// What all replicas are planned to write in a second of such a run.
     pub(super) run_bytes_per_s: f64,
+    /// What those runs write whatever their length is.
+    #[serde(default)]
+    pub(super) fixed_bytes: f64,
 }
 
 pub(super) fn warm_up_s(run_s: f64) -> f64 {
@@ -143,7 +146,8 @@ pub(super) fn flags_for_run(record: &Record, need: &Need, run_s: f64) -> Option<
     let seconds = budgets.find(|seconds| verdict_s(f64::from(*seconds), need) >= run_s)?;
     let cap = record.write_cap.and_then(|cap| {
         let load_s = need.runs() as f64 * (run_s + warm_up_s(run_s));
-        Some(load_s * cap.run_bytes_per_s / VERDICT_BYTES_SHARE).filter(|bytes| *bytes > cap.bytes)
+        Some((cap.fixed_bytes + load_s * cap.run_bytes_per_s) / VERDICT_BYTES_SHARE)
+            .filter(|bytes| *bytes > cap.bytes)
     });
     let budget =
         (cap.is_none() || verdict_s(record.budget_s, need) < run_s).then(|| match seconds {
@@ -229,9 +233,15 @@ impl Budget {
             + extra
     }
 
-    /// The length of each of the `runs` of `step`, which write `bytes_per_s`. `None` if the step has
-    /// no unbroken runs, or they would be too short to tell anything.
-    pub(super) fn run_s(&self, step: Step, runs: usize, bytes_per_s: f64) -> Option<f64> {
+    /// The length of each of the `runs` of `step`, which write `bytes_per_s` beyond the `fixed_bytes` of
+    /// all. `None` if the step has no unbroken runs, or they would be too short to tell anything.
+    pub(super) fn run_s(
+        &self,
+        step: Step,
+        runs: usize,
+        bytes_per_s: f64,
+        fixed_bytes: f64,
+    ) -> Option<f64> {
         let budget_s = self.total.seconds;
         let beside_steady = if self.has(Step::Steady) { time_share::BESIDE_STEADY } else { 1.0 };
         let for_tails = beside_steady * (1.0 - FIRST_ROUND_S / budget_s);
@@ -259,7 +269,8 @@ impl Budget {
             Step::Steady => self.steady_s(),
             _ => return None,
         };
-        let run_s = timed.min(measured_s(self.bytes(step) / runs as f64 / bytes_per_s));
+        let run_s =
+            timed.min(measured_s((self.bytes(step) - fixed_bytes) / runs as f64 / bytes_per_s));
         match step {
             _ if runs == 0 => None,
             Step::Throughput => Some(run_s.round().clamp(1.0, 60.0)),

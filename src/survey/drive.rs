@@ -41,6 +41,9 @@ pub(super) struct Drive {
     pub(super) slowed_at_bytes: Vec<f64>,
     /// Each drive by itself. Earlier releases did not store them.
     pub(super) devices: Vec<Device>,
+    /// How often the file system stores each byte, if its counters showed that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) data_copies: Option<f64>,
 }
 
 /// One drive under the brokers.
@@ -87,6 +90,17 @@ pub(super) struct Slowdown {
 }
 
 impl Drive {
+    pub(super) fn amplification(&self) -> f64 {
+        self.data_copies.unwrap_or(1.0)
+    }
+
+    /// Whether `bytes_per_s` for each replica is a cap on requests. Volumes count 256 KiB as one, so the deep
+    /// probe's requests of half that size then carry half as much.
+    pub(super) fn is_capped_by_requests(&self, bytes_per_s: f64) -> bool {
+        let is_near = |one: f64, other: f64| one.min(other) > SLOW_SHARE * one.max(other);
+        self.deep_bytes_per_s.is_some_and(|deep| is_near(2.0 * deep, bytes_per_s))
+    }
+
     /// Adds a probe, given the speed of each replica.
     pub(super) fn add_probe(&mut self, written_bytes: f64, speeds: &[f64]) {
         let bytes_per_s = speeds.iter().copied().fold(f64::INFINITY, f64::min);

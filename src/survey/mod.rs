@@ -21,6 +21,7 @@ mod estimate;
 pub(crate) mod existing;
 mod figure;
 mod findings;
+mod footprint;
 mod judge;
 mod limit;
 mod memory;

@@ -20,11 +20,14 @@ pub(super) struct Pool {
     totals: Vec<u64>,
     batches: u64,
     missing: u64,
+    /// The missing records that were still waiting at the end, and the rate at which they had become due.
+    waiting: Option<(u64, f64)>,
 }
 
 impl Pool {
     pub(super) fn of<'a>(slices: impl IntoIterator<Item = &'a Slice>) -> Pool {
-        let mut pool = Pool { buckets: Vec::new(), totals: Vec::new(), batches: 0, missing: 0 };
+        let mut pool =
+            Pool { buckets: Vec::new(), totals: Vec::new(), batches: 0, missing: 0, waiting: None };
         for (index, slice) in slices.into_iter().enumerate() {
             let stored = slice.latency.histogram_v2_deflate_base64.as_deref();
             let histogram = stored.and_then(|text| LatencyHistogram::from_base64(text).ok());
@@ -37,6 +40,11 @@ impl Pool {
         }
         pool.buckets.sort_unstable_by(|a, b| b.cmp(a));
         pool
+    }
+
+    /// The same, if so many of the missing `records` were still waiting when a load of `per_s` ended.
+    pub(super) fn with_waiting(self, records: u64, per_s: f64) -> Pool {
+        Pool { waiting: (per_s > 0.0).then_some((records.min(self.missing), per_s)), ..self }
     }
 
     pub(super) fn batches(&self) -> u64 {
@@ -67,10 +75,15 @@ impl Pool {
         self.missing_share() > 1.0 - quantile
     }
 
-    /// Where it is [unanswered](Pool::is_unanswered_at), the slowest acknowledged record gives a lower
-    /// bound.
+    /// Where it is [unanswered](Pool::is_unanswered_at), the slowest acknowledged record and the time
+    /// that the others had waited give a lower bound.
     pub(super) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
-        self.weighted_ms(quantile, &vec![1; self.totals.len()])
+        let beyond = (1.0 - quantile) * self.totals.iter().sum::<u64>() as f64;
+        // At best, the waiting records were the last to become due.
+        let waited_ms =
+            self.waiting.map(|(records, per_s)| 1e3 * (records as f64 - beyond) / per_s);
+        let answered_ms = self.weighted_ms(quantile, &vec![1; self.totals.len()]);
+        answered_ms.into_iter().chain(waited_ms.filter(|ms| *ms > 0.0)).reduce(f64::max)
     }
 
     /// With each slice counted so many times.

@@ -12,10 +12,8 @@ use super::workloads::Part;
 use crate::analysis::results::schema::{Cell, Interval, RunResult};
 use crate::analysis::results::storage::{Counter, StorageMark};
 use crate::kafka::types::{DurabilityMode, LogLayout, Preparation, SystemKind};
+use crate::runtime::measure::storage_facts::dirty_s_max;
 
-/// Cited: by default Linux writes a file back once it has been dirty for 30 s, and checks that
-/// every 5 s (`vm.dirty_expire_centisecs`, `vm.dirty_writeback_centisecs`).
-pub(super) const DIRTY_S_MAX: f64 = 35.0;
 /// Derived: a roll syncs the next file, both of its names, the rolled segment, its index and the
 /// recovery point, and the directory after each of the last two.
 const SYNCS_PER_ROLL: f64 = 8.0;
@@ -55,8 +53,9 @@ impl Rolls {
         let is_paced = cell.factors.system != SystemKind::Kafka.name()
             && (record.has_setting("write_back", "paced")
                 || (is_fast && !record.settings.contains_key("write_back")));
+        let expiring_bytes = log_bytes_per_s * dirty_s_max(&result.environment);
         let bound_s = |segment_bytes: f64| {
-            partitions * flushed_bytes(cell, is_paced, segment_bytes, log_bytes_per_s) / speed
+            partitions * flushed_bytes(cell, is_paced, segment_bytes, expiring_bytes) / speed
                 + syncs_per_s.map_or(0.0, |per_s| SYNCS_PER_ROLL / per_s)
         };
         // A mark gives only the second of its roll.
@@ -165,13 +164,14 @@ pub(super) fn stored_record_bytes(cell: &Cell) -> f64 {
         .max(cell.factors.record_bytes as f64 / cell.compression_ratio())
 }
 
-/// The most that one log sends to the drive at once for a roll.
-fn flushed_bytes(cell: &Cell, is_paced: bool, segment_bytes: f64, log_bytes_per_s: f64) -> f64 {
+/// The most that one log sends to the drive at once for a roll. The kernel writes it back anyway
+/// after every `expiring_bytes`.
+fn flushed_bytes(cell: &Cell, is_paced: bool, segment_bytes: f64, expiring_bytes: f64) -> f64 {
     let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
     let dirty = match (has_journal(cell), is_cached) {
         (false, false) => 0.0,
         (false, true) if is_paced => PACED_DIRTY_BYTES,
-        _ => log_bytes_per_s * DIRTY_S_MAX,
+        _ => expiring_bytes,
     };
     dirty.min(segment_bytes) + if is_zero_filled(cell) { segment_bytes } else { 0.0 }
 }

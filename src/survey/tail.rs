@@ -40,7 +40,9 @@ impl<'a> Tail<'a> {
     /// Takes the first repeat of a paced cell.
     pub(super) fn of(cell: &'a Cell) -> Option<Tail<'a>> {
         let repeat = cell.repeats.first().filter(|repeat| repeat.counts.due_records > 0)?;
-        let records = Pool::of([&Slice::of_repeat(cell, repeat)]);
+        let slice = Slice::of_repeat(cell, repeat);
+        let waiting = slice.missing_records - repeat.counts.failed_records;
+        let records = Pool::of([&slice]).with_waiting(waiting, slice.rate_per_s);
         Some(Tail { records, seconds: &repeat.intervals, length_s: repeat.measured_s })
     }
 

@@ -9,6 +9,7 @@ use super::client_view::ClientView;
 use super::outages::Outage;
 use super::schema::Cell;
 use super::stalls::{Pauses, Stall};
+use crate::runtime::measure::write_back::LogWriteBack;
 
 /// Part of the warning that Kafka's warm-up ended early. Stored results are searched for it.
 pub(crate) const NOT_LEVEL: &str = "its p50 was still not level";
@@ -43,6 +44,9 @@ pub struct SteadyWindow {
     /// Present in a verdict on Apache Kafka or on an existing cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) client_view: Option<ClientView>,
+    /// Present in a survey's unbroken runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) write_back: Option<LogWriteBack>,
     /// The latency above which a record counted as stalled, at the end of the repeat. Absent under
     /// `acks=0` and in results of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -117,6 +121,11 @@ impl SteadyState {
 }
 
 impl Cell {
+    /// The state of the logs after the first repeat.
+    pub(crate) fn write_back(&self) -> Option<&LogWriteBack> {
+        self.steady_state.as_ref()?.windows.first()?.write_back.as_ref()
+    }
+
     /// The mean warm-up of its repeats as it turned out, if recorded.
     pub(crate) fn warmup_s(&self) -> Option<f64> {
         let windows = &self.steady_state.as_ref()?.windows;

@@ -143,7 +143,19 @@ impl FilesystemFacts {
             "direct_memory_align_bytes": text::json(self.direct_memory_align_bytes),
             "direct_offset_align_bytes": text::json(self.direct_offset_align_bytes),
             "preallocation": text::json(self.preallocation),
+            "has_journal": text::json(self.has_journal()),
         })
+    }
+
+    /// `None` for a file system that is not known to have one, or to need one.
+    fn has_journal(&self) -> Option<bool> {
+        if self.kind == Some("xfs") {
+            return Some(true);
+        }
+        let (major, minor) = device_number(&self.directory)?;
+        let device = std::fs::read_link(format!("/sys/dev/block/{major}:{minor}")).ok()?;
+        let task = Path::new("/sys/fs/ext4").join(device.file_name()?).join("journal_task");
+        Some(text::read(task)? != "<none>")
     }
 
     /// The kind by the mount table, which tells ext4 from ext2, else by magic number.
@@ -206,7 +218,7 @@ pub(crate) fn evict(folder: &Path) -> std::io::Result<()> {
 
 /// Visits the files below `folder`, which a running broker may rename or delete meanwhile. If an
 /// entry has vanished, the folder is listed again to find it under its new name.
-fn for_each_file(
+pub(super) fn for_each_file(
     folder: &Path,
     visit: &mut impl FnMut(&Path) -> std::io::Result<()>,
 ) -> std::io::Result<()> {

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::runtime::engine::affinity;
-use crate::runtime::measure::threads::{self, Periodic};
+use crate::runtime::measure::threads::Periodic;
 
 /// The pause between two passes over the files.
 const PAUSE: Duration = Duration::from_millis(20);
-const THREADS_PER_FOLDER_MAX: usize = 16;
+pub(super) const THREADS_PER_FOLDER_MAX: usize = 16;
 
 /// Divides the logs in each folder among a thread for every two CPUs.
 pub(crate) fn start(folders: impl IntoIterator<Item = PathBuf>) -> io::Result<Periodic> {
@@ -29,23 +29,8 @@ pub(crate) fn start(folders: impl IntoIterator<Item = PathBuf>) -> io::Result<Pe
     Ok(threads)
 }
 
-/// Syncs the logs of all `folders` side by side, so that every drive has a deep queue until it is done.
-pub(crate) fn flush_all(folders: impl IntoIterator<Item = PathBuf>) {
-    let logs = Vec::from_iter(folders.into_iter().map(|folder| entries(&folder)));
-    std::thread::scope(|scope| {
-        for logs in &logs {
-            for share in logs.chunks(logs.len().div_ceil(THREADS_PER_FOLDER_MAX).max(1)) {
-                let work = move || share.iter().for_each(|log| flush(log));
-                if threads::start_in(scope, "write-back", work).is_err() {
-                    work();
-                }
-            }
-        }
-    });
-}
-
-/// Syncs each file from this thread, so that the limits of our control group apply. Errors are
-/// ignored: files are renamed meanwhile, and the caller ends with syncfs(2).
+/// Syncs each file from this thread, so that the limits of our control group apply. Files are renamed
+/// meanwhile, so errors are left to the host's monitor, which hears of every failed write.
 fn flush(path: &Path) {
     if path.is_dir() {
         entries(path).iter().for_each(|it| flush(it));
@@ -55,7 +40,7 @@ fn flush(path: &Path) {
 }
 
 /// Sorted, so that the logs of a topic follow each other and go to different threads.
-fn entries(folder: &Path) -> Vec<PathBuf> {
+pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
     paths.sort();

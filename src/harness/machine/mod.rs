@@ -16,6 +16,7 @@ pub(crate) mod flushers;
 pub(crate) mod host_facts;
 pub mod kernel;
 pub mod limits;
+pub(crate) mod log_sync;
 pub(crate) mod owned_folder;
 pub(crate) mod probes;
 pub(crate) mod samplers;

@@ -46,6 +46,41 @@ pub(super) fn sync_file_system(file: &File) -> io::Result<()> {
     }
 }
 
+/// sync_file_range(2): starts to write a range back, and waits for that if `waits`.
+pub(super) fn write_range_back(
+    file: &File,
+    offset: u64,
+    bytes: u64,
+    waits: bool,
+) -> io::Result<()> {
+    let waiting = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    let flags = libc::SYNC_FILE_RANGE_WRITE | if waits { waiting } else { 0 };
+    // SAFETY: takes plain integers; the descriptor is open.
+    match unsafe { libc::sync_file_range(file.as_raw_fd(), offset as i64, bytes as i64, flags) } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
+    }
+}
+
+/// cachestat(2), from Linux 6.5 on: the bytes of `file` that are dirty or under write-back.
+pub(super) fn unwritten_bytes(file: &File) -> io::Result<u64> {
+    /// The libc crate lacks it for most targets. Only Alpha and MIPS have another number.
+    const SYS_CACHESTAT: libc::c_long = 451;
+    let whole_file = [0_u64; 2];
+    let mut pages = [0_u64; 5];
+    // SAFETY: the arrays have the layouts of `cachestat_range` and `cachestat`, and outlive the call.
+    let result = unsafe {
+        libc::syscall(SYS_CACHESTAT, file.as_raw_fd(), whole_file.as_ptr(), pages.as_mut_ptr(), 0)
+    };
+    if result != 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: takes a plain integer.
+    let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as u64;
+    let [_, dirty, under_write_back, ..] = pages;
+    Ok((dirty + under_write_back) * page_bytes)
+}
+
 /// O_DIRECT alignment as the file system states it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct DioAlignment {

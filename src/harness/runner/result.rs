@@ -17,6 +17,7 @@ use crate::kafka::types::BrokerId;
 use crate::runtime::measure::clock::BothClocks;
 use crate::runtime::measure::clocks::Sighting;
 use crate::runtime::measure::isr::IsrEvent;
+use crate::runtime::measure::storage_facts;
 
 use super::audit;
 use super::observe::devices::Devices;
@@ -189,6 +190,10 @@ impl Measurements {
         warnings.extend(wall_step(BothClocks::read().wall_step_ns(&origin.clocks)));
         let facts = environment.warnings(origin.processes);
         warnings.extend(facts.iter().map(ToString::to_string));
+        // With hosts or an external cluster, only the driver runs here.
+        if origin.processes > 1 {
+            warnings.extend(storage_facts::warnings(&environment.to_json()));
+        }
         warnings.extend(Topology::capture().warnings(workload.cluster.pin));
         // Suggest pinning only where there are known to be enough cores; with too few it hurts.
         let mut placements = self.evidence.iter().flatten().filter_map(|it| it.placement.as_ref());

@@ -16,6 +16,7 @@ use crate::harness::deployment::hosts::Hosts;
 pub(crate) use crate::harness::deployment::kafka::Jars;
 use crate::harness::machine::Environment;
 use crate::harness::machine::owned_folder::remove_tree;
+use crate::harness::machine::samplers::interference::WriteMeter;
 use crate::runtime::measure::clock::BothClocks;
 
 use super::deploy::deployment::Deployment;
@@ -27,7 +28,7 @@ pub(crate) use super::load::overload::Reading;
 use super::load::slices::Slices;
 #[cfg(test)]
 pub(crate) use super::load::slices::WRITTEN_BACK_DRAIN;
-pub(crate) use super::load::slices::{Cutoff, Method};
+pub(crate) use super::load::slices::{Cutoff, Method, WRITE_CAP_REACHED};
 use super::observe::floors::RunFloors;
 use super::observe::machine::MachineUse;
 use super::plan::subject::{LaunchOptions, RunFolder, Subject};
@@ -41,11 +42,11 @@ use super::run::{RunError, Settings, run_block};
 pub(crate) trait Repeats {
     /// Measures every cell once more, on the main thread. A repeat that `stop` cuts short is
     /// discarded, unless it found wrong data or the method keeps it. Do not call it again
-    /// after a stop or an error.
-    fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError>;
+    /// after a stop or an error. `say` hears of long waits.
+    fn repeat(&mut self, stop: &AtomicBool, say: &dyn Fn(&str)) -> Result<(), RunError>;
 
     /// Forgets what was measured, and gives the clusters that stand another load.
-    fn renew(&mut self, workload: Workload);
+    fn renew(&mut self, workload: Workload, method: Method);
 
     /// Stops the clusters that were kept. The next repeat starts new ones.
     fn stop_clusters(&mut self);
@@ -151,17 +152,26 @@ impl Session {
         measurements.machine = machine;
     }
 
-    fn run_blocks(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
+    fn run_blocks(&mut self, stop: &AtomicBool, say: &dyn Fn(&str)) -> Result<(), RunError> {
+        if self.slices.method.write_bytes_max.is_some() && self.hosts.is_none() {
+            let directories = self.launch.data_dirs(&self.settings.workload);
+            self.slices.meter.get_or_insert_with(|| WriteMeter::start(&directories));
+        }
         self.settings.workload.load.repeats = self.repeats + 1;
         let Some(round) = self.settings.workload.rounds().pop() else { return Ok(()) };
-        self.run(&round.blocks, stop)
+        self.run(&round.blocks, stop, say)
     }
 
     /// A repeat that loses the connection to a host is measured once more, on new clusters.
-    fn run(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
+    fn run(
+        &mut self,
+        blocks: &[Block],
+        stop: &AtomicBool,
+        say: &dyn Fn(&str),
+    ) -> Result<(), RunError> {
         let (machine, write_backs) =
             (self.measurements.machine.clone(), self.slices.write_backs.len());
-        match self.attempt(blocks, stop) {
+        match self.attempt(blocks, stop, say) {
             Err(error) if error.is_connection_lost() && !self.has_wrong_data() => {
                 self.measurements.warnings.push(format!("a slice was repeated: {error}"));
                 self.discard(machine);
@@ -172,15 +182,20 @@ impl Session {
                     let _ = self.hosts.as_ref().map(|hosts| hosts.remove(&cluster.path()));
                     let _ = remove_tree(cluster.path());
                 }
-                self.attempt(blocks, stop)
+                self.attempt(blocks, stop, say)
             }
             outcome => outcome,
         }
     }
 
-    fn attempt(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
+    fn attempt(
+        &mut self,
+        blocks: &[Block],
+        stop: &AtomicBool,
+        say: &dyn Fn(&str),
+    ) -> Result<(), RunError> {
         let repeat = self.repeats;
-        let outcome = self.with_run(stop, |run| {
+        let outcome = self.with_run(stop, say, |run| {
             if repeat == 0 {
                 super::observe::devices::attach(run)?;
             }
@@ -195,7 +210,12 @@ impl Session {
         outcome
     }
 
-    fn with_run<T>(&mut self, stop: &AtomicBool, act: impl FnOnce(&mut Run<'_>) -> T) -> T {
+    fn with_run<T>(
+        &mut self,
+        stop: &AtomicBool,
+        say: &dyn Fn(&str),
+        act: impl FnOnce(&mut Run<'_>) -> T,
+    ) -> T {
         let mut progress = Progress::new(crossbeam::channel::unbounded().0, false);
         let deployment = Deployment::Managed {
             launch: &self.launch,
@@ -203,15 +223,15 @@ impl Session {
             hosts: self.hosts.as_ref(),
         };
         let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.measurements);
-        act(&mut Run { slices: Some(&mut self.slices), ..run })
+        act(&mut Run { slices: Some(&mut self.slices), say, ..run })
     }
 }
 
 impl Repeats for Session {
-    fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
+    fn repeat(&mut self, stop: &AtomicBool, say: &dyn Fn(&str)) -> Result<(), RunError> {
         let repeat = self.repeats;
         let machine = self.measurements.machine.clone();
-        let outcome = self.run_blocks(stop);
+        let outcome = self.run_blocks(stop, say);
         if let Err(RunError::Cluster(ClusterError::Child(error))) = &outcome {
             self.measurements.note_death(error);
         }
@@ -230,20 +250,20 @@ impl Repeats for Session {
         outcome
     }
 
-    fn renew(&mut self, mut workload: Workload) {
+    fn renew(&mut self, mut workload: Workload, method: Method) {
         engines::resolve(&mut workload, self.hosts.as_ref(), None);
         let earlier = std::mem::replace(&mut self.measurements, Measurements::new(&workload));
         // A warm-up that ended too early affects every later load.
         (self.measurements.method, self.measurements.warnings) = (earlier.method, earlier.warnings);
         let standing = std::mem::take(&mut self.slices.standing);
-        self.slices = Slices { method: self.slices.method, standing, ..Slices::default() };
+        self.slices = Slices { method, standing, ..Slices::default() };
         (self.settings.workload, self.repeats) = (workload, 0);
         self.started = (SystemTime::now(), Instant::now());
     }
 
     fn stop_clusters(&mut self) {
         let standing = std::mem::take(&mut self.slices.standing);
-        self.with_run(&AtomicBool::new(false), |run| {
+        self.with_run(&AtomicBool::new(false), &|_| {}, |run| {
             standing.into_iter().for_each(|cluster| run.stop_cluster(cluster));
         });
     }

@@ -6,6 +6,7 @@ pub(crate) use super::search::Attempt;
 use super::search::{NARROW, Search};
 use super::trial::Trial;
 use super::{Capacity, End, Goal, Stop};
+use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::survey::existing::harm::Sign;
 use crate::survey::findings::verdict::{self, ModeVerdict};
 use crate::survey::judge::evidence::Flaw;
@@ -26,6 +27,11 @@ pub(crate) trait Rig {
     fn elapsed(&self) -> Duration;
     /// What all replicas are planned to write in a second of `need`.
     fn written_per_s(&self, need: &Need) -> f64;
+    /// What each load writes whatever its length is.
+    fn fixed_bytes(&self) -> f64 {
+        0.0
+    }
+
     /// Runs the load on a new topic, and ends once its backlog has drained or was deleted.
     fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End>;
     fn rest(&self, time: Duration);
@@ -132,7 +138,7 @@ impl Series<'_> {
         };
         let left = Cost {
             seconds: self.budget.saturating_sub(rig.elapsed() + tried.rest).as_secs_f64(),
-            bytes: total.bytes - tried.written_bytes as f64,
+            bytes: total.bytes - tried.written_bytes as f64 - rig.fixed_bytes(),
         };
         search.next(&tried.trials, left).map_err(|end| match end {
             End::MaxWrite => self.bytes_max.1,
@@ -195,6 +201,7 @@ impl Series<'_> {
         tried.trials.push(trial);
         tried.runs.push(measured);
         match mode.run.and_then(|run| run.evidence.flaw) {
+            Some(Flaw::EndedEarly(why)) if why == WRITE_CAP_REACHED => Err(End::MaxWrite),
             Some(Flaw::EndedEarly(_)) => Err(End::Error),
             _ => Ok(()),
         }

@@ -58,7 +58,7 @@ impl Trial {
         let run = mode.run.as_ref()?;
         let evidence = &run.evidence;
         let lateness = run.evidence.lateness.as_ref();
-        let queues = [evidence.producers, evidence.followers, evidence.drive, evidence.consumers];
+        let queues = evidence.queues();
         let is_level = queues.iter().all(|queue| matches!(queue, Queue::Level | Queue::Unseen));
         let is_throttled =
             run.client_view.as_ref().is_some_and(|view| view.throttled_responses > 0);

@@ -19,6 +19,7 @@ use crate::survey::capacity::trial::Trial;
 use crate::survey::estimate::Estimate;
 use crate::survey::figure::Figure;
 use crate::survey::judge::LATE_SHARE_MAX;
+use crate::survey::judge::account::Account;
 use crate::survey::judge::advice::{self, Change, Effect, Trials};
 use crate::survey::judge::cause::Bottleneck;
 use crate::survey::judge::drive_use::Sustained;
@@ -123,6 +124,8 @@ pub(in crate::survey) struct UnbrokenRun {
     /// From a record's due time until a consumer had it, among those that one got.
     #[serde(default)]
     pub(in crate::survey) end_to_end_p99_ms: Option<f64>,
+    #[serde(default)]
+    pub(in crate::survey) account: Account,
     /// Null unless a drive was seen at its limit.
     #[serde(default)]
     pub(in crate::survey) drive_sustained: Option<Sustained>,
@@ -409,6 +412,7 @@ fn described(
         unseen_late_percent: rolls.and(lateness).map(|it| 100.0 * it.unseen_share),
         has_few_stalls: tail.is_decided_by_few_stalls(0.99),
         end_to_end_p99_ms: repeat.consumed.percentiles_ns.get("p99").map(|ns| *ns as f64 / 1e6),
+        account: evidence.account.clone(),
         drive_sustained: evidence.sustained,
         evidence,
         bottleneck,

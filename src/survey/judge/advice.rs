@@ -3,13 +3,15 @@
 use super::cause::Bottleneck;
 use super::evidence::{Evidence, Flaw, QuotaKind};
 use super::outcome::{Decision, Doubt, Reason};
-use super::queues::Lag;
+use super::queues::{Lag, Remainder};
 use super::resource::Resource;
 use super::wait::Wait;
 use super::{LATE_SHARE_MAX, MARGIN};
 use crate::analysis::results::culprit::culprit;
 use crate::analysis::results::stalls::Cause;
+use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::load::client::errors::advice_by_name;
+use crate::survey::budget::max_write;
 use crate::survey::need::{Outcome, RECORDS_PER_S_MIN};
 use crate::survey::plan::two_digits;
 use crate::survey::rolls::Rolls;
@@ -21,6 +23,8 @@ const RATE_MARGIN: f64 = 1.0 / 0.75;
 const IDLE_SHARE: f64 = 0.05;
 /// The highest limit that `--p99` takes.
 const LIMIT_MS_MAX: f64 = 4_000.0;
+const FOR_IGNORED_SYNCS: &str =
+    "use a directory whose syncs reach the drive; in a container, mount a volume";
 /// The multiples of a run's length that are tried in the search for one that would decide.
 const LONGER: [f64; 7] = [1.5, 2.0, 3.0, 5.0, 10.0, 20.0, 40.0];
 
@@ -98,6 +102,15 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
     let for_rolls = rolls.map_or(0.0, Rolls::sufficient_run_s) / evidence.planned_s;
     let scale = match &decision.reason {
         Reason::Flaw(Flaw::Stopped(sign)) => return remedy(&sign.advice()),
+        Reason::Flaw(Flaw::EndedEarly(why)) if why == WRITE_CAP_REACHED => {
+            let factor = RATE_MARGIN * evidence.planned_s / evidence.measured_s.max(1.0);
+            return remedy(&max_write(factor * evidence.write_bytes_max?));
+        }
+        Reason::Lag(Lag::Interrupted) => return remedy("repeat, and let the write-back finish"),
+        Reason::Lag(Lag::Remainder(Remainder::Unsynced)) => return remedy(FOR_IGNORED_SYNCS),
+        Reason::Lag(Lag::Remainder(Remainder::Unsent)) => {
+            return remedy("check the brokers' connection limits, or use fewer --producers");
+        }
         Reason::Flaw(Flaw::EndedEarly(_)) => {
             return remedy("remove what ended the run, and repeat");
         }
@@ -143,7 +156,7 @@ pub(in crate::survey) fn to_hold(
     if evidence.system.profile().has_own_brokers && !record.is_fast() && cause.is_eased_by_fast() {
         advice.push((Change::Fast, trials.fast.unwrap_or(Effect::Untested)));
     }
-    let queues = [evidence.producers, evidence.followers, evidence.drive, evidence.consumers];
+    let queues = evidence.queues();
     let keeps_up = queues.iter().all(|queue| queue.lag().is_none());
     let stalls_while_idle = cause == Bottleneck::Stalls(Cause::Device)
         && keeps_up
@@ -152,7 +165,8 @@ pub(in crate::survey) fn to_hold(
             .is_some_and(|speed| evidence.carried_bytes_per_s < IDLE_SHARE * speed);
     let was_broker_absent =
         limit == Resource::Broker && culprit(&evidence.view).is_some_and(|it| it.was_absent());
-    if !cause.ignores_load() && !stalls_while_idle && !was_broker_absent {
+    let has_hung = cause == Bottleneck::Stalls(Cause::Device) && evidence.standstill.is_some();
+    if !cause.ignores_load() && !has_hung && !stalls_while_idle && !was_broker_absent {
         // Only a run can tell the latency of a lighter load.
         let is_known = evidence.lateness.is_none()
             && matches!(cause, Bottleneck::Bandwidth | Bottleneck::Backlog(_))
@@ -208,7 +222,19 @@ fn remedy(record: &Record, evidence: &Evidence, limit: Resource) -> Option<Strin
             return Some(format!("--producers {enough}, or a larger --batch-size and --linger"));
         }
         Resource::Refusal => {
-            advice_by_name(&evidence.view.refusals.iter().max_by_key(|it| it.batches)?.error)?
+            let refusal = evidence.view.refusals.iter().max_by_key(|it| it.batches);
+            refusal
+                .and_then(|it| advice_by_name(&it.error))
+                .unwrap_or("look the errors up in `ackmark report` and the brokers' logs")
+        }
+        Resource::LostRecords => "look in the brokers' logs for truncations and stuck followers",
+        Resource::DriveErrors => "read the kernel's log (dmesg), and check or replace the drive",
+        Resource::IgnoredSyncs => FOR_IGNORED_SYNCS,
+        Resource::Unknown if evidence.followers.lag().is_some() => {
+            "repeat with --acks all, which tells slow followers from slow consumers"
+        }
+        Resource::DriveRequests if evidence.is_capped_by_requests => {
+            "get more IOPS, or a drive for each broker"
         }
         Resource::DriveBandwidth => more_bandwidth(record),
         Resource::DriveRequests => "get more IOPS or fewer --partitions, which need fewer syncs",

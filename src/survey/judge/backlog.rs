@@ -54,10 +54,4 @@ impl Backlog {
         let rose_each_second = last.windows(2).all(|pair| pair[1] - pair[0] > DRIVE_TOLERANCE);
         rose_each_second && self.final_s > BACKLOG_S_MIN
     }
-
-    /// Whether the run had already caught up with a backlog as long as its last.
-    pub(super) fn worked_off_as_much(&self) -> bool {
-        let caught_up = self.by_second.iter().rposition(|it| *it <= BACKLOG_S_MIN).unwrap_or(0);
-        self.by_second[..caught_up].iter().any(|earlier_s| *earlier_s >= self.final_s)
-    }
 }

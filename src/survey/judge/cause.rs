@@ -2,7 +2,7 @@
 
 use super::evidence::{Evidence, QuotaKind};
 use super::outcome::{Decision, Doubt, Reason};
-use super::queues::Lag;
+use super::queues::{Lag, Remainder};
 use super::wait::Wait;
 use crate::analysis::results::stalls::Cause;
 use crate::survey::need::Outcome;
@@ -22,6 +22,8 @@ pub(in crate::survey) enum Bottleneck {
     Network,
     /// An existing cluster fell behind in a run in which partitions changed their leader.
     Failover,
+    /// Records were refused, lost or not stored.
+    Loss(Remainder),
     /// The cluster fell behind although the drive has bandwidth left.
     Backlog(Option<Wait>),
     /// Most records over the limit were in stalls of this cause.
@@ -52,6 +54,15 @@ impl Bottleneck {
             Reason::Lag(Lag::Consumers(_)) if view.throttled_fetches > 0 => Bottleneck::FetchQuota,
             _ if view.throttled_responses > 0 => Bottleneck::ProduceQuota(evidence.quota),
             Reason::Lag(_) if has_failed_over => Bottleneck::Failover,
+            Reason::Lag(Lag::Remainder(remainder)) if remainder != Remainder::Unanswered => {
+                Bottleneck::Loss(remainder)
+            }
+            Reason::Lag(_)
+                if evidence.standstill.is_some_and(|it| it.is_the_drives)
+                    && !evidence.fills_drive =>
+            {
+                Bottleneck::Stalls(Cause::Device)
+            }
             _ if decision.doubt == Some(Doubt::Network) => Bottleneck::Network,
             _ if decision.reason.few_producers(evidence).is_some() => Bottleneck::Producers,
             _ if evidence.fills_drive => Bottleneck::Bandwidth,
@@ -85,6 +96,7 @@ impl Bottleneck {
         matches!(
             self,
             Bottleneck::Failover
+                | Bottleneck::Loss(_)
                 | Bottleneck::UsualLatency(Some(Wait::Distance | Wait::Linger))
                 | Bottleneck::Stalls(BrokerStopped | FileSystemFrozen | MachinePaused)
         )

@@ -5,14 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::analysis::results::devices::{
-    DeviceUse, UTILISATION, WRITE_BACK_WRITES, WRITE_BACK_WRITTEN, WRITES, WRITTEN,
-};
+use crate::analysis::results::devices::{DeviceUse, UTILISATION, WRITES, WRITTEN};
 use crate::analysis::results::schema::Cell;
 
-/// A write-back ends with small files and metadata, which leave the drive idle. This share of its bytes
-/// is left out for them. The value is a convention.
-const LAST_BYTES_SHARE: f64 = 0.02;
 /// A drive is at a limit if it is busy for this share of the time, at a rate whose mean deviation is
 /// within the second share. Both are conventions.
 const BUSY_SHARE: f64 = 0.9;
@@ -30,15 +25,9 @@ pub(in crate::survey) struct Sustained {
     pub(in crate::survey) writes_per_s: f64,
     /// The replicas on that drive.
     pub(in crate::survey) copies: f64,
-}
-
-/// What one drive did between the end of a page-cache load and the time when all was on disk.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct WriteBack {
-    /// It counts whole seconds.
-    pub(super) took_s: f64,
-    pub(super) replica_bytes: f64,
-    pub(super) sustained: Sustained,
+    /// The part of its bytes that were the logs' own; null unless a write-back showed that.
+    #[serde(default)]
+    pub(in crate::survey) log_bytes_per_s: Option<f64>,
 }
 
 impl Sustained {
@@ -64,9 +53,14 @@ impl Sustained {
         each.min_by(|a, b| a.per_replica().total_cmp(&b.per_replica()))
     }
 
-    fn of(device: &DeviceUse, bytes: &[f64], writes: &[f64]) -> Option<Sustained> {
+    pub(super) fn of(device: &DeviceUse, bytes: &[f64], writes: &[f64]) -> Option<Sustained> {
         let copies = device.nodes.iter().filter(|node| node.starts_with("broker")).count() as f64;
-        let found = Sustained { bytes_per_s: mean(bytes), writes_per_s: mean(writes), copies };
+        let found = Sustained {
+            bytes_per_s: mean(bytes),
+            writes_per_s: mean(writes),
+            copies,
+            log_bytes_per_s: None,
+        };
         (copies > 0.0 && found.writes_per_s > 0.0).then_some(found)
     }
 
@@ -82,43 +76,19 @@ impl Sustained {
     }
 
     pub(super) fn per_replica(self) -> f64 {
-        self.bytes_per_s / self.copies
+        self.own_bytes_per_s() / self.copies
+    }
+
+    pub(in crate::survey) fn own_bytes_per_s(self) -> f64 {
+        self.log_bytes_per_s.unwrap_or(self.bytes_per_s)
     }
 
     pub(super) fn is_of_requests(self) -> bool {
-        self.bytes_per_s <= SMALL_REQUEST_BYTES * self.writes_per_s
+        self.writes_per_s > 0.0 && self.bytes_per_s <= SMALL_REQUEST_BYTES * self.writes_per_s
     }
 }
 
-impl WriteBack {
-    /// Lists the drives that needed a second or more. `None` if the write-back was not counted.
-    pub(super) fn all(cell: &Cell) -> Option<Vec<WriteBack>> {
-        cell.devices.first()?;
-        let mut all = Vec::new();
-        for device in &cell.devices {
-            let bytes = series(cell, device, WRITE_BACK_WRITTEN)?;
-            let writes = series(cell, device, WRITE_BACK_WRITES)?;
-            let total: f64 = bytes.iter().sum();
-            let mut done = 0.0;
-            let is_before_end = |second: &&f64| {
-                done += **second;
-                done < (1.0 - LAST_BYTES_SHARE) * total
-            };
-            let whole = bytes.iter().take_while(is_before_end).count();
-            // A burst is spent first, so only the later half counts.
-            let later = whole / 2..whole;
-            let sustained = Sustained::of(device, &bytes[later.clone()], writes.get(later)?);
-            all.extend(sustained.map(|sustained| WriteBack {
-                took_s: whole as f64,
-                replica_bytes: total / sustained.copies,
-                sustained,
-            }));
-        }
-        Some(all)
-    }
-}
-
-fn series(cell: &Cell, device: &DeviceUse, metric: &str) -> Option<Vec<f64>> {
+pub(super) fn series(cell: &Cell, device: &DeviceUse, metric: &str) -> Option<Vec<f64>> {
     let mut own = cell.timeline.iter().filter(|series| series.source == device.name);
     Some(own.find(|series| series.metric == metric)?.values.iter().flatten().copied().collect())
 }

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use super::account::Account;
 use super::drive_use::Sustained;
 use super::queues::{Lag, Queue, Run};
+use super::standstill::Standstill;
 use super::usage::Usage;
 use super::wait::{Wait, round_trip_ns, windows_were_full};
 use super::windows::FewProducers;
@@ -20,7 +22,7 @@ use crate::survey::existing::connections::ConnectionLimit;
 use crate::survey::existing::harm::Sign;
 use crate::survey::need::{Need, asked_mode};
 use crate::survey::pool::Pool;
-use crate::survey::rolls::{Rolls, has_journal, is_zero_filled};
+use crate::survey::rolls::Rolls;
 use crate::survey::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES, Slice};
 use crate::survey::stored::Survey;
 use crate::survey::system::System;
@@ -50,6 +52,10 @@ pub(in crate::survey) struct Evidence {
     pub(super) is_only_disturbed: bool,
     pub(super) quota: QuotaKind,
     pub(in crate::survey) flaw: Option<Flaw>,
+    pub(in crate::survey) account: Account,
+    /// What the account leaves over.
+    pub(in crate::survey) balance: Queue,
+    pub(in crate::survey) standstill: Option<Standstill>,
     pub(in crate::survey) producers: Queue,
     pub(in crate::survey) followers: Queue,
     pub(in crate::survey) drive: Queue,
@@ -64,6 +70,10 @@ pub(in crate::survey) struct Evidence {
     pub(in crate::survey) sustained: Option<Sustained>,
     /// Whether the replicas need all the bytes that their drive writes.
     pub(super) fills_drive: bool,
+    /// Whether a cap on requests is what bounds those bytes.
+    pub(in crate::survey) is_capped_by_requests: bool,
+    /// The cap on writes, if it is known.
+    pub(super) write_bytes_max: Option<f64>,
     /// `None` on an existing cluster, whose drives and segments are not known.
     pub(in crate::survey) rolls: Option<Rolls>,
     /// The causes of the records over the limit; empty if most were in no stall.
@@ -195,11 +205,9 @@ impl Evidence {
         // While a backlog grows, leaders write ahead of their followers and take more than their
         // share of a drive. The acknowledgements then understate what it carries.
         let stored = under_load.and_then(|limit| limit.value_bytes_per_s(cell)).unwrap_or(0.0);
-        // Padding does not count, because it shrinks as commit groups grow.
-        let writes_per_byte = 1 + u8::from(has_journal(cell)) + u8::from(is_zero_filled(cell));
         let counted = sustained.and_then(Sustained::bandwidth);
         let speed = counted.or(record.lasting_disk_speed()).unwrap_or(f64::INFINITY);
-        let drive_bytes_per_s = cell.compression_ratio() * speed / f64::from(writes_per_byte);
+        let drive_bytes_per_s = cell.compression_ratio() * speed / run.writes_per_byte();
         let delivered = delivered_bytes_per_s(run);
         let mean = repeat.achieved_per_s * f64::from(need.record_bytes);
         let limit = need.p99_ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
@@ -213,7 +221,13 @@ impl Evidence {
         let sync_ms = if is_synced { record.drive.sync_ms().unwrap_or(0.0) } else { 0.0 };
         let to_cluster_ms = record.cluster.as_ref().and_then(|cluster| cluster.round_trip_ms);
         let round_trip_ms = to_cluster_ms.unwrap_or_else(|| round_trip_ns(survey) as f64 / 1e6);
+        let account = Account::of(run);
         Evidence {
+            balance: account.balance(run),
+            account,
+            standstill: Standstill::longest(run),
+            is_capped_by_requests: record.drive.is_capped_by_requests(speed),
+            write_bytes_max: record.write_cap.map(|cap| cap.bytes),
             usage,
             sync_ms,
             round_trip_ms,
@@ -268,6 +282,10 @@ impl Evidence {
                 is_disk_bound: wait == Some(Wait::Disk) && exceeds_wake_ups(run, tail),
             },
         }
+    }
+
+    pub(in crate::survey) fn queues(&self) -> [Queue; 5] {
+        [self.balance, self.producers, self.followers, self.drive, self.consumers]
     }
 
     /// Whether syncs and round trips can exceed the limit without any load.

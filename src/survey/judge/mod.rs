@@ -4,6 +4,7 @@
 //! outcome, [`resource`] names the limit behind that, and [`advice`] acts on it. Each is a pure function
 //! of those before it, and imports none that comes after it.
 
+pub(super) mod account;
 pub(super) mod advice;
 mod backlog;
 pub(super) mod cause;
@@ -12,9 +13,11 @@ pub(super) mod evidence;
 pub(super) mod outcome;
 pub(super) mod queues;
 pub(super) mod resource;
+mod standstill;
 pub(super) mod usage;
 pub(super) mod wait;
 mod windows;
+mod write_back;
 
 pub(super) use crate::analysis::results::culprit::LATE_SHARE_MAX;
 

@@ -1,8 +1,9 @@
-//! The one rule by which a load holds: no queue that can be seen grew, and the p99 is within its limit.
+//! The one rule by which a load holds: every record is accounted for, no queue that can be seen grew,
+//! and the p99 is within its limit.
 
 use super::LATE_SHARE_MAX;
 use super::evidence::{Evidence, FewConsumers, Flaw, Lateness};
-use super::queues::{Lag, Queue};
+use super::queues::{Lag, Queue, Remainder};
 use super::wait::Wait;
 use super::windows::FewProducers;
 use crate::analysis::results::stalls::Cause;
@@ -47,6 +48,12 @@ pub(in crate::survey) enum Doubt {
 
 impl Decision {
     pub(in crate::survey) fn of(evidence: &Evidence) -> Decision {
+        // Nothing excuses records that were acknowledged and then lost.
+        if let Queue::Grew(lag @ Lag::Remainder(Remainder::WriteError | Remainder::Unsynced)) =
+            evidence.balance
+        {
+            return Decision { outcome: Fails, reason: Reason::Lag(lag), doubt: None };
+        }
         let flaw = evidence.flaw.clone().map(|flaw| (Inconclusive, Reason::Flaw(flaw)));
         if let Some((outcome, reason @ Reason::Flaw(Flaw::EndedEarly(_)))) = flaw {
             return Decision { outcome, reason, doubt: None };
@@ -57,14 +64,24 @@ impl Decision {
             Queue::Unclear(lag) if throttled == 0 => Some((Inconclusive, Reason::Lag(lag))),
             Queue::Unclear(lag) | Queue::Grew(lag) => Some((Fails, Reason::Lag(lag))),
         };
+        let balance = of_queue(evidence.balance, 0);
+        // Refused records, and those that had no connection, look like a backlog.
+        let explains_backlog = matches!(
+            evidence.balance,
+            Queue::Grew(Lag::Remainder(Remainder::Refused))
+                | Queue::Unclear(Lag::Remainder(Remainder::Unsent))
+        ) && evidence.account.refused_records
+            >= evidence.account.unanswered_records;
         // Among equal outcomes the last counts, since it explains those before it.
         let checks = [
             evidence.lateness.as_ref().map(|lateness| of_lateness(evidence, lateness)),
             flaw,
+            balance.clone(),
             of_queue(evidence.consumers, evidence.view.throttled_fetches),
             of_queue(evidence.drive, 0),
             of_queue(evidence.followers, 0),
             of_queue(evidence.producers, evidence.view.throttled_responses),
+            balance.filter(|_| explains_backlog),
         ];
         let worst = checks.into_iter().flatten().max_by_key(|(outcome, _)| *outcome);
         let (outcome, reason) = worst.unwrap_or((Holds, Reason::KeptUp));
@@ -77,6 +94,14 @@ impl Decision {
                 doubt: None,
             };
         }
+        // Records that ackmark could not send are neither late nor a backlog of the brokers.
+        if let Queue::Unclear(lag @ Lag::Remainder(Remainder::Unsent)) = evidence.balance
+            && reason.is_of_producers()
+            && evidence.view.throttled_responses == 0
+            && doubt(evidence, &reason).is_none()
+        {
+            return Decision { outcome: Inconclusive, reason: Reason::Lag(lag), doubt: None };
+        }
         let doubt = if outcome == Fails { doubt(evidence, &reason) } else { None };
         Decision { outcome: if doubt.is_some() { Inconclusive } else { outcome }, reason, doubt }
     }
@@ -84,7 +109,11 @@ impl Decision {
 
 impl Reason {
     fn is_of_producers(&self) -> bool {
-        matches!(self, Reason::LateShare | Reason::Lag(Lag::Acknowledged(_)))
+        matches!(
+            self,
+            Reason::LateShare
+                | Reason::Lag(Lag::Acknowledged(_) | Lag::Remainder(Remainder::Unanswered))
+        )
     }
 
     /// Set if the producers' own connections explain it.
@@ -100,8 +129,10 @@ impl Reason {
     /// The cause of the stalls behind it. One long pause also drops a follower, with no growing backlog.
     pub(super) fn stalls(&self, evidence: &Evidence) -> Option<Cause> {
         match self {
-            Reason::Lag(Lag::LeftIsr) => evidence.long_stalls,
-            Reason::Lag(_) => None,
+            Reason::Lag(Lag::LeftIsr) if evidence.long_stalls.is_some() => evidence.long_stalls,
+            Reason::Lag(_) => {
+                evidence.standstill.filter(|it| it.is_the_drives).map(|_| Cause::Device)
+            }
             _ => evidence.shares.main_cause(),
         }
     }
@@ -152,6 +183,12 @@ fn doubt(evidence: &Evidence, reason: &Reason) -> Option<Doubt> {
     if view.throttled_responses > 0 || (is_of_consumers && view.throttled_fetches > 0) {
         return None;
     }
+    let has_hung = is_behind && evidence.standstill.is_some_and(|it| it.is_the_drives);
+    if has_hung
+        || matches!(reason, Reason::Lag(Lag::Remainder(Remainder::Refused | Remainder::Unread)))
+    {
+        return None;
+    }
     if is_of_consumers && let Some(few) = outside.few_consumers {
         return Some(match few {
             FewConsumers::Partitions(count) => Doubt::FewConsumers(count),
@@ -195,7 +232,10 @@ fn doubt(evidence: &Evidence, reason: &Reason) -> Option<Doubt> {
         Some(Cause::OtherWriter) => true,
         Some(Cause::BrokerStopped | Cause::FileSystemFrozen) => false,
         Some(Cause::CpuContention | Cause::CpuQuota | Cause::BrokerBusy) => outside.others_used_cpu,
-        None if is_behind => outside.others_used_cpu || outside.others_wrote,
+        None if is_behind => {
+            let had_cpus = evidence.standstill.is_some_and(|it| it.had_cpus);
+            outside.others_wrote || (outside.others_used_cpu && !had_cpus)
+        }
         None if matches!(wait, Some(Wait::Distance | Wait::Linger)) => false,
         None | Some(Cause::Unknown) => {
             outside.others_wrote || (outside.others_used_cpu && !outside.is_disk_bound)

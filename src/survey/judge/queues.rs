@@ -1,17 +1,20 @@
 //! Whether a queue grew during a run: at the producers, the followers, the drive or the consumers.
 
 use super::backlog::Backlog;
-use super::drive_use::{Sustained, WriteBack};
+use super::drive_use::Sustained;
+use super::write_back::WriteBack;
 use super::{BACKLOG_S_MIN, DRIVE_TOLERANCE, ON_DISK_SHARE_MIN};
 use crate::analysis::results::observed::{Verdict, keeps_up};
 use crate::analysis::results::periods::Period;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
 use crate::kafka::types::DurabilityMode::PageCache;
+use crate::runtime::measure::storage_facts::dirty_s_max;
 use crate::survey::drive::PROBE_ERROR;
 use crate::survey::existing::harm::Sign;
+use crate::survey::footprint;
 use crate::survey::need::{Need, asked_mode};
 use crate::survey::plan::REPLICAS;
-use crate::survey::rolls::{DIRTY_S_MAX, stored_record_bytes};
+use crate::survey::rolls::{has_journal, is_zero_filled, stored_record_bytes};
 use crate::survey::segments;
 use crate::survey::stored::Record;
 
@@ -48,14 +51,28 @@ pub(in crate::survey) enum Lag {
     Unwritten,
     /// The probes after the run found the drive too slow.
     Slowdown,
+    /// The write-back after the load was interrupted.
+    Interrupted,
+    Remainder(Remainder),
+}
+
+/// The part of an account that keeps its load from holding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum Remainder {
+    WriteError,
+    Unsynced,
+    Refused,
+    Unanswered,
+    Unsent,
+    Unread,
 }
 
 impl Queue {
-    fn of(lag: Lag, is_lasting: bool) -> Queue {
+    pub(super) fn of(lag: Lag, is_lasting: bool) -> Queue {
         if is_lasting { Queue::Grew(lag) } else { Queue::Unclear(lag) }
     }
 
-    pub(super) fn lag(self) -> Option<Lag> {
+    pub(in crate::survey) fn lag(self) -> Option<Lag> {
         if let Queue::Unclear(lag) | Queue::Grew(lag) = self { Some(lag) } else { None }
     }
 
@@ -90,7 +107,7 @@ impl Run<'_> {
         if backlog.stayed() {
             return if keeps_up(backlog.acknowledged_share) { unclear } else { grew };
         }
-        if backlog.is_left_at_end(self.need.p99_ms) && !self.ended_in_a_roll(&backlog) {
+        if backlog.is_left_at_end(self.need.p99_ms) && !self.ended_in_a_roll() {
             return unclear;
         }
         Queue::Level
@@ -111,15 +128,14 @@ impl Run<'_> {
         ended_early && !was_only_late
     }
 
-    /// Whether the last backlog is that of a roll, which a longer run would have worked off.
-    fn ended_in_a_roll(&self, backlog: &Backlog) -> bool {
+    /// Whether the last backlog is that of a roll, which the drain worked off.
+    fn ended_in_a_roll(&self) -> bool {
         let counts = &self.repeat.counts;
         let is_cached = self.cell.factors.durability == PageCache.name();
         let rolls_may_stall = is_cached && !self.need.roll_stall_max().is_zero();
         let has_drained = counts.acknowledged_records >= counts.due_records;
-        let is_passing = has_drained || backlog.worked_off_as_much();
         let drive_has_room = self.write_back().is_some() && self.drive() == Queue::Level;
-        rolls_may_stall && is_passing && drive_has_room
+        rolls_may_stall && has_drained && drive_has_room
     }
 
     /// Under `acks=1` producers do not feel followers that fall behind, and under `acks=all` not
@@ -186,10 +202,16 @@ impl Run<'_> {
         self.rate() * stored_record_bytes(self.cell)
     }
 
+    /// Padding does not count, because it shrinks as commit groups grow.
+    pub(super) fn writes_per_byte(&self) -> f64 {
+        footprint::writes_per_byte(has_journal(self.cell), is_zero_filled(self.cell))
+    }
+
     /// The slowest write-back among those that had a backlog to write.
     pub(super) fn write_back(&self) -> Option<WriteBack> {
         let least_bytes = BACKLOG_S_MIN * self.stored_bytes_per_s();
-        let all = WriteBack::all(self.cell)?.into_iter();
+        let all = WriteBack::all(self.cell, self.writes_per_byte() * self.stored_bytes_per_s())?
+            .into_iter();
         all.filter(|drive| drive.replica_bytes > least_bytes)
             .min_by(|a, b| a.sustained.per_replica().total_cmp(&b.sustained.per_replica()))
     }
@@ -201,6 +223,10 @@ impl Run<'_> {
         }
         let is_cached = asked_mode(&self.cell.factors.durability) == PageCache.name();
         let queue = if is_cached { self.page_cache() } else { Queue::Level };
+        let mut syncs = self.cell.write_back().into_iter().flat_map(|logs| &logs.drives);
+        if syncs.any(|sync| !sync.has_ended) {
+            return Queue::Unclear(Lag::Interrupted);
+        }
         let has_slowed = self.record.drive.slowdown().is_some_and(|fall| {
             // If the run ended before the fall, only the probes have seen the drive's lasting speed.
             let is_later = fall.between_bytes.0
@@ -215,12 +241,14 @@ impl Run<'_> {
     fn page_cache(&self) -> Queue {
         // An overload beyond the tolerance leaves at least this backlog.
         let lasting_s = DRIVE_TOLERANCE * self.repeat.measured_s + BACKLOG_S_MIN;
-        let needed = self.stored_bytes_per_s();
-        if let Some(WriteBack { took_s, replica_bytes, sustained }) = self.write_back() {
+        let needed = self.writes_per_byte() * self.stored_bytes_per_s();
+        if let Some(WriteBack { took_s, replica_bytes, sustained, least_per_replica }) =
+            self.write_back()
+        {
             let headroom = sustained.per_replica() / needed - 1.0;
             let is_lasting = took_s.min(replica_bytes / needed) > lasting_s;
             let lag = Lag::Drive(sustained, needed * sustained.copies);
-            return match headroom > DRIVE_TOLERANCE {
+            return match least_per_replica / needed - 1.0 > DRIVE_TOLERANCE {
                 true => Queue::Level,
                 false => Queue::of(lag, is_lasting && headroom < -DRIVE_TOLERANCE),
             };
@@ -230,14 +258,15 @@ impl Run<'_> {
         if on_disk.is_some_and(|share| share < ON_DISK_SHARE_MIN) {
             return Queue::Unclear(Lag::Unwritten);
         }
-        if WriteBack::all(self.cell).is_some() {
+        if WriteBack::all(self.cell, needed).is_some() {
             return Queue::Level;
         }
         // Without counters only the time is known. A drive that just keeps up needs as long for the
         // dirty pages as the load took to write them.
         let segment_bytes = segments::bytes_of(self.result).unwrap_or(0) as f64;
         let fill_s = segment_bytes * f64::from(self.cell.factors.partitions) / needed;
-        let dirty_s = fill_s.min(DIRTY_S_MAX).min(self.planned_s + lasting_s);
+        let dirty_s =
+            fill_s.min(dirty_s_max(&self.result.environment)).min(self.planned_s + lasting_s);
         match self.record.write_back_of(self.result) {
             Some(took_s) if took_s <= lasting_s => Queue::Level,
             Some(took_s) => Queue::of(Lag::WriteBack(took_s), took_s > dirty_s + lasting_s),

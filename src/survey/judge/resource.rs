@@ -3,7 +3,7 @@
 use super::cause::Bottleneck;
 use super::evidence::{Evidence, QuotaKind};
 use super::outcome::{Decision, Doubt, Reason};
-use super::queues::Lag;
+use super::queues::{Lag, Remainder};
 use super::wait::Wait;
 use crate::analysis::results::culprit::culprit;
 use crate::analysis::results::stalls::Cause;
@@ -18,6 +18,9 @@ pub(in crate::survey) enum Resource {
     DriveBandwidth,
     DriveRequests,
     DriveSyncs,
+    DriveErrors,
+    /// The file system returns from a sync without writing.
+    IgnoredSyncs,
     Cpus,
     BrokerThread,
     /// The same writes without them were fast, and the CPUs had room.
@@ -35,6 +38,8 @@ pub(in crate::survey) enum Resource {
     Elections,
     /// The brokers refused batches with an error.
     Refusal,
+    /// Acknowledged records were not there to be read.
+    LostRecords,
     Producers,
     Consumers,
     Linger,
@@ -68,22 +73,40 @@ impl Resource {
         let are_cpus_fuller = has_busy_cpus
             && !evidence.drive.has_grown()
             && drive_share.is_some_and(|share| Some(share) < evidence.usage.busy);
-        Some(match cause? {
+        let limit = match cause? {
+            Bottleneck::Loss(Remainder::WriteError) => Resource::DriveErrors,
+            Bottleneck::Loss(Remainder::Unsynced) => Resource::IgnoredSyncs,
             Bottleneck::ProduceQuota(kind) => Resource::ProduceQuota(kind),
             Bottleneck::FetchQuota => Resource::FetchQuota,
             cause if !evidence.system.profile().shows_machine => {
                 seen_by_client(evidence, decision, cause)
             }
+            Bottleneck::Loss(Remainder::Refused) => Resource::Refusal,
+            Bottleneck::Loss(Remainder::Unread) => Resource::LostRecords,
+            Bottleneck::Loss(_) => Resource::Elections,
             Bottleneck::Bandwidth | Bottleneck::Requests if are_cpus_fuller => Resource::Cpus,
             Bottleneck::Requests if drive_share >= Some(SATURATED) => Resource::DriveBandwidth,
             Bottleneck::Bandwidth => Resource::DriveBandwidth,
             Bottleneck::Requests if !evidence.waits_for_fetches => Resource::DriveRequests,
             Bottleneck::Producers if !has_busy_cpus => Resource::Producers,
+            // Kafka's followers are not seen, but consumers get only what those have fetched.
+            Bottleneck::Consumers
+                if evidence.followers.lag().is_some()
+                    && evidence.are_fetches_full
+                    && !has_busy_cpus =>
+            {
+                sync_or_distance(evidence)
+            }
+            Bottleneck::Consumers if evidence.followers.lag().is_some() && !has_busy_cpus => {
+                Resource::Unknown
+            }
             Bottleneck::Consumers if !has_busy_cpus => Resource::Consumers,
             Bottleneck::Stalls(cause) => of_stalls(evidence, cause),
             Bottleneck::UsualLatency(_) => of_latency(evidence),
             _ => of_backlog(evidence, decision),
-        })
+        };
+        let is_of_requests = limit == Resource::DriveBandwidth && evidence.is_capped_by_requests;
+        Some(if is_of_requests { Resource::DriveRequests } else { limit })
     }
 
     /// Its name in `survey.json`.
@@ -92,6 +115,8 @@ impl Resource {
             Resource::DriveBandwidth => "drive_bandwidth",
             Resource::DriveRequests => "drive_iops",
             Resource::DriveSyncs => "drive_syncs",
+            Resource::DriveErrors => "drive_errors",
+            Resource::IgnoredSyncs => "ignored_syncs",
             Resource::Cpus => "cpus",
             Resource::BrokerThread => "broker_thread",
             Resource::OwnBrokers => "own_brokers",
@@ -105,6 +130,7 @@ impl Resource {
             Resource::Broker => "broker",
             Resource::Elections => "elections",
             Resource::Refusal => "refusal",
+            Resource::LostRecords => "lost_records",
             Resource::Producers => "producers",
             Resource::Consumers => "consumers",
             Resource::Linger => "linger",
@@ -123,6 +149,8 @@ fn seen_by_client(evidence: &Evidence, decision: &Decision, cause: Bottleneck) -
         _ if culprit(&evidence.view).is_some() => Resource::Broker,
         (Bottleneck::Failover, _) => Resource::Elections,
         _ if !evidence.view.refusals.is_empty() => Resource::Refusal,
+        (Bottleneck::Loss(Remainder::Refused), _) => Resource::Refusal,
+        (Bottleneck::Loss(Remainder::Unread), _) => Resource::LostRecords,
         (Bottleneck::Producers, _) => Resource::Producers,
         (Bottleneck::Consumers, _) => Resource::Consumers,
         _ if is_of_followers(decision) => Resource::Replication,
@@ -183,6 +211,7 @@ fn of_stalls(evidence: &Evidence, cause: Cause) -> Resource {
     // If most records are over the limit, the system is slow and does not merely pause.
     let is_usual = evidence.lateness.as_ref().is_some_and(|it| it.p50_ms > Some(it.limit_ms));
     match cause {
+        Cause::Device if evidence.standstill.is_some() => Resource::Stalls(cause),
         Cause::CpuContention => Resource::Cpus,
         Cause::RollFlush if is_usual && evidence.usage.are_cpus_saturated() => Resource::Cpus,
         Cause::BrokerBusy => exhausted(evidence).unwrap_or(Resource::BrokerThread),

@@ -97,7 +97,7 @@ impl Usage {
             drive_utilisation: drive.and_then(|it| it.utilisation),
             drive_bytes_per_s_max: record
                 .lasting_disk_speed()
-                .map(|speed| speed * record.copies() as f64),
+                .map(|speed| speed * record.copies() as f64 * record.drive.amplification()),
             sent_bytes_per_s: repeat.counts.sent_batch_bytes as f64 / repeat.measured_s.max(1e-3),
         }
     }

@@ -64,7 +64,8 @@ fn result(evidence: &Evidence, decision: &Decision) -> String {
             format!("the acknowledgements ended {} s behind the load", number(*seconds))
         }
         Reason::Lag(Lag::Drive(sustained, needed)) => {
-            let [most, needed] = [sustained.bytes_per_s, *needed].map(|rate| number(rate / 1e6));
+            let [most, needed] =
+                [sustained.own_bytes_per_s(), *needed].map(|rate| number(rate / 1e6));
             format!(
                 "the page cache took {needed} MB/s for all copies, and the drive sustained {most}"
             )
@@ -94,10 +95,30 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
         evidence.view.longest_throttle_ms
     );
     match limit {
-        Resource::DriveBandwidth => "the drive's bandwidth".to_owned(),
+        Resource::DriveBandwidth => bandwidth(record, evidence),
+        Resource::LostRecords => {
+            "the brokers: the consumers kept up, but were never given these records".to_owned()
+        }
+        Resource::DriveErrors => "the drive, which reported write errors".to_owned(),
+        Resource::IgnoredSyncs => {
+            "the file system, which ignores fsync (as a `volatile` overlay does)".to_owned()
+        }
+        Resource::Refusal if evidence.view.refusals.is_empty() => {
+            "requests that failed and were not retried".to_owned()
+        }
+        Resource::Unknown if evidence.followers.lag().is_some() => {
+            "the followers or the consumers. Under acks=1, a client cannot tell which were slow"
+                .to_owned()
+        }
         Resource::DriveRequests => {
-            let most = evidence.sustained.map_or(0.0, |limit| limit.writes_per_s);
-            format!("the drive's IOPS: it levelled off at {} writes a second", number(most))
+            match evidence.sustained.filter(|_| !evidence.is_capped_by_requests) {
+                Some(limit) => format!(
+                    "the drive's IOPS: it levelled off at {} writes a second",
+                    number(limit.writes_per_s)
+                ),
+                None => "the drive's IOPS: with writes of 128 KiB it reaches only half its MB/s"
+                    .to_owned(),
+            }
         }
         Resource::DriveSyncs => format!(
             "the drive's sync latency: {} ms when idle, and more under this load",
@@ -184,9 +205,25 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
                 .lateness
                 .as_ref()
                 .map(|it| format!("; records waited up to {} ms", number(it.worst_ms)));
-            format!("{}{}", stalls(cause), worst.unwrap_or_default())
+            let still = evidence
+                .standstill
+                .map(|it| format!("; nothing was acknowledged for at least {} s", it.seconds));
+            format!("{}{}", stalls(cause), worst.or(still).unwrap_or_default())
         }
         Resource::Unknown => unknown(record, &evidence.usage),
+    }
+}
+
+fn bandwidth(record: &Record, evidence: &Evidence) -> String {
+    let own_share = evidence.sustained.map_or(1.0, |it| it.own_bytes_per_s() / it.bytes_per_s);
+    match record.drive.amplification() {
+        copies @ 2.0.. => {
+            format!("the drive's bandwidth; it wrote {copies} bytes for each byte of a file")
+        }
+        _ if own_share < DISK_BOUND => {
+            format!("the drive's bandwidth, of which the logs got only {}", percent(own_share))
+        }
+        _ => "the drive's bandwidth".to_owned(),
     }
 }
 

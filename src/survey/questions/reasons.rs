@@ -2,11 +2,12 @@
 
 use super::preset;
 use crate::analysis::results::stalls::Cause;
+use crate::survey::judge::account::Account;
 use crate::survey::judge::advice::{Change, Effect};
 use crate::survey::judge::cause::Bottleneck;
 use crate::survey::judge::evidence::{Evidence, Flaw, QuotaKind};
 use crate::survey::judge::outcome::{Decision, Doubt, Reason};
-use crate::survey::judge::queues::Lag;
+use crate::survey::judge::queues::{Lag, Remainder};
 use crate::survey::judge::wait::Wait;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::plan::REPLICAS;
@@ -48,7 +49,7 @@ pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> Str
         {
             format!("they sent {} of the load", percent(*share))
         }
-        (_, Reason::Lag(found)) => lag(*found, decision.outcome == Outcome::Fails),
+        (_, Reason::Lag(found)) => lag(evidence, *found, decision.outcome == Outcome::Fails),
         (_, Reason::LateShare) => late,
         (_, Reason::FewBatches) => "it had too few batches for a p99".to_owned(),
         (_, Reason::FewStalls) => format!("{late}, in too few stalls to be sure"),
@@ -60,7 +61,7 @@ pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> Str
     }
 }
 
-fn lag(lag: Lag, is_lasting: bool) -> String {
+fn lag(evidence: &Evidence, lag: Lag, is_lasting: bool) -> String {
     match lag {
         Lag::Acknowledged(share) => format!("it acknowledged {} of the load", percent(share)),
         Lag::Producers(seconds) => format!("it ended {} s behind the load", number(seconds)),
@@ -70,15 +71,40 @@ fn lag(lag: Lag, is_lasting: bool) -> String {
         Lag::Followers if is_lasting => "the followers fell behind, and consumers with them".into(),
         Lag::Followers => "the followers were not seen to keep up".to_owned(),
         Lag::Drive(sustained, needed) => {
-            let [most, needed] = [sustained.bytes_per_s, needed].map(|rate| number(rate / 1e6));
+            let [most, needed] =
+                [sustained.own_bytes_per_s(), needed].map(|rate| number(rate / 1e6));
             format!("it writes {needed} MB/s to a drive that sustained {most}")
         }
         Lag::WriteBack(took_s) => {
             format!("its write-back ended {} s after the load", number(took_s))
         }
+        Lag::Interrupted => {
+            "the write-back was interrupted, so the drive was not seen to keep up".to_owned()
+        }
+        Lag::Remainder(found) => remainder(&evidence.account, found),
         Lag::Unwritten => "retention deleted records before the drive had them".to_owned(),
         Lag::Slowdown => "the drive slowed down, perhaps too much for it".to_owned(),
     }
+}
+
+fn remainder(account: &Account, remainder: Remainder) -> String {
+    if let Some(error) = &account.write_error {
+        return format!("the drive failed to store records that had been acknowledged: {error}");
+    }
+    if remainder == Remainder::Unsynced {
+        return "syncs returned before the records had reached the drive".to_owned();
+    }
+    let fates = [
+        (account.refused_records, "failed with an error"),
+        (account.unanswered_records, "got no response"),
+        (account.unsent_records, "could not be sent"),
+        (account.unread_records, "reached no consumer"),
+    ];
+    let each = fates
+        .into_iter()
+        .filter(|(records, _)| *records > 0)
+        .map(|(records, fate)| format!("{records} {fate}"));
+    format!("of {} records, {}", account.due_records, Vec::from_iter(each).join(" and "))
 }
 
 pub(in crate::survey) fn cause(cause: Bottleneck) -> String {
@@ -100,6 +126,9 @@ pub(in crate::survey) fn cause(cause: Bottleneck) -> String {
         Bottleneck::FetchQuota => "a fetch quota".to_owned(),
         Bottleneck::Consumers => "fetches that deliver less than the producers write".to_owned(),
         Bottleneck::Network => "the network between this machine and the brokers".to_owned(),
+        Bottleneck::Loss(Remainder::WriteError) => "write errors".to_owned(),
+        Bottleneck::Loss(Remainder::Unsynced) => "syncs that do nothing".to_owned(),
+        Bottleneck::Loss(_) => "records that did not get through".to_owned(),
         Bottleneck::Failover => "partitions changed their leader".to_owned(),
         Bottleneck::Backlog(wait) => format!("a growing backlog{}", mostly(wait)),
         Bottleneck::Stalls(Cause::Unknown) => "stalls of unknown cause".to_owned(),

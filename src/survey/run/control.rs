@@ -6,10 +6,9 @@ use std::time::Duration;
 use super::steps::Steps;
 use super::{SurveyError, cost};
 use crate::harness::machine::bare::writer::BareLoad;
-use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Cost;
 use crate::survey::stored::ControlWrites;
-use crate::survey::workloads::{BLOCK_BYTES, Part, mode_named};
+use crate::survey::workloads::{Part, mode_named};
 
 /// It takes this share of the run that it explains, and at most the second of the time, bytes and space
 /// that are left. Both are conventions.
@@ -33,9 +32,10 @@ impl Steps<'_> {
         announce("the same writes and syncs without brokers");
         self.sessions.stop_clusters();
         let slice = self.machine.write_bare(&load, self.planner.record.plan.pin)?;
-        self.other_bytes += written_per_s(&load) * (WARMUP + load.duration).as_secs_f64();
+        self.other_bytes += cost::bare_bytes_per_s(&load) * (WARMUP + load.duration).as_secs_f64();
         self.planner.record.control_writes =
             Some(ControlWrites { slice, seconds: load.duration.as_secs_f64() });
+        self.count_writes();
         Ok(())
     }
 
@@ -59,18 +59,13 @@ impl Steps<'_> {
             warmup: WARMUP,
             duration: Duration::ZERO,
         };
-        let bytes = left.bytes.min(self.machine.free_bytes() as f64);
-        let allowed_s =
-            LEFT_SHARE * left.seconds.min(bytes / written_per_s(&load)) - WARMUP.as_secs_f64();
+        let bytes = left.bytes.min(self.machine.free_bytes() as f64)
+            / self.planner.record.drive.amplification();
+        let allowed_s = LEFT_SHARE * left.seconds.min(bytes / cost::bare_bytes_per_s(&load))
+            - WARMUP.as_secs_f64();
         let seconds =
             (RUN_SHARE * failed.run.as_ref()?.measured_s).max(LENGTH_S_MIN).min(allowed_s);
         (seconds >= LENGTH_S_MIN)
             .then(|| BareLoad { duration: Duration::from_secs(seconds as u64), ..load })
     }
-}
-
-fn written_per_s(load: &BareLoad) -> f64 {
-    let records = f64::from(load.records_per_s);
-    let syncs = records.min(f64::from(load.shards) / load.linger.as_secs_f64());
-    cost::bytes_of(records, load.record_bytes as u32) + f64::from(REPLICAS) * syncs * BLOCK_BYTES
 }

@@ -3,14 +3,13 @@
 use crate::analysis::results::measured::Measured;
 use crate::config::cells::Cell;
 use crate::config::setup::brokers::SEGMENT_PROPERTY;
-use crate::config::setup::producers::FRAMING_BYTES;
 use crate::config::workload::Workload;
+use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::runner::session::Method;
-use crate::kafka::types::{DurabilityMode, Preparation};
 use crate::survey::budget::RUN_OVERHEAD_S;
+use crate::survey::footprint::{Footprint, batch_bytes};
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Cost;
-use crate::survey::workloads::BLOCK_BYTES;
 
 /// The time to create a topic, drain it and collect evidence, and the time to start a cluster. Both
 /// are fitted on a virtual disk.
@@ -21,20 +20,15 @@ pub(super) fn load_s(workload: &Workload) -> f64 {
     (workload.load.warmup + workload.load.duration).as_secs_f64()
 }
 
-fn padding(workload: &Workload, mode: DurabilityMode) -> f64 {
-    let cluster = workload.cluster.with_preset(workload.cluster.presets()[0], mode);
-    let recycles = cluster.segment_preparation == Some(Preparation::Recycle);
-    if mode == DurabilityMode::PageCache && !recycles { 0.0 } else { BLOCK_BYTES }
-}
-
-/// Guesses the cost of one cell. No load exceeds `peak_bytes_per_s`.
+/// Guesses the cost of one cell's load. No load exceeds `peak_bytes_per_s`.
 pub(super) fn of_cell(workload: &Workload, cell: &Cell, peak_bytes_per_s: f64) -> Cost {
-    let per_s = cell.pacing.rate_per_s().map_or(peak_bytes_per_s, |rate| {
-        let batches =
-            (rate as f64).min(f64::from(cell.partitions) / workload.load.linger.as_secs_f64());
-        let bytes = rate as f64 * (cell.record_bytes as f64 + FRAMING_BYTES)
-            + batches * padding(workload, cell.durability);
-        bytes.min(2.0 * peak_bytes_per_s)
+    let footprint = Footprint::of(workload, cell);
+    let at_peak = footprint.bytes(peak_bytes_per_s, 0.0);
+    let per_s = cell.pacing.rate_per_s().map_or(at_peak, |rate| {
+        let linger_s = workload.load.linger.as_secs_f64();
+        let bytes =
+            footprint.bytes_per_s(rate as f64, cell.record_bytes as f64, cell.partitions, linger_s);
+        bytes.min(2.0 * at_peak)
     });
     let seconds = load_s(workload);
     Cost { seconds: seconds + CELL_OVERHEAD_S, bytes: f64::from(REPLICAS) * per_s * seconds }
@@ -47,18 +41,31 @@ pub(super) fn guess(workload: &Workload, method: Method, peak_bytes_per_s: f64) 
         Method { cutoff: Some(_), .. } => cells.len() as f64 * RUN_OVERHEAD_S,
         _ => workload.matrix.durabilities.len() as f64 * CLUSTER_OVERHEAD_S,
     };
-    let start = Cost { seconds, bytes: 0.0 };
+    let start =
+        Cost { seconds, bytes: if method.keeps_clusters { 0.0 } else { fixed_bytes(workload) } };
     cells.iter().map(|cell| of_cell(workload, cell, peak_bytes_per_s)).fold(start, Cost::plus)
 }
 
 /// How many records make all replicas write `bytes` when batches are full.
 pub(super) fn records_within(bytes: f64, record_bytes: u32) -> f64 {
-    bytes / bytes_of(1.0, record_bytes)
+    bytes / f64::from(REPLICAS) / batch_bytes(1.0, record_bytes.into(), 0.0)
 }
 
-/// What all replicas write for so many `records` when batches are full.
-pub(super) fn bytes_of(records: f64, record_bytes: u32) -> f64 {
-    records * f64::from(REPLICAS) * (f64::from(record_bytes) + FRAMING_BYTES)
+/// What all replicas of the bare writer write in a second.
+pub(super) fn bare_bytes_per_s(load: &BareLoad) -> f64 {
+    let each = Footprint::plain(load.mode).bytes_per_s(
+        load.records_per_s.into(),
+        load.record_bytes as f64,
+        load.shards,
+        load.linger.as_secs_f64(),
+    );
+    f64::from(REPLICAS) * each
+}
+
+/// What all replicas write for the cells of `workload` before any load.
+pub(super) fn fixed_bytes(workload: &Workload) -> f64 {
+    let each = workload.cells().into_iter().map(|cell| Footprint::of(workload, &cell).fixed_bytes);
+    f64::from(REPLICAS) * each.sum::<f64>()
 }
 
 /// The most that the logs of one repeat keep on the disks.
@@ -74,10 +81,10 @@ pub(super) fn retained_bytes(workload: &Workload) -> f64 {
 }
 
 /// What all replicas wrote, warm-up included.
-pub(super) fn written_bytes(workload: &Workload, mode: DurabilityMode, it: &Measured) -> f64 {
+pub(super) fn written_bytes(workload: &Workload, cell: &Cell, it: &Measured) -> f64 {
     let counts = &it.counts;
-    let bytes =
-        counts.sent_batch_bytes as f64 + counts.sent_batches as f64 * padding(workload, mode);
+    let bytes = Footprint::of(workload, cell)
+        .bytes(counts.sent_batch_bytes as f64, counts.sent_batches as f64);
     // A run that is not steady discards windows, which are not in its counts.
     let all_s = match workload.load.until_steady {
         true => workload.load.duration_max.as_secs_f64(),

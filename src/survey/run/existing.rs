@@ -7,7 +7,6 @@ use super::{Options, SurveyError, SurveyRun, feasible, sizing};
 use crate::analysis::results::described;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
-use crate::config::setup::producers::{BATCH_HEADER_BYTES, FRAMING_BYTES};
 use crate::config::workload::Workload;
 use crate::harness::machine::host_facts::HostFacts;
 use crate::harness::runner::session::{Method, Overload};
@@ -15,6 +14,7 @@ use crate::survey::budget::{Budget, VERDICT_S_MIN, WriteCap};
 use crate::survey::cluster::Cluster;
 use crate::survey::drive::Drive;
 use crate::survey::existing::harm::Sign;
+use crate::survey::footprint::batch_bytes;
 use crate::survey::need::{self, Finding, Need};
 use crate::survey::plan::Plan;
 use crate::survey::producers;
@@ -71,13 +71,13 @@ impl PlannedVerdict {
         let copy_bytes_per_s = stored_bytes_per_s(need, &record);
         let run_bytes_per_s = f64::from(record.replicas()) * copy_bytes_per_s;
         let run_s =
-            step_s.or(budget.run_s(Step::Need, 1, run_bytes_per_s)).unwrap_or(VERDICT_S_MIN);
+            step_s.or(budget.run_s(Step::Need, 1, run_bytes_per_s, 0.0)).unwrap_or(VERDICT_S_MIN);
         if step_s.is_none() {
             feasible::admits(
                 &mut record,
                 need,
                 run_s,
-                WriteCap { bytes: cap_bytes, run_bytes_per_s },
+                WriteCap { bytes: cap_bytes, run_bytes_per_s, fixed_bytes: 0.0 },
             );
         }
         let overload = step_s.map(|_| need.overload());
@@ -152,11 +152,10 @@ impl PlannedVerdict {
 /// What one replica of all partitions stores in a second. A batch ends when it has lingered or is full.
 fn stored_bytes_per_s(need: &Need, record: &Record) -> f64 {
     let records = need.records_per_s() as f64;
-    let record_bytes = f64::from(need.record_bytes) + FRAMING_BYTES;
     // A sticky producer has two batches open at most, and any other one for each partition.
     let each = if record.settings.contains_key("partitioner") { record.partitions() } else { 2 };
     let open = record.partitions() + each * (producers::count(record, need).unwrap_or(1) - 1);
     let full = need.batches_per_s();
     let lingered = f64::from(open) / need.linger().as_secs_f64();
-    records * record_bytes + records.min(full + lingered) * BATCH_HEADER_BYTES
+    batch_bytes(records, need.record_bytes.into(), full + lingered)
 }

@@ -37,6 +37,9 @@ pub(in crate::survey) trait Machine {
     /// The free space in the fullest directory.
     fn free_bytes(&self) -> u64;
 
+    /// What the drives have written for this survey, if that is counted.
+    fn written_bytes(&self) -> Option<f64>;
+
     /// Runs `probe` on the drives of `replicas`, once nothing else is being written.
     fn probe(&self, probe: Sequential, replicas: &[usize]) -> Result<Vec<Written>>;
     /// If `is_pinned`, the writer gets the kind of core that pinned brokers have.

@@ -304,7 +304,8 @@ impl Runner<'_> {
         if let Some((need, run_s)) = options.need.as_ref().zip(self.steps.planner.run_s(Step::Need))
         {
             let (_, run_bytes_per_s) = self.steps.planner.size(Step::Need);
-            let cap = WriteCap { bytes: total.bytes, run_bytes_per_s };
+            let fixed_bytes = self.steps.planner.fixed_bytes(Step::Need);
+            let cap = WriteCap { bytes: total.bytes, run_bytes_per_s, fixed_bytes };
             if !feasible::admits(&mut self.steps.planner.record, need, run_s, cap) {
                 return Ok(None);
             }
@@ -361,7 +362,11 @@ impl Runner<'_> {
 
     /// Schedules the rounds within what the steps that run once leave for them.
     fn schedule(&self) -> Schedule {
-        let steps = &self.request.steps;
+        let planner = &self.steps.planner;
+        let mut steps = self.request.steps.clone();
+        steps.retain(|step| {
+            step.parts().is_empty() || !planner.parts(*step, &planner.site).is_empty()
+        });
         let total = self.steps.planner.budget.total;
         let reserved = self.reserved(&Step::FIRST).plus(self.reserved(&Step::LAST));
         let probe_bytes = self.steps.planner.probe_cost().bytes;
@@ -370,7 +375,7 @@ impl Runner<'_> {
             bytes: self.steps.bytes_left() - reserved.bytes - WATCHING_PROBES * probe_bytes,
         };
         let has_rates = self.steps.planner.record.plan.half_per_s.is_some();
-        Schedule::new(steps, has_rates, allowed, |step| self.steps.planner.guess(step))
+        Schedule::new(&steps, has_rates, allowed, |step| self.steps.planner.guess(step))
     }
 
     /// States the time, the wear and the space that `all` steps take.
@@ -446,7 +451,10 @@ impl Runner<'_> {
             let extra =
                 if record.profile().has_control { KAFKA_EXTRA_TIME } else { Duration::ZERO };
             let seconds = self.left(self.request.budget + extra).as_secs_f64();
-            let left = Cost { seconds, bytes: self.steps.bytes_left() };
+            let left = Cost {
+                seconds,
+                bytes: self.steps.bytes_left() - self.steps.planner.fixed_bytes(step),
+            };
             self.steps.planner.trial_s = trial_s(
                 &need,
                 self.steps.planner.record.budget_s,
@@ -472,9 +480,16 @@ impl Runner<'_> {
             if self.is_interrupted() {
                 break;
             }
+            // The rounds may have written more than they were estimated to.
+            while self.request.options.need.is_none()
+                && self.steps.planner.guess(step).bytes > self.steps.bytes_left()
+                && self.steps.planner.budget.shorten_runs()
+            {}
             let Cost { seconds, bytes } = self.steps.planner.guess(step);
             let left = self.request.budget.saturating_sub(self.elapsed());
-            let fits = bytes <= self.steps.bytes_left() && seconds / 2.0 <= left.as_secs_f64();
+            let fits = self.steps.planner.run_s(step).is_some()
+                && bytes <= self.steps.bytes_left()
+                && seconds / 2.0 <= left.as_secs_f64();
             if !fits && step != Step::Need {
                 let note = format!("--budget or --max-write left no room for {}", step.label());
                 self.steps.planner.record.notes.push(note);
@@ -512,7 +527,8 @@ impl Runner<'_> {
                 }
                 continue;
             }
-            if schedule.unit(step).bytes + last.bytes > self.steps.bytes_left() {
+            let most = schedule.unit(step).bytes.max(self.steps.planner.fixed_bytes(step));
+            if most + last.bytes > self.steps.bytes_left() {
                 schedule.end(step);
                 continue;
             }

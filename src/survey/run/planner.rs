@@ -135,7 +135,14 @@ impl<'a> Planner<'a> {
                 bytes_per_s += bytes / cost::load_s(&workload);
             }
         }
-        (cells, bytes_per_s / cells as f64)
+        (cells, self.record.drive.amplification() * bytes_per_s / cells.max(1) as f64)
+    }
+
+    /// What starting the clusters and logs of `step` writes.
+    pub(super) fn fixed_bytes(&self, step: Step) -> f64 {
+        let workloads = self.workloads(step, &self.sized_site(step));
+        let bytes: f64 = workloads.iter().map(|(_, workload)| cost::fixed_bytes(workload)).sum();
+        self.record.drive.amplification() * bytes
     }
 
     /// The length of each unbroken run of `step`; `None` if it gets none.
@@ -147,14 +154,18 @@ impl<'a> Planner<'a> {
         // Shorter slices would hold too few syncs for a median.
         let least_s = PRESET_SLICES as f64 * f64::from(self.record.plan.slice_ms) / 1e3;
         self.budget
-            .run_s(step, runs, bytes_per_s)
+            .run_s(step, runs, bytes_per_s, self.fixed_bytes(step))
             .filter(|seconds| step != Step::Preset || *seconds >= least_s / 2.0)
     }
 
     pub(super) fn site_of(&self, step: Step) -> Site {
+        Site { run_s: self.run_s(step).unwrap_or(self.site.run_s), ..self.sized_site(step) }
+    }
+
+    fn sized_site(&self, step: Step) -> Site {
         let is_of_verdict = matches!(step, Step::Need | Step::Fast | Step::Lowered);
         let free_bytes = if is_of_verdict { self.verdict_free_bytes } else { self.site.free_bytes };
-        Site { free_bytes, run_s: self.run_s(step).unwrap_or(self.site.run_s), ..self.site.clone() }
+        Site { free_bytes, ..self.site.clone() }
     }
 
     /// Checks the user's settings in every workload of `step`.
@@ -193,7 +204,7 @@ impl<'a> Planner<'a> {
             let load_s = SHORT_S_MIN + warm_up_s(SHORT_S_MIN);
             return Cost {
                 seconds: load_s + RUN_OVERHEAD_S,
-                bytes: f64::from(REPLICAS) * peak * load_s,
+                bytes: self.fixed_bytes(Step::Need) + f64::from(REPLICAS) * peak * load_s,
             };
         }
         let of_part = |(part, workload): (Part, Rc<Workload>)| {
@@ -208,8 +219,9 @@ impl<'a> Planner<'a> {
         ];
         let parts = self.workloads(step, &self.site_of(step)).into_iter().map(of_part);
         let mut runs = parts.fold(Cost::default(), Cost::plus);
+        runs.bytes *= self.record.drive.amplification();
         if step == Step::Throughput {
-            runs.bytes = runs.bytes.min(self.throughput_bytes());
+            runs.bytes = runs.bytes.min(self.fixed_bytes(step) + self.throughput_bytes());
         }
         probes.into_iter().fold(runs, Cost::plus)
     }
@@ -223,7 +235,7 @@ impl<'a> Planner<'a> {
     pub(super) fn probe_cost(&self) -> Cost {
         let seconds = PROBE_LENGTH.as_secs_f64();
         let bytes = seconds * f64::from(REPLICAS) * self.record.disk_bytes_per_s[0];
-        Cost { seconds, bytes: bytes.min(self.probe_bytes_max) }
+        Cost { seconds, bytes: self.record.drive.amplification() * bytes.min(self.probe_bytes_max) }
     }
 
     /// The space that one repeat of `step` takes.

@@ -1,5 +1,6 @@
 //! This machine, or the hosts that it reaches over ssh.
 
+use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -16,6 +17,7 @@ use crate::harness::machine::cpu::topology::{Confinement, Topology};
 use crate::harness::machine::host_facts::{HostFacts, Space, kernel_id};
 use crate::harness::machine::owned_folder::Leftover;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
+use crate::harness::machine::samplers::interference::WriteMeter;
 use crate::harness::machine::samplers::monitor::Directory;
 use crate::harness::machine::scratch::Scratch;
 use crate::harness::machine::{UringUnavailable, uring_available};
@@ -42,6 +44,8 @@ pub(super) struct RealMachine {
     no_direct: Option<String>,
     launch: LaunchOptions,
     started: Instant,
+    /// It starts with the first probe, when nothing older is left to be written.
+    meter: OnceCell<WriteMeter>,
 }
 
 impl RealMachine {
@@ -73,7 +77,15 @@ impl RealMachine {
         };
         let paths = request.directories.clone();
         let started = Instant::now();
-        RealMachine { paths, scratch: Vec::new(), hosts: None, no_direct: None, launch, started }
+        RealMachine {
+            paths,
+            scratch: Vec::new(),
+            hosts: None,
+            no_direct: None,
+            launch,
+            started,
+            meter: OnceCell::new(),
+        }
     }
 
     /// Brokers take the directories in turn.
@@ -182,6 +194,10 @@ impl Machine for RealMachine {
         least.unwrap_or(u64::MAX)
     }
 
+    fn written_bytes(&self) -> Option<f64> {
+        self.meter.get()?.bytes()
+    }
+
     fn no_direct(&self) -> Option<&str> {
         self.no_direct.as_deref()
     }
@@ -190,7 +206,10 @@ impl Machine for RealMachine {
         self.write_back()?;
         let written = match &self.hosts {
             Some(hosts) => hosts.sequential(probe, replicas)?,
-            None => probe.run(&self.folders(replicas)).map_err(SurveyError::Probe)?,
+            None => {
+                self.meter.get_or_init(|| WriteMeter::start(&Vec::from_iter(self.of_replicas())));
+                probe.run(&self.folders(replicas)).map_err(SurveyError::Probe)?
+            }
         };
         self.drop_cached(probe.mode)?;
         Ok(written)

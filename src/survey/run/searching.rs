@@ -71,6 +71,13 @@ impl Runner<'_> {
             steps.sessions.retired.push(kafka);
         }
         let mut error = error.or(steps.delete().err());
+        if matches!(found, Err(End::MaxWrite)) {
+            let cap = steps.planner.budget.total.bytes;
+            error.get_or_insert(SurveyError::Wear(
+                cap,
+                2.0 * cap.max(steps.planner.fixed_bytes(Step::Need)),
+            ));
+        }
         let Ok(mut measured) = found else {
             return error.map_or_else(|| Ok(steps.so_far()), Err);
         };
@@ -92,6 +99,10 @@ impl Rig for OwnRig<'_> {
 
     fn written_per_s(&self, need: &Need) -> f64 {
         self.runner.steps.written_per_s(need)
+    }
+
+    fn fixed_bytes(&self) -> f64 {
+        self.runner.steps.planner.fixed_bytes(Step::Need)
     }
 
     fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End> {
@@ -151,10 +162,7 @@ impl Steps<'_> {
         let request = self.planner.request;
         if repeated.is_ok() && request.options.goal.is_some() && !stop.load(Ordering::Relaxed) {
             let seconds = request.budget.saturating_sub(self.machine.elapsed()).as_secs_f64();
-            repeated = own.run_control(
-                Cost { seconds, bytes: self.bytes_left() - own.written_bytes() },
-                &|_| {},
-            );
+            repeated = own.run_control(Cost { seconds, bytes: own.bytes_left() }, &|_| {});
         }
         let measured = own.so_far();
         let ended = repeated.and(own.sessions.check_nodes());
@@ -181,7 +189,9 @@ impl Steps<'_> {
             {
                 need.bytes_per_s = need.bytes_per_s.max(peak / 2.0);
             }
-            (2.0 * SHORT_S_MIN * self.written_per_s(&need) < self.bytes_left()).then_some(need)
+            (2.0 * SHORT_S_MIN * self.written_per_s(&need) + self.planner.fixed_bytes(Step::Need)
+                < self.bytes_left())
+            .then_some(need)
         });
         let Some(need) = next else { return Ok(false) };
         let attempt = Attempt { need, run_s: SHORT_S_MIN, is_whole: false };

@@ -32,13 +32,14 @@ pub(super) struct Open {
     pub(super) session: Box<dyn Repeats>,
     pub(super) workload: Rc<Workload>,
     pub(super) site: Site,
+    /// Whether its clusters have been running since its last repeat.
+    pub(super) is_standing: bool,
 }
 
 impl Sessions {
     pub(super) fn written_bytes(&self) -> f64 {
-        let cells = self
-            .measured()
-            .map(|(all, cell, repeat)| cost::written_bytes(all, cell.durability, repeat));
+        let cells =
+            self.measured().map(|(all, cell, repeat)| cost::written_bytes(all, &cell, repeat));
         let warm_ups = self.open.values().map(|open| open.session.warm_up_bytes());
         cells.chain(warm_ups).sum()
     }
@@ -75,7 +76,10 @@ impl Sessions {
     }
 
     pub(super) fn stop_clusters(&mut self) {
-        self.open.values_mut().for_each(|open| open.session.stop_clusters());
+        for open in self.open.values_mut() {
+            open.session.stop_clusters();
+            open.is_standing = false;
+        }
     }
 
     /// Fails if a node has ended unasked, even one that was idle or whose slice was discarded.
@@ -119,7 +123,7 @@ pub(super) fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
     runs.cold_sort_by_key(|(_, run)| run.measured_from_ns);
     let mut total = 0.0;
     runs.into_iter().find_map(|(cell, run)| {
-        total += cost::written_bytes(&open.workload, cell.durability, run);
+        total += cost::written_bytes(&open.workload, &cell, run);
         let record_bytes = f64::from(REPLICAS) * cell.record_bytes as f64;
         let mut written_bytes = total - record_bytes * run.counts.acknowledged_records as f64;
         let seconds = run.intervals.iter().filter(|second| second.second < run.measured_s as u64);

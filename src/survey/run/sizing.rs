@@ -17,6 +17,8 @@ use crate::survey::workloads::BLOCK_BYTES;
 pub(super) const AGREEMENT: f64 = 2.0;
 /// A need is found to be beyond the drive only after so many.
 const FIRST_PROBES_MAX: usize = 5;
+/// The probes count a few percent for metadata, which the drive may not have written.
+const COPIES_TOLERANCE: f64 = 0.2;
 
 /// Probes the machine that a plan is made for.
 pub(super) fn probe(
@@ -48,7 +50,15 @@ pub(super) fn probe(
         agreeing >= 2 && 2 * agreeing > drive.probes.len()
     };
     while drive.probes.len() < FIRST_PROBES_MAX && (!agree(&drive) || is_beyond(&drive)) {
-        drive.add_probe(probes.written_bytes, &probes.unsynced(false)?);
+        let probed_bytes = probes.written_bytes;
+        let before = probes.machine.written_bytes();
+        drive.add_probe(probed_bytes, &probes.unsynced(false)?);
+        let stored = probes.machine.written_bytes().zip(before).map(|(now, then)| now - then);
+        // Metadata and other writers only add to the count, so the least whole multiple is taken.
+        let copies = stored.map(|bytes| {
+            (bytes / (probes.written_bytes - probed_bytes) + COPIES_TOLERANCE).floor().max(1.0)
+        });
+        drive.data_copies = copies.into_iter().chain(drive.data_copies).reduce(f64::min);
         // Each batch may be padded to a block, as far as the drive has speed to spare.
         let is_short = |need: &Need| {
             need.bytes_per_s + need.records_per_s() as f64 * BLOCK_BYTES

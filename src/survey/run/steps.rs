@@ -17,6 +17,7 @@ use crate::harness::runner::session::{Method, Repeats};
 use crate::survey::drive::SLOW_SAMPLES;
 use crate::survey::findings::Findings;
 use crate::survey::findings::verdict::{self, Verdict};
+use crate::survey::footprint::Footprint;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::producers;
 use crate::survey::schedule::Step;
@@ -47,6 +48,10 @@ pub(super) struct Steps<'a> {
     failed: Vec<String>,
     /// What the search and the bare writer wrote.
     pub(super) other_bytes: f64,
+    /// What the survey had written before these steps, if they are one load of a search.
+    earlier_bytes: f64,
+    /// What the drives were counted to write beyond the estimate.
+    surplus_bytes: f64,
     deleted_at: Duration,
     deletion_share: f64,
 }
@@ -60,6 +65,8 @@ impl<'a> Steps<'a> {
             probes,
             failed: Vec::new(),
             other_bytes: 0.0,
+            earlier_bytes: 0.0,
+            surplus_bytes: 0.0,
             deleted_at: probes.machine.elapsed(),
             deletion_share: DELETION_SHARE,
         }
@@ -69,12 +76,13 @@ impl<'a> Steps<'a> {
     pub(super) fn for_one_run(&self, need: &Need, run_s: f64) -> Steps<'a> {
         let mut probes = self.probes;
         probes.written_bytes = 0.0;
-        Steps::new(self.planner.for_one_run(&probes, need, run_s), probes)
+        let planner = self.planner.for_one_run(&probes, need, run_s);
+        Steps { earlier_bytes: self.written_bytes(), ..Steps::new(planner, probes) }
     }
 
     /// Takes what `run` wrote into account, and keeps its files and a running Kafka.
     pub(super) fn take_over(&mut self, run: Steps<'_>) {
-        self.other_bytes += run.written_bytes();
+        self.other_bytes += run.written_bytes() / self.planner.record.drive.amplification();
         let mut sessions =
             run.sessions.open.into_values().map(|open| open.session).chain(run.sessions.warm);
         match self.planner.record.profile().has_own_brokers {
@@ -84,14 +92,14 @@ impl<'a> Steps<'a> {
     }
 
     pub(super) fn bytes_left(&self) -> f64 {
-        self.planner.budget.total.bytes - self.written_bytes()
+        self.planner.budget.total.bytes - self.earlier_bytes - self.written_bytes()
     }
 
     /// Probes the drive's speed, and repeats that if it seems to have fallen.
     pub(super) fn watch_drive(&mut self) -> Result<(), SurveyError> {
         self.sessions.stop_clusters();
         for _ in 0..SLOW_SAMPLES {
-            if self.bytes_left() < self.probes.bytes_max
+            if self.bytes_left() < self.planner.record.drive.amplification() * self.probes.bytes_max
                 || self.planner.budget.cpu_share < PROBE_CPU_SHARE_MIN
             {
                 break;
@@ -125,7 +133,17 @@ impl<'a> Steps<'a> {
     }
 
     pub(super) fn written_bytes(&self) -> f64 {
-        self.sessions.written_bytes() + self.other_bytes + self.probes.written_bytes
+        let estimated =
+            self.sessions.written_bytes() + self.other_bytes + self.probes.written_bytes;
+        self.planner.record.drive.amplification() * estimated + self.surplus_bytes
+    }
+
+    /// Raises the estimate to what the drives have really written, where that is more.
+    pub(super) fn count_writes(&mut self) {
+        if let Some(counted) = self.machine.written_bytes() {
+            self.surplus_bytes =
+                (self.surplus_bytes + counted - self.earlier_bytes - self.written_bytes()).max(0.0);
+        }
     }
 
     /// The time for deleting the data and storing the results.
@@ -184,9 +202,11 @@ impl<'a> Steps<'a> {
             let Some(open) = self.open(step, part)? else { return Ok(false) };
             let repeat = open.session.cells().first().map_or(0, |(_, done)| done.len());
             for _ in (0..part.slices()).take_while(|_| !stop.load(Ordering::Relaxed)) {
-                open.session.repeat(stop)?;
+                open.session.repeat(stop, say)?;
             }
             let workload = open.workload.clone();
+            let was_standing =
+                std::mem::replace(&mut open.is_standing, part.method(0.0).keeps_clusters);
             if matches!(part, Part::PeakSynced | Part::Steady) {
                 let slowed_after = slowed_after_bytes(open, repeat);
                 self.planner
@@ -195,14 +215,17 @@ impl<'a> Steps<'a> {
                     .slowed_at_bytes
                     .extend(slowed_after.map(|bytes| written_before + bytes));
             }
+            if !was_standing {
+                self.other_bytes += cost::fixed_bytes(&workload);
+            }
+            self.count_writes();
             self.update_peak();
             for cell in bare_cells(part, &workload) {
                 if repeat.is_multiple_of(BARE_EVERY) && !stop.load(Ordering::Relaxed) {
                     let load = bare_load(&workload, &cell);
                     let slice = self.machine.write_bare(&load, self.planner.record.plan.pin)?;
-                    let records =
-                        f64::from(load.records_per_s) * (load.warmup + load.duration).as_secs_f64();
-                    self.other_bytes += cost::bytes_of(records, cell.record_bytes as u32);
+                    self.other_bytes +=
+                        cost::bare_bytes_per_s(&load) * (load.warmup + load.duration).as_secs_f64();
                     self.planner.record.bare.entry(part.name().to_owned()).or_default().push(slice);
                 }
             }
@@ -245,7 +268,13 @@ impl<'a> Steps<'a> {
                     / self.planner.size(step).0 as f64;
                 let mut method = part.method(match step {
                     Step::Throughput => {
-                        cost::records_within(run_bytes, self.planner.record.record_bytes())
+                        let record = &self.planner.record;
+                        let writes = workload
+                            .cells()
+                            .into_iter()
+                            .map(|cell| Footprint::of(&workload, &cell).writes_per_byte);
+                        let factor = record.drive.amplification() * writes.fold(1.0, f64::max);
+                        cost::records_within(run_bytes / factor, record.record_bytes())
                     }
                     _ => f64::INFINITY,
                 });
@@ -259,10 +288,13 @@ impl<'a> Steps<'a> {
                     late_limit: part.late_limit(&self.planner.record),
                     p99_limit: crate::survey::tail::p99_limit(&self.planner.record),
                     warm_up_bytes_max,
+                    write_bytes_max: part.is_judged().then(|| self.bytes_left()),
                     ..method
                 };
                 let session = self.session(Workload::clone(&workload), method)?;
-                self.sessions.open.insert(part, Open { session, workload, site });
+                self.sessions
+                    .open
+                    .insert(part, Open { session, workload, site, is_standing: false });
             }
         }
         Ok(self.sessions.open.get_mut(&part))
@@ -273,14 +305,14 @@ impl<'a> Steps<'a> {
         workload: Workload,
         mut method: Method,
     ) -> Result<Box<dyn Repeats>, SurveyError> {
-        if let Some(mut session) = self.sessions.warm.take() {
-            session.renew(workload);
-            return Ok(session);
-        }
         if self.planner.step_s.is_some() {
             method.overload = self.planner.record.need.as_ref().map(Need::overload);
             method.stays_warm = !self.planner.record.profile().has_own_brokers;
             method.keeps_clusters = method.stays_warm;
+        }
+        if let Some(mut session) = self.sessions.warm.take() {
+            session.renew(workload, method);
+            return Ok(session);
         }
         self.machine.open(workload, method)
     }

@@ -3,6 +3,7 @@
 use crate::analysis::results::culprit::culprit;
 use crate::config::units::show_size;
 use crate::kafka::types::DurabilityMode::PageCache;
+use crate::runtime::measure::storage_facts;
 use crate::survey::cluster;
 use crate::survey::findings::verdict::UnbrokenRun;
 use crate::survey::judge::queues::Queue;
@@ -209,8 +210,21 @@ pub(super) fn amiss(
         ("Unloaded", found.and(view).and_then(cluster::unloaded)),
         ("Slow", drive::slow_drives(record)),
         burst(survey, sustained),
+        unusual(survey, &need.durability),
         ("Not used", (!unapplied.is_empty()).then(|| unapplied.join(", "))),
     ]
+}
+
+/// The settings of this machine that change what `modes` cost.
+pub(super) fn unusual(survey: &Survey, modes: &[String]) -> Line {
+    let facts = drive::environment(survey);
+    let has_mode = |is_cached: bool| {
+        survey.record.profile().shows_machine
+            && modes.iter().any(|mode| (mode == PageCache.name()) == is_cached)
+    };
+    let journal = storage_facts::missing_journal(facts).filter(|_| has_mode(false));
+    let write_back = storage_facts::unusual_write_back(facts).filter(|_| has_mode(true));
+    ("Unusual", stacked(journal.into_iter().chain(write_back)))
 }
 
 pub(super) fn burst(survey: &Survey, sustained: Option<f64>) -> Line {

@@ -30,6 +30,7 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
     lines.extend([
         ("Slow", drive::slow_drives(&survey.record)),
         lines::burst(survey, None),
+        lines::unusual(survey, &survey.record.modes),
         ("Min ISR", outage(survey, findings)),
         ("Long run", long_run(findings)),
         ("Next", Some("test your own load: repeat with --need RATE --p99 TIME".to_owned())),

@@ -167,7 +167,12 @@ fn the_loads_of_a_slow_drive_do_not_cap_a_fast_one() {
 #[test]
 fn the_deciding_runs_get_most_of_the_time_unless_writes_are_capped() {
     let run_s = |bytes, modes| {
-        Budget::new(Cost { seconds: 180.0, bytes }, &Step::OF_NEED).run_s(Step::Need, modes, 1e8)
+        Budget::new(Cost { seconds: 180.0, bytes }, &Step::OF_NEED).run_s(
+            Step::Need,
+            modes,
+            1e8,
+            0.0,
+        )
     };
     assert_eq!([run_s(1e12, 1), run_s(1e12, 2), run_s(5e9, 1)], [120.0, 60.0, 38.0].map(Some));
 }
@@ -177,7 +182,7 @@ fn slow_syncs_shorten_the_runs_at_full_speed_so_that_every_mode_gets_one() {
     let mut budget = Budget::new(Cost { seconds: 30.0, bytes: 250e9 }, &[Step::Throughput]);
     for (sync_ms, run_s) in [(0.1, 5.0), (3.0, 5.0), (22.0, 3.0), (200.0, 1.0)] {
         budget.sync_s = sync_ms / 1e3;
-        assert_eq!(budget.run_s(Step::Throughput, 3, 1e8), Some(run_s));
+        assert_eq!(budget.run_s(Step::Throughput, 3, 1e8, 0.0), Some(run_s));
     }
 }
 
@@ -193,8 +198,11 @@ fn a_cap_below_the_steady_state_is_kept_and_one_that_reaches_it_is_named() {
     let usual = budget(250e9, 7e9);
     let raised = budget(usual.cap_for_steady_state.unwrap().ceil() + 1.0, 7e9);
     assert_eq!(raised.cap_for_steady_state, None);
-    assert!(raised.run_s(Step::Steady, 1, 7e9).unwrap() / 2.0 * 7e9 > 344e9);
-    assert_eq!(raised.run_s(Step::HalfTails, 6, 1e9), usual.run_s(Step::HalfTails, 6, 1e9));
+    assert!(raised.run_s(Step::Steady, 1, 7e9, 0.0).unwrap() / 2.0 * 7e9 > 344e9);
+    assert_eq!(
+        raised.run_s(Step::HalfTails, 6, 1e9, 0.0),
+        usual.run_s(Step::HalfTails, 6, 1e9, 0.0)
+    );
 }
 
 /// Repeats of each step, and what they cost together.

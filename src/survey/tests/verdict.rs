@@ -279,7 +279,8 @@ fn the_named_modes_decide_and_a_brief_look_never_holds() {
 fn what_is_known_beforehand_spends_no_budget() {
     let drive = probed(&[200.0]);
     let known = |bytes_per_s, drive: &Drive, budget_s, run_s| {
-        let write_cap = Some(WriteCap { bytes: 1e9, run_bytes_per_s: 3.5 * bytes_per_s });
+        let write_cap =
+            Some(WriteCap { bytes: 1e9, run_bytes_per_s: 3.5 * bytes_per_s, fixed_bytes: 0.0 });
         let record =
             Record { drive: drive.clone(), budget_s, write_cap, ..verdict("fsync", 0, 1).record };
         let finding = foregone(&Need { bytes_per_s, ..need(30.0) }, &record, run_s)?;
@@ -327,7 +328,7 @@ fn advice_raises_whichever_limit_keeps_the_run_short() {
         (180.0, 5e9, "--budget 30m --max-write 46GB"),
     ] {
         survey.record.budget_s = budget_s;
-        survey.record.write_cap = Some(WriteCap { bytes, run_bytes_per_s: 30e6 });
+        survey.record.write_cap = Some(WriteCap { bytes, run_bytes_per_s: 30e6, fixed_bytes: 0.0 });
         assert_is(&survey, Outcome::Inconclusive, &[&format!("Try {advice}.")]);
     }
 }
@@ -406,7 +407,10 @@ fn no_stage_of_the_judge_uses_a_later_one() {
         "backlog",
         "usage",
         "drive_use",
+        "write_back",
         "queues",
+        "account",
+        "standstill",
         "wait",
         "windows",
         "evidence",
@@ -472,10 +476,14 @@ fn a_follower_that_a_roll_blocks_does_not_wait_for_a_cpu() {
 }
 
 #[test]
-fn records_without_a_response_get_no_invented_latency() {
+fn records_without_a_response_count_with_the_time_that_they_waited() {
     let mut survey = verdict("fsync", 20, 1);
     survey.results[0].cells[0].repeats[0].counts.unanswered_records = 1_200_000;
-    assert_is(&survey, Outcome::Fails, &["50 % of the records", " 20+ 20+ ", "+ or more"]);
+    assert_is(
+        &survey,
+        Outcome::Fails,
+        &["1200000 got no response", " 117600+ 120000+ ", "+ or more"],
+    );
     survey.results[0].cells[0].repeats[0].status = Status::Partial;
     assert_is(&survey, Outcome::Inconclusive, &["inconclusive 120 0 (", " 10 20 -"]);
 }
@@ -495,7 +503,7 @@ fn a_verdict_without_a_throughput_has_its_tables_and_no_highest_rate() {
 #[test]
 fn the_ratio_of_a_lower_bound_is_a_bound_too() {
     let [exact, mut bound] = [verdict("fsync", 20, 1), verdict("fsync", 20, 1)];
-    bound.results[0].cells[0].repeats[0].counts.unanswered_records = 1_200_000;
+    bound.results[0].cells[0].repeats[0].counts.failed_records = 1_200_000;
     let text = |base, new| crate::survey::compare::compare(base, new, 0.05).text();
     assert!(text(&exact, &bound).contains("over 2.0x"));
     assert!(text(&bound, &exact).contains("under 0.50x"));

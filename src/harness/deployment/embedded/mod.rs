@@ -402,6 +402,17 @@ impl Cluster {
         addresses.find_map(|address| describe(address, topic, REQUEST_TIMEOUT))
     }
 
+    /// Ends the brokers without the sync of a clean shutdown. All are paused first, so that none starts
+    /// another while the first is waited for.
+    pub(crate) fn kill_brokers(&mut self) {
+        for broker in &mut self.brokers {
+            broker.pause();
+        }
+        for broker in &mut self.brokers {
+            broker.kill();
+        }
+    }
+
     /// Stops all nodes, brokers first. Returns a warning for each unclean exit.
     pub fn stop(self) -> Vec<String> {
         let mut complaints = stop_all(self.brokers.into_iter().filter_map(Member::into_child));

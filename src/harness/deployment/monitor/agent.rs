@@ -14,6 +14,7 @@ use crate::harness::deployment::child::nat;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::machine::cpu::topology::{Affinities, process_cpus};
 use crate::harness::machine::host_facts::{HostFacts, Space};
+use crate::harness::machine::log_sync::LogSync;
 use crate::harness::machine::owned_folder::remove_tree;
 use crate::harness::machine::probes::sequential;
 use crate::harness::machine::samplers::demand::Demand;
@@ -65,6 +66,14 @@ pub(crate) enum HostRequest {
     },
     /// Stops the flushers, and writes back the rest.
     WriteBack,
+    /// Stops the flushers, and starts a [`LogSync`].
+    SyncLogs {
+        prefix: String,
+    },
+    /// Responds with its progress. The last such request abandons what is left of it.
+    SyncedLogs {
+        is_last: bool,
+    },
     /// Responds with the [`Affinities`] of the running nodes.
     Affinities {
         prefix: String,
@@ -111,6 +120,7 @@ pub(super) struct Agent {
     devices: Monitor,
     listeners: Periodic,
     flushers: Periodic,
+    log_sync: Option<LogSync>,
     observation: Option<Observation>,
 }
 
@@ -121,6 +131,7 @@ impl Agent {
             folders,
             listeners: Periodic::default(),
             flushers: Periodic::default(),
+            log_sync: None,
             observation: None,
         }
     }
@@ -165,6 +176,18 @@ impl Agent {
                 self.flushers = Periodic::default();
                 self.folders.iter().try_for_each(|folder| write_back(folder))?;
                 Value::Null
+            }
+            HostRequest::SyncLogs { prefix } => {
+                self.flushers = Periodic::default();
+                let mut folders = self.entries(&format!("{prefix}broker-"));
+                folders.retain(|folder| folder.is_dir());
+                self.log_sync = Some(LogSync::start(folders)?);
+                Value::Null
+            }
+            HostRequest::SyncedLogs { is_last } => {
+                let progress = self.log_sync.as_mut().map(LogSync::poll);
+                self.log_sync.take_if(|_| is_last);
+                json!(progress)
             }
             HostRequest::Affinities { prefix } => {
                 let cpus = |(name, pid): (String, u32)| Some((name, process_cpus(pid)?));

@@ -120,6 +120,43 @@ impl Observation {
     }
 }
 
+/// Counts what the drives below some directories write for this process and its children. That includes
+/// the file system's own records, and leaves out what is known to be another process's.
+#[derive(Debug)]
+pub(crate) struct WriteMeter {
+    drives: [DriveSet; 2],
+    before: Snapshot,
+}
+
+impl WriteMeter {
+    pub(crate) fn start(directories: &[&Path]) -> WriteMeter {
+        let own = DriveSet::below(directories);
+        let rest = own.rest();
+        let drives = [own, rest];
+        WriteMeter { before: Snapshot::take(&drives, None), drives }
+    }
+
+    fn total(&self, now: Option<Drives>) -> Option<u64> {
+        now?.volume_bytes.checked_sub(self.before.drives?.volume_bytes)
+    }
+
+    /// `None` without counters.
+    pub(crate) fn bytes(&self) -> Option<f64> {
+        let now = Snapshot::take(&self.drives, None);
+        // Any write of a visible process may have gone to these drives.
+        let visible = now.increase(&self.before, false, |it| it.written_bytes);
+        let earlier = self.before.dirty_bytes;
+        let others = now.other_bytes(&self.before).max(visible + earlier);
+        Some(self.total(now.drives)?.saturating_sub(others) as f64)
+    }
+
+    /// It reads only the drives' counters while those are within `bytes`.
+    pub(crate) fn exceeds(&self, bytes: f64) -> bool {
+        let total = self.total(self.drives[0].read(&mut Files::new()));
+        total.is_some_and(|total| total as f64 > bytes) && self.bytes() > Some(bytes)
+    }
+}
+
 impl Watch {
     fn start(
         directories: &[&Path],

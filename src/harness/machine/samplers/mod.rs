@@ -2,6 +2,7 @@
 
 pub mod contamination;
 pub(crate) mod demand;
+pub(crate) mod dirty;
 mod drives;
 mod files;
 pub(crate) mod interference;

@@ -93,16 +93,17 @@ impl<'a> Run<'a> {
             }
             (system, _) => self.stop_cluster(RunningCluster { system, ..standing }),
         }
+        let is_kept = !self.abandons_logs(block.durability);
         // Free the page cache so that the next block reuses the same memory: a virtual machine is
         // slow to touch new pages.
         if let Some(hosts) = plan.hosts {
             let prefix = prefix(&folder);
             hosts.each::<()>(&match outcome {
-                Ok(()) => HostRequest::DropCached { prefix },
-                Err(_) => HostRequest::Remove { prefix },
+                Ok(()) if is_kept => HostRequest::DropCached { prefix },
+                _ => HostRequest::Remove { prefix },
             });
         }
-        if outcome.is_ok() {
+        if outcome.is_ok() && is_kept {
             for folder in on_each_device(&plan, &folder) {
                 let _ = evict(&folder);
             }
@@ -182,6 +183,11 @@ impl<'a> Run<'a> {
     pub(crate) fn stop_cluster(&mut self, mut it: RunningCluster) {
         if let Err(error) = it.system.check_running() {
             self.measurements.note_death(&error);
+        }
+        if self.abandons_logs(it.block.durability)
+            && let Some(cluster) = it.system.seen_mut()
+        {
+            cluster.kill_brokers();
         }
         let mut complaints = it.system.stop();
         // A node can also be killed while it stops. Under faults, that may have been asked for.

@@ -18,6 +18,7 @@ use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::monitor::{Directory, Request};
 use crate::harness::machine::{Environment, Warning};
 use crate::harness::runner::run::RunError;
+use crate::runtime::measure::storage_facts;
 
 /// The driver's disk is not used in a remote run, so these facts about it are omitted.
 const DISK_FACTS: [&str; 4] = ["filesystem", "device", "direct_io", "fingerprint"];
@@ -197,6 +198,7 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<String> {
         let process_count =
             sharing.iter().map(|(_, nodes)| nodes).sum::<usize>() + usize::from(has_driver);
         let mut warnings = facts.warnings.clone();
+        warnings.extend(storage_facts::warnings(&facts.environment));
         warnings.extend(facts.topology.warnings(is_pinned));
         if facts.cpus < process_count as f64 {
             let cpu_count = (facts.cpus as usize).max(1);

@@ -190,7 +190,7 @@ impl BlockRun<'_, '_> {
         options: Options,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
         let (cutoff, mut overload) = (self.cutoff.or(self.method().cutoff), self.method().overload);
-        let BlockRun { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
+        let BlockRun { run: Run { progress, stop, slices, .. }, system, cpu, watch, .. } = self;
         let deadline = Instant::now() + REGISTER_TIMEOUT;
         let bootstrap = system.bootstrap();
         let mut spec = spec.clone();
@@ -221,6 +221,8 @@ impl BlockRun<'_, '_> {
                 }
                 let lost = setting_up && running.is_err();
                 let is_cut_off = cutoff.is_some_and(|it| it.is_reached(&spec, &now))
+                    || (now.phase == Phase::Measuring
+                        && slices.as_mut().is_some_and(|it| it.check_cap()))
                     || overload.as_mut().is_some_and(|it| it.watch(&spec, &now))
                     || options.gauges.as_ref().is_some_and(|it| report_to(it, &spec, &now));
                 halt.store(lost || is_cut_off || stop.load(Ordering::Relaxed), Ordering::Relaxed);

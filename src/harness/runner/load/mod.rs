@@ -11,6 +11,7 @@ pub(super) mod slices;
 pub(super) mod steady;
 mod subscribers;
 mod warm_up;
+mod write_back;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -82,6 +83,8 @@ pub(crate) struct Run<'a> {
     pub(crate) deleted_logs: DeletedLogs,
     /// Set if the run is one repeat of a session.
     pub(crate) slices: Option<&'a mut Slices>,
+    /// Tells a session's user of a long wait.
+    pub(crate) say: &'a dyn Fn(&str),
 }
 
 impl<'a> Run<'a> {
@@ -102,6 +105,7 @@ impl<'a> Run<'a> {
             stopped_folders: Vec::new(),
             deleted_logs: DeletedLogs::default(),
             slices: None,
+            say: &|_| {},
         }
     }
 
@@ -216,8 +220,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         Ok(may_run)
     }
 
-    /// Flushes earlier writes so that their write-back does not disturb the next cell. Errors are
-    /// ignored: the cell's brokers use the same file system and will report them.
+    /// Flushes earlier writes so that their write-back does not disturb the next cell. The hosts'
+    /// monitors hear of a failure too, and report it after that cell.
     fn settle(&self) {
         match self.run.deployment.hosts() {
             Some(hosts) => drop(hosts.each::<()>(&HostRequest::WriteBack)),
@@ -257,7 +261,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         self.run.progress.cell_begins(&name, repeat);
         self.run.progress.watch_partitions(self.system.bootstrap(), &spec);
         self.settle();
-        let storage = self.sample_storage(None);
+        let storage = self.sample_storage(planned, None);
         let sample =
             |deployment: &Deployment<'_>| deployment.data_dir().and_then(DeviceCounters::sample);
         let before = sample(&self.run.deployment);
@@ -283,7 +287,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         if let Some(around) = around {
             around.end(self.system.seen(), &mut self.cpu);
         }
-        let written_back = self.finish_write_back(flushers, planned);
+        drop(flushers);
+        let (mut logs, written_back) = self.finish_write_back(planned)?;
         drop(samplers);
         let contamination = interference.finish();
         self.cpu.finish();
@@ -320,6 +325,9 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             links: links::seen(&offsets, &self.between),
             traffic: exchanged.map_or_else(Vec::new, |(then, now)| flows(&then, &now, unnamed)),
         };
+        if !self.run.abandons_logs(planned.durability) {
+            logs.error = logs.error.or(self.run.measurements.devices.write_error());
+        }
         let overwrites = self.record_storage(planned, &storage, &mut outcome, watch.as_mut());
         surroundings.power_loss_doubt =
             recording.power_loss_doubt(workload, planned, needed, overwrites);
@@ -329,7 +337,9 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         if let Some(watch) = client_watch {
             let from = outcome.measured_from;
             let view = watch.finish(&(from..from.plus(spec.duration.min(outcome.wall))), &load);
-            self.run.measurements.machine[planned.index].add_view(view);
+            if let Some(window) = self.run.measurements.machine[planned.index].latest_window() {
+                window.client_view = Some(view);
+            }
         }
         let mut evidence =
             baseline.evidence(&self.system, &spec.topic, load, self.cpu.cpus("driver"));
@@ -340,6 +350,18 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let mut measured = cell::measured(repeat, spec.duration, outcome, surroundings);
         if measured.cut_short.is_some() && self.method().cutoff.is_some() {
             slices::end_early(&mut measured, planned, self.run.is_stopped());
+            if self.run.slices.as_ref().is_some_and(|it| it.is_capped) {
+                measured.cut_short = Some(slices::WRITE_CAP_REACHED.to_owned());
+            }
+        }
+        if let Some(error) = &logs.error {
+            measured.cut_short = Some(format!("a drive failed to write: {error}"));
+        }
+        if self.method().cutoff.is_some()
+            && self.system.seen().is_some()
+            && let Some(window) = self.run.measurements.machine[planned.index].latest_window()
+        {
+            window.write_back = Some(logs);
         }
         Ok(Some((measured, history)))
     }

@@ -2,7 +2,6 @@
 //! cutoffs.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,19 +15,19 @@ use crate::harness::deployment::System;
 use crate::harness::deployment::hosts::prefix;
 use crate::harness::deployment::monitor::agent::HostRequest;
 use crate::harness::machine::flushers;
+use crate::harness::machine::samplers::interference::WriteMeter;
 use crate::harness::runner::deploy::cluster::RunningCluster;
 use crate::harness::runner::deploy::deployment::Deployment;
 use crate::harness::runner::observe::client_watch::ClientWatch;
 use crate::harness::runner::observe::interference::Interference;
 use crate::harness::runner::plan::cell;
 use crate::harness::runner::run::RunError;
-use crate::kafka::types::{Acks, DurabilityMode, MonotonicTime};
+use crate::kafka::types::{Acks, DurabilityMode};
 use crate::load::driver::error::DriverError;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
 use crate::load::driver::{Phase, Progress};
-use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;
 
 /// How long a new topic is loaded before it is measured.
@@ -41,6 +40,9 @@ const BACKLOG_MAX: Duration = Duration::from_secs(8);
 /// A run that is written back all along is offered more than it can take, and only its rate counts.
 /// Its backlog gets this long to drain.
 pub(crate) const WRITTEN_BACK_DRAIN: Duration = Duration::from_millis(500);
+
+/// Why a repeat is partial that met [`Method::write_bytes_max`]. Stored results are searched for it.
+pub(crate) const WRITE_CAP_REACHED: &str = "the drive had written all of --max-write";
 
 /// How a session measures.
 #[derive(Clone, Copy, Debug, Default)]
@@ -69,6 +71,8 @@ pub(crate) struct Method {
     pub(crate) p99_limit: Option<Duration>,
     /// The most that all replicas may write while Kafka is warmed up.
     pub(crate) warm_up_bytes_max: Option<f64>,
+    /// A load ends early once this machine's drives have written so much for the session.
+    pub(crate) write_bytes_max: Option<f64>,
 }
 
 /// Ends a run that has fallen too far behind its schedule, or has written too much.
@@ -138,9 +142,28 @@ pub(crate) struct Slices {
     pub(crate) between: Option<Vec<Link>>,
     /// What all replicas wrote while Kafka was warmed up.
     pub(crate) warm_up_bytes: f64,
+    /// Set if the method has a cap on writes.
+    pub(crate) meter: Option<WriteMeter>,
+    /// Whether a load was ended for that cap.
+    pub(crate) is_capped: bool,
+}
+
+impl Slices {
+    /// Whether the drives have written all that the method allows.
+    pub(crate) fn check_cap(&mut self) -> bool {
+        let both = self.meter.as_ref().zip(self.method.write_bytes_max);
+        self.is_capped = self.is_capped || both.is_some_and(|(meter, bytes)| meter.exceeds(bytes));
+        self.is_capped
+    }
 }
 
 impl<'a> Run<'a> {
+    /// Whether the logs of a stopped run in `mode` are given up. Syncing them could take minutes.
+    pub(crate) fn abandons_logs(&self, mode: DurabilityMode) -> bool {
+        let is_unbroken = self.slices.as_ref().is_some_and(|it| it.method.cutoff.is_some());
+        is_unbroken && mode == DurabilityMode::PageCache && self.is_stopped()
+    }
+
     pub(crate) fn watch_hosts(&self, load: LoadMode) -> Result<Interference<'a>, RunError> {
         let directories = match self.deployment {
             Deployment::Managed { launch, .. } => launch.data_dirs(&self.settings.workload),
@@ -171,6 +194,10 @@ impl BlockRun<'_, '_> {
         self.cutoff = self.method().cutoff.map(|cutoff| cutoff.under(cell.durability));
         if self.topic.is_some() {
             spec.topic = standing_topic(cell);
+        }
+        if let Some(cutoff) = self.cutoff {
+            // A roll at the end of the load must not leave records unanswered.
+            spec.drain_timeout = spec.drain_timeout.max(cutoff.stall_max);
         }
         if self.method().writes_back && cell.pacing.rate_per_s().is_some() {
             spec.drain_timeout = WRITTEN_BACK_DRAIN;
@@ -220,24 +247,7 @@ impl BlockRun<'_, '_> {
         Ok(())
     }
 
-    /// After an unbroken run into the page cache, waits until its records are on disk and returns
-    /// the span of that wait.
-    pub(crate) fn finish_write_back(
-        &self,
-        running: Option<Periodic>,
-        cell: &Cell,
-    ) -> Option<Range<MonotonicTime>> {
-        drop(running);
-        self.method().cutoff.filter(|_| cell.durability == DurabilityMode::PageCache)?;
-        let began = clock::now();
-        if let (Some(cluster), None) = (self.system.seen(), self.run.deployment.hosts()) {
-            flushers::flush_all(cluster.brokers().iter().map(|it| cluster.data_dir(it.id)));
-        }
-        self.settle();
-        Some(began..clock::now())
-    }
-
-    /// Starts continuous write-back. On remote hosts it runs until the next [`BlockRun::settle`].
+    /// Starts continuous write-back. On remote hosts it runs until the logs are synced.
     pub(crate) fn start_flushers(&self) -> Result<Option<Periodic>, RunError> {
         let Some(cluster) = self.system.seen().filter(|_| self.method().writes_back) else {
             return Ok(None);

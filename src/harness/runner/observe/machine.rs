@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use super::devices::recording::Recording;
 use super::stalls::ObservedStalls;
-use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::devices::{self, DeviceUse, TimeSeries};
 use crate::analysis::results::schema;
-use crate::analysis::results::steady::SteadyState;
+use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 use crate::harness::runner::load::steady::Judge;
 use crate::kafka::types::MonotonicTime;
 use crate::load::driver::Progress;
@@ -76,12 +75,8 @@ impl MachineUse {
         }
     }
 
-    /// Adds `view` to the latest repeat.
-    pub(crate) fn add_view(&mut self, view: ClientView) {
-        if let Some(window) = self.steady_state.as_mut().and_then(|state| state.windows.last_mut())
-        {
-            window.client_view = Some(view);
-        }
+    pub(crate) fn latest_window(&mut self) -> Option<&mut SteadyWindow> {
+        self.steady_state.as_mut()?.windows.last_mut()
     }
 
     pub(crate) fn apply(&self, cell: &mut schema::Cell, until_steady: bool) {

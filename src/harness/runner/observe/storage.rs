@@ -32,7 +32,11 @@ pub(crate) struct StorageSample {
 
 impl BlockRun<'_, '_> {
     /// Samples the counters, including the storage events since `earlier`.
-    pub(crate) fn sample_storage(&self, earlier: Option<&StorageSample>) -> StorageSample {
+    pub(crate) fn sample_storage(
+        &self,
+        cell: &Cell,
+        earlier: Option<&StorageSample>,
+    ) -> StorageSample {
         let earlier = earlier.map(|sample| &sample.reports);
         let reports =
             storage_reports(&self.system.access(), self.system.bootstrap(), TIMEOUT, earlier);
@@ -42,6 +46,7 @@ impl BlockRun<'_, '_> {
             .run
             .deployment
             .data_dir()
+            .filter(|_| !self.run.abandons_logs(cell.durability))
             .and_then(|it| device_counters(it, others.map(AsRef::as_ref)));
         let device_bytes = devices.as_ref().map(|all| all.iter().map(|it| it.written_bytes).sum());
         let device_flushes = devices.and_then(|all| all.iter().map(|it| it.flushes).sum());
@@ -58,7 +63,7 @@ impl BlockRun<'_, '_> {
         outcome: &mut CellOutcome,
         watch: Option<&mut Watch<'_>>,
     ) -> Option<u64> {
-        let after = self.sample_storage(Some(before));
+        let after = self.sample_storage(cell, Some(before));
         let reports =
             || before.reports.values().chain(after.reports.values()).map(|(_, report)| report);
         reports().next()?;

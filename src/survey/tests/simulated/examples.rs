@@ -121,11 +121,10 @@ fn the_machine_is_blamed_only_if_fast_fails_too() {
 fn without_counters_a_run_of_the_advice_is_judged_by_the_time_of_its_write_back() {
     let world = World { bytes_per_s: 500e6, roll_hold: 1.0, cpus: 4.0, ..World::default() };
     let mut survey = case(world, Ackmark, "page-cache", 50.0, Some(20.0)).run().unwrap().survey;
-    survey
-        .results
-        .iter_mut()
-        .flat_map(|result| &mut result.cells)
-        .for_each(|cell| cell.devices.clear());
+    survey.results.iter_mut().flat_map(|result| &mut result.cells).for_each(|cell| {
+        cell.devices.clear();
+        cell.steady_state.as_mut().unwrap().windows[0].write_back = None;
+    });
     for (took_s, outcome) in [(0.1, Holds), (60.0, Fails)] {
         *survey.record.advice_write_back_s.get_mut(Part::Fast.name()).unwrap() = took_s;
         assert_eq!(

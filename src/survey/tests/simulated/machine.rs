@@ -69,9 +69,10 @@ struct Session {
 }
 
 impl Simulated {
-    pub(super) fn new(world: World, seed: u64) -> Simulated {
+    pub(super) fn new(mut world: World, seed: u64) -> Simulated {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let began_s = random.random_range(0.0..1e3);
+        world.hang_at_s += began_s;
         let drive =
             DriveState { now_s: began_s, credit_bytes: world.burst_bytes, written_bytes: 0.0 };
         let state = State { drive, began_s, occupied_bytes: 0.0, random, runs: Vec::new() };
@@ -113,6 +114,7 @@ impl Machine for Simulated {
         topology.cores.truncate(cpus as usize);
         let environment = json!({
             "cpu": {"allowed_count": cpus as u32},
+            "kernel": {"dirty_expire_centisecs": (100.0 * self.world.dirty_expiry_s) as u64},
             "device": {"name": "sim0", "model": "simulated"},
             "filesystem": {"kind": "xfs", "total_bytes": free_bytes as u64},
         });
@@ -128,6 +130,10 @@ impl Machine for Simulated {
     fn devices(&self) -> Result<Vec<Device>> {
         let each = [0, 1, 2].chunks(self.world.copies as usize);
         Ok(each.map(|replicas| Device { replicas: replicas.into(), ..Device::default() }).collect())
+    }
+
+    fn written_bytes(&self) -> Option<f64> {
+        self.world.has_counters.then(|| self.state.borrow().drive.written_bytes)
     }
 
     fn no_direct(&self) -> Option<&str> {
@@ -160,10 +166,14 @@ impl Machine for Simulated {
             _ => 0.0,
         };
         drive.spend(world, took_s, bytes);
-        Ok(vec![
-            Written { bytes_per_s: bytes / sharing / took_s, bytes: (bytes / sharing) as u64 };
-            replicas.len()
-        ])
+        let written = |replica: &usize| {
+            let factor = if *replica < 2 { world.others_faster as f64 } else { 1.0 };
+            Written {
+                bytes_per_s: factor * bytes / sharing / took_s,
+                bytes: (bytes / sharing) as u64,
+            }
+        };
+        Ok(replicas.iter().map(written).collect())
     }
 
     fn write_bare(&self, load: &BareLoad, _: bool) -> Result<Slice> {
@@ -172,6 +182,7 @@ impl Machine for Simulated {
         let world = World { cpus: UNLIMITED, round_trip_s: 0.0, ..self.world };
         let writes = Load {
             bytes_per_s: rate_per_s * load.record_bytes as f64,
+            record_bytes: load.record_bytes as f64,
             is_synced: load.mode.is_synced(),
             waits_for_all: false,
             is_fast: !load.mode.is_synced(),
@@ -260,6 +271,7 @@ impl Session {
                 .pacing
                 .rate_per_s()
                 .map_or(1e11, |rate| rate as f64 * cell.record_bytes as f64),
+            record_bytes: cell.record_bytes as f64,
             is_synced: cell.durability != DurabilityMode::PageCache,
             waits_for_all: cell.acks == Acks::All,
             is_fast: workload.cluster.presets() == [Preset::Fast] || self.method.writes_back,
@@ -289,6 +301,9 @@ impl Session {
         } else {
             start_s
         }));
+        // A cluster does not start while its drive hangs.
+        let hang_s = world.hang_left_s(self.machine.state.borrow().drive.now_s);
+        self.machine.sleep(Duration::from_secs_f64(hang_s));
         let warmup_s = timing.warmup.as_secs_f64();
         let records_per_s = load.bytes_per_s / cell.record_bytes as f64;
         let mut load_s = warmup_s + timing.duration.as_secs_f64();
@@ -325,8 +340,15 @@ impl Session {
         }
         let has_met_pause = seconds.iter().flatten().any(|piece| piece.is_paused);
         if cell.pacing.rate_per_s().is_some() {
-            let drain_s =
-                if self.method.writes_back { WRITTEN_BACK_DRAIN.as_secs_f64() } else { DRAIN_S };
+            let stall_s = self
+                .method
+                .cutoff
+                .map_or(0.0, |it| it.under(cell.durability).stall_max.as_secs_f64());
+            let drain_s = if self.method.writes_back {
+                WRITTEN_BACK_DRAIN.as_secs_f64()
+            } else {
+                DRAIN_S.max(stall_s)
+            };
             seconds.push(pieces(&mut cluster, drain_s, |it| it.at.consumed > it.load_s - 1e-6));
         }
         cluster.load_s = cluster.at.acknowledged;
@@ -359,6 +381,7 @@ impl Session {
         self.write_backs.extend(is_timed.then(|| Duration::from_secs_f64(after_s)));
         let batches_per_s = records_per_s.min(load.partitions / load.linger_s);
         Trace {
+            world: *world,
             records_per_s,
             batches_per_s,
             warmup_s,
@@ -370,25 +393,20 @@ impl Session {
 }
 
 impl Repeats for Session {
-    fn repeat(&mut self, _: &AtomicBool) -> std::result::Result<(), RunError> {
+    fn repeat(&mut self, _: &AtomicBool, _: &dyn Fn(&str)) -> std::result::Result<(), RunError> {
         for index in 0..self.cells.len() {
             let planned = self.cells[index].0;
             let trace = self.run(&planned);
             let (_, repeats, cell) = &mut self.cells[index];
             let measured = trace.measured(repeats.len(), planned.record_bytes as u64);
-            trace.add_to(
-                cell,
-                &measured,
-                self.machine.world.copies as usize,
-                planned.system == SystemKind::Kafka,
-            );
+            trace.add_to(cell, &measured, planned.system == SystemKind::Kafka);
             repeats.push(measured);
         }
         Ok(())
     }
 
-    fn renew(&mut self, workload: Workload) {
-        *self = Session { is_warm: true, ..Session::new(&self.machine, workload, self.method) };
+    fn renew(&mut self, workload: Workload, method: Method) {
+        *self = Session { is_warm: true, ..Session::new(&self.machine, workload, method) };
     }
 
     fn stop_clusters(&mut self) {}

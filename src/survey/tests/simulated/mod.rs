@@ -1,6 +1,7 @@
 //! Whole surveys on simulated machines: the shipped planner, runner, judge and screen, against a model
 //! that knows the truth.
 
+mod accounts;
 mod capacities;
 mod clusters;
 mod examples;
@@ -81,8 +82,10 @@ impl Case {
                 }
                 ("--max-write", ..) => case.max_write = Some((1e9 * amount("GB").unwrap()) as u64),
                 ("--need", _, Some(need)) => {
-                    need.bytes_per_s = amount("MB/s")
-                        .map_or_else(|| 1024.0 * amount("/s").unwrap(), |rate| 1e6 * rate);
+                    need.bytes_per_s = amount("MB/s").map_or_else(
+                        || f64::from(need.record_bytes) * amount("/s").unwrap(),
+                        |rate| 1e6 * rate,
+                    );
                 }
                 _ => panic!("cannot follow {flags}"),
             }
@@ -140,6 +143,8 @@ impl Case {
         );
         let cap = self.max_write.map_or(250e9 * 3.0 / self.world.copies, |bytes| bytes as f64);
         let written = machine.state.borrow().drive.written_bytes;
+        // Without counters, nothing shows a file system's further copies.
+        let cap = if self.world.has_counters { cap } else { cap * self.world.amplification };
         assert!(written <= cap, "wrote {written:.0} of {cap} bytes\n{screen}");
         let mode = summary.verdict.and_then(|verdict| {
             verdict.modes.into_iter().find(|mode| verdict.need.is_decided_by(&mode.durability))

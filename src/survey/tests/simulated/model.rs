@@ -19,12 +19,11 @@ pub(super) const SPREAD: [(f64, f64); 9] = [
     (3.5, 0.001),
 ];
 const BLOCK_BYTES: f64 = 4096.0;
-const REQUEST_BYTES_MAX: f64 = 262_144.0;
+pub(super) const REQUEST_BYTES_MAX: f64 = 262_144.0;
 const GROUP_BYTES: f64 = 1_048_576.0;
 const WRITE_BACK_DEPTH: f64 = 128.0;
-const DIRTY_EXPIRY_S: f64 = 30.0;
 const OVERDUE_SEGMENTS: f64 = 4.0;
-const FRAMING: f64 = 1.01;
+pub(super) const FRAMING_BYTES: f64 = 10.0;
 const EPSILON: f64 = 1e-7;
 
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -51,6 +50,23 @@ pub(super) struct World {
     pub(super) round_trip_s: f64,
     pub(super) follower_bytes_per_s: f64,
     pub(super) consumer_bytes_per_s: f64,
+    pub(super) dirty_expiry_s: f64,
+    /// The speeds above are what is left for files of ours. The drive writes each of their bytes so many times,
+    /// and another process's beside them.
+    pub(super) amplification: f64,
+    pub(super) other_bytes_per_s: f64,
+    /// With a drive for each broker, the first two are so many times as fast.
+    pub(super) others_faster: usize,
+    /// Whether the kernel shows the drives' counters, and the logs' dirty bytes.
+    pub(super) has_counters: bool,
+    pub(super) shows_dirty_bytes: bool,
+    /// The drive stands still once, for so long and from this time on.
+    pub(super) hang_s: f64,
+    pub(super) hang_at_s: f64,
+    pub(super) has_write_errors: bool,
+    /// The shares of the records that the brokers refuse, and that they lose after acknowledging them.
+    pub(super) refused_share: f64,
+    pub(super) lost_share: f64,
 }
 
 impl Default for World {
@@ -72,6 +88,17 @@ impl Default for World {
             round_trip_s: 0.0,
             follower_bytes_per_s: UNLIMITED,
             consumer_bytes_per_s: UNLIMITED,
+            dirty_expiry_s: 30.0,
+            amplification: 1.0,
+            other_bytes_per_s: 0.0,
+            others_faster: 1,
+            has_counters: true,
+            shows_dirty_bytes: true,
+            hang_s: 0.0,
+            hang_at_s: UNLIMITED,
+            has_write_errors: false,
+            refused_share: 0.0,
+            lost_share: 0.0,
         }
     }
 }
@@ -79,6 +106,7 @@ impl Default for World {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Load {
     pub(super) bytes_per_s: f64,
+    pub(super) record_bytes: f64,
     pub(super) is_synced: bool,
     pub(super) waits_for_all: bool,
     pub(super) is_fast: bool,
@@ -86,6 +114,12 @@ pub(super) struct Load {
     pub(super) partitions: f64,
     pub(super) segment_bytes: f64,
     pub(super) linger_s: f64,
+}
+
+impl Load {
+    fn stored_bytes_per_s(&self) -> f64 {
+        self.bytes_per_s * (1.0 + FRAMING_BYTES / self.record_bytes)
+    }
 }
 
 /// What outlasts a run.
@@ -149,10 +183,23 @@ impl World {
             .min(self.writes_per_s * request_bytes.min(REQUEST_BYTES_MAX))
     }
 
+    pub(super) fn hang_left_s(&self, now_s: f64) -> f64 {
+        let since_s = now_s + EPSILON - self.hang_at_s;
+        if since_s < 0.0 { 0.0 } else { (self.hang_s - since_s).max(0.0) }
+    }
+
     /// Whether the drive stands still at `now_s`, and how long that stays so.
     pub(super) fn pause_at(&self, now_s: f64) -> (bool, f64) {
+        if self.hang_left_s(now_s) > 0.0 {
+            return (true, self.hang_left_s(now_s));
+        }
+        let until_hang_s = if now_s < self.hang_at_s { self.hang_at_s - now_s } else { UNLIMITED };
         let left_s = self.period_s - (now_s + EPSILON) % self.period_s;
-        if left_s <= self.pause_s { (true, left_s) } else { (false, left_s - self.pause_s) }
+        if left_s <= self.pause_s {
+            (true, left_s)
+        } else {
+            (false, until_hang_s.min(left_s - self.pause_s))
+        }
     }
 
     /// Runs `load` from an empty credit until it is steady, and says whether every queue stays bounded
@@ -183,7 +230,7 @@ impl DriveState {
     /// Lets `seconds` pass, in which each drive writes `bytes`.
     pub(super) fn spend(&mut self, world: &World, seconds: f64, bytes: f64) {
         self.now_s += seconds;
-        self.written_bytes += bytes * 3.0 / world.copies;
+        self.written_bytes += world.amplification * bytes * 3.0 / world.copies;
         let credit = self.credit_bytes + world.bytes_per_s * seconds - bytes;
         self.credit_bytes = credit.clamp(0.0, world.burst_bytes);
     }
@@ -223,7 +270,7 @@ impl<'a> Cluster<'a> {
     }
 
     fn roll_period_s(&self) -> f64 {
-        self.load.partitions * self.load.segment_bytes / (FRAMING * self.load.bytes_per_s)
+        self.load.partitions * self.load.segment_bytes / self.load.stored_bytes_per_s()
     }
 
     /// Starts writing all dirty pages, and returns whether any are not on disk yet.
@@ -239,7 +286,7 @@ impl<'a> Cluster<'a> {
         let load = self.load;
         let from = self.at;
         let logs = load.partitions * world.copies;
-        let demand = FRAMING * load.bytes_per_s * world.copies;
+        let demand = load.stored_bytes_per_s() * world.copies;
         let (is_paused, unchanged_s) = world.pause_at(self.drive.now_s);
         let has_credit = self.drive.credit_bytes > 1.0;
         let depth = if load.is_synced { logs } else { WRITE_BACK_DEPTH };
@@ -292,7 +339,7 @@ impl<'a> Cluster<'a> {
         let spare = 1.0 - (demand / speed).min(0.98);
         let group_s = ((world.sync_s + logs * BLOCK_BYTES / speed) / spare)
             .max(requests * logs / world.writes_per_s);
-        let batches = appended * (logs / load.linger_s).min(demand / 1024.0);
+        let batches = appended * (logs / load.linger_s).min(demand / load.record_bytes);
         let (commit_s, commits) = match load.is_synced && appended > 0.0 {
             true => (group_s, (logs / group_s).min(batches)),
             false => (0.0, 0.0),
@@ -321,14 +368,14 @@ impl<'a> Cluster<'a> {
         }
         if has_rolled
             || self.dirty > cache / 2.0
-            || self.at.time - self.flushed_at >= DIRTY_EXPIRY_S
+            || self.at.time - self.flushed_at >= world.dirty_expiry_s
         {
             self.flush();
         }
 
         let waits = if load.waits_for_all && !load.is_fast { 2.0 } else { 1.3 };
         let cpu_s = 1e-4 / (1.0 - (1.0 / by_cpus).min(0.99));
-        let busy = if commits > 0.0 { 1.0 } else { bytes_per_s / speed };
+        let busy = if commits > 0.0 || is_paused { 1.0 } else { bytes_per_s / speed };
         Piece {
             from,
             to: self.at,

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use serde_json::json;
 
-use super::model::{Piece, SPREAD};
+use super::model::{FRAMING_BYTES, Piece, REQUEST_BYTES_MAX, SPREAD, World};
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::devices::{self, DeviceUse, TimeSeries};
 use crate::analysis::results::measured::{Measured, latency};
@@ -18,12 +18,14 @@ use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 use crate::analysis::results::storage::{Storage, StorageMark};
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::stage::{Stage, StageHistograms};
+use crate::runtime::measure::write_back::{FinalSync, LogWriteBack};
 
 /// A record that waits longer behind a backlog is in a stall.
 const STALL_S: f64 = 0.01;
 
 /// One run. Every piece lies within one second of its part.
 pub(super) struct Trace {
+    pub(super) world: World,
     pub(super) records_per_s: f64,
     pub(super) batches_per_s: f64,
     pub(super) warmup_s: f64,
@@ -63,6 +65,10 @@ const CONSUMED: Endpoint = |at| at.consumed;
 
 fn nanoseconds(seconds: f64) -> u64 {
     (seconds * 1e9) as u64
+}
+
+fn length_s(piece: &Piece) -> f64 {
+    piece.to.time - piece.from.time
 }
 
 fn sum(pieces: &[Piece], of: impl Fn(&Piece) -> f64) -> f64 {
@@ -112,6 +118,9 @@ impl Trace {
             let missing_s = self.warmup_s + self.measured_s - at - 1e-5;
             due_records.saturating_sub((missing_s * self.records_per_s) as u64)
         });
+        let waiting = due_records - acknowledged_records;
+        let [failed_records, lost] = [self.world.refused_share, self.world.lost_share]
+            .map(|share| (share * consumed_records as f64).ceil() as u64);
         let batches =
             (acknowledged_records as f64 / self.records_per_s * self.batches_per_s) as u64;
         let mut acknowledged = LatencyHistogram::new();
@@ -135,11 +144,13 @@ impl Trace {
                 due_records,
                 sent_records: acknowledged_records,
                 sent_batches: batches,
-                sent_batch_bytes: acknowledged_records * (record_bytes + 10),
-                acknowledged_records,
+                sent_batch_bytes: acknowledged_records * (record_bytes + FRAMING_BYTES as u64),
+                acknowledged_records: acknowledged_records - failed_records,
+                failed_records,
                 acknowledged_value_bytes: acknowledged_records * record_bytes,
-                unsent_records: due_records - acknowledged_records,
-                consumed_records,
+                unanswered_records: waiting.min(1),
+                unsent_records: waiting.saturating_sub(1),
+                consumed_records: consumed_records - failed_records - lost,
                 ..Counts::default()
             },
             errors: BTreeMap::new(),
@@ -169,17 +180,12 @@ impl Trace {
     }
 
     /// Adds `measured` to `cell` as a repeat. The cell's own figures become those of this run.
-    pub(super) fn add_to(
-        &self,
-        cell: &mut Cell,
-        measured: &Measured,
-        copies: usize,
-        is_kafka: bool,
-    ) {
+    pub(super) fn add_to(&self, cell: &mut Cell, measured: &Measured, is_kafka: bool) {
         let [committed, consumed] = [COMMITTED, CONSUMED].map(|endpoint| {
             let samples = self.samples(&self.seconds, endpoint);
             Latency {
                 min_ns: samples.at(0.0),
+                max_ns: samples.at(1.0),
                 percentiles_ns: samples.percentiles(),
                 ..cell.latency.failed.clone()
             }
@@ -208,12 +214,26 @@ impl Trace {
             contamination: json!({}),
         });
         cell.periods = self.periods();
-        (cell.devices, cell.timeline) = self.counters(copies);
+        cell.devices.clear();
+        cell.timeline.clear();
+        let mut logs = LogWriteBack::default();
+        for (index, brokers) in [1, 2, 3].chunks(self.world.copies as usize).enumerate() {
+            let nodes = Vec::from_iter(brokers.iter().map(|id| format!("broker-{id}")));
+            let faster = if brokers.contains(&3) { 1 } else { self.world.others_faster };
+            logs.drives.extend(self.final_sync(&nodes, faster));
+            if self.world.has_counters {
+                let (device, timeline) = self.counters(format!("sim{index}"), nodes, faster);
+                cell.devices.push(device);
+                cell.timeline.extend(timeline);
+            }
+        }
+        logs.error = self.world.has_write_errors.then(|| "Input/output error".to_owned());
         let window = SteadyWindow {
             warmup_s: self.warmup_s,
             client_view: is_kafka.then(ClientView::default),
             stall_threshold_ns: Some(nanoseconds(STALL_S + 4.0 * self.last().usual_s)),
             stalls: self.stalls(),
+            write_back: Some(logs),
             ..SteadyWindow::default()
         };
         cell.steady_state = Some(SteadyState::new(window, &[], Vec::new()));
@@ -277,33 +297,61 @@ impl Trace {
         (0..self.loaded().len()).step_by(10).map(period).collect()
     }
 
-    fn counters(&self, copies: usize) -> (Vec<DeviceUse>, Vec<TimeSeries>) {
-        let series = |metric: &str, seconds: &[Vec<Piece>], of: fn(&Piece) -> f64| TimeSeries {
-            repeat: 0,
-            metric: metric.to_owned(),
-            source: "sim0".to_owned(),
-            values: seconds.iter().map(|pieces| Some(sum(pieces, of))).collect(),
-        };
+    /// The sync of a drive that is so many times `faster` than the model's.
+    fn final_sync(&self, nodes: &[String], faster: usize) -> Option<FinalSync> {
+        let pieces = self.write_back.as_ref()?.concat();
+        let mut left = sum(&pieces, |piece| piece.bytes);
+        let mut took_s = 0.0;
+        let mut dirty_bytes = vec![(0.0, left as u64)];
+        for piece in pieces {
+            took_s += length_s(&piece) / faster as f64;
+            left -= piece.bytes;
+            dirty_bytes.push((took_s, left as u64));
+        }
+        dirty_bytes.retain(|_| self.world.shows_dirty_bytes);
+        Some(FinalSync { nodes: nodes.to_vec(), took_s, has_ended: true, dirty_bytes })
+    }
+
+    fn counters(
+        &self,
+        name: String,
+        nodes: Vec<String>,
+        faster: usize,
+    ) -> (DeviceUse, Vec<TimeSeries>) {
+        let World { amplification, other_bytes_per_s, .. } = self.world;
+        let others =
+            |piece: &Piece| if piece.is_paused { 0.0 } else { other_bytes_per_s * length_s(piece) };
+        let bytes = |piece: &Piece| amplification * piece.bytes + others(piece);
+        let writes =
+            |piece: &Piece| amplification * piece.writes + others(piece) / REQUEST_BYTES_MAX;
+        let series =
+            |metric: &str, seconds: &[Vec<Piece>], of: &dyn Fn(&Piece) -> f64| TimeSeries {
+                repeat: 0,
+                metric: metric.to_owned(),
+                source: name.clone(),
+                values: seconds.iter().map(|pieces| Some(sum(pieces, of))).collect(),
+            };
         let mut timeline = vec![
-            series(devices::WRITTEN, self.loaded(), |piece| piece.bytes),
-            series(devices::WRITES, self.loaded(), |piece| piece.writes),
-            series(devices::UTILISATION, self.loaded(), |piece| piece.busy_s),
+            series(devices::WRITTEN, self.loaded(), &bytes),
+            series(devices::WRITES, self.loaded(), &writes),
+            series(devices::UTILISATION, self.loaded(), &|piece| piece.busy_s / faster as f64),
         ];
         if let Some(seconds) = &self.write_back {
-            timeline.push(series(devices::WRITE_BACK_WRITTEN, seconds, |piece| piece.bytes));
-            timeline.push(series(devices::WRITE_BACK_WRITES, seconds, |piece| piece.writes));
+            let seconds = Vec::from_iter(seconds.chunks(faster).map(<[_]>::concat));
+            timeline.push(series(devices::WRITE_BACK_WRITTEN, &seconds, &bytes));
+            timeline.push(series(devices::WRITE_BACK_WRITES, &seconds, &writes));
         }
         let all = self.loaded().concat();
         let device = DeviceUse {
-            name: "sim0".to_owned(),
-            nodes: (1..=copies).map(|id| format!("broker-{id}")).collect(),
+            name,
+            nodes,
             measured_s: self.measured_s,
-            written_bytes: sum(&all, |piece| piece.bytes) as u64,
-            writes: sum(&all, |piece| piece.writes) as u64,
+            written_bytes: sum(&all, bytes) as u64,
+            writes: sum(&all, writes) as u64,
             queue_depth: Some(sum(&all, |piece| piece.queued_s) / self.measured_s),
             ..DeviceUse::default()
         };
-        (vec![device], timeline)
+        (device, timeline)
     }
 
     fn stalls(&self) -> Vec<Stall> {

@@ -265,6 +265,7 @@ impl Remote for Running {
         };
         let load = Load {
             bytes_per_s,
+            record_bytes: cell.record_bytes as f64,
             is_synced: false,
             waits_for_all: cell.acks == Acks::All,
             is_fast: false,
@@ -288,7 +289,7 @@ impl Remote for Running {
         let machine = Simulated::new(world, 0);
         machine.state.borrow_mut().drive = drive;
         let mut session = machine.open(workload, method)?;
-        session.repeat(&AtomicBool::new(false))?;
+        session.repeat(&AtomicBool::new(false), &|_| {})?;
         let mut result = session.result().unwrap();
         let measured = &mut result.cells[0];
         measured.devices.clear();
@@ -296,6 +297,7 @@ impl Remote for Running {
         measured.storage = None;
         let window = &mut measured.steady_state.as_mut().unwrap().windows[0];
         window.stalls.clear();
+        window.write_back = None;
         window.client_view = Some(ClientView {
             throttled_responses: is_throttled.into(),
             fastest_response_ms: Some(1e3 * (COMMIT_S + round_trip_s)),

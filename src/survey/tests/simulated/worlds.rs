@@ -64,7 +64,47 @@ impl Dice {
             consumer_bytes_per_s: self
                 .perhaps(0.15, bytes_per_s / 20.0, bytes_per_s / 2.0)
                 .unwrap_or(UNLIMITED),
+            ..World::default()
         }
+    }
+
+    /// Adds what a judge that infers from a drive's counters would get wrong.
+    fn complicate(&mut self, world: &mut World, need: &mut Need) {
+        world.amplification =
+            if self.chance(0.12) { 2.0 } else { self.perhaps(0.2, 1.0, 1.15).unwrap_or(1.0) };
+        world.other_bytes_per_s = world.bytes_per_s * self.perhaps(0.12, 0.1, 2.0).unwrap_or(0.0);
+        world.has_counters = self.chance(0.9);
+        world.shows_dirty_bytes = self.chance(0.85);
+        world.dirty_expiry_s = self.perhaps(0.3, 5.0, 600.0).map_or(30.0, f64::round);
+        if world.copies == 1.0 {
+            world.others_faster = self.between(1.0, 5.0) as usize;
+        }
+        need.record_bytes = self.perhaps(0.4, 64.0, 32_768.0).map_or(1024, |bytes| bytes as u32);
+    }
+
+    /// Gives one world in twelve a fault under which no load holds, and returns the limit to be named.
+    fn fault(&mut self, world: &mut World, need: &Need) -> Option<&'static str> {
+        Some(match self.0.random_range(0..48) {
+            0 => {
+                world.has_write_errors = true;
+                "drive_errors"
+            }
+            1 => {
+                world.refused_share = self.between(1e-5, 0.05);
+                "refusal"
+            }
+            2 => {
+                world.lost_share = self.between(1e-5, 0.05);
+                "lost_records"
+            }
+            // Kafka's run comes after its control and its warm-up, which would wait the hang out.
+            3 if need.system == System::Ackmark => {
+                world.hang_at_s = self.between(6.0, 14.0);
+                world.hang_s = 600.0;
+                "device"
+            }
+            _ => return None,
+        })
     }
 
     fn need(&mut self, world: &World) -> Need {
@@ -86,6 +126,7 @@ impl Dice {
 pub(super) fn carries(world: &World, need: &Need, bytes_per_s: f64) -> bool {
     let load = Load {
         bytes_per_s,
+        record_bytes: need.record_bytes.into(),
         is_synced: need.durability != ["page-cache"],
         waits_for_all: need.acks == "all",
         is_fast: false,
@@ -99,10 +140,16 @@ pub(super) fn carries(world: &World, need: &Need, bytes_per_s: f64) -> bool {
 
 /// A case, and its load as a multiple of the true limit. Worlds that carry next to nothing are drawn again.
 pub(super) fn draw(seed: u64) -> (Case, f64) {
+    let mut dice = Dice::new(!seed);
+    draw_with(seed, &mut |world, need| dice.complicate(world, need))
+}
+
+fn draw_with(seed: u64, change: &mut dyn FnMut(&mut World, &mut Need)) -> (Case, f64) {
     let mut dice = Dice::new(seed);
     loop {
-        let world = dice.world();
-        let need = dice.need(&world);
+        let mut world = dice.world();
+        let mut need = dice.need(&world);
+        change(&mut world, &mut need);
         let halves = (1..8)
             .map(|halvings| 1.2 * world.bytes_per_s / world.copies / f64::from(1 << halvings));
         let mut candidates = halves.take_while(|rate| *rate > 1e6);
@@ -140,17 +187,18 @@ enum Count {
     Undecided,
     RefusedForRoom,
     Fails,
+    FailsUnderFault,
     AdviceCalledEnough,
     HoldsAfterAdvice,
     AdviceNotEnough,
     ClearlyHolding,
+    HoldingDecided,
     WrongFails,
     ClearlyFailing,
+    FailingDecided,
     HoldsButListedUntested,
     WrongHolds,
     RightLimit,
-    /// A cap on IOPS bounds the MB/s of the largest requests, and no counter tells the two apart.
-    IopsCalledBandwidth,
     WrongLimit,
     UnknownLimit,
 }
@@ -197,12 +245,6 @@ fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Count {
         _ if LIMITS.contains(&named) && (helps || !carries(&alone, need, need.bytes_per_s)) => {
             Count::RightLimit
         }
-        "drive_bandwidth"
-            if world.by_requests(UNLIMITED, UNLIMITED) < world.bytes_per_s
-                && of_limit(world, need, capacity, "drive_iops") == Count::RightLimit =>
-        {
-            Count::IopsCalledBandwidth
-        }
         _ => Count::WrongLimit,
     }
 }
@@ -210,10 +252,12 @@ fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Count {
 /// The counts that one world adds to.
 fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     let (case, factor) = draw(seed);
-    let case = Case { is_whole, ..case };
-    let distance = (factor - 1.0).abs();
-    let need = case.need.as_ref().unwrap();
-    let holds = carries(&case.world, need, need.bytes_per_s);
+    let mut case = Case { is_whole, ..case };
+    let need = &case.need.clone().unwrap();
+    let sound = case.world;
+    let fault = Dice::new(seed.rotate_left(32)).fault(&mut case.world, need);
+    let distance = if fault.is_some() { 1.0 } else { (factor - 1.0).abs() };
+    let holds = fault.is_none() && carries(&sound, need, need.bytes_per_s);
     let run = |case: &Case| match case.run() {
         Err(SurveyError::Room(_)) => None,
         answer => Some(answer.unwrap()),
@@ -227,19 +271,27 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
         counts.push(Count::Fails);
         let named = answer.mode.explanation.as_ref().and_then(|it| it.limit.as_deref());
         let capacity = need.bytes_per_s / factor;
-        let count = of_limit(&case.world, need, capacity, named.unwrap_or("drive_bandwidth"));
+        // A load that is not even run is far beyond the drive's speed, and its screen says so.
+        let named =
+            named.unwrap_or(if answer.mode.run.is_none() { "drive_bandwidth" } else { "unknown" });
+        let count = match fault {
+            Some(limit) if limit == named => Count::RightLimit,
+            Some(_) if factor < 1.0 && named != "unknown" => Count::WrongLimit,
+            _ => of_limit(&sound, need, capacity, named),
+        };
         if count != Count::RightLimit {
             let right = LIMITS
                 .iter()
-                .filter(|name| of_limit(&case.world, need, capacity, name) == Count::RightLimit);
+                .filter(|name| of_limit(&sound, need, capacity, name) == Count::RightLimit);
             eprintln!(
-                "{count:?} {named:?} for {:?}, seed {seed}\n{}",
+                "{count:?} {named:?} for {:?} {fault:?}, seed {seed}\n{sound:?}\n{}",
                 Vec::from_iter(right),
                 answer.screen
             );
         }
         counts.push(count);
-        if let Some(flags) = &answer.mode.sufficient_advice {
+        counts.extend(fault.map(|_| Count::FailsUnderFault));
+        if let (Some(flags), None) = (&answer.mode.sufficient_advice, fault) {
             counts.push(Count::AdviceCalledEnough);
             let has_held = follow(flags).is_some_and(|after| after.mode.outcome == Outcome::Holds);
             counts.push(if has_held { Count::HoldsAfterAdvice } else { Count::AdviceNotEnough });
@@ -247,24 +299,24 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     }
     let is_budget =
         |advice: &&str| advice.starts_with("--budget") || advice.starts_with("--max-write");
-    if distance > 0.25 {
+    if distance > 0.1 {
         counts
             .extend((answer.mode.outcome != Outcome::Inconclusive).then_some(Count::DecidedAtOnce));
         answer = answer.mode.advice.as_deref().filter(is_budget).and_then(follow).unwrap_or(answer);
-        counts.push(if answer.mode.outcome == Outcome::Inconclusive {
-            Count::Undecided
+        if answer.mode.outcome == Outcome::Inconclusive {
+            counts.push(Count::Undecided);
         } else {
-            Count::Decided
-        });
-    }
-    if distance > 0.1 {
+            counts.push(if holds { Count::HoldingDecided } else { Count::FailingDecided });
+            counts.extend((distance > 0.25).then_some(Count::Decided));
+        }
         let deciding =
             answer.machine.state.borrow().runs.iter().rfind(|run| !run.is_of_search).copied();
         counts.push(if holds { Count::ClearlyHolding } else { Count::ClearlyFailing });
         counts.extend(match (holds, answer.mode.outcome) {
             (true, Outcome::Fails) => Some(Count::WrongFails),
             (false, Outcome::Holds)
-                if is_beyond_the_run(&case.world, need, deciding.unwrap(), &answer.screen) =>
+                if fault.is_none()
+                    && is_beyond_the_run(&sound, need, deciding.unwrap(), &answer.screen) =>
             {
                 Some(Count::HoldsButListedUntested)
             }
@@ -316,12 +368,14 @@ fn check(seeds: Range<u64>, whole_every: u64) {
     let [holding, failing] = [Count::ClearlyHolding, Count::ClearlyFailing].map(count);
     assert!(count(Count::WrongFails) <= 0.01 * holding);
     assert!(count(Count::WrongHolds) <= 0.01 * failing);
-    assert!(count(Count::HoldsButListedUntested) <= 0.1 * (holding + failing));
+    assert!(count(Count::WrongHolds) + count(Count::HoldsButListedUntested) <= 0.03 * failing);
+    assert!(count(Count::HoldingDecided) >= 0.9 * holding);
+    assert!(count(Count::FailingDecided) >= 0.9 * failing);
     assert!(count(Count::Decided) >= 0.9 * count(Count::FarFromLimit));
     assert!(count(Count::RightLimit) >= 0.9 * count(Count::Fails));
     assert!(count(Count::WrongLimit) <= 0.03 * count(Count::Fails));
     let advised = count(Count::AdviceCalledEnough);
-    assert!(advised >= 0.5 * count(Count::Fails));
+    assert!(advised >= 0.5 * (count(Count::Fails) - count(Count::FailsUnderFault)));
     assert!(count(Count::HoldsAfterAdvice) >= 0.9 * advised);
 }
 
@@ -334,7 +388,7 @@ fn verdicts_on_drawn_worlds_are_right_and_decided_and_their_advice_is_enough() {
 fn the_padding_of_many_partitions_stays_within_the_cap_on_writes() {
     for (seed, flags) in [(7_002_447, "--budget 3m"), (7_004_051, "--budget 30m --max-write 495GB")]
     {
-        let (case, _) = draw(seed);
+        let (case, _) = draw_with(seed, &mut |_, _| {});
         let answer = case.with(flags).run().unwrap();
         let cap = answer.survey.record.write_cap.unwrap().bytes;
         assert!((cap / 2.0..cap).contains(&answer.machine.state.borrow().drive.written_bytes));

@@ -7,6 +7,7 @@ mod ballast;
 mod directory;
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ pub(crate) use self::ballast::BallastPlan;
 pub(crate) use self::directory::Directory;
 pub(crate) use crate::harness::machine::device::telemetry::Reading;
 use crate::harness::machine::device::telemetry::Sensors;
-use crate::harness::machine::{DeviceCounters, SyncPath, text, write_back};
+use crate::harness::machine::{DeviceCounters, SyncPath, system_calls, text};
 use crate::kafka::types::DurabilityMode;
 
 /// `folder` is an index into the monitor's folders.
@@ -30,8 +31,10 @@ pub(crate) enum Request {
     Precondition { folder: usize, plan: BallastPlan },
     /// Responds with the bytes of ballast still to be written.
     Remaining,
-    /// Writes all dirty data back.
+    /// Writes all dirty data back. A failure is kept for [`Request::WriteError`].
     WriteBack,
+    /// Responds with the first failure of a write-back since the last such request, if there was one.
+    WriteError,
     /// Responds with a [`Sample`].
     Sample { with_health: bool },
     /// Responds as [`SyncPath::doubt`].
@@ -53,6 +56,10 @@ pub(crate) struct Monitor {
     folders: Vec<PathBuf>,
     devices: BTreeMap<String, Sensors>,
     ballast: Vec<Ballast>,
+    /// The folders stay open, because syncfs(2) reports every failed write since its descriptor was
+    /// opened. A new one would miss those that any other sync has reported.
+    handles: Vec<File>,
+    write_error: Option<String>,
 }
 
 impl Monitor {
@@ -60,7 +67,8 @@ impl Monitor {
     pub(crate) fn new(folders: Vec<PathBuf>) -> Monitor {
         let sensors = folders.iter().filter_map(|folder| Sensors::below(folder));
         let devices = sensors.map(|sensors| (sensors.name(), sensors)).collect();
-        Monitor { folders, devices, ballast: Vec::new() }
+        let handles = folders.iter().filter_map(|folder| File::open(folder).ok()).collect();
+        Monitor { folders, devices, ballast: Vec::new(), handles, write_error: None }
     }
 
     pub(crate) fn handle(&mut self, request: &Request) -> Result<Value, String> {
@@ -85,9 +93,14 @@ impl Monitor {
                 each.sum::<std::io::Result<u64>>()?.into()
             }
             Request::WriteBack => {
-                self.folders.iter().try_for_each(|folder| write_back(folder))?;
+                for error in
+                    self.handles.iter().filter_map(|it| system_calls::sync_file_system(it).err())
+                {
+                    self.write_error.get_or_insert(error.to_string());
+                }
                 Value::Null
             }
+            Request::WriteError => json!(self.write_error.take()),
             Request::Sample { with_health } => json!(self.sample(with_health)),
             Request::Doubt { folder, is_dsync, needed, writes, flushes } => {
                 let mode =

@@ -206,12 +206,21 @@ impl Devices {
         Ok(())
     }
 
-    /// Flushes all data directories. Errors are ignored: the next cell's brokers use the same file
-    /// systems and will report them.
+    /// Flushes all data directories. Each host keeps a failure for [`Devices::write_error`], and one that is
+    /// lost shows in its nodes.
     pub(crate) fn write_back(&self) {
         for host in &self.hosts {
             let _ = host.call::<()>(&Request::WriteBack);
         }
+    }
+
+    /// Flushes all data directories, and returns the first failed write since the last call.
+    pub(crate) fn write_error(&self) -> Option<String> {
+        self.write_back();
+        let of_host = |host: &Host| {
+            Some(host.qualified(&host.call::<Option<String>>(&Request::WriteError).ok()??))
+        };
+        self.hosts.iter().map(of_host).fold(None, Option::or)
     }
 
     /// `environment` with the probe of each data directory.

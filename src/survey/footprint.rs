@@ -1,0 +1,78 @@
+//! The one estimate of what a replica writes for a load. Plans, announcements and caps all use it.
+
+use super::workloads::BLOCK_BYTES;
+use crate::config::cells::Cell;
+use crate::config::setup::producers::{BATCH_HEADER_BYTES, FRAMING_BYTES};
+use crate::config::workload::Workload;
+use crate::kafka::types::{DurabilityMode, LogLayout, Preparation};
+
+/// Zero-fill prepares a log's active segment and the next.
+const SEGMENTS_AHEAD: f64 = 2.0;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Footprint {
+    /// What each batch is padded by or rewrites, if it is committed by itself.
+    padding_bytes: f64,
+    pub(super) writes_per_byte: f64,
+    /// The journals and segments that are filled with zeros whatever the load is.
+    pub(super) fixed_bytes: f64,
+}
+
+/// The size of so many `records` in so many `batches`, before compression.
+pub(super) fn batch_bytes(records: f64, record_bytes: f64, batches: f64) -> f64 {
+    records * (record_bytes + FRAMING_BYTES) + batches.min(records) * BATCH_HEADER_BYTES
+}
+
+/// A journal and zero-fill each have every byte written once more.
+pub(super) fn writes_per_byte(has_journal: bool, is_zero_filled: bool) -> f64 {
+    1.0 + f64::from(has_journal) + f64::from(is_zero_filled)
+}
+
+impl Footprint {
+    /// That of a file which is only appended to.
+    pub(super) fn plain(mode: DurabilityMode) -> Footprint {
+        let padding_bytes = if mode == DurabilityMode::PageCache { 0.0 } else { BLOCK_BYTES };
+        Footprint { padding_bytes, writes_per_byte: 1.0, fixed_bytes: 0.0 }
+    }
+
+    pub(super) fn of(workload: &Workload, cell: &Cell) -> Footprint {
+        let (layout, preparation) = workload.storage_method(cell);
+        let has_journal = layout == LogLayout::Journal;
+        let is_zero_filled = preparation == Preparation::ZeroFill;
+        let mut footprint = Footprint::plain(cell.durability);
+        footprint.writes_per_byte = writes_per_byte(has_journal, is_zero_filled);
+        if preparation == Preparation::Recycle {
+            footprint.padding_bytes = BLOCK_BYTES;
+        }
+        if has_journal {
+            footprint.fixed_bytes +=
+                cell.cluster.shards as f64 * workload.cluster.journal_bytes as f64;
+        }
+        if is_zero_filled {
+            footprint.fixed_bytes +=
+                SEGMENTS_AHEAD * f64::from(cell.partitions) * workload.cluster.segment_bytes as f64;
+            // The padding of direct writes stays in the segment.
+            if cell.durability.is_direct() {
+                footprint.padding_bytes *= 2.0;
+            }
+        }
+        footprint
+    }
+
+    /// What is written for so many `batches` of `batch_bytes` in all, beyond the fixed part.
+    pub(super) fn bytes(self, batch_bytes: f64, batches: f64) -> f64 {
+        self.writes_per_byte * batch_bytes + batches * self.padding_bytes
+    }
+
+    /// The same for a second of a load on so many `logs`, whose batches are sent after `linger_s`.
+    pub(super) fn bytes_per_s(
+        self,
+        records_per_s: f64,
+        record_bytes: f64,
+        logs: u32,
+        linger_s: f64,
+    ) -> f64 {
+        let batches = records_per_s.min(f64::from(logs) / linger_s);
+        self.bytes(batch_bytes(records_per_s, record_bytes, batches), batches)
+    }
+}

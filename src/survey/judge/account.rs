@@ -1,0 +1,107 @@
+//! Balances a run after its drain: each record that was due must be acknowledged, read and stored.
+//!
+//! It counts, where the other rules infer from rates. What cannot be observed is no remainder, and
+//! neither is a retry that succeeded.
+
+use serde::{Deserialize, Serialize};
+
+use super::BACKLOG_S_MIN;
+use super::queues::{Lag, Queue, Remainder, Run};
+use crate::analysis::results::culprit::culprit;
+use crate::analysis::results::schema::Status;
+use crate::kafka::types::DurabilityMode::{Direct, PageCache};
+use crate::runtime::measure::storage_facts::ignores_syncs;
+use crate::survey::need::asked_mode;
+
+/// Logs other than the load's may be dirty by this much. The value is a convention.
+const OTHER_LOGS_BYTES: f64 = 1e6;
+
+/// Where the records of a run went that did not get through.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::survey) struct Account {
+    pub(in crate::survey) due_records: u64,
+    /// Given up after an error.
+    pub(in crate::survey) refused_records: u64,
+    /// These three are zero if the load was ended without a drain.
+    pub(in crate::survey) unsent_records: u64,
+    pub(in crate::survey) unanswered_records: u64,
+    pub(in crate::survey) unread_records: u64,
+    pub(in crate::survey) write_error: Option<String>,
+    /// Whether a sync returned although its bytes had not reached the drive.
+    pub(in crate::survey) are_syncs_ignored: bool,
+}
+
+impl Account {
+    pub(super) fn of(run: Run<'_>) -> Account {
+        let Run { record, result, cell, repeat, planned_s, .. } = run;
+        let counts = &repeat.counts;
+        let is_drained = repeat.status == Status::Complete
+            && record.stop().is_none()
+            && repeat.measured_s >= planned_s;
+        let after_drain = |records: u64| if is_drained { records } else { 0 };
+        let unread = counts.acknowledged_records.saturating_sub(counts.consumed_records);
+        let is_volatile = record.profile().shows_machine
+            && cell.factors.durability != Direct.name()
+            && ignores_syncs(&result.environment);
+        Account {
+            due_records: counts.due_records,
+            refused_records: counts.failed_records,
+            unsent_records: after_drain(counts.unsent_records),
+            unanswered_records: after_drain(counts.unanswered_records),
+            unread_records: if run.consumers() == Queue::Unseen { 0 } else { after_drain(unread) },
+            write_error: cell.write_back().and_then(|logs| logs.error.clone()),
+            are_syncs_ignored: is_volatile || (is_drained && unread == 0 && stayed_dirty(run)),
+        }
+    }
+
+    /// A remainder has grown if the system caused it, and is unclear if ackmark may have.
+    pub(super) fn balance(&self, run: Run<'_>) -> Queue {
+        let (remainder, is_the_systems) = if self.write_error.is_some() {
+            (Remainder::WriteError, true)
+        } else if self.refused_records > 0 {
+            (Remainder::Refused, true)
+        } else if self.unanswered_records > 0 {
+            (Remainder::Unanswered, true)
+        } else if self.unsent_records > 0 {
+            // No request was waiting, so the producers lacked either a leader or a connection.
+            let lacked_leader = run.cell.client_view().is_some_and(|view| {
+                !view.leader_changes.is_empty() || culprit(view).is_some_and(|it| it.was_absent())
+            });
+            (Remainder::Unsent, lacked_leader)
+        } else if self.are_syncs_ignored {
+            // The page cache promises no sync. It is only ackmark that cannot see the drive then.
+            (Remainder::Unsynced, asked_mode(&run.cell.factors.durability) != PageCache.name())
+        } else if self.unread_records > 0 {
+            (Remainder::Unread, did_consumers_keep_up(run))
+        } else {
+            return Queue::Level;
+        };
+        Queue::of(Lag::Remainder(remainder), is_the_systems)
+    }
+}
+
+/// Whether the logs were seen to hold dirty records after their last sync had returned.
+fn stayed_dirty(run: Run<'_>) -> bool {
+    let Some(logs) = run.cell.write_back() else { return false };
+    let counts = &run.repeat.counts;
+    // Behind a journal, and ahead of the appends under zero-fill, segments are dirty by design.
+    if run.writes_per_byte() > 1.0 || counts.acknowledged_records < counts.due_records {
+        return false;
+    }
+    let ended = logs.drives.iter().filter(|drive| drive.has_ended);
+    let left: u64 = ended
+        .filter_map(|drive| Some(drive.dirty_bytes.last()?.1))
+        .chain(logs.unsynced_bytes)
+        .sum();
+    left as f64
+        > OTHER_LOGS_BYTES
+            + f64::from(run.record.replicas()) * BACKLOG_S_MIN * run.stored_bytes_per_s()
+}
+
+/// If so, the records that they lack were not there to be read.
+fn did_consumers_keep_up(Run { repeat, .. }: Run<'_>) -> bool {
+    let slowest = repeat.consumed.max_ns.zip(repeat.acknowledged.max_ns);
+    slowest
+        .is_some_and(|(read, written)| read.saturating_sub(written) as f64 / 1e9 <= BACKLOG_S_MIN)
+}

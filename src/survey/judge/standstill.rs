@@ -1,0 +1,41 @@
+//! Whether a load stood still for seconds. Such a stall may outlast the run, and then has no record of
+//! its own to name a cause.
+
+use super::drive_use::series;
+use super::queues::Run;
+use crate::analysis::results::devices::{DeviceUse, UTILISATION, WRITTEN};
+use crate::survey::limit::SATURATED;
+use crate::survey::slices::LATE_TIMER;
+use crate::survey::tail::records_by_second;
+
+/// The whole seconds in a row without an acknowledgement. The value is a convention.
+const SECONDS_MIN: usize = 2;
+
+#[derive(Clone, Copy, Debug)]
+pub(in crate::survey) struct Standstill {
+    pub(in crate::survey) seconds: usize,
+    /// A drive had requests in flight meanwhile, and completed none.
+    pub(super) is_the_drives: bool,
+    /// A timer kept its time, so no thread lacked a CPU for nearly as long.
+    pub(super) had_cpus: bool,
+}
+
+impl Standstill {
+    pub(super) fn longest(Run { need, cell, repeat, .. }: Run<'_>) -> Option<Standstill> {
+        let all = Vec::from_iter(records_by_second(repeat).enumerate());
+        let still = all.split(|(_, records)| *records > 0.0).max_by_key(|seconds| seconds.len())?;
+        let has_hung = |device: &DeviceUse| {
+            let [bytes, busy] = [WRITTEN, UTILISATION]
+                .map(|metric| series(cell, device, metric).unwrap_or_default());
+            let hung = still.iter().filter(|(second, _)| {
+                bytes.get(*second) == Some(&0.0) && busy.get(*second) >= Some(&SATURATED)
+            });
+            2 * hung.count() >= still.len()
+        };
+        (still.len() >= SECONDS_MIN + need.linger().as_secs() as usize).then(|| Standstill {
+            seconds: still.len(),
+            is_the_drives: cell.devices.iter().any(has_hung),
+            had_cpus: LATE_TIMER.amount(&repeat.contamination) / 1e6 < still.len() as f64 / 2.0,
+        })
+    }
+}
