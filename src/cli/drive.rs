@@ -19,6 +19,7 @@ use crate::survey::existing::search::ClusterSearch;
 use crate::survey::existing::target::{Plan, Prepared, Target};
 use crate::survey::existing::topic::Replication;
 use crate::survey::existing::{DriveError, Question, Remote, briefing, verdict};
+use crate::survey::need::Need;
 use crate::survey::plan::Sizes;
 use crate::survey::run::{Options, SurveyRun};
 use crate::survey::system::System;
@@ -173,6 +174,9 @@ impl DriveCommand<'_> {
             .ok_or_else(|| Failure::unusable("name a WORKLOAD, or --need".to_owned()))?;
         check_resolvable(&servers)?;
         self.prepare_out(stored::NAME)?;
+        // The dry run of a search shows the clients of its heaviest load.
+        let shown = options.goal.and_then(|goal| goal.up_to_bytes_per_s).filter(|_| *dry_run);
+        let need = &Need { bytes_per_s: shown.unwrap_or(need.bytes_per_s), ..need.clone() };
         let question = Question { need, options, replication, budget: *budget };
         self.on_cluster(servers, access, |cluster, target| {
             self.tell(briefing::quotas(target, need, *dry_run))?;
@@ -213,6 +217,9 @@ impl DriveCommand<'_> {
         mut search: ClusterSearch<'_>,
         plan: &Plan,
     ) -> Result<Exit, Failure> {
+        if self.arguments.dry_run {
+            self.tell(search.details(plan))?;
+        }
         self.tell([search.announcement()])?;
         self.tell(plan.topic_notes.clone())?;
         if self.arguments.dry_run {
@@ -336,7 +343,7 @@ impl DriveCommand<'_> {
     /// States the plan, or refuses it if it does not fit.
     fn announce(&self, cluster: &RealCluster<'_>, plan: &Plan) -> Result<(), Failure> {
         if self.arguments.dry_run {
-            self.tell(briefing::details(plan))?;
+            self.tell(briefing::details(plan, 1.0))?;
         }
         plan.check_space().map_err(failure)?;
         self.tell(

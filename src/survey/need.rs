@@ -33,6 +33,9 @@ pub(crate) struct Need {
     /// It counts the value of each record once, before compression.
     pub(crate) bytes_per_s: f64,
     pub(crate) p99_ms: Option<f64>,
+    /// The limit on the time from a record's due time until a consumer has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) end_to_end_p99_ms: Option<f64>,
     pub(crate) partitions: Option<u32>,
     pub(crate) record_bytes: u32,
     pub(crate) acks: String,
@@ -91,6 +94,22 @@ impl Finding {
 }
 
 impl Need {
+    /// The tighter of its limits. An acknowledgement that misses either has missed it for consumers too.
+    pub(super) fn limit_ms(&self) -> Option<f64> {
+        self.p99_ms.into_iter().chain(self.end_to_end_p99_ms).reduce(f64::min)
+    }
+
+    /// ` with a p99 of 10 ms and an end-to-end p99 of 50 ms`, with `noun` in place of each `p99`.
+    pub(super) fn limits_in_words(&self, noun: &str) -> String {
+        let limits = [("a", self.p99_ms), ("an end-to-end", self.end_to_end_p99_ms)];
+        let each = limits
+            .into_iter()
+            .filter_map(|(kind, ms)| Some(format!("{kind} {noun} of {} ms", ms?)));
+        each.reduce(|first, second| format!("{first} and {second}"))
+            .map(|words| format!(" with {words}"))
+            .unwrap_or_default()
+    }
+
     pub(super) fn records_per_s(&self) -> u64 {
         ((self.bytes_per_s / f64::from(self.record_bytes)).round() as u64).max(1)
     }
@@ -103,7 +122,7 @@ impl Need {
     /// Unless the user chose it, it is the Java producer's, or on ackmark's brokers at most a tenth of
     /// the limit.
     pub(super) fn linger(&self) -> Duration {
-        let most = self.p99_ms.map_or(LINGER, |ms| {
+        let most = self.limit_ms().map_or(LINGER, |ms| {
             Duration::from_secs_f64(ms / (1e3 * LINGERS_PER_LIMIT)).min(LINGER)
         });
         let own = if self.records_per_s() > UNBATCHED_PER_S_MAX { most } else { Duration::ZERO };
@@ -113,7 +132,7 @@ impl Need {
 
     /// Ends a run of a search once it has clearly failed.
     pub(super) fn overload(&self) -> Overload {
-        Overload::new(self.p99_ms.map(|ms| Duration::from_secs_f64(ms / 1e3)))
+        Overload::new(self.limit_ms().map(|ms| Duration::from_secs_f64(ms / 1e3)))
             .allowing(self.roll_stall_max())
     }
 
@@ -121,11 +140,11 @@ impl Need {
     /// the page cache while it writes a segment back, and only a limit on latency makes that a failure.
     pub(super) fn roll_stall_max(&self) -> Duration {
         let is_cached = self.is_decided_by(PageCache.name()) && self.system.profile().shows_machine;
-        if is_cached && self.p99_ms.is_none() { ROLL_STALL_MAX } else { Duration::ZERO }
+        if is_cached && self.limit_ms().is_none() { ROLL_STALL_MAX } else { Duration::ZERO }
     }
 
     pub(super) fn allows(&self, p99_ms: f64) -> bool {
-        self.p99_ms.is_none_or(|limit| p99_ms <= limit)
+        self.limit_ms().is_none_or(|limit| p99_ms <= limit)
     }
 
     /// The load in full, uncompressed batches.
@@ -143,7 +162,7 @@ impl Need {
             self.linger().as_secs_f64() / f64::from(self.setup.producers.count.unwrap_or(1));
         let batch_s =
             (1.0 / self.records_per_s() as f64 + linger_s).min(1.0 / self.batches_per_s());
-        self.p99_ms
+        self.limit_ms()
             .map_or(0.0, |_| BATCHES_MARGIN * BATCHES_MIN * batch_s)
             .max(VERDICT_S_MIN)
             .ceil()

@@ -56,7 +56,7 @@ pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
     let demand = Demand {
         batches_per_s: need.batches_per_s(),
         linger_s: need.linger().as_secs_f64(),
-        limit_s: need.p99_ms.map(|ms| ms / 1e3),
+        limit_s: need.limit_ms().map(|ms| ms / 1e3),
         partitions: record.partitions(),
         brokers: record.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers),
         client_trip_s,

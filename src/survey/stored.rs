@@ -31,6 +31,8 @@ use crate::config::workload::{PRESET, Preset};
 pub(crate) const NAME: &str = "survey";
 pub(crate) const PAGE_FILE: &str = "survey.html";
 const RECORD_FILE: &str = "survey.json";
+/// The result of the load that fails in a search. It stays out of `OUT/WORKLOAD`, and so out of trends.
+const FAILING_RUN_FILE: &str = "failing-run.json";
 const RECORD_BYTES_MAX: u64 = 64 << 20;
 const VERSION: u32 = 1;
 
@@ -226,6 +228,10 @@ impl Record {
         self.cluster.as_ref()?.stop.as_ref()
     }
 
+    pub(super) fn limits_reads(&self) -> bool {
+        self.need.as_ref().is_some_and(|need| need.end_to_end_p99_ms.is_some())
+    }
+
     pub(super) fn profile(&self) -> &'static Profile {
         self.system().profile()
     }
@@ -352,6 +358,9 @@ impl Survey {
         };
         for (name, text) in workloads {
             write(&format!("{name}.toml"), Ok(text.clone()))?;
+        }
+        if let Some(run) = self.record.capacity.as_ref().and_then(|it| it.failing_run.as_deref()) {
+            write(FAILING_RUN_FILE, serde_json::to_string(run).map_err(io::Error::other))?;
         }
         write(PAGE_FILE, Ok(page::render(self, summary)))?;
         let json = serde_json::to_string_pretty(&Document { record: &self.record, summary });

@@ -46,6 +46,35 @@ impl<'a> Tail<'a> {
         Some(Tail { records, seconds: &repeat.intervals, length_s: repeat.measured_s })
     }
 
+    /// The same for the time until a consumer had each record; `None` if none was read.
+    pub(super) fn of_reads(cell: &'a Cell) -> Option<Tail<'a>> {
+        let repeat = cell.repeats.first().filter(|repeat| repeat.counts.consumed_records > 0)?;
+        let counts = &repeat.counts;
+        let mut slice =
+            Slice { latency: repeat.consumed.clone(), ..Slice::of_repeat(cell, repeat) };
+        slice.missing_records +=
+            counts.acknowledged_records.saturating_sub(counts.consumed_records);
+        let records = Pool::of([&slice])
+            .with_waiting(slice.missing_records - counts.failed_records, slice.rate_per_s);
+        let seconds = &cell.steady_state.as_ref()?.windows.first()?.consumed_intervals;
+        Some(Tail { records, seconds, length_s: repeat.measured_s })
+    }
+
+    /// Whether over `share` of the records exceeded `limit_ms` in each third of the run, in several stalls or
+    /// all along.
+    pub(super) fn is_late_throughout(&self, limit_ms: f64, share: f64) -> bool {
+        (0..3).all(|third| {
+            let seconds = self
+                .seconds
+                .iter()
+                .filter(|it| (3.0 * it.second as f64 / self.length_s) as u32 == third);
+            let records: u64 = seconds.clone().map(|it| it.records).sum();
+            let late: f64 =
+                seconds.map(|it| it.records as f64 * late_share(it, limit_ms * 1e6)).sum();
+            late > share * records as f64
+        })
+    }
+
     /// Takes some records of a run, which count as one stall.
     pub(super) fn of_part(slice: &Slice) -> Tail<'a> {
         Tail { records: Pool::of([slice]), seconds: &[], length_s: 0.0 }
@@ -150,7 +179,7 @@ impl<'a> Tail<'a> {
 }
 
 pub(super) fn p99_limit(record: &Record) -> Option<Duration> {
-    Duration::try_from_secs_f64(record.need.as_ref()?.p99_ms? / 1e3).ok()
+    Duration::try_from_secs_f64(record.need.as_ref()?.limit_ms()? / 1e3).ok()
 }
 
 /// The records that were acknowledged in each whole second of a run.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::client_view::ClientView;
 use super::outages::Outage;
-use super::schema::Cell;
+use super::schema::{Cell, Interval};
 use super::stalls::{Pauses, Stall};
 use crate::runtime::measure::write_back::LogWriteBack;
 
@@ -44,6 +44,10 @@ pub struct SteadyWindow {
     /// Present in a verdict on Apache Kafka or on an existing cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) client_view: Option<ClientView>,
+    /// Under a limit on end-to-end latency, the records that consumers read in each second. Where several
+    /// threads read, each percentile is the highest of theirs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) consumed_intervals: Vec<Interval>,
     /// Present in a survey's unbroken runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) write_back: Option<LogWriteBack>,

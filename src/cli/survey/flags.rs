@@ -25,7 +25,7 @@ const AWAY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Verdict on one load")]
-#[group(args = ["need", "up_to", "p99", "durability", "partitions", "record_bytes"])]
+#[group(args = ["need", "up_to", "p99", "end_to_end_p99", "durability", "partitions", "record_bytes"])]
 pub(in crate::cli) struct NeedFlags {
     /// Spend the budget on this load, such as 50MB/s, 400Mbit/s or 20k/s (records), and say whether
     /// --durability carries it. Exit status 1 if it fails, 5 if that is inconclusive. With max, search for
@@ -38,6 +38,9 @@ pub(in crate::cli) struct NeedFlags {
     /// The highest p99 latency at which the load counts as carried
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     p99: Option<Duration>,
+    /// The same for the time from a record's due time until a consumer has read it
+    #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
+    end_to_end_p99: Option<Duration>,
     /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync. Kafka has only
     /// page-cache and fsync, and drive takes one of them [default: fsync] [default for Kafka: page-cache]
     #[arg(long, value_name = "MODES", value_delimiter = ',')]
@@ -207,9 +210,12 @@ impl NeedFlags {
             // The plan is checked with a light load.
             Some(Wanted::Max) => RECORDS_PER_S_MIN * record_bytes,
         };
+        let [p99_ms, end_to_end_p99_ms] =
+            [self.p99, self.end_to_end_p99].map(|limit| Some(limit?.as_micros() as f64 / 1e3));
         Ok(Some(Need {
             bytes_per_s,
-            p99_ms: self.p99.map(|limit| limit.as_micros() as f64 / 1e3),
+            p99_ms,
+            end_to_end_p99_ms,
             partitions: self.partitions,
             record_bytes: record_bytes as u32,
             acks: acks.to_owned(),

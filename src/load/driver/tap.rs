@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::kafka::types::MonotonicTime;
-use crate::load::driver::outcome::CellOutcome;
+use crate::kafka::types::cold::ColdSort;
+use crate::load::driver::outcome::{CellOutcome, Interval};
+use crate::load::driver::timeline::Slicer;
 use crate::runtime::measure::catch_up::{Impact, NEVER, Window};
 use crate::runtime::measure::dues::Dues;
 use crate::runtime::measure::periods::{PERIOD, PeriodSamples, buckets};
@@ -25,6 +27,8 @@ pub(crate) struct Tap {
     pub(crate) drained_until: OnceLock<MonotonicTime>,
     pub(crate) stalls: Arc<Finders>,
     collected: Mutex<Collected>,
+    /// Set if the consumers' latency is wanted by the second. Each thread adds its own seconds.
+    pub(crate) consumed_seconds: Option<Mutex<Vec<Interval>>>,
 }
 
 /// The sum over all recorders and subscribers.
@@ -56,6 +60,25 @@ impl Tap {
         std::mem::take(&mut *self.collected.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// The consumers' seconds. Where several threads read, each percentile is the highest of theirs.
+    pub(crate) fn take_consumed_seconds(&self) -> Vec<Interval> {
+        let Some(all) = &self.consumed_seconds else { return Vec::new() };
+        let mut seconds = std::mem::take(&mut *all.lock().unwrap_or_else(PoisonError::into_inner));
+        seconds.cold_sort_by_key(|interval| interval.second);
+        seconds.dedup_by(|next, kept| {
+            if next.second != kept.second {
+                return false;
+            }
+            kept.batches += next.batches;
+            kept.records += next.records;
+            kept.p50_ns = kept.p50_ns.max(next.p50_ns);
+            kept.p99_ns = kept.p99_ns.max(next.p99_ns);
+            kept.max_ns = kept.max_ns.max(next.max_ns);
+            true
+        });
+        seconds
+    }
+
     pub(super) fn add(&self, part: Collected) {
         let mut all = self.collected.lock().unwrap_or_else(PoisonError::into_inner);
         let periods = all.periods.len().max(part.periods.len());
@@ -81,12 +104,14 @@ pub(super) struct TapWriter {
     period_ends: MonotonicTime,
     /// The cumulative samples at the end of the previous period.
     earlier: PeriodSamples,
+    reads: Option<Slicer>,
 }
 
 impl TapWriter {
     pub(super) fn new(tap: Arc<Tap>) -> TapWriter {
         let own = Collected { periods: Vec::new(), backlog: tap.has_backlog.then(Impact::default) };
-        TapWriter { tap, own, period_ends: NEVER, earlier: PeriodSamples::default() }
+        let reads = tap.consumed_seconds.is_some().then(|| Slicer::new(0));
+        TapWriter { tap, own, period_ends: NEVER, earlier: PeriodSamples::default(), reads }
     }
 
     /// Drops what was collected before.
@@ -94,6 +119,9 @@ impl TapWriter {
         self.tap.measured_from_ns.fetch_max(measured_from.0, Ordering::Relaxed);
         let period_ends = measured_from.plus(PERIOD);
         *self = TapWriter { period_ends, ..TapWriter::new(Arc::clone(&self.tap)) };
+        if let Some(reads) = &mut self.reads {
+            reads.from = measured_from;
+        }
     }
 
     /// To be called before a sample taken at `now` is added to `outcome`.
@@ -117,7 +145,20 @@ impl TapWriter {
         }
     }
 
+    pub(super) fn consumed(&mut self, dues: &Dues, at: MonotonicTime) {
+        if let Some(reads) = &mut self.reads {
+            let slice = reads.at(at);
+            slice.batches += 1;
+            slice.records += u64::from(dues.records());
+            slice.acknowledged.record_batch(dues.iter(), at);
+        }
+    }
+
     pub(super) fn finish(&mut self, outcome: &CellOutcome) {
+        if let Some((mut reads, all)) = self.reads.take().zip(self.tap.consumed_seconds.as_ref()) {
+            reads.cut();
+            all.lock().unwrap_or_else(PoisonError::into_inner).extend(reads.intervals);
+        }
         self.close_period(outcome);
         self.tap.add(std::mem::take(&mut self.own));
     }

@@ -5,20 +5,24 @@
 //! stored is the verdict on the load that held, with a [`Capacity`] in its record.
 
 pub(super) mod bracket;
+pub(super) mod plateau;
 pub(super) mod search;
 pub(crate) mod series;
 pub(super) mod trial;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use self::bracket::Bracket;
+use self::plateau::Plateau;
 use self::trial::Trial;
 use super::existing::harm::Sign;
 use super::need::{Need, Outcome};
 use super::stored::Record;
 use crate::analysis::results::capacity::CapacityFigure;
+use crate::analysis::results::schema::RunResult;
 
 /// `--need max`
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -32,7 +36,7 @@ pub(super) struct Capacity {
     pub(super) goal: Goal,
     /// The highest load that held in a whole run.
     pub(super) holds_bytes_per_s: Option<f64>,
-    /// The lowest load that failed.
+    /// The lowest load that failed twice, or once at a limit that explains it.
     pub(super) fails_bytes_per_s: Option<f64>,
     /// Whether something other than the brokers ended the search.
     pub(super) is_at_least: bool,
@@ -41,6 +45,17 @@ pub(super) struct Capacity {
     pub(super) trials: Vec<Trial>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) stops: Vec<Stop>,
+    /// The runs that fell short once and not again. They are not among the trials.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) events: Vec<Trial>,
+    /// A run that fell short, and that the search ended before repeating.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) unconfirmed: Option<Trial>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) plateau: Option<Plateau>,
+    /// It is stored in a file of its own.
+    #[serde(skip)]
+    pub(super) failing_run: Option<Arc<RunResult>>,
 }
 
 /// A load that was ended, or not begun, for the sake of a cluster's other clients.
@@ -60,6 +75,8 @@ pub(crate) enum End {
     Undecided,
     /// Not even the lightest load held.
     Lightest,
+    /// Only a trickle held, which was not worth narrowing down.
+    Trickle,
     /// The driver or its network could not offer more.
     Driver,
     UpTo,
@@ -89,6 +106,10 @@ impl Capacity {
             ended_by,
             trials,
             stops: Vec::new(),
+            events: Vec::new(),
+            unconfirmed: None,
+            plateau: None,
+            failing_run: None,
         }
     }
 
@@ -144,6 +165,9 @@ impl Record {
             .extend(setup.producers.keys().into_iter().map(|(key, value)| (key.to_owned(), value)));
         settings
             .extend(asked.as_object()?.iter().map(|(key, value)| (key.clone(), value.to_string())));
+        settings.extend(
+            need.end_to_end_p99_ms.map(|ms| ("--end-to-end-p99".to_owned(), ms.to_string())),
+        );
         let per_s = |bytes_per_s: f64| bytes_per_s / f64::from(*record_bytes);
         Some(Ok(CapacityFigure {
             name: format!(

@@ -1,11 +1,12 @@
 //! Chooses the next load and its length from the trials so far.
 //!
 //! Short steps double the load until one does not pass, and then halve the gap. Whole runs go down from
-//! there until one holds, and then up until one fails. The ratios and shares are conventions, which
-//! `make sim-capacities` checks.
+//! there until one holds, and then up until one fails; further ones halve the gap. The ratios and shares are
+//! conventions, which `make sim-capacities` checks.
 
 use super::End;
 use super::bracket::Bracket;
+use super::plateau::{Plateau, WIDE_SPAN};
 use super::trial::Trial;
 use crate::survey::budget::{VERDICT_S_MIN, warm_up_s};
 use crate::survey::judge::LATE_SHARE_MAX;
@@ -14,6 +15,8 @@ use crate::survey::schedule::Cost;
 
 /// A search is settled once the load that fails is within this factor of the load that holds.
 pub(in crate::survey) const SETTLED: f64 = 1.3;
+/// What is left of the budget then narrows it to this factor.
+const CLOSE: f64 = 1.1;
 /// Whole runs are this far apart, so that two of them can settle a search.
 const STRIDE: f64 = 1.25;
 /// A load within this factor of one that was tried would only repeat it.
@@ -24,8 +27,8 @@ const WITHIN_ROUNDING: f64 = 0.98;
 const DESCENT: f64 = 4.0;
 /// Short steps end once they are this close, since a load near its limit is inconclusive.
 pub(super) const NARROW: f64 = 1.15;
-/// The screen has a row for each.
-const TRIALS_MAX: usize = 13;
+/// Every run is kept in memory until the search ends.
+const TRIALS_MAX: usize = 18;
 const SHORT_STEPS_MAX: usize = 9;
 /// A short step is too short to hold.
 pub(in crate::survey) const SHORT_S_MIN: f64 = 3.0;
@@ -34,6 +37,8 @@ const SHORT_S_MAX: f64 = VERDICT_S_MIN - 1.0;
 const SHORT_SHARE: f64 = 0.04;
 const ALL_SHORT_SHARE: f64 = 0.4;
 const WHOLE_SHARE: f64 = 0.2;
+/// Beyond the length of a default verdict, a whole run takes only half its share. The rest buys more runs.
+const AMPLE_S: f64 = 120.0;
 /// This share of the bytes is kept for indexes, journals and the errors of the count.
 const UNCOUNTED_SHARE: f64 = 0.03;
 /// The time for starting, draining and storing a run.
@@ -61,6 +66,13 @@ fn rate(trial: Option<&Trial>) -> Option<f64> {
     trial.map(|trial| trial.bytes_per_s)
 }
 
+/// The lightest and the heaviest whole run between two loads, or those two in reverse if there is none.
+fn undecided(trials: &[Trial], held: f64, failed: f64) -> (f64, f64) {
+    let whole = trials.iter().filter(|trial| trial.is_whole).map(|trial| trial.bytes_per_s);
+    let between = whole.filter(|rate| held < *rate && *rate < failed);
+    (between.clone().fold(failed, f64::min), between.fold(held, f64::max))
+}
+
 impl Search<'_> {
     pub(super) fn next(&self, trials: &[Trial], left: Cost) -> Result<Attempt, End> {
         let bracket = Bracket::of(trials);
@@ -70,6 +82,9 @@ impl Search<'_> {
             .is_some_and(|it| is_lightest(it) && (it.is_whole || it.outcome == Outcome::Fails))
         {
             return Err(End::Lightest);
+        }
+        if Plateau::of(trials, self.first.p99_ms, WIDE_SPAN).is_some() {
+            return self.below_plateau(trials, &bracket, left);
         }
         let has_share = |left: f64, total: f64| left > (1.0 - ALL_SHORT_SHARE) * total;
         let may_step = trials.len() < SHORT_STEPS_MAX
@@ -81,13 +96,74 @@ impl Search<'_> {
             return self.fitted(Attempt { need, run_s, is_whole: false }, SHORT_S_MIN, left);
         }
         let need = match bracket.held {
-            Some(held) => self.above(trials, &bracket, held.bytes_per_s)?,
+            Some(held) => match self.above(trials, &bracket, held.bytes_per_s) {
+                Err(end @ (End::Settled | End::Undecided)) => {
+                    let closer = self.between(trials, &bracket).ok_or(end)?;
+                    return self
+                        .whole_run(trials, closer, left)
+                        .ok()
+                        .filter(|it| it.is_whole)
+                        .ok_or(end);
+                }
+                need => need?,
+            },
             None => self.at(self.below(trials, &bracket)),
         };
+        self.whole_run(trials, need, left)
+    }
+
+    /// The same attempt once more, if what is `left` lets it come to the same end.
+    pub(super) fn repeat(
+        &self,
+        attempt: Attempt,
+        first: &Trial,
+        left: Cost,
+    ) -> Result<Attempt, End> {
+        let least_s = if attempt.is_whole {
+            (first.measured_s / 2.0).max(attempt.need.run_s_min())
+        } else {
+            SHORT_S_MIN
+        };
+        self.fitted(attempt, least_s, left)
+    }
+
+    /// Finds any load that holds in few and short runs, since the answer is a trickle at best.
+    fn below_plateau(
+        &self,
+        trials: &[Trial],
+        bracket: &Bracket<'_>,
+        left: Cost,
+    ) -> Result<Attempt, End> {
+        if bracket.held.is_some() {
+            return Err(End::Trickle);
+        }
         if trials.len() >= TRIALS_MAX {
             return Err(End::Budget);
         }
-        let usual_s = self.share_s(&need, WHOLE_SHARE).max(need.run_s_min());
+        let need = self.at(rate(bracket.upper).unwrap_or(0.0) / DESCENT);
+        let least_s = need.run_s_min();
+        let run_s = self.share_s(&need, SHORT_SHARE).max(least_s);
+        self.fitted(Attempt { need, run_s, is_whole: true }, least_s, left)
+    }
+
+    /// The load that halves the wider gap beside the undecided ones, unless the answer is close enough.
+    fn between(&self, trials: &[Trial], bracket: &Bracket<'_>) -> Option<Need> {
+        let held = rate(bracket.held)?;
+        let failed = rate(bracket.failed).filter(|failed| *failed > CLOSE * held)?;
+        let (lowest, highest) = undecided(trials, held, failed);
+        let (from, until) =
+            if lowest / held >= failed / highest { (held, lowest) } else { (highest, failed) };
+        let need = self.at((from * until).sqrt());
+        (until > DISTINCT * from && from < need.bytes_per_s && need.bytes_per_s < until)
+            .then_some(need)
+    }
+
+    fn whole_run(&self, trials: &[Trial], need: Need, left: Cost) -> Result<Attempt, End> {
+        if trials.len() >= TRIALS_MAX {
+            return Err(End::Budget);
+        }
+        let share = (AMPLE_S / self.total.seconds).clamp(WHOLE_SHARE / 2.0, WHOLE_SHARE);
+        let usual_s = self.share_s(&need, share).max(need.run_s_min());
         let rolls_bytes = trials.iter().map(|trial| trial.rolls_bytes).fold(0.0, f64::max);
         let run_s = (rolls_bytes / need.bytes_per_s)
             .min(self.share_s(&need, 2.0 * WHOLE_SHARE))
@@ -96,7 +172,7 @@ impl Search<'_> {
         let is_new = trials.iter().all(|trial| trial.bytes_per_s != need.bytes_per_s);
         match self.fitted(Attempt { need: need.clone(), run_s, is_whole: true }, least_s, left) {
             // What is left may still show that the load fails.
-            Err(_) if bracket.held.is_some() && is_new => {
+            Err(_) if Bracket::of(trials).held.is_some() && is_new => {
                 self.fitted(Attempt { need, run_s, is_whole: false }, SHORT_S_MIN, left)
             }
             whole => whole,
@@ -160,10 +236,7 @@ impl Search<'_> {
         if bracket.upper.is_some_and(|it| it.is_driver_bound && it.bytes_per_s <= SETTLED * held) {
             return Err(End::Driver);
         }
-        let whole = trials.iter().filter(|trial| trial.is_whole).map(|trial| trial.bytes_per_s);
-        let undecided = whole.filter(|rate| held < *rate && *rate < failed);
-        let lowest = undecided.clone().fold(failed, f64::min);
-        let highest = undecided.fold(held, f64::max);
+        let (lowest, highest) = undecided(trials, held, failed);
         let (from, wanted) = if lowest > SETTLED * held {
             let middle = rate(bracket.upper).map_or(2.0 * held, |upper| (held * upper).sqrt());
             (held, middle.max(WITHIN_ROUNDING * SETTLED * held))

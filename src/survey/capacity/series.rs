@@ -1,7 +1,10 @@
 //! Runs one verdict after another until the search ends, and keeps the one that is its answer.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::bracket::Bracket;
+use super::plateau::{Looser, NARROW_SPAN, Plateau, WIDE_SPAN};
 pub(crate) use super::search::Attempt;
 use super::search::{NARROW, Search};
 use super::trial::Trial;
@@ -9,8 +12,9 @@ use super::{Capacity, End, Goal, Stop};
 use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::survey::existing::harm::Sign;
 use crate::survey::findings::verdict::{self, ModeVerdict};
+use crate::survey::judge::advice::LIMIT_MS_MAX;
 use crate::survey::judge::evidence::Flaw;
-use crate::survey::need::Need;
+use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::capacity::{megabytes, outcome_word};
 use crate::survey::run::{SurveyRun, progress};
 use crate::survey::schedule::Cost;
@@ -48,8 +52,12 @@ pub(crate) struct Series<'a> {
     pub(crate) first: Need,
     pub(crate) goal: Goal,
     pub(crate) budget: Duration,
+    /// The part of the budget that went to an earlier series.
+    pub(crate) began_at: Duration,
     /// What all replicas may write, and what sets that bound.
     pub(crate) bytes_max: (f64, End),
+    /// Whether it may go beyond a load that has failed, to see what a looser limit allows.
+    pub(crate) may_loosen: bool,
     pub(crate) say: &'a dyn Fn(&str),
 }
 
@@ -62,6 +70,9 @@ struct Tried {
     stops: Vec<Stop>,
     /// The last run, if it does not count: it was stopped for the first time, or measured nothing.
     set_aside: Option<(Option<Trial>, SurveyRun)>,
+    /// A run that fell short, and that counts only if its attempt does so again.
+    suspect: Option<(Attempt, Trial, SurveyRun)>,
+    events: Vec<Trial>,
     /// The lightest load that was stopped twice.
     harmful_bytes_per_s: Option<f64>,
     written_bytes: u64,
@@ -73,15 +84,26 @@ struct Tried {
 impl Series<'_> {
     /// Fails only if no load was run.
     pub(crate) fn run(&self, rig: &mut dyn Rig) -> Result<SurveyRun, End> {
-        let mut tried = Tried { ended_at: rig.elapsed(), ..Tried::default() };
-        let end = loop {
-            if let Err(end) = self.step(rig, &mut tried) {
-                break end;
-            }
-        };
-        let Tried { mut trials, mut runs, stops, set_aside, written_bytes, .. } = tried;
-        match set_aside {
-            Some((Some(trial), measured)) => {
+        let (tried, end) = self.search(rig);
+        let Tried {
+            mut trials,
+            mut runs,
+            stops,
+            set_aside,
+            suspect,
+            events,
+            mut written_bytes,
+            ..
+        } = tried;
+        let unconfirmed = suspect.as_ref().map(|(_, trial, _)| trial.clone());
+        let only_run =
+            suspect.filter(|_| trials.is_empty()).map(|(_, trial, run)| (Some(trial), run));
+        match set_aside.or(only_run) {
+            Some((Some(mut trial), measured)) => {
+                if trial.needs_repeat {
+                    trial.outcome = Outcome::Inconclusive;
+                    trial.limit_bytes_per_s = None;
+                }
                 trials.push(trial);
                 runs.push(measured);
             }
@@ -90,15 +112,74 @@ impl Series<'_> {
             }
             _ => {}
         }
-        let capacity = Capacity { stops, ..Capacity::of(self.goal, trials, end) };
-        let stored = capacity.stored_trial().ok_or(end)?;
-        let mut both = runs.into_iter().zip(&capacity.trials);
-        let (mut measured, _) = both.find(|(_, trial)| std::ptr::eq(*trial, stored)).ok_or(end)?;
+        let span_min = if end == End::Lightest { NARROW_SPAN } else { WIDE_SPAN };
+        let mut plateau = Plateau::of(&trials, self.first.p99_ms, span_min);
+        if let (Some(plateau), End::Lightest | End::Trickle, true) =
+            (&mut plateau, end, self.may_loosen)
+        {
+            plateau.looser = self.loosen(rig, plateau, &mut written_bytes);
+        }
+        let mut capacity = Capacity {
+            stops,
+            events,
+            unconfirmed,
+            plateau,
+            ..Capacity::of(self.goal, trials, end)
+        };
+        let index =
+            |wanted: &Trial| capacity.trials.iter().position(|trial| std::ptr::eq(trial, wanted));
+        let stored = capacity.stored_trial().and_then(index).ok_or(end)?;
+        let failed = Bracket::of(&capacity.trials).failed.and_then(index);
+        capacity.failing_run =
+            failed.and_then(|at| runs[at].survey.results.first().cloned()).map(Arc::new);
+        let mut measured = runs.swap_remove(stored);
         let record = &mut measured.survey.record;
         record.budget_s = self.budget.as_secs_f64();
         record.written_bytes = Some(written_bytes);
         record.capacity = Some(capacity);
         Ok(measured)
+    }
+
+    fn search(&self, rig: &mut dyn Rig) -> (Tried, End) {
+        let mut tried = Tried { ended_at: rig.elapsed(), ..Tried::default() };
+        loop {
+            if let Err(end) = self.step(rig, &mut tried) {
+                return (tried, end);
+            }
+        }
+    }
+
+    /// Spends the rest of the budget on a limit above `plateau`.
+    fn loosen(
+        &self,
+        rig: &mut dyn Rig,
+        plateau: &Plateau,
+        written_bytes: &mut u64,
+    ) -> Option<Looser> {
+        let p99_ms = Some(plateau.looser_limit_ms()).filter(|ms| *ms <= LIMIT_MS_MAX)?;
+        (self.say)(&format!(
+            "a lighter load hardly lowers the p99, so the rest of the search allows {p99_ms} ms"
+        ));
+        let series = Series {
+            first: Need {
+                p99_ms: Some(p99_ms),
+                bytes_per_s: plateau.bytes_per_s.1,
+                ..self.first.clone()
+            },
+            bytes_max: (self.bytes_max.0 - *written_bytes as f64, self.bytes_max.1),
+            began_at: rig.elapsed(),
+            ..*self
+        };
+        let (tried, end) = series.search(rig);
+        *written_bytes += tried.written_bytes;
+        let Capacity { holds_bytes_per_s, fails_bytes_per_s, trials, .. } =
+            Capacity::of(self.goal, tried.trials, end);
+        (!trials.is_empty()).then_some(Looser {
+            p99_ms,
+            holds_bytes_per_s,
+            fails_bytes_per_s,
+            trials,
+        })
     }
 
     /// Runs the next load, unless the search has ended.
@@ -128,7 +209,10 @@ impl Series<'_> {
     }
 
     fn next(&self, rig: &dyn Rig, tried: &Tried) -> Result<Attempt, End> {
-        let total = Cost { seconds: self.budget.as_secs_f64(), bytes: self.bytes_max.0 };
+        let total = Cost {
+            seconds: self.budget.saturating_sub(self.began_at).as_secs_f64(),
+            bytes: self.bytes_max.0,
+        };
         let harmless = tried.harmful_bytes_per_s.map(|load| load / NARROW);
         let search = Search {
             first: &self.first,
@@ -140,7 +224,11 @@ impl Series<'_> {
             seconds: self.budget.saturating_sub(rig.elapsed() + tried.rest).as_secs_f64(),
             bytes: total.bytes - tried.written_bytes as f64 - rig.fixed_bytes(),
         };
-        search.next(&tried.trials, left).map_err(|end| match end {
+        let next = match &tried.suspect {
+            Some((attempt, first, _)) => search.repeat(attempt.clone(), first, left),
+            None => search.next(&tried.trials, left),
+        };
+        next.map_err(|end| match end {
             End::MaxWrite => self.bytes_max.1,
             End::UpTo if harmless.is_some() => End::OtherClients,
             end => end,
@@ -192,11 +280,30 @@ impl Series<'_> {
                 return if is_second { Err(End::OtherClients) } else { Ok(()) };
             }
         }
+        let was_stopped_twice = tried.harmful_bytes_per_s == Some(bytes_per_s);
         let Some(trial) = trial else {
             measured.survey.foregone_reason().iter().for_each(|reason| (self.say)(reason));
             tried.set_aside = Some((None, measured));
             return Err(End::Error);
         };
+        let has_ended_early = mode
+            .run
+            .as_ref()
+            .is_some_and(|run| matches!(run.evidence.flaw, Some(Flaw::EndedEarly(_))));
+        match tried.suspect.take() {
+            Some((_, first, _)) if trial.outcome < first.outcome || trial.passes => {
+                tried.events.push(first)
+            }
+            Some(_) => {}
+            None if trial.needs_repeat && !has_ended_early && !was_stopped_twice => {
+                (self.say)(
+                    "            fell short; repeating it to rule out a passing disturbance",
+                );
+                tried.suspect = Some((attempt.clone(), trial, measured));
+                return Ok(());
+            }
+            None => {}
+        }
         (self.say)(&format!("            {}", outcome_word(&trial)));
         tried.trials.push(trial);
         tried.runs.push(measured);

@@ -2,12 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::observed::keeps_up;
-use crate::survey::findings::verdict::ModeVerdict;
+use crate::analysis::results::stalls::Cause;
+use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun};
 use crate::survey::judge::LATE_SHARE_MAX;
 use crate::survey::judge::evidence::Flaw;
 use crate::survey::judge::outcome::{Decision, Doubt};
 use crate::survey::judge::queues::Queue;
+use crate::survey::judge::resource::Resource;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::limit::Explanation;
 use crate::survey::questions::reasons;
@@ -28,6 +31,16 @@ pub(in crate::survey) struct Trial {
     pub(in crate::survey) slowest_stage: Option<String>,
     pub(in crate::survey) p50_ms: Option<f64>,
     pub(in crate::survey) p99_ms: Option<f64>,
+    pub(in crate::survey) end_to_end_p99_ms: Option<f64>,
+    /// What the client saw of a load that failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::survey) client_view: Option<ClientView>,
+    /// Whether a passing disturbance may be why it did not pass.
+    #[serde(skip)]
+    pub(super) needs_repeat: bool,
+    /// Whether every queue was level.
+    #[serde(skip)]
+    pub(super) is_level: bool,
     /// Whether the p99 is a lower bound, because records were never acknowledged.
     pub(in crate::survey) is_p99_higher: bool,
     /// Whether it held or, as a short step, showed nothing against its load but perhaps one stall.
@@ -83,6 +96,16 @@ impl Trial {
             explanation: mode.explanation.clone(),
             cause: run.bottleneck.map(reasons::cause),
             slowest_stage: if is_level { run.slowest_stage.clone() } else { None },
+            end_to_end_p99_ms: run.end_to_end_p99_ms,
+            client_view: run.client_view.clone().filter(|_| mode.outcome == Outcome::Fails),
+            needs_repeat: match mode.outcome {
+                Outcome::Fails => !is_explained(run, is_whole),
+                Outcome::Inconclusive => {
+                    !is_clean && evidence.standstill.is_some() && !is_explained(run, is_whole)
+                }
+                Outcome::Holds => false,
+            },
+            is_level,
             p50_ms: run.p50_ms,
             p99_ms: mode.p99_ms.map(|p99| p99.value),
             is_p99_higher: mode.p99().is_some_and(|p99| p99.lower_bound),
@@ -123,5 +146,36 @@ impl Trial {
                 _ => 0.0,
             },
         })
+    }
+}
+
+/// Whether a run that fell short met a limit which another run would meet too.
+fn is_explained(run: &UnbrokenRun, is_whole: bool) -> bool {
+    let evidence = &run.evidence;
+    if evidence.shares.main_cause() == Some(Cause::RollFlush) && is_whole {
+        return true;
+    }
+    // One pause also makes a drive look slow, and the CPUs busy as they catch up.
+    let has_paused = evidence.standstill.is_some() || evidence.has_write_back_paused;
+    match Resource::of(evidence, &Decision::of(evidence), run.bottleneck) {
+        Some(
+            Resource::ProduceQuota(_)
+            | Resource::FetchQuota
+            | Resource::DriveErrors
+            | Resource::IgnoredSyncs,
+        ) => true,
+        None | Some(Resource::Unknown | Resource::Broker | Resource::Elections) => false,
+        Some(Resource::DriveBandwidth | Resource::DriveRequests)
+            if evidence.sustained.is_some() && !has_paused =>
+        {
+            true
+        }
+        Some(Resource::Cpus) if evidence.usage.are_cpus_saturated() && !has_paused => true,
+        Some(Resource::DriveSyncs | Resource::Distance | Resource::Linger)
+            if evidence.is_always_late() && !has_paused =>
+        {
+            true
+        }
+        Some(_) => is_whole && evidence.lateness.as_ref().is_some_and(|it| it.is_lasting),
     }
 }

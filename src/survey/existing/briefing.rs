@@ -91,8 +91,8 @@ pub(crate) fn inventory(found: &Inspection) -> Vec<String> {
         .collect()
 }
 
-/// The topics and the space that they take, which a dry run lists.
-pub(crate) fn details(plan: &Plan) -> Vec<String> {
+/// The topics and the space that `scale` times their load takes, which a dry run lists.
+pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     let Plan { workload, external, volumes, .. } = plan;
     let counts = &workload.matrix.partitions;
     let mut lines = vec![format!(
@@ -113,7 +113,7 @@ pub(crate) fn details(plan: &Plan) -> Vec<String> {
         lines.extend(subject::left_out(external));
     }
     for volume in volumes {
-        let [planned, free] = [volume.planned_bytes, volume.free_bytes as f64].map(size);
+        let [planned, free] = [scale * volume.planned_bytes, volume.free_bytes as f64].map(size);
         lines.push(format!("Space: {planned} planned of {free} free on {}.", volume.name()));
     }
     lines

@@ -6,9 +6,9 @@
 use std::time::Duration;
 
 use super::harm::Sign;
-use super::space::size;
+use super::space::{headroom, size};
 use super::target::{Plan, Prepared, Target};
-use super::{DriveError, Question, verdict};
+use super::{DriveError, Question, briefing, verdict};
 use crate::config::units::show_duration;
 use crate::survey::capacity::series::{Attempt, Rig, Series};
 use crate::survey::capacity::{End, Goal};
@@ -24,7 +24,7 @@ const STOP_POLL: Duration = Duration::from_millis(50);
 pub(crate) struct ClusterSearch<'a> {
     target: &'a Target<'a>,
     question: &'a Question<'a>,
-    /// The plan for a light load on the same topic.
+    /// The plan for one second of a load on the same topic.
     sample: &'a PlannedVerdict,
     goal: Goal,
     /// What all replicas may write, and what sets that bound.
@@ -62,7 +62,7 @@ impl<'a> ClusterSearch<'a> {
 
     pub(crate) fn announcement(&self) -> String {
         let heaviest = self.need_at(1.0);
-        let in_time = self.sample.written_per_s(&heaviest) * self.question.budget.as_secs_f64();
+        let in_time = self.in_time_bytes();
         let bound =
             if in_time < self.bytes_max.0 { "--up-to for all of --budget" } else { self.bound() };
         let topics = match self.target.found.undeletable {
@@ -80,6 +80,21 @@ impl<'a> ClusterSearch<'a> {
         )
     }
 
+    /// What a verdict's dry run lists, for the clients of the heaviest load and the space of all loads.
+    pub(crate) fn details(&self, plan: &Plan) -> Vec<String> {
+        let scale =
+            self.in_time_bytes().min(self.bytes_max.0) * headroom(&plan.volumes) / plan.room_bytes;
+        let mut lines = briefing::details(plan, scale);
+        // The first line is the cost of a single load.
+        lines.extend(plan.announcement.iter().skip(1).cloned());
+        lines
+    }
+
+    /// What `--up-to` would write in the whole budget.
+    fn in_time_bytes(&self) -> f64 {
+        self.sample.written_per_s(&self.need_at(1.0)) * self.question.budget.as_secs_f64()
+    }
+
     /// `None` if no load was run.
     pub(crate) fn find(&mut self, say: &dyn Fn(&str)) -> Option<SurveyRun> {
         let series = Series {
@@ -87,6 +102,8 @@ impl<'a> ClusterSearch<'a> {
             goal: self.goal,
             budget: self.question.budget,
             bytes_max: self.bytes_max,
+            began_at: Duration::ZERO,
+            may_loosen: false,
             say,
         };
         let found = series.run(self);

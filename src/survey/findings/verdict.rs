@@ -175,7 +175,7 @@ impl ModeVerdict {
         let is_only_late = Decision::of(&run.evidence).reason == Reason::LateShare;
         self.outcome == Outcome::Fails
             && is_only_late
-            && run.bottleneck != Some(Bottleneck::Bandwidth)
+            && !matches!(run.bottleneck, Some(Bottleneck::Bandwidth | Bottleneck::LateReads))
     }
 
     pub(in crate::survey) fn is_limited_by_producers(&self) -> bool {

@@ -22,7 +22,7 @@ const RATE_MARGIN: f64 = 1.0 / 0.75;
 /// Derived: below this share of a drive's speed, half the load shortens its stalls by under 3 %.
 const IDLE_SHARE: f64 = 0.05;
 /// The highest limit that `--p99` takes.
-const LIMIT_MS_MAX: f64 = 4_000.0;
+pub(in crate::survey) const LIMIT_MS_MAX: f64 = 4_000.0;
 const FOR_IGNORED_SYNCS: &str =
     "use a directory whose syncs reach the drive; in a container, mount a volume";
 /// The multiples of a run's length that are tried in the search for one that would decide.
@@ -37,6 +37,7 @@ pub(in crate::survey) enum Change {
     Need(f64),
     /// A higher limit, in ms.
     Limit(f64),
+    EndToEndLimit(f64),
     /// A deciding run of so many seconds.
     Run(f64),
     /// Space for segments of full size.
@@ -106,6 +107,9 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
             let factor = RATE_MARGIN * evidence.planned_s / evidence.measured_s.max(1.0);
             return remedy(&max_write(factor * evidence.write_bytes_max?));
         }
+        Reason::Lag(Lag::SharedDrive(..)) => {
+            return remedy("stop the other writers, or give the brokers a drive of their own");
+        }
         Reason::Lag(Lag::Interrupted) => return remedy("repeat, and let the write-back finish"),
         Reason::Lag(Lag::Remainder(Remainder::Unsynced)) => return remedy(FOR_IGNORED_SYNCS),
         Reason::Lag(Lag::Remainder(Remainder::Unsent)) => {
@@ -116,6 +120,9 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
         }
         Reason::Flaw(Flaw::NotInMode(_)) => {
             return remedy("let the topic policy accept flush.messages, or leave out --durability");
+        }
+        Reason::Flaw(Flaw::Unread) => {
+            return remedy("let this login read the topic, or leave out --end-to-end-p99");
         }
         Reason::Lag(Lag::OutOfSync) => return remedy("repeat once all replicas are in sync"),
         Reason::KeptUp | Reason::LateShare | Reason::Flaw(Flaw::Brief(_)) => {
@@ -187,7 +194,9 @@ pub(in crate::survey) fn to_hold(
         && keeps_up
         && !advice.iter().any(|(_, effect)| effect.is_enough())
     {
-        advice.push((Change::Limit(MARGIN * p99_ms), Effect::Untested));
+        let is_end_to_end = evidence.lateness.as_ref().is_some_and(|it| it.is_end_to_end);
+        let limit = if is_end_to_end { Change::EndToEndLimit } else { Change::Limit };
+        advice.push((limit(MARGIN * p99_ms), Effect::Untested));
     }
     advice
 }
@@ -257,6 +266,12 @@ fn remedy(record: &Record, evidence: &Evidence, limit: Resource) -> Option<Strin
         Resource::Distance if evidence.are_fetches_full => {
             "use more --partitions, or put less distance between the nodes"
         }
+        Resource::HighWatermark | Resource::Fetches if evidence.is_distant() => {
+            "put less distance between the nodes"
+        }
+        Resource::HighWatermark => {
+            "look for pauses of the followers, and check the network between the brokers"
+        }
         Resource::Distance => "put less distance between the nodes",
         Resource::Network => "use a faster network",
         Resource::Replication => {
@@ -270,7 +285,7 @@ fn remedy(record: &Record, evidence: &Evidence, limit: Resource) -> Option<Strin
         }
         Resource::ProduceQuota(QuotaKind::Either) => "set a higher quota for this client",
         Resource::FetchQuota => "set a higher quota for this client: consumer_byte_rate",
-        Resource::Consumers => "use more --partitions and --driver-threads",
+        Resource::Consumers | Resource::Fetches => "use more --partitions and --driver-threads",
         Resource::Linger => "use a shorter linger: --linger",
         Resource::Elections => {
             "read the former leader's log, and repeat once the cluster is stable"

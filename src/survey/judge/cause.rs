@@ -24,6 +24,8 @@ pub(in crate::survey) enum Bottleneck {
     Failover,
     /// Records were refused, lost or not stored.
     Loss(Remainder),
+    /// The records were acknowledged in time, and reached the consumers late.
+    LateReads,
     /// The cluster fell behind although the drive has bandwidth left.
     Backlog(Option<Wait>),
     /// Most records over the limit were in stalls of this cause.
@@ -52,6 +54,13 @@ impl Bottleneck {
             !evidence.system.profile().shows_machine && !view.leader_changes.is_empty();
         Some(match decision.reason {
             Reason::Lag(Lag::Consumers(_)) if view.throttled_fetches > 0 => Bottleneck::FetchQuota,
+            Reason::LateShare if evidence.read_wait().is_some() => {
+                if view.throttled_fetches > 0 {
+                    Bottleneck::FetchQuota
+                } else {
+                    Bottleneck::LateReads
+                }
+            }
             _ if view.throttled_responses > 0 => Bottleneck::ProduceQuota(evidence.quota),
             Reason::Lag(_) if has_failed_over => Bottleneck::Failover,
             Reason::Lag(Lag::Remainder(remainder)) if remainder != Remainder::Unanswered => {

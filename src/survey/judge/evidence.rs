@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::account::Account;
 use super::drive_use::Sustained;
+use super::lateness::{Lateness, ReadWait};
 use super::queues::{Lag, Queue, Run};
-use super::standstill::Standstill;
+use super::standstill::{Standstill, has_write_back_paused};
 use super::usage::Usage;
 use super::wait::{Wait, round_trip_ns, windows_were_full};
 use super::windows::FewProducers;
@@ -20,13 +21,13 @@ use crate::runtime::measure::stage::Stage;
 use crate::survey::budget::VERDICT_S_MIN;
 use crate::survey::existing::connections::ConnectionLimit;
 use crate::survey::existing::harm::Sign;
-use crate::survey::need::{Need, asked_mode};
+use crate::survey::need::asked_mode;
 use crate::survey::pool::Pool;
 use crate::survey::rolls::Rolls;
 use crate::survey::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES, Slice};
 use crate::survey::stored::Survey;
 use crate::survey::system::System;
-use crate::survey::tail::{Late, Tail, records_by_second};
+use crate::survey::tail::{Tail, records_by_second};
 
 /// A drive is full from this share of its speed on. Derived: that speed is known within 10 %.
 const FULL_SHARE: f64 = 0.9;
@@ -56,6 +57,8 @@ pub(in crate::survey) struct Evidence {
     /// What the account leaves over.
     pub(in crate::survey) balance: Queue,
     pub(in crate::survey) standstill: Option<Standstill>,
+    /// Whether the drive stood still for a part of the write-back after the load.
+    pub(in crate::survey) has_write_back_paused: bool,
     pub(in crate::survey) producers: Queue,
     pub(in crate::survey) followers: Queue,
     pub(in crate::survey) drive: Queue,
@@ -120,19 +123,8 @@ pub(in crate::survey) enum Flaw {
     Brief(f64),
     /// The cluster refused the topic settings of this mode.
     NotInMode(String),
-}
-
-/// The records over the limit.
-#[derive(Clone, Debug)]
-pub(in crate::survey) struct Lateness {
-    pub(in crate::survey) limit_ms: f64,
-    pub(in crate::survey) late: Late,
-    /// `None` with too few batches.
-    pub(super) p99_ms: Option<f64>,
-    pub(super) p50_ms: Option<f64>,
-    pub(in crate::survey) worst_ms: f64,
-    /// What the rolls that the run did not meet may add to the late share.
-    pub(in crate::survey) unseen_share: f64,
+    /// It has a limit on end-to-end latency, and no record was read.
+    Unread,
 }
 
 /// What besides the cluster may have held the load up.
@@ -171,22 +163,6 @@ pub(in crate::survey) enum QuotaKind {
     Either,
 }
 
-impl Lateness {
-    fn of(need: &Need, tail: &Tail<'_>, rolls: Option<&Rolls>) -> Option<Lateness> {
-        let limit_ms = need.p99_ms?;
-        let quantile = 1.0 - LATE_SHARE_MAX;
-        let records = &tail.records;
-        Some(Lateness {
-            limit_ms,
-            late: tail.late(limit_ms),
-            p99_ms: if records.supports(quantile) { records.quantile_ms(quantile) } else { None },
-            worst_ms: tail.worst_ms(),
-            p50_ms: records.quantile_ms(0.5),
-            unseen_share: rolls.map_or(0.0, |rolls| rolls.unseen_late_share(limit_ms)),
-        })
-    }
-}
-
 impl Evidence {
     pub(in crate::survey) fn of(survey: &Survey, run: Run<'_>, tail: &Tail<'_>) -> Evidence {
         let Run { need, record, result, cell, repeat, planned_s } = run;
@@ -210,7 +186,7 @@ impl Evidence {
         let drive_bytes_per_s = cell.compression_ratio() * speed / run.writes_per_byte();
         let delivered = delivered_bytes_per_s(run);
         let mean = repeat.achieved_per_s * f64::from(need.record_bytes);
-        let limit = need.p99_ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+        let limit = need.limit_ms().and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
         let mut usage = Usage::of(record, result, cell, repeat);
         // Saturated CPUs also keep the counters flat under load.
         let may_be_the_cpus = under_load.is_some() && usage.are_cpus_saturated();
@@ -226,6 +202,7 @@ impl Evidence {
             balance: account.balance(run),
             account,
             standstill: Standstill::longest(run),
+            has_write_back_paused: has_write_back_paused(cell),
             is_capped_by_requests: record.drive.is_capped_by_requests(speed),
             write_bytes_max: record.write_cap.map(|cap| cap.bytes),
             usage,
@@ -245,7 +222,7 @@ impl Evidence {
             followers: run.followers(),
             drive: run.drive(),
             consumers: run.consumers(),
-            lateness: Lateness::of(need, tail, rolls.as_ref()),
+            lateness: Lateness::worst(need, cell, tail, rolls.as_ref()),
             carried_bytes_per_s: delivered.min(mean).min(drive_bytes_per_s),
             final_bytes_per_s: if counted.is_some() {
                 delivered.max(stored).min(drive_bytes_per_s)
@@ -288,6 +265,21 @@ impl Evidence {
         [self.balance, self.producers, self.followers, self.drive, self.consumers]
     }
 
+    /// Whether round trips alone can exceed the limit.
+    pub(in crate::survey) fn is_distant(&self) -> bool {
+        self.is_slow_when_idle() && self.round_trip_ms > self.sync_ms
+    }
+
+    /// Whether even the fastest record missed the limit.
+    pub(in crate::survey) fn is_always_late(&self) -> bool {
+        self.outside.is_always_late
+    }
+
+    /// Set if the late records were acknowledged in time, and waited for this afterwards.
+    pub(in crate::survey) fn read_wait(&self) -> Option<ReadWait> {
+        self.lateness.as_ref()?.read_wait
+    }
+
     /// Whether syncs and round trips can exceed the limit without any load.
     pub(in crate::survey) fn is_slow_when_idle(&self) -> bool {
         let worst_ms = TURNS_MAX * (self.sync_ms + self.round_trip_ms);
@@ -324,7 +316,7 @@ impl Evidence {
         Evidence {
             producers: if missing > 0 { Queue::Grew(lag) } else { Queue::Level },
             followers: if has_ended { Queue::Level } else { Queue::Unclear(Lag::OutOfSync) },
-            lateness: Lateness::of(run.need, tail, None),
+            lateness: run.need.limit_ms().map(|ms| Lateness::of(ms, tail, None)),
             ..Evidence::default()
         }
     }
@@ -338,6 +330,8 @@ fn flaw(Run { need, record, cell, repeat, planned_s, .. }: Run<'_>) -> Option<Fl
         Some(Flaw::Stopped(sign.clone()))
     } else if mode != PageCache.name() && cell.differs_in("durability") {
         Some(Flaw::NotInMode(mode.clone()))
+    } else if need.end_to_end_p99_ms.is_some() && repeat.counts.consumed_records == 0 {
+        Some(Flaw::Unread)
     } else {
         (!need.is_decided_by(mode) || planned_s < VERDICT_S_MIN).then_some(Flaw::Brief(planned_s))
     }
@@ -353,7 +347,7 @@ fn control(Run { need, record, cell, repeat, .. }: Run<'_>) -> Option<Control> {
     let records = Pool::of([&writes.slice]);
     Some(Control {
         p99_ms: records.quantile_ms(1.0 - LATE_SHARE_MAX)?,
-        late_share: records.share_above(need.p99_ms?),
+        late_share: records.share_above(need.limit_ms()?),
         seconds: writes.seconds,
         expected_late_seconds: late_seconds as f64 * writes.seconds / repeat.measured_s,
     })
@@ -430,5 +424,7 @@ fn exceeds_wake_ups(Run { need, record, repeat, .. }: Run<'_>, tail: &Tail<'_>) 
     let delay_ms = WAKE_UPS_PER_WRITE * LATE_TIMER.amount(&repeat.contamination) / 1e3;
     // A record waits for the sync in progress, and then for its own.
     record.drive.sync_ms().is_some_and(|ms| !need.allows(2.0 * ms))
-        || need.p99_ms.is_some_and(|ms| tail.records.share_above(ms + delay_ms) > LATE_SHARE_MAX)
+        || need
+            .limit_ms()
+            .is_some_and(|ms| tail.records.share_above(ms + delay_ms) > LATE_SHARE_MAX)
 }

@@ -10,6 +10,7 @@ mod backlog;
 pub(super) mod cause;
 pub(super) mod drive_use;
 pub(super) mod evidence;
+pub(super) mod lateness;
 pub(super) mod outcome;
 pub(super) mod queues;
 pub(super) mod resource;

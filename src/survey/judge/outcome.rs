@@ -2,7 +2,8 @@
 //! and the p99 is within its limit.
 
 use super::LATE_SHARE_MAX;
-use super::evidence::{Evidence, FewConsumers, Flaw, Lateness};
+use super::evidence::{Evidence, FewConsumers, Flaw};
+use super::lateness::Lateness;
 use super::queues::{Lag, Queue, Remainder};
 use super::wait::Wait;
 use super::windows::FewProducers;
@@ -133,6 +134,7 @@ impl Reason {
             Reason::Lag(_) => {
                 evidence.standstill.filter(|it| it.is_the_drives).map(|_| Cause::Device)
             }
+            _ if evidence.read_wait().is_some() => None,
             _ => evidence.shares.main_cause(),
         }
     }
@@ -189,7 +191,9 @@ fn doubt(evidence: &Evidence, reason: &Reason) -> Option<Doubt> {
     {
         return None;
     }
-    if is_of_consumers && let Some(few) = outside.few_consumers {
+    if (is_of_consumers || (!is_behind && evidence.read_wait().is_some()))
+        && let Some(few) = outside.few_consumers
+    {
         return Some(match few {
             FewConsumers::Partitions(count) => Doubt::FewConsumers(count),
             FewConsumers::Limit(limit) => Doubt::Connections(limit),
@@ -223,6 +227,10 @@ fn doubt(evidence: &Evidence, reason: &Reason) -> Option<Doubt> {
         return stalls
             .filter(|cause| was_free && *cause != Cause::Unknown)
             .map(Doubt::DriversMachine);
+    }
+    if !is_behind && evidence.read_wait().is_some() {
+        return (outside.others_used_cpu && evidence.usage.are_cpus_crowded())
+            .then_some(Doubt::OtherProcesses);
     }
     // Other processes excuse only the waits that they can have caused.
     let is_excused = match stalls {

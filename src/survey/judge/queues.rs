@@ -45,6 +45,8 @@ pub(in crate::survey) enum Lag {
     Followers,
     /// What the drive sustains, and the bytes per second that the load writes to it.
     Drive(Sustained, f64),
+    /// The load fits only at the expense of so many bytes per second that others write.
+    SharedDrive(Sustained, f64),
     /// The write-back to a drive without counters took so many seconds.
     WriteBack(f64),
     /// Retention deleted records before they were on disk.
@@ -107,7 +109,7 @@ impl Run<'_> {
         if backlog.stayed() {
             return if keeps_up(backlog.acknowledged_share) { unclear } else { grew };
         }
-        if backlog.is_left_at_end(self.need.p99_ms) && !self.ended_in_a_roll() {
+        if backlog.is_left_at_end(self.need.limit_ms()) && !self.ended_in_a_roll() {
             return unclear;
         }
         Queue::Level
@@ -124,7 +126,7 @@ impl Run<'_> {
     fn was_abandoned_for(&self, backlog: &Backlog) -> bool {
         let ended_early = self.repeat.measured_s < self.planned_s && self.record.stop().is_none();
         // A search also ends a run for its latency alone.
-        let was_only_late = self.need.p99_ms.is_some() && backlog.final_s <= BACKLOG_S_MIN;
+        let was_only_late = self.need.limit_ms().is_some() && backlog.final_s <= BACKLOG_S_MIN;
         ended_early && !was_only_late
     }
 
@@ -242,13 +244,21 @@ impl Run<'_> {
         // An overload beyond the tolerance leaves at least this backlog.
         let lasting_s = DRIVE_TOLERANCE * self.repeat.measured_s + BACKLOG_S_MIN;
         let needed = self.writes_per_byte() * self.stored_bytes_per_s();
-        if let Some(WriteBack { took_s, replica_bytes, sustained, least_per_replica }) =
-            self.write_back()
+        if let Some(WriteBack {
+            took_s,
+            replica_bytes,
+            sustained,
+            least_per_replica,
+            other_bytes_per_s,
+        }) = self.write_back()
         {
             let headroom = sustained.per_replica() / needed - 1.0;
             let is_lasting = took_s.min(replica_bytes / needed) > lasting_s;
             let lag = Lag::Drive(sustained, needed * sustained.copies);
             return match least_per_replica / needed - 1.0 > DRIVE_TOLERANCE {
+                true if other_bytes_per_s + needed * sustained.copies > sustained.bytes_per_s => {
+                    Queue::Unclear(Lag::SharedDrive(sustained, other_bytes_per_s))
+                }
                 true => Queue::Level,
                 false => Queue::of(lag, is_lasting && headroom < -DRIVE_TOLERANCE),
             };

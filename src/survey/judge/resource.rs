@@ -2,6 +2,7 @@
 
 use super::cause::Bottleneck;
 use super::evidence::{Evidence, QuotaKind};
+use super::lateness::ReadWait;
 use super::outcome::{Decision, Doubt, Reason};
 use super::queues::{Lag, Remainder};
 use super::wait::Wait;
@@ -30,6 +31,10 @@ pub(in crate::survey) enum Resource {
     Distance,
     Network,
     Replication,
+    /// The followers keep up, but hold the high watermark back for too long.
+    HighWatermark,
+    /// The consumers keep up, but their fetches take too long.
+    Fetches,
     ProduceQuota(QuotaKind),
     FetchQuota,
     Connections,
@@ -77,6 +82,7 @@ impl Resource {
             Bottleneck::Loss(Remainder::WriteError) => Resource::DriveErrors,
             Bottleneck::Loss(Remainder::Unsynced) => Resource::IgnoredSyncs,
             Bottleneck::ProduceQuota(kind) => Resource::ProduceQuota(kind),
+            Bottleneck::LateReads => of_late_reads(evidence),
             Bottleneck::FetchQuota => Resource::FetchQuota,
             cause if !evidence.system.profile().shows_machine => {
                 seen_by_client(evidence, decision, cause)
@@ -125,6 +131,8 @@ impl Resource {
             Resource::Distance => "distance",
             Resource::Network => "network",
             Resource::Replication => "replication",
+            Resource::HighWatermark => "high_watermark",
+            Resource::Fetches => "fetches",
             Resource::ProduceQuota(_) | Resource::FetchQuota => "quota",
             Resource::Connections => "connections",
             Resource::Broker => "broker",
@@ -137,6 +145,17 @@ impl Resource {
             Resource::Stalls(cause) => cause.name(),
             Resource::Unknown => "unknown",
         }
+    }
+}
+
+fn of_late_reads(evidence: &Evidence) -> Resource {
+    if let Some(resource) = exhausted(evidence).filter(|_| evidence.system.profile().shows_machine)
+    {
+        resource
+    } else if evidence.read_wait() == Some(ReadWait::Fetches) {
+        Resource::Fetches
+    } else {
+        Resource::HighWatermark
     }
 }
 

@@ -3,7 +3,8 @@
 
 use super::drive_use::series;
 use super::queues::Run;
-use crate::analysis::results::devices::{DeviceUse, UTILISATION, WRITTEN};
+use crate::analysis::results::devices::{DeviceUse, UTILISATION, WRITE_BACK_WRITTEN, WRITTEN};
+use crate::analysis::results::schema::Cell;
 use crate::survey::limit::SATURATED;
 use crate::survey::slices::LATE_TIMER;
 use crate::survey::tail::records_by_second;
@@ -38,4 +39,19 @@ impl Standstill {
             had_cpus: LATE_TIMER.amount(&repeat.contamination) / 1e6 < still.len() as f64 / 2.0,
         })
     }
+}
+
+/// Whether a drive stored nothing for a whole second of the write-back after a load.
+pub(super) fn has_write_back_paused(cell: &Cell) -> bool {
+    let counted = Vec::from_iter(
+        cell.devices.iter().filter_map(|device| series(cell, device, WRITE_BACK_WRITTEN)),
+    );
+    // A fast drive is done before the others, so only a gap before further writes counts.
+    let has_gap = |bytes: &Vec<f64>| bytes.windows(2).any(|pair| pair[0] == 0.0 && pair[1] > 0.0);
+    if !counted.is_empty() {
+        return counted.iter().any(has_gap);
+    }
+    let syncs = cell.write_back().into_iter().flat_map(|logs| &logs.drives);
+    let mut levels = syncs.flat_map(|sync| sync.dirty_bytes.chunk_by(|a, b| a.1 == b.1));
+    levels.any(|level| level[0].1 > 0 && level[level.len() - 1].0 - level[0].0 >= 1.0)
 }

@@ -22,6 +22,9 @@ pub(super) struct WriteBack {
     pub(super) sustained: Sustained,
     /// The least that it may have stored for each replica, where only its counters are known.
     pub(super) least_per_replica: f64,
+    /// What the drive wrote in each second of the load beyond the logs. A sync can push another writer
+    /// aside, but only for a while.
+    pub(super) other_bytes_per_s: f64,
 }
 
 impl WriteBack {
@@ -48,10 +51,18 @@ impl WriteBack {
             } else {
                 let whole = devices
                     .find(|device| sync.nodes.iter().all(|node| device.nodes.contains(node)));
-                all.extend(WriteBack::followed(
+                let followed = WriteBack::followed(
                     sync,
                     whole.and_then(|device| WriteBack::counted(cell, device)),
-                ));
+                );
+                all.extend(followed.map(|mut it| {
+                    let stored =
+                        it.sustained.copies * (needed * load_s(cell) - it.replica_bytes).max(0.0);
+                    it.other_bytes_per_s = whole.map_or(0.0, |device| {
+                        (device.written_bytes as f64 - stored) / device.measured_s
+                    });
+                    it
+                }));
             }
         }
         Some(all)
@@ -84,6 +95,7 @@ impl WriteBack {
             replica_bytes: first.1 as f64 / copies,
             sustained,
             least_per_replica: sustained.per_replica(),
+            other_bytes_per_s: 0.0,
         })
     }
 
@@ -105,6 +117,7 @@ impl WriteBack {
             replica_bytes: total / sustained.copies,
             sustained,
             least_per_replica: sustained.per_replica(),
+            other_bytes_per_s: 0.0,
         })
     }
 
@@ -112,11 +125,15 @@ impl WriteBack {
     /// the load more than a second copy does, which comes with every byte.
     fn bounded(mut self, cell: &Cell, device: &DeviceUse, needed: f64) -> WriteBack {
         let Sustained { bytes_per_s, copies, .. } = self.sustained;
-        let own = copies * needed * (device.measured_s + cell.warmup_s().unwrap_or(0.0));
+        let own = copies * needed * load_s(cell);
         let all = (device.written_bytes as f64 + copies * self.replica_bytes).max(own);
         let beside_copies = bytes_per_s * own / all;
         let beside_writer = bytes_per_s - (all - own) / (device.measured_s + self.took_s);
         self.sustained.log_bytes_per_s = Some(beside_copies.max(beside_writer));
         WriteBack { least_per_replica: beside_copies / copies, ..self }
     }
+}
+
+fn load_s(cell: &Cell) -> f64 {
+    cell.repeats.first().map_or(0.0, |repeat| repeat.measured_s) + cell.warmup_s().unwrap_or(0.0)
 }

@@ -10,7 +10,8 @@ use crate::survey::summary::number;
 
 pub(super) const METHOD: &str = "Short steps find the region of the highest load, and only a whole \
     run can hold. Each load gets a new topic, and ends early once it has fallen behind or been late \
-    for five seconds in a row. A load above a limit that another run met is put down to burst credit, \
+    for five seconds in a row. A failure that no limit explains counts only if it repeats. \
+    A load above a limit that another run met is put down to burst credit, \
     unless the runs since then carried more than that limit allows. The figures here are those of the \
     load that held or, if none did, of the lightest.";
 
@@ -45,14 +46,14 @@ pub(super) fn conclusion(capacity: &Capacity) -> String {
 
 /// `acks=all with a p99 of 10 ms, fsync`
 pub(in crate::survey) fn asked(need: &Need) -> String {
-    let limit = need.p99_ms.map(|ms| format!(" with a p99 of {ms} ms")).unwrap_or_default();
+    let limit = need.limits_in_words("p99");
     format!("acks={}{limit}{}", need.acks, subject(need))
 }
 
 /// What ended the search, unless it found its answer.
 pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
     Some(match capacity.ended_by {
-        End::Settled | End::Lightest => return None,
+        End::Settled | End::Lightest | End::Trickle => return None,
         End::Undecided => "with the loads in between undecided",
         End::Driver => "by the load generator or its network, which could not offer more",
         End::UpTo => "by --up-to",

@@ -22,7 +22,11 @@ pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
     let mut cautions;
     if survey.record.need.is_some() {
         cautions = doubts(survey, survey.cells(Part::Need).iter());
-        cautions.retain(|caution| Warning::of(caution) != Warning::LeftOut);
+        // The result itself says why its run ended early.
+        let partial = format!("{} is partial", Part::Need.name_in(&survey.record));
+        cautions.retain(|caution| {
+            Warning::of(caution) != Warning::LeftOut && !caution.starts_with(&partial)
+        });
     } else {
         cautions = doubts(survey, survey.results.iter().flat_map(|result| &result.cells));
         cautions.extend(of_cpu_time(survey).map(|(_, words)| format!("in some runs, {words}")));

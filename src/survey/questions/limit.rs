@@ -7,6 +7,7 @@ use crate::analysis::results::culprit::culprit;
 use crate::analysis::results::stalls::Cause;
 use crate::load::client::quotas::{FETCH_BYTES, PRODUCE_BYTES, REQUEST_TIME};
 use crate::survey::judge::evidence::{Evidence, Flaw, QuotaKind};
+use crate::survey::judge::lateness::ReadWait;
 use crate::survey::judge::outcome::{Decision, Doubt, Reason};
 use crate::survey::judge::queues::Lag;
 use crate::survey::judge::resource::Resource;
@@ -15,7 +16,7 @@ use crate::survey::limit::DISK_BOUND;
 use crate::survey::stored::Record;
 use crate::survey::summary::number;
 
-/// A search keeps one for each load, since it stores only one of its runs.
+/// A search keeps one for each load, since it stores only two of its runs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(in crate::survey) struct Explanation {
@@ -98,6 +99,10 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
         Resource::DriveBandwidth => bandwidth(record, evidence),
         Resource::LostRecords => {
             "the brokers: the consumers kept up, but were never given these records".to_owned()
+        }
+        Resource::HighWatermark => high_watermark(evidence),
+        Resource::Fetches => {
+            "the consumers' fetches: the records were committed in time, and read late".to_owned()
         }
         Resource::DriveErrors => "the drive, which reported write errors".to_owned(),
         Resource::IgnoredSyncs => {
@@ -225,6 +230,26 @@ fn bandwidth(record: &Record, evidence: &Evidence) -> String {
         }
         _ => "the drive's bandwidth".to_owned(),
     }
+}
+
+fn high_watermark(evidence: &Evidence) -> String {
+    let lead = if evidence.read_wait() == Some(ReadWait::Either) {
+        "probably the followers"
+    } else {
+        "the followers"
+    };
+    let why = match &evidence.lateness {
+        _ if evidence.is_distant() => {
+            format!("a round trip takes {} ms", number(evidence.round_trip_ms))
+        }
+        Some(it) if it.p50_ms < Some(it.limit_ms) => {
+            format!("at times that took up to {} ms", number(it.worst_ms))
+        }
+        _ => "that was slow all along".to_owned(),
+    };
+    format!(
+        "{lead}. Even under acks=1, consumers get a record only once the ISR has it (the high watermark), and {why}"
+    )
 }
 
 fn stalls(cause: Cause) -> &'static str {

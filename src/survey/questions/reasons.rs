@@ -17,9 +17,11 @@ use crate::survey::{budget, segments};
 
 pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> String {
     let lateness = evidence.lateness.as_ref();
+    let until =
+        if lateness.is_some_and(|it| it.is_end_to_end) { " to reach a consumer" } else { "" };
     let late = lateness.map_or(String::new(), |it| match it.late.share() {
-        0.0 => format!("no record took over {} ms", it.limit_ms),
-        share => format!("{} of the records took over {} ms", percent(share), it.limit_ms),
+        0.0 => format!("no record took over {} ms{until}", it.limit_ms),
+        share => format!("{} of the records took over {} ms{until}", percent(share), it.limit_ms),
     });
     match (decision.doubt, &decision.reason) {
         (Some(Doubt::Driver), _) => "the load generator itself was late".to_owned(),
@@ -39,6 +41,9 @@ pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> Str
         }
         (_, Reason::Flaw(Flaw::Stopped(sign))) => {
             format!("the load was stopped to protect other clients: {sign}")
+        }
+        (_, Reason::Flaw(Flaw::Unread)) => {
+            "no record could be read, so the end-to-end latency is unknown".to_owned()
         }
         (_, Reason::KeptUp) => "it keeps up".to_owned(),
         (_, Reason::Flaw(Flaw::EndedEarly(why))) => format!("its run ended early ({why})"),
@@ -77,6 +82,12 @@ fn lag(evidence: &Evidence, lag: Lag, is_lasting: bool) -> String {
         }
         Lag::WriteBack(took_s) => {
             format!("its write-back ended {} s after the load", number(took_s))
+        }
+        Lag::SharedDrive(sustained, others) => {
+            let [most, others] = [sustained.bytes_per_s, others].map(|rate| number(rate / 1e6));
+            format!(
+                "others wrote {others} MB/s to a drive that sustained {most}, which leaves too little for this load"
+            )
         }
         Lag::Interrupted => {
             "the write-back was interrupted, so the drive was not seen to keep up".to_owned()
@@ -129,6 +140,7 @@ pub(in crate::survey) fn cause(cause: Bottleneck) -> String {
         Bottleneck::Loss(Remainder::WriteError) => "write errors".to_owned(),
         Bottleneck::Loss(Remainder::Unsynced) => "syncs that do nothing".to_owned(),
         Bottleneck::Loss(_) => "records that did not get through".to_owned(),
+        Bottleneck::LateReads => "the time between the acknowledgement and the read".to_owned(),
         Bottleneck::Failover => "partitions changed their leader".to_owned(),
         Bottleneck::Backlog(wait) => format!("a growing backlog{}", mostly(wait)),
         Bottleneck::Stalls(Cause::Unknown) => "stalls of unknown cause".to_owned(),
@@ -148,6 +160,7 @@ pub(in crate::survey) fn change(record: &Record, need: &Need, change: &Change) -
         }
         Change::Need(bytes_per_s) => format!("--need {}MB/s", number(bytes_per_s / 1e6)),
         Change::Limit(ms) => format!("--p99 {}ms", number(*ms)),
+        Change::EndToEndLimit(ms) => format!("--end-to-end-p99 {}ms", number(*ms)),
         Change::Run(run_s) => budget::flags_for_run(record, need, *run_s).unwrap_or(
             "lower the load: this one is too close to its limit for any budget to decide".into(),
         ),

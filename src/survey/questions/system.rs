@@ -117,7 +117,10 @@ pub(in crate::survey) fn kafka_command(survey: &Survey, width: usize) -> Option<
     let program = record.command.first()?;
     let modes = kafka_modes(need);
     if survey.is_on_hosts() {
-        let limit = need.p99_ms.map(|ms| format!(" --p99 {ms}ms")).unwrap_or_default();
+        let limits = [("--p99", need.p99_ms), ("--end-to-end-p99", need.end_to_end_p99_ms)];
+        let limit = String::from_iter(
+            limits.into_iter().filter_map(|(flag, ms)| Some(format!(" {flag} {}ms", ms?))),
+        );
         let flags =
             format!("drive --bootstrap HOST:PORT --need {}MB/s{limit}", need.bytes_per_s / 1e6);
         let words = [program.clone()].into_iter().chain(flags.split(' ').map(str::to_owned));

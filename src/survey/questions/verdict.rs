@@ -14,8 +14,8 @@ const METHOD: &str = "Each mode named by --durability runs the load once, withou
     exceed it; one that is never acknowledged counts as late. That share has 95 % bounds in which \
     stalls, not records, are the independent events. A mode holds if the upper bound is within 1 %, \
     fails if the lower bound is above it, and is inconclusive otherwise. It also fails if producers, \
-    followers or consumers fall behind for good, or if the drive's own counters show that it \
-    sustains less than the page cache was given.";
+    followers or consumers fall behind for good, if the drive stores the logs more slowly than the \
+    page cache was given them, or if a record is refused, unanswered or lost.";
 const ROLLS: &str = "Rolls that the run did not meet are added to the upper bound at their true \
     frequency, as if appends waited until the drive had written what a roll flushes.";
 const JAVA_PRODUCERS: &str = "Producers batch, linger, retry and stick to a partition as Kafka's \
@@ -36,7 +36,7 @@ const METHOD_OF_SLICES: &str = "An earlier release judged each mode by the p99 o
     you rely on this verdict.";
 
 pub(in crate::survey) fn load(need: &Need) -> String {
-    let limit = need.p99_ms.map(|ms| format!(" with a p99 of {ms} ms")).unwrap_or_default();
+    let limit = need.limits_in_words("p99");
     format!("{} MB/s at acks={}{limit}", number(need.bytes_per_s / 1e6), need.acks)
 }
 

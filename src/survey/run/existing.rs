@@ -106,6 +106,7 @@ impl PlannedVerdict {
     pub(crate) fn load(&self) -> Option<(Workload, Method)> {
         let method = Method {
             overload: self.overload,
+            times_reads: self.record.limits_reads(),
             late_limit: Part::Need.late_limit(&self.record),
             p99_limit: crate::survey::tail::p99_limit(&self.record),
             ..Part::Need.method(f64::INFINITY)

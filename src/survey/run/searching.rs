@@ -61,6 +61,8 @@ impl Runner<'_> {
             goal,
             budget: self.request.budget,
             bytes_max: (self.steps.bytes_left(), End::MaxWrite),
+            began_at: Duration::ZERO,
+            may_loosen: true,
             say: self.say,
         };
         let mut rig = OwnRig { runner: self, warm_up: None, error: None };

@@ -288,6 +288,7 @@ impl<'a> Steps<'a> {
                     late_limit: part.late_limit(&self.planner.record),
                     p99_limit: crate::survey::tail::p99_limit(&self.planner.record),
                     warm_up_bytes_max,
+                    times_reads: part.is_judged() && self.planner.record.limits_reads(),
                     write_bytes_max: part.is_judged().then(|| self.bytes_left()),
                     ..method
                 };

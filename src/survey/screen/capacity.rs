@@ -3,9 +3,11 @@
 use super::lines::{self, Line, stacked};
 use crate::analysis::report::document::Block;
 use crate::survey::capacity::bracket::Bracket;
+use crate::survey::capacity::plateau::Plateau;
 use crate::survey::capacity::trial::Trial;
 use crate::survey::capacity::{Capacity, End};
 use crate::survey::findings::verdict::Verdict;
+use crate::survey::need::Need;
 use crate::survey::questions::capacity::{ending, loads, megabytes};
 use crate::survey::questions::counted;
 use crate::survey::stored::Survey;
@@ -28,12 +30,13 @@ pub(super) fn answer(
 
     let mut top =
         vec![Block::Headline(format!("CAPACITY: {}{}.", loads(capacity), lines::p99_limit(need)))];
-    top.extend(held.map(holding).map(Block::Paragraph));
+    top.extend(held.map(|trial| holding(need, trial)).map(Block::Paragraph));
     top.extend(short.map(|trial| {
         let result = explanation.map_or(&trial.reason, |it| &it.result);
         Block::Paragraph(format!("At {} MB/s, {result}.", megabytes(trial.bytes_per_s)))
     }));
 
+    top.extend(capacity.plateau.iter().map(|it| Block::Paragraph(plateau(it, held.is_some()))));
     let tested = lines::tested(survey, need, need.durability.first().map_or("", String::as_str));
     let mut lines = vec![(
         "Tested",
@@ -53,7 +56,8 @@ pub(super) fn answer(
         ));
         lines.extend(trial.explanation.iter().flat_map(|it| lines::busy(survey, &it.usage)));
     }
-    lines.extend(lines::amiss(survey, need, run, explanation));
+    let view = short.and_then(|trial| trial.client_view.as_ref());
+    lines.extend(lines::amiss(survey, need, run, view, explanation));
     let stop = capacity.stops.last();
     lines.extend([
         (
@@ -66,12 +70,16 @@ pub(super) fn answer(
                 )
             }),
         ),
+        ("Once", once(capacity)),
         ("Ended", ending(capacity).map(str::to_owned)),
         ("Untested", held.and(run).map(|run| lines::untested(survey, run))),
     ]);
     let remedy = explanation.and_then(|it| it.remedy.as_deref()).map(lines::step);
+    let looser = capacity.plateau.as_ref().map(|it| {
+        format!("if you can accept more latency, repeat with --p99\u{a0}{}ms", it.looser_limit_ms())
+    });
     let mut steps = Vec::from_iter(
-        [to_go_on(capacity), remedy, lines::for_kafka(survey, need)].into_iter().flatten(),
+        [to_go_on(capacity), looser, remedy, lines::for_kafka(survey, need)].into_iter().flatten(),
     );
     steps.dedup();
     steps.truncate(2);
@@ -82,23 +90,60 @@ pub(super) fn answer(
     (vec![Block::group(top)], lines)
 }
 
-fn holding(trial: &Trial) -> String {
+fn holding(need: &Need, trial: &Trial) -> String {
     let latency = trial
         .p50_ms
         .zip(trial.p99_ms)
         .map(|(p50, p99)| format!(": p50 {} ms, p99 {} ms", number(p50), number(p99)));
+    let read = need
+        .end_to_end_p99_ms
+        .and(trial.end_to_end_p99_ms)
+        .map(|ms| format!("; end-to-end p99 {} ms", number(ms)));
     format!(
-        "{} MB/s held for {:.0} s{}.",
+        "{} MB/s held for {:.0} s{}{}.",
         megabytes(trial.bytes_per_s),
         trial.measured_s,
-        latency.unwrap_or_default()
+        latency.unwrap_or_default(),
+        read.unwrap_or_default()
     )
+}
+
+fn plateau(plateau: &Plateau, has_held: bool) -> String {
+    let Plateau { bytes_per_s: (lightest, heaviest), p99_ms: (low, high), looser } = plateau;
+    let lead =
+        if has_held { "Only a trickle meets this limit" } else { "A lighter load hardly helps" };
+    let allowed = looser.as_ref().and_then(|it| {
+        Some(format!(
+            " With a limit of {} ms, {} MB/s held.",
+            it.p99_ms,
+            megabytes(it.holds_bytes_per_s?)
+        ))
+    });
+    format!(
+        "{lead}: from {} to {} MB/s, the p99 stayed between {} and {} ms.{}",
+        megabytes(*lightest),
+        megabytes(*heaviest),
+        number(*low),
+        number(*high),
+        allowed.unwrap_or_default()
+    )
+}
+
+/// The lightest run that fell short without counting.
+fn once(capacity: &Capacity) -> Option<String> {
+    let passing = capacity.events.iter().map(|trial| (trial, "A second run did not confirm that"));
+    let open =
+        capacity.unconfirmed.iter().map(|trial| (trial, "The search ended before a second run"));
+    let (trial, sequel) =
+        passing.chain(open).min_by(|a, b| a.0.bytes_per_s.total_cmp(&b.0.bytes_per_s))?;
+    let result = trial.explanation.as_ref().map_or(&trial.reason, |it| &it.result);
+    Some(format!("at {} MB/s, {result}. {sequel}", megabytes(trial.bytes_per_s)))
 }
 
 /// What lets another search go further, if something but the brokers ended this one.
 fn to_go_on(capacity: &Capacity) -> Option<String> {
     let words = match capacity.ended_by {
-        End::Settled | End::Lightest | End::Driver => return None,
+        End::Settled | End::Lightest | End::Trickle | End::Driver => return None,
         End::OtherClients | End::Unhealthy => return Some(capacity.stops.last()?.sign.advice()),
         End::Undecided | End::Budget => "repeat with a larger --budget",
         End::UpTo => "repeat with a higher --up-to",

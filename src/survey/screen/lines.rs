@@ -1,5 +1,6 @@
 //! The lines that all screens share: what was tested, what was busy, and what else the user must know.
 
+use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::culprit::culprit;
 use crate::config::units::show_size;
 use crate::kafka::types::DurabilityMode::PageCache;
@@ -43,7 +44,7 @@ pub(super) fn step(advice: &str) -> String {
 }
 
 pub(super) fn p99_limit(need: &Need) -> String {
-    need.p99_ms.map(|ms| format!(" with a p99 limit of {ms} ms")).unwrap_or_default()
+    need.limits_in_words("p99 limit")
 }
 
 /// `3 of ackmark's own brokers (not Kafka) on one drive (vda) and 2 CPUs`
@@ -182,16 +183,18 @@ fn drive_use(survey: &Survey, usage: &Usage) -> Option<String> {
     ))
 }
 
-/// What is amiss with the cluster, its drives or the settings. `limit` has been said already.
+/// What is amiss with the cluster, its drives or the settings. `failing` is of a heavier load than `run`,
+/// and `limit` has been said already.
 pub(super) fn amiss(
     survey: &Survey,
     need: &Need,
     run: Option<&UnbrokenRun>,
+    failing: Option<&ClientView>,
     limit: Option<&Explanation>,
 ) -> Vec<Line> {
     let record = &survey.record;
     let found = record.cluster.as_ref();
-    let view = run.and_then(|run| run.client_view.as_ref());
+    let view = failing.or(run.and_then(|run| run.client_view.as_ref()));
     let is_named =
         |resource: Resource| limit.is_some_and(|it| it.limit.as_deref() == Some(resource.name()));
     let broker = if is_named(Resource::Broker) { None } else { found.and(view).and_then(culprit) };

@@ -40,7 +40,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
         lines.push(("Limit", explanation.limit_words.clone()));
         lines.extend(lines::busy(survey, &explanation.usage));
     }
-    lines.extend(lines::amiss(survey, need, run, explanation));
+    lines.extend(lines::amiss(survey, need, run, None, explanation));
     if let (Some(sign), Some(run)) = (survey.record.stop(), run)
         && !matches!(Decision::of(&run.evidence).reason, Reason::Flaw(_))
     {
@@ -58,7 +58,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     }
     lines.push(("Next", stacked(next_steps(survey, need, mode).into_iter().take(STEPS_MAX))));
     let sentence =
-        format!("{}{}.", lines::capitalised(result(mode)), latency(mode).unwrap_or_default());
+        format!("{}{}.", lines::capitalised(result(mode)), latency(need, mode).unwrap_or_default());
     (vec![Block::group(vec![Block::Headline(headline), Block::Paragraph(sentence)])], lines)
 }
 
@@ -67,12 +67,18 @@ fn result(mode: &ModeVerdict) -> &str {
 }
 
 /// Behind a backlog, latency only tells how long the run lasted.
-fn latency(mode: &ModeVerdict) -> Option<String> {
+fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
     let run = mode.run.as_ref()?;
     if matches!(Decision::of(&run.evidence).reason, Reason::Lag(_) | Reason::Flaw(_)) {
         return None;
     }
     let p99 = mode.p99()?.marked_if(false).in_words();
+    if let Some(read_ms) = need.end_to_end_p99_ms.and(run.end_to_end_p99_ms) {
+        return Some(format!(
+            "; p99 {p99} ms to the acknowledgement, and {} ms end to end",
+            number(read_ms)
+        ));
+    }
     Some(format!("; p50 {} ms, p99 {p99} ms", number(run.p50_ms?)))
 }
 
@@ -145,7 +151,9 @@ fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
             }
             (_, Effect::Enough) => (2, format!("lower the load, and confirm it with {words}")),
             (Change::Need(_), _) if !effect.falls_short() && may_search => (3, search(1.0)),
-            (Change::Limit(_), _) => (4, format!("if you can accept more latency, try {words}")),
+            (Change::Limit(_) | Change::EndToEndLimit(_), _) => {
+                (4, format!("if you can accept more latency, try {words}"))
+            }
             _ => return None,
         })
     }));

@@ -27,6 +27,7 @@ pub(super) fn need(p99_ms: f64) -> Need {
     Need {
         bytes_per_s: 10_240_000.0,
         p99_ms: Some(p99_ms),
+        end_to_end_p99_ms: None,
         partitions: None,
         linger_us: None,
         setup: Default::default(),
@@ -413,6 +414,7 @@ fn no_stage_of_the_judge_uses_a_later_one() {
         "standstill",
         "wait",
         "windows",
+        "lateness",
         "evidence",
         "outcome",
         "cause",

@@ -118,7 +118,7 @@ impl Part {
 
     /// The limit against which each broker's late records are counted, where only a client can see them.
     pub(super) fn late_limit(self, record: &Record) -> Option<Duration> {
-        let limit_s = record.need.as_ref()?.p99_ms.map_or(BACKLOG_S_MIN, |ms| ms / 1e3);
+        let limit_s = record.need.as_ref()?.limit_ms().map_or(BACKLOG_S_MIN, |ms| ms / 1e3);
         let is_of_client = self == Part::Need && !record.profile().has_own_brokers;
         is_of_client.then(|| Duration::from_secs_f64(limit_s))
     }

@@ -15,6 +15,7 @@ use crate::harness::machine::samplers::stall_sampler::{Effort, LocalBroker, Stal
 use crate::harness::runner::deploy::deployment::Deployment;
 use crate::harness::runner::inject::{self, LoadOutcome};
 use crate::harness::runner::observe::stalls::ObservedStalls;
+use crate::harness::runner::plan::cell;
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::run::RunError;
 use crate::kafka::types::{Acks, ErrorCode};
@@ -92,6 +93,7 @@ impl BlockRun<'_, '_> {
         let mut tap = Tap::new(load.backlog_bytes > 0);
         let wait_limit = self.method().p99_limit.map(|limit| limit.saturating_sub(load.linger));
         tap.stalls = Arc::new(Finders::new(wait_limit));
+        tap.consumed_seconds = self.method().times_reads.then(Default::default);
         let tap = Arc::new(tap);
         let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
         let effort = match spec.load {
@@ -107,6 +109,8 @@ impl BlockRun<'_, '_> {
         if let Some((sampler, watch)) = sampler.zip(self.watch.as_mut()) {
             let (evidence, episodes) = (sampler.finish(), tap.stalls.take());
             watch.stalls = Some(ObservedStalls { acks: spec.acks, episodes, evidence });
+            watch.consumed_intervals =
+                tap.take_consumed_seconds().iter().map(cell::interval).collect();
         }
         Ok(driven)
     }

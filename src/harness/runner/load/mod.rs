@@ -278,7 +278,12 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let spec = CellSpec { warmup: judge.warmup, duration: judge.window, ..spec };
         let (recording, samplers) =
             self.run.measurements.devices.record().map_err(RunError::Thread)?;
-        self.watch = Some(Watch { judge, recording: recording.clone(), stalls: None });
+        self.watch = Some(Watch {
+            judge,
+            recording: recording.clone(),
+            stalls: None,
+            consumed_intervals: Vec::new(),
+        });
         let (interference, flushers) = (self.run.watch_hosts(spec.load)?, self.start_flushers()?);
         let client_watch = self.watch_as_client(&spec)?;
         let is_paced_run = self.method().cutoff.is_some() && !self.run.measurements.samples_threads;

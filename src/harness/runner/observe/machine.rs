@@ -20,6 +20,7 @@ pub(crate) struct Watch<'a> {
     pub(crate) recording: Recording,
     /// Set once the load has ended, unless nothing is acknowledged.
     pub(crate) stalls: Option<ObservedStalls>,
+    pub(crate) consumed_intervals: Vec<schema::Interval>,
 }
 
 /// The device use and steady state of a cell's completed repeats.
@@ -51,6 +52,7 @@ impl Watch<'_> {
         let mut verdict = self.judge.verdict(repeat, outcome, written);
         if let Some((window, stalls)) = verdict.windows.first_mut().zip(self.stalls) {
             stalls.add_to(window, from..until);
+            window.consumed_intervals = self.consumed_intervals;
         }
         verdict.add_to(&mut cell.steady_state);
     }

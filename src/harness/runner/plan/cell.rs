@@ -304,7 +304,7 @@ fn errors(failures: &[FailureCount]) -> BTreeMap<String, schema::ErrorCount> {
     failures.iter().map(|failure| (failure.failure.to_string(), count(failure))).cold_collect()
 }
 
-fn interval(interval: &Interval) -> schema::Interval {
+pub(crate) fn interval(interval: &Interval) -> schema::Interval {
     schema::Interval {
         second: interval.second,
         records: interval.records,

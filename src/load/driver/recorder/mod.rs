@@ -303,6 +303,7 @@ impl Recorder {
     pub fn consumed(&mut self, dues: &Dues, sent: MonotonicTime, at: MonotonicTime) {
         if let Some(dues) = self.measured(dues) {
             self.tap.advance(at, &self.outcome);
+            self.tap.consumed(&dues, at);
             self.outcome.counts.records_consumed += u64::from(dues.records());
             self.outcome.consumed_latency.record(&dues, sent, at);
             if self.outcome.history.is_some() {

@@ -10,6 +10,7 @@ use crate::survey::findings::verdict::Verdict;
 use crate::survey::need::Outcome;
 use crate::survey::questions::capacity::{asked, ending, reason, table};
 use crate::survey::questions::{counted, drive, system};
+use crate::survey::screen::lines::stacked;
 use crate::survey::stored::Survey;
 use crate::survey::summary::Summary;
 
@@ -30,6 +31,7 @@ pub(super) fn findings(
     let mut lines = vec![
         ("Ended", ending(capacity).map(str::to_owned)),
         ("Fails", failed.map(reason)),
+        ("Once", stacked(capacity.events.iter().chain(&capacity.unconfirmed).map(reason))),
         ("Unclear", open.map(reason)),
         ("Load", Some(format!("{}; {partitions}", asked(need)))),
     ];

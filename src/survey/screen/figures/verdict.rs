@@ -138,7 +138,11 @@ fn for_kafka(survey: &Survey, need: &Need) -> Vec<Block> {
 }
 
 fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVerdict]) -> Table {
-    let late = verdict.need.p99_ms.map(|ms| format!("% over {ms} ms\n(range)")).unwrap_or_default();
+    let late = match (verdict.need.p99_ms, verdict.need.end_to_end_p99_ms) {
+        (_, Some(_)) => "% over limit\n(range)".to_owned(),
+        (Some(ms), None) => format!("% over {ms} ms\n(range)"),
+        (None, None) => String::new(),
+    };
     let headings = ["ran,\ns", &late, "p99,\nms", "worst,\nms", "most,\nMB/s"];
     // Only ackmark's brokers are also run at full speed.
     let columns = headings.len() - usize::from(!survey.record.profile().has_own_brokers);
@@ -234,7 +238,7 @@ fn cause(run: &UnbrokenRun, need: &Need) -> Option<String> {
             .to_owned(),
         )
     } else if shares.main_cause().map(Bottleneck::Stalls) == Some(cause) {
-        shares_text(&format!("over {} ms", need.p99_ms?), shares)
+        shares_text(&format!("over {} ms", need.limit_ms()?), shares)
     } else {
         Some(reasons::cause(cause))
     }

@@ -104,3 +104,12 @@ fn a_cap_too_small_for_journals_or_zero_fill_is_named_before_the_run() {
         assert_eq!(case.with(&mode.advice.unwrap()).run().unwrap().mode.outcome, Holds);
     }
 }
+
+#[test]
+fn a_load_does_not_hold_by_pushing_another_writer_aside() {
+    let (outcome, screen) = changed("page-cache", |result| {
+        let device = &mut result.cells[0].devices[0];
+        device.written_bytes += (120e6 * device.measured_s) as u64;
+    });
+    assert!(outcome == Inconclusive && screen.contains("stop the other writers"), "{screen}");
+}

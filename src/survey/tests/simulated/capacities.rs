@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::examples::case;
 use super::machine::Met;
 use super::model::World;
-use super::worlds::{asked_seeds, carries, draw, is_beyond_the_run, tally};
+use super::worlds::{Dice, asked_seeds, carries, draw, is_beyond_the_run, tally};
 use super::{Answer, Case};
 use crate::survey::capacity::{Capacity, End, Goal};
 use crate::survey::compare::compare;
@@ -34,6 +34,8 @@ fn synced(world: World, p99_ms: f64) -> Case {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Count {
     Exact,
+    WithinTenPercent,
+    UnderHalf,
     TooLow,
     TooWide,
     TooHigh,
@@ -44,12 +46,18 @@ enum Count {
 }
 
 /// The counts that one world adds to.
-fn score(seed: u64) -> Vec<Count> {
+fn score(seed: u64, budget: &str) -> Vec<Count> {
     let (case, factor) = draw(seed);
     let world = &case.world;
     let need = case.need.as_ref().unwrap();
     let truth = need.bytes_per_s / factor;
-    let answer = match max(&case).run() {
+    let mut disturbed = max(&case).with(budget);
+    if seed % 3 == 1 {
+        let mut dice = Dice::new(seed.rotate_left(32));
+        disturbed.world.hang_at_s = dice.between(5.0, 400.0);
+        disturbed.world.hang_s = dice.between(1.0, 25.0);
+    }
+    let answer = match disturbed.run() {
         Err(SurveyError::Room(_)) => {
             return vec![Count::NotExact, Count::RefusedForRoom];
         }
@@ -60,7 +68,10 @@ fn score(seed: u64) -> Vec<Count> {
     let mut counts = Vec::new();
     if held > 1.1 * truth && !carries(world, need, held) {
         let runs = &answer.machine.state.borrow().runs;
-        let own = capacity.trials.iter().rposition(|trial| trial.bytes_per_s == held).unwrap();
+        let own = runs
+            .iter()
+            .rposition(|run| (run.bytes_per_s - held).abs() <= need.record_bytes.into())
+            .unwrap();
         // Credit that any load has spent is no excuse.
         let met =
             Met { has_spent_credit: runs.iter().any(|run| run.has_spent_credit), ..runs[own] };
@@ -75,11 +86,20 @@ fn score(seed: u64) -> Vec<Count> {
         counts.extend((held == 0.0).then_some(Count::NothingHeld));
     } else {
         counts.push(Count::Exact);
+        counts.extend((held < 0.5 * truth).then_some(Count::UnderHalf));
+        counts.extend(
+            (capacity.fails_bytes_per_s.unwrap() <= 1.1 * held).then_some(Count::WithinTenPercent),
+        );
         counts.extend((held < 0.75 * truth).then_some(Count::TooLow));
         counts.extend((capacity.fails_bytes_per_s.unwrap() > 1.3 * held).then_some(Count::TooWide));
     }
-    if counts != [Count::Exact] {
-        let order = Vec::from_iter(capacity.trials.iter().map(|trial| trial.bytes_per_s / 1e6));
+    if counts != [Count::Exact, Count::WithinTenPercent] {
+        let order = Vec::from_iter(
+            capacity
+                .trials
+                .iter()
+                .map(|trial| (trial.bytes_per_s / 1e6, trial.measured_s, trial.outcome)),
+        );
         eprintln!(
             "{counts:?}, seed {seed}, truly {:.1} MB/s, tried {order:?}\n{world:?}\n{}",
             truth / 1e6,
@@ -89,26 +109,63 @@ fn score(seed: u64) -> Vec<Count> {
     counts
 }
 
-fn check(seeds: Range<u64>) {
+/// Returns the share of the exact answers whose two loads are within 10 %.
+fn check(seeds: Range<u64>, budget: &str) -> f64 {
     let worlds = (seeds.end - seeds.start) as f64;
-    let counts = tally(seeds, &score);
+    let counts = tally(seeds, &|seed| score(seed, budget));
     let count = |name| counts.get(&name).copied().unwrap_or(0.0);
     assert!(count(Count::TooHigh) <= 0.01 * worlds);
     assert!(count(Count::TooHighButListedUntested) <= 0.1 * worlds);
     assert!(count(Count::NotExact) <= 0.2 * worlds);
     assert!(count(Count::TooLow) <= 0.1 * count(Count::Exact));
     assert!(count(Count::TooWide) <= 0.2 * count(Count::Exact));
+    assert!(count(Count::UnderHalf) <= 0.02 * count(Count::Exact));
+    count(Count::WithinTenPercent) / count(Count::Exact)
 }
 
 #[test]
 fn capacities_of_drawn_worlds_are_close_below_the_truth() {
-    check(0..100);
+    check(0..100, "--budget 10m");
 }
 
 #[test]
 #[ignore = "takes minutes: make sim-capacities"]
 fn many_capacities() {
-    check(asked_seeds());
+    check(asked_seeds(), "--budget 10m");
+}
+
+#[test]
+#[ignore = "takes minutes: make sim-capacities"]
+fn many_capacities_of_half_an_hour() {
+    assert!(check(asked_seeds(), "--budget 30m") >= 0.7);
+}
+
+#[test]
+fn a_failure_that_does_not_repeat_is_an_event_and_the_search_goes_on() {
+    let world = World { hang_at_s: 5.0, hang_s: 12.0, ..World::default() };
+    let (capacity, answer) = search(&synced(world, 500.0).with("--budget 30m"));
+    let [holds, fails] =
+        [capacity.holds_bytes_per_s, capacity.fails_bytes_per_s].map(Option::unwrap);
+    assert!(
+        holds > 37e6 && fails <= 1.1 * holds && capacity.events.len() == 1,
+        "{}",
+        answer.screen
+    );
+    assert_golden("capacity-disturbed", &answer.screen);
+}
+
+#[test]
+fn where_load_hardly_moves_the_p99_the_time_goes_to_a_looser_limit() {
+    let world = World { bytes_per_s: 600e6, pause_s: 0.04, period_s: 0.5, ..World::default() };
+    let (capacity, answer) = search(&synced(world, 10.0));
+    assert!(capacity.trials.iter().map(|trial| trial.took_s).sum::<f64>() < 150.0);
+    assert_eq!(capacity.outcome(), Outcome::Fails);
+    assert!(
+        capacity.plateau.unwrap().looser.unwrap().holds_bytes_per_s > Some(100e6),
+        "{}",
+        answer.screen
+    );
+    assert_golden("capacity-plateau", &answer.screen);
 }
 
 #[test]
@@ -189,8 +246,12 @@ fn a_stored_search_is_shown_again_compared_and_followed_as_one_series() {
     let [base, new] = [250e6, 125e6].map(|bytes_per_s| {
         let (_, mut answer) = search(&synced(World { bytes_per_s, ..World::default() }, 100.0));
         let summary = questions::answer(&answer.survey);
-        let stored =
-            Survey::load(&answer.survey.save(out.path(), "now", &summary, &[]).unwrap()).unwrap();
+        let saved = answer.survey.save(out.path(), "now", &summary, &[]).unwrap();
+        let stored = Survey::load(&saved).unwrap();
+        let failing =
+            crate::analysis::results::folder::load(&saved.join("failing-run.json")).unwrap();
+        let fails = stored.record.capacity.as_ref().unwrap().fails_bytes_per_s.unwrap();
+        assert_eq!(failing.cells[0].rate.asked_per_s, Some((fails / 1024.0).round()));
         assert_eq!(screen::render(&stored, &questions::answer(&stored)), answer.screen);
         assert!(page::render(&stored, &summary).contains("limit of 100 ms"));
         stored

@@ -51,6 +51,10 @@ fn need(megabytes: f64) -> Need {
 
 /// A search goes up to the rate of `need`.
 fn drive(conditions: &Conditions, need: &Need, is_search: bool) -> Driven {
+    drive_for(conditions, need, is_search, Duration::from_secs(if is_search { 600 } else { 60 }))
+}
+
+fn drive_for(conditions: &Conditions, need: &Need, is_search: bool, budget: Duration) -> Driven {
     let cluster = Running::new(conditions.clone());
     let options = &Options {
         goal: is_search.then_some(Goal { up_to_bytes_per_s: Some(need.bytes_per_s) }),
@@ -59,7 +63,6 @@ fn drive(conditions: &Conditions, need: &Need, is_search: bool) -> Driven {
     };
     let need =
         &Need { bytes_per_s: if is_search { 1e4 } else { need.bytes_per_s }, ..need.clone() };
-    let budget = Duration::from_secs(if is_search { 600 } else { 60 });
     let question = Question { need, options, replication: Replication::default(), budget };
     let target = Target::new(&cluster, "kafka:9092".to_owned(), false);
     let measured = match target.prepare(&question).unwrap() {
@@ -106,6 +109,57 @@ enum Count {
     FewerClients,
     /// A load that the cluster carries failed while a broker was away.
     FailedByOutage,
+    Exact,
+    WithinTenPercent,
+    UnderHalf,
+    TooHigh,
+}
+
+fn capacity_of(conditions: &Conditions) -> f64 {
+    conditions.bytes_per_s.min(conditions.follower_bytes_per_s).min(conditions.quota_bytes_per_s)
+}
+
+/// Searches for half an hour, up to a load that is beyond the cluster.
+fn score_search(seed: u64) -> Vec<Count> {
+    let (conditions, need) = draw(seed);
+    let truth = capacity_of(&conditions);
+    let need = Need { bytes_per_s: truth * Dice::new(!seed).between(1.3, 8.0), ..need };
+    let Driven { survey, screen, .. } =
+        drive_for(&conditions, &need, true, Duration::from_secs(1_800));
+    let Some(capacity) = survey.record.capacity else { return Vec::new() };
+    let held = capacity.holds_bytes_per_s.unwrap_or(0.0);
+    let mut counts = Vec::from_iter((held > 1.1 * truth).then_some(Count::TooHigh));
+    if !capacity.is_at_least && capacity.outcome() != Outcome::Inconclusive {
+        counts.push(Count::Exact);
+        counts.extend((held < 0.5 * truth).then_some(Count::UnderHalf));
+        counts.extend(
+            (capacity.fails_bytes_per_s.unwrap() <= 1.1 * held).then_some(Count::WithinTenPercent),
+        );
+    }
+    if counts != [Count::Exact, Count::WithinTenPercent] {
+        eprintln!("{counts:?}, seed {seed}: {conditions:?}\n{screen}");
+    }
+    counts
+}
+
+fn check_searches(seeds: Range<u64>) {
+    let clusters = (seeds.end - seeds.start) as f64;
+    let counts = tally(seeds, &score_search);
+    let count = |name| counts.get(&name).copied().unwrap_or(0.0);
+    assert!(count(Count::TooHigh) <= 0.01 * clusters);
+    assert!(count(Count::UnderHalf) <= 0.02 * counts[&Count::Exact]);
+    assert!(count(Count::WithinTenPercent) >= 0.7 * count(Count::Exact));
+}
+
+#[test]
+fn capacities_of_drawn_clusters_are_close_whatever_disturbs_their_search() {
+    check_searches(0..40);
+}
+
+#[test]
+#[ignore = "takes minutes: make sim-capacities"]
+fn many_capacities_of_clusters() {
+    check_searches(asked_seeds());
 }
 
 fn score(seed: u64) -> Vec<Count> {
@@ -117,10 +171,7 @@ fn score(seed: u64) -> Vec<Count> {
     assert!(cluster.locked_out_s.get() <= 3.0, "the bystander was locked out; {context}");
     assert!(cluster.longest_lag_s.get() < 10.0, "the followers were overloaded; {context}");
 
-    let truth = conditions
-        .bytes_per_s
-        .min(conditions.follower_bytes_per_s)
-        .min(conditions.quota_bytes_per_s);
+    let truth = capacity_of(&conditions);
     let failed = match &survey.record.capacity {
         Some(capacity) => capacity.fails_bytes_per_s,
         None => (outcome == Outcome::Fails).then_some(need.bytes_per_s),

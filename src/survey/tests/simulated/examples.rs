@@ -266,3 +266,16 @@ fn a_lighter_load_is_not_advised_for_a_drive_that_pauses_while_nearly_idle() {
     };
     assert_eq!([0.5, 10.0].map(advises_less), [false, true]);
 }
+
+#[test]
+fn followers_that_lag_under_acks_1_miss_only_a_limit_on_end_to_end_latency() {
+    // The followers fall behind too slowly for that alone to fail the load.
+    let world = World { follower_bytes_per_s: 9.85e6, ..World::default() };
+    let mut case = case(world, Ackmark, "fsync", 10.0, Some(300.0)).with("--budget 40s");
+    case.need.as_mut().unwrap().acks = "1".to_owned();
+    expect(&case, Holds, "No record took over 300 ms");
+    case.need.as_mut().unwrap().end_to_end_p99_ms = Some(2_000.0);
+    expect(&case, Holds, "end-to-end p99 limit of 2000 ms");
+    case.need.as_mut().unwrap().end_to_end_p99_ms = Some(300.0);
+    assert_golden("ackmark-end-to-end", &expect(&case, Fails, "high watermark").screen);
+}

@@ -54,6 +54,7 @@ pub(super) struct State {
 /// What a judged run and its write-back met.
 #[derive(Clone, Copy)]
 pub(super) struct Met {
+    pub(super) bytes_per_s: f64,
     pub(super) is_of_search: bool,
     pub(super) has_met_pause: bool,
     pub(super) has_spent_credit: bool,
@@ -360,6 +361,7 @@ impl Session {
             let has_spent_credit =
                 seconds.iter().chain(&write_back).flatten().any(|piece| piece.is_out_of_credit);
             state.runs.push(Met {
+                bytes_per_s: load.bytes_per_s,
                 is_of_search: overload.is_some(),
                 has_met_pause,
                 has_spent_credit,
@@ -382,6 +384,7 @@ impl Session {
         let batches_per_s = records_per_s.min(load.partitions / load.linger_s);
         Trace {
             world: *world,
+            times_reads: self.method.times_reads,
             records_per_s,
             batches_per_s,
             warmup_s,

@@ -26,6 +26,7 @@ const STALL_S: f64 = 0.01;
 /// One run. Every piece lies within one second of its part.
 pub(super) struct Trace {
     pub(super) world: World,
+    pub(super) times_reads: bool,
     pub(super) records_per_s: f64,
     pub(super) batches_per_s: f64,
     pub(super) warmup_s: f64,
@@ -105,6 +106,14 @@ impl Trace {
         Samples(samples)
     }
 
+    fn intervals(&self, endpoint: Endpoint) -> Vec<Interval> {
+        Vec::from_iter((0..).zip(self.seconds.chunks(1)).map(|(second, pieces)| {
+            let samples = self.samples(pieces, endpoint);
+            let [p50_ns, p99_ns, max_ns] = [0.5, 0.99, 1.0].map(|quantile| samples.at(quantile));
+            Interval { second, records: samples.count(), p50_ns, p99_ns, max_ns }
+        }))
+    }
+
     pub(super) fn measured(&self, repeat: usize, record_bytes: u64) -> Measured {
         static EMPTY: LazyLock<StageHistograms> = LazyLock::new(|| {
             let mut stages = StageHistograms::new();
@@ -126,13 +135,7 @@ impl Trace {
         let mut acknowledged = LatencyHistogram::new();
         acknowledged.record_event_ns(self.samples(&self.seconds, ACKNOWLEDGED).0.into_iter());
         acknowledged.pack();
-        let intervals =
-            Vec::from_iter((0..).zip(self.seconds.chunks(1)).map(|(second, pieces)| {
-                let samples = self.samples(pieces, ACKNOWLEDGED);
-                let [p50_ns, p99_ns, max_ns] =
-                    [0.5, 0.99, 1.0].map(|quantile| samples.at(quantile));
-                Interval { second, records: samples.count(), p50_ns, p99_ns, max_ns }
-            }));
+        let intervals = self.intervals(ACKNOWLEDGED);
         let in_time: u64 = intervals[..self.loaded().len()].iter().map(|it| it.records).sum();
         Measured {
             repeat,
@@ -183,6 +186,11 @@ impl Trace {
     pub(super) fn add_to(&self, cell: &mut Cell, measured: &Measured, is_kafka: bool) {
         let [committed, consumed] = [COMMITTED, CONSUMED].map(|endpoint| {
             let samples = self.samples(&self.seconds, endpoint);
+            if self.times_reads {
+                let mut histogram = LatencyHistogram::new();
+                histogram.record_event_ns(samples.0.into_iter());
+                return latency(&histogram.with_event_count(measured.counts.sent_batches));
+            }
             Latency {
                 min_ns: samples.at(0.0),
                 max_ns: samples.at(1.0),
@@ -233,6 +241,11 @@ impl Trace {
             client_view: is_kafka.then(ClientView::default),
             stall_threshold_ns: Some(nanoseconds(STALL_S + 4.0 * self.last().usual_s)),
             stalls: self.stalls(),
+            consumed_intervals: if self.times_reads {
+                self.intervals(CONSUMED)
+            } else {
+                Vec::new()
+            },
             write_back: Some(logs),
             ..SteadyWindow::default()
         };

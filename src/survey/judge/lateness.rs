@@ -1,0 +1,91 @@
+//! The records over a limit, on the time until their acknowledgement or until a consumer had them.
+
+use super::LATE_SHARE_MAX;
+use crate::analysis::results::schema::Cell;
+use crate::survey::need::Need;
+use crate::survey::rolls::Rolls;
+use crate::survey::tail::{Late, Tail};
+
+#[derive(Clone, Debug)]
+pub(in crate::survey) struct Lateness {
+    pub(in crate::survey) limit_ms: f64,
+    pub(in crate::survey) late: Late,
+    /// `None` with too few batches.
+    pub(in crate::survey) p99_ms: Option<f64>,
+    pub(in crate::survey) p50_ms: Option<f64>,
+    pub(in crate::survey) worst_ms: f64,
+    /// What the rolls that the run did not meet may add to the late share.
+    pub(in crate::survey) unseen_share: f64,
+    /// Whether each third of the run missed the limit.
+    pub(in crate::survey) is_lasting: bool,
+    pub(in crate::survey) is_end_to_end: bool,
+    pub(super) read_wait: Option<ReadWait>,
+}
+
+/// What records waited for that were acknowledged in time and read late.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum ReadWait {
+    HighWatermark,
+    Fetches,
+    /// Other brokers than ackmark's do not report when their high watermark moves.
+    Either,
+}
+
+impl Lateness {
+    pub(super) fn of(limit_ms: f64, tail: &Tail<'_>, rolls: Option<&Rolls>) -> Lateness {
+        let quantile = 1.0 - LATE_SHARE_MAX;
+        let records = &tail.records;
+        Lateness {
+            limit_ms,
+            late: tail.late(limit_ms),
+            p99_ms: if records.supports(quantile) { records.quantile_ms(quantile) } else { None },
+            worst_ms: tail.worst_ms(),
+            p50_ms: records.quantile_ms(0.5),
+            unseen_share: rolls.map_or(0.0, |rolls| rolls.unseen_late_share(limit_ms)),
+            is_lasting: tail.is_late_throughout(limit_ms, LATE_SHARE_MAX),
+            is_end_to_end: false,
+            read_wait: None,
+        }
+    }
+
+    /// That of the limit which is further from being met. `tail` has the acknowledgements, which come first
+    /// if both limits are missed.
+    pub(super) fn worst(
+        need: &Need,
+        cell: &Cell,
+        tail: &Tail<'_>,
+        rolls: Option<&Rolls>,
+    ) -> Option<Lateness> {
+        let of_reads = need.end_to_end_p99_ms.and_then(|limit_ms| {
+            let reads = Lateness::of(limit_ms, &Tail::of_reads(cell)?, rolls);
+            let is_afterwards = 2.0 * tail.records.share_above(limit_ms) < reads.late.share()
+                && tail.records.quantile_ms(1.0 - LATE_SHARE_MAX).map(|ms| 2.0 * ms)
+                    < reads.p99_ms.or(Some(reads.worst_ms));
+            let read_wait = is_afterwards.then(|| read_wait(need, cell));
+            Some(Lateness { is_end_to_end: true, read_wait, ..reads })
+        });
+        let rank = |it: &Lateness| match it.late.at_least(1.0) > LATE_SHARE_MAX {
+            true => f64::INFINITY,
+            false => it.late.at_most(1.0) + it.unseen_share,
+        };
+        let of_acknowledgements = need.p99_ms.map(|limit_ms| Lateness::of(limit_ms, tail, rolls));
+        of_reads.into_iter().chain(of_acknowledgements).max_by(|a, b| rank(a).total_cmp(&rank(b)))
+    }
+}
+
+fn read_wait(need: &Need, cell: &Cell) -> ReadWait {
+    let is_commit_late = cell.repeats.iter().any(|repeat| {
+        let [committed, consumed] = [&repeat.committed, &repeat.consumed]
+            .map(|it| it.percentiles_ns.get("p99").copied().or(it.max_ns));
+        committed.map(|ns| 2 * ns) >= consumed
+    });
+    if need.acks != "1" {
+        ReadWait::Fetches
+    } else if cell.client_view().is_some() {
+        ReadWait::Either
+    } else if is_commit_late {
+        ReadWait::HighWatermark
+    } else {
+        ReadWait::Fetches
+    }
+}
