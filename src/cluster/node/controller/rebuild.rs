@@ -56,6 +56,7 @@ impl<'a> Rebuild<'a> {
             self.metadata.distrust();
         } else {
             at(&self.path, "rebuild the metadata log", self.check(listener).await)?;
+            self.metadata.mark_rebuilt();
         }
         let Rebuild { config, path, metadata } = self;
         let voters = config.voters.iter().map(|(id, _)| *id).chain([config.node_id]);
@@ -102,7 +103,8 @@ impl<'a> Rebuild<'a> {
         warn_of(&check.missing(), "rebuilding without having heard from these brokers");
         warn_of(
             &check.diverged(),
-            "these brokers followed restored controllers and will not rejoin",
+            "these brokers followed other controllers. Keep their data directories, which may hold \
+             the only copy of a record. They will not rejoin",
         );
         Ok(())
     }

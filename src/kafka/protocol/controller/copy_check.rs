@@ -151,6 +151,31 @@ mod tests {
     }
 
     #[test]
+    fn a_broker_that_missed_a_rebuild_never_has_the_better_copy() {
+        // Each digit of `absences` names the broker that runs ahead and then misses one rebuild.
+        for absences in 0..3_usize.pow(4) {
+            let mut history = backup();
+            let mut abandoned = Vec::new();
+            for round in 0..4 {
+                let absent = absences / 3_usize.pow(round) % 3;
+                abandoned.push(grown(&history, 40));
+                abandoned.push(taken_over(&history, 20 + 2 * round));
+                history.mark_rebuilt();
+                history = taken_over(&history, 21 + 2 * round);
+                for old in &abandoned {
+                    let mut copies = [&history; 3];
+                    copies[absent] = old;
+                    assert_eq!(judge(&history, &copies, 1), Accepted);
+                    assert_eq!(
+                        judge(old, &copies, 1),
+                        Refused(BrokerId(if absent == 2 { 2 } else { 3 }))
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
     fn a_majority_goes_on_after_a_while_and_a_minority_never() {
         let copy = backup();
         assert_eq!(judge(&copy, &[&copy, &copy], 8), Pending);

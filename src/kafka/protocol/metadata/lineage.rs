@@ -1,8 +1,8 @@
 //! The timelines of a metadata log, by which brokers' copies are compared.
 //!
 //! Logs fork only when controllers are restored or emptied, and offsets do not compare beyond a fork.
-//! The original branch is the one that stayed longer on the last common timeline or, if both left it
-//! at one offset, the one that did so first.
+//! The cluster's history is the branch of the latest rebuild. Otherwise it is the one that stayed longer
+//! on the last common timeline or, if both left it at one offset, the one that did so first.
 
 use std::cmp::Reverse;
 
@@ -11,6 +11,9 @@ use crate::kafka::types::Offset;
 
 /// A longer lineage is not sent. Derived: its words stay far below the limit on a request's elements.
 const TAKEOVERS_SENT_MAX: usize = 10_000;
+
+/// Stands for the time of a rebuild's own timeline, which all voters must write alike.
+pub(super) const REBUILD_MS: i64 = -1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Takeover {
@@ -35,14 +38,20 @@ impl Lineage {
         MetadataMark { timeline, end: self.end }
     }
 
-    /// Orders a log above its own past, and an original branch above a restored one. Between
+    /// Orders a log above its own past, and the cluster's history above other branches. Between
     /// branches without times, the one that more of `all` have taken ranks higher.
     pub(crate) fn rank(&self, all: &[&Lineage]) -> impl Ord + use<> {
         let steps = self.takeovers.iter().enumerate().map(|(index, takeover)| {
             let sharing = all.iter().filter(|other| other.takeovers.get(index) == Some(takeover));
             (takeover.start, Some((Reverse(takeover.began_ms), sharing.count(), takeover.timeline)))
         });
-        Vec::from_iter(steps.chain([(self.end, None)]))
+        (self.rebuilt_ms(), Vec::from_iter(steps.chain([(self.end, None)])))
+    }
+
+    /// When a controller first became active after the latest rebuild.
+    fn rebuilt_ms(&self) -> Option<i64> {
+        let rebuilds = self.takeovers.windows(2).filter(|pair| pair[0].began_ms == REBUILD_MS);
+        rebuilds.map(|pair| pair[1].began_ms).max()
     }
 
     /// Five words for each takeover, which a broker sends beside its mark.

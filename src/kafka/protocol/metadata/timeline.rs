@@ -6,7 +6,7 @@
 //!
 //! The ids are settings of broker -1, which no request can change and earlier releases ignore.
 
-use super::lineage::{Lineage, Takeover};
+use super::lineage::{Lineage, REBUILD_MS, Takeover};
 use super::{ClusterMetadata, ConfigResource, Record};
 use crate::kafka::types::{BrokerId, LeaderEpoch, Offset};
 
@@ -90,6 +90,17 @@ impl ClusterMetadata {
     fn timelines(&self) -> impl Iterator<Item = (Offset, Timeline)> {
         let settings = self.configs.get(&RESOURCE).into_iter().flatten().rev();
         settings.filter_map(|(key, value)| parse(key, value))
+    }
+
+    /// Records that controllers are rebuilt from this copy. Each voter derives the same timeline.
+    pub(crate) fn mark_rebuilt(&mut self) {
+        let MetadataMark { timeline, end } = self.lineage().mark();
+        let mark = format!("{} {end}", timeline.0);
+        let id = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, mark.as_bytes()) as u32;
+        for record in [Timeline::new(id).record(end), Timeline::time_record(end, REBUILD_MS)] {
+            self.take(self.end_offset(), record)
+                .expect("a broker's setting applies at the end of any log");
+        }
     }
 
     pub(crate) fn lineage(&self) -> Lineage {
