@@ -7,7 +7,7 @@ from harness import REPLICAS, Harness, Row, Survey
 from medium import Behaviour
 from rig import drive
 
-SHARE_MIN, SHARE_MAX = 0.75, 1.05
+SHARE_MIN, SHARE_MAX = 0.8, 1.05
 # Large batches keep the rig's own CPU time and the padding of each sync small.
 ON_RIG = "--need max --set linger=40ms"
 # A quota also counts the headers of requests, which full batches keep within 2 %.

@@ -1,14 +1,11 @@
-"""Compares a verdict's producers with Kafka's Java producers, in turns on one warm cluster."""
+"""Compares a verdict's producers with Java's and librdkafka's, in turns on one warm cluster."""
 
-import asyncio
 import json
 import re
-import socket
 import statistics
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -18,11 +15,13 @@ from typing import NamedTuple
 
 import rig
 from culprits import CLUSTER_ID, JAVA, START_S
+from distance import OWN, REMOTE, Distance
 from harness import Harness, Row
 from kafka import JARS, judged, tool
 from medium import Behaviour
 
-SETTINGS, AGREEING = 12, 11
+SETTINGS, AGREEING = 12, {"java": 11, "librdkafka": 10}
+QUORUM_PORT, NEAR_PORT, FAR_PORT = 9_000, 9_100, 9_200
 PARTITIONS, TURN_S, RECORD_BYTES = 6, 4, 400
 # A heap or a metaspace that has to grow causes a full collection.
 JVM = [*JAVA, "-Xms320m", "-XX:MetaspaceSize=256m", "-XX:-UsePerfData"]
@@ -33,6 +32,7 @@ COUNT_TOLERANCE, TIME_TOLERANCE, TIME_TOLERANCE_MS = 0.15, 0.25, 2.0
 
 
 class Setting(NamedTuple):
+    client: str
     producers: int
     batch_bytes: int
     linger_ms: int
@@ -43,7 +43,7 @@ class Setting(NamedTuple):
 
     def __str__(self) -> str:
         return (
-            f"{self.producers} x {self.rate / self.producers:.0f}/s, {self.batch_bytes >> 10} KiB, "
+            f"{self.client}: {self.producers} x {self.rate / self.producers:.0f}/s, {self.batch_bytes >> 10} KiB, "
             f"linger {self.linger_ms} ms, {'keys' if self.has_keys else 'no keys'}, {self.codec}, "
             f"{self.distance_ms} ms away"
         )
@@ -58,31 +58,25 @@ class Figures(NamedTuple):
 
 class Cluster:
     """Kafka brokers, of which the first is also the controller. Each is reached directly at `near`,
-    and at `far` through a relay that holds its responses for `distance_s`."""
+    and at `far` over `distance`, in a network namespace of their own."""
 
     def __init__(
         self, harness: Harness, data: Path, size: int, cleanup: ExitStack
     ) -> None:
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(dir=data)))
-        self.distance_s = 0.0
-        sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(3 * size + 1)]
-        ports = [one.getsockname()[1] for one in sockets]
-        for one in sockets[size:]:
-            one.close()
-        addresses = [f"127.0.0.1:{port}" for port in ports]
-        self.far, self.near, voter = addresses[0], addresses[2 * size], addresses[-1]
+        self.distance = Distance(cleanup)
+        self.far, self.near = f"{REMOTE}:{FAR_PORT}", f"127.0.0.1:{NEAR_PORT}"
+        voter = f"127.0.0.1:{QUORUM_PORT}"
         for node in range(size):
-            far, relayed, near = addresses[node:-1:size]
-            relay = self.relay(sockets[node], ports[size + node])
-            threading.Thread(target=asyncio.run, args=[relay], daemon=True).start()
+            near, port = f"127.0.0.1:{NEAR_PORT + node}", FAR_PORT + node
             file = self.folder / f"{node}.properties"
             lines = [
                 f"node.id={node}",
                 f"log.dirs={self.folder / str(node)}",
                 "process.roles=broker" + ("" if node else ",controller"),
-                f"listeners=NEAR://{near},FAR://{relayed}"
+                f"listeners=NEAR://{near},FAR://{OWN}:{port}"
                 + ("" if node else f",QUORUM://{voter}"),
-                f"advertised.listeners=NEAR://{near},FAR://{far}",
+                f"advertised.listeners=NEAR://{near},FAR://{REMOTE}:{port}",
                 "listener.security.protocol.map=NEAR:PLAINTEXT,FAR:PLAINTEXT,QUORUM:PLAINTEXT",
                 "inter.broker.listener.name=NEAR",
                 "controller.listener.names=QUORUM",
@@ -118,36 +112,9 @@ class Cluster:
                 sys.exit("Kafka did not start")
             time.sleep(0.5)
 
-    async def relay(self, listener: socket.socket, port: int) -> None:
-        loop = asyncio.get_running_loop()
-
-        async def copy(
-            source: asyncio.StreamReader, sink: asyncio.StreamWriter, delay_s: float
-        ) -> None:
-            try:
-                while data := await source.read(1 << 16):
-                    loop.call_later(delay_s, sink.write, data)
-            finally:
-                loop.call_later(delay_s, sink.close)
-
-        async def serve(
-            requests: asyncio.StreamReader, client: asyncio.StreamWriter
-        ) -> None:
-            client.get_extra_info("socket").setsockopt(
-                socket.IPPROTO_TCP, socket.TCP_NODELAY, 1
-            )
-            responses, broker = await asyncio.open_connection("127.0.0.1", port)
-            await asyncio.gather(
-                copy(requests, broker, 0),
-                copy(responses, client, self.distance_s),
-                return_exceptions=True,
-            )
-
-        await (await asyncio.start_server(serve, sock=listener)).serve_forever()
-
 
 class Clients:
-    """Both kinds of producer, which read the same properties and sample records."""
+    """Our producers and the controls, which read the same properties and sample records."""
 
     def __init__(self, harness: Harness, kafka: Cluster, cleanup: ExitStack) -> None:
         self.harness, self.kafka = harness, kafka
@@ -156,51 +123,48 @@ class Clients:
             kafka.folder / "producer",
         )
         self.samples.write_text("\n".join(order(harness.random) for _ in range(20_000)))
-        topic = f"topics --bootstrap {kafka.near} --create --topic java --partitions {PARTITIONS}"
+        topic = f"topics --bootstrap {kafka.near} --create --topic control --partitions {PARTITIONS}"
         subprocess.check_output(
             [harness.ackmark, *topic.split(), "--replication-factor=3"]
         )
-        source = Path(__file__).with_name("Producers.java")
-        command = [
-            *JVM,
-            "-cp",
-            f"{JARS}/*",
-            str(source),
-            "java",
-            str(self.samples),
-            str(self.properties),
-        ]
-        self.jvm = cleanup.enter_context(
-            subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        folder = Path(__file__).parent
+        self.controls: dict[str, subprocess.Popen[str]] = {}
+        for client, program in [
+            ("java", [*JVM, "-cp", f"{JARS}/*", str(folder / "Producers.java")]),
+            ("librdkafka", [sys.executable, str(folder / "librdkafka.py")]),
+        ]:
+            command = [*program, "control", str(self.samples), str(self.properties)]
+            self.controls[client] = cleanup.enter_context(
+                subprocess.Popen(
+                    command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+                )
             )
-        )
-        cleanup.callback(self.jvm.kill)
+            cleanup.callback(self.controls[client].kill)
 
     def configure(self, setting: Setting) -> None:
-        self.kafka.distance_s = setting.distance_ms / 1e3
+        self.kafka.distance.round_trip_s = setting.distance_ms / 1e3
         self.properties.write_text(
             f"bootstrap.servers={self.kafka.far if setting.distance_ms else self.kafka.near}\n"
             f"batch.size={setting.batch_bytes}\nlinger.ms={setting.linger_ms}\n"
             f"compression.type={setting.codec}\n"
         )
 
-    def java(self, setting: Setting, seconds: int = TURN_S) -> Figures:
+    def control(self, setting: Setting, seconds: int = TURN_S) -> Figures:
         self.configure(setting)
         print(
             setting.producers,
             setting.rate,
             seconds,
             int(setting.has_keys),
-            file=self.jvm.stdin,
+            file=self.controls[setting.client].stdin,
             flush=True,
         )
-        for line in self.jvm.stdout or []:
+        for line in self.controls[setting.client].stdout or []:
             return Figures(*map(float, line.split()))
-        sys.exit("Java's producers ended; they need a JDK")
+        sys.exit("the control ended; it needs a JDK and confluent-kafka")
 
     def ours(self, setting: Setting) -> Figures:
-        """Runs a verdict without a consumer, since Java's turns have none."""
+        """Runs a verdict without a consumer, since the controls have none."""
         self.configure(setting)
         out = Path(tempfile.mkdtemp(dir=self.kafka.folder))
         flags = (
@@ -209,6 +173,7 @@ class Clients:
         )
         files = [
             f"--command-config={self.properties}",
+            f"--client={setting.client}",
             f"--payload-file={self.samples}",
             f"--out={out}",
         ]
@@ -255,10 +220,11 @@ def order(random: Random) -> str:
     )
 
 
-def draw(random: Random, codec: str, rate: int) -> Setting:
+def draw(random: Random, client: str, codec: str, rate: int) -> Setting:
     """A setting with few enough requests for the CPUs, and enough batches for a p99."""
     while True:
         setting = Setting(
+            client=client,
             producers=round(24 ** random.random()),
             batch_bytes=random.choice([2, 4, 16, 64]) << 10,
             linger_ms=random.choice([0, 5, 10, 20, 50, 100]),
@@ -268,6 +234,10 @@ def draw(random: Random, codec: str, rate: int) -> Setting:
             rate=rate,
         )
         queues = setting.producers * (3 if setting.has_keys else 1)
+        if client == "librdkafka":
+            # Each batch is a request, and keyless records change their partition every 10 ms.
+            spread = PARTITIONS if setting.has_keys else 1 + setting.linger_ms // 10
+            queues = setting.producers * min(PARTITIONS, spread)
         lingered = setting.rate / (
             1 + setting.rate * setting.linger_ms // (1_000 * queues)
         )
@@ -283,10 +253,10 @@ def draw(random: Random, codec: str, rate: int) -> Setting:
             return setting
 
 
-def differences(java: list[Figures], ours: Figures) -> list[str]:
-    """The figures that are further from the mean of Java's turns than is allowed."""
+def differences(control: list[Figures], ours: Figures) -> list[str]:
+    """The figures that are further from the mean of the control's turns than is allowed."""
     names = []
-    for name, own, *turns in zip(Figures._fields, ours, *java, strict=True):
+    for name, own, *turns in zip(Figures._fields, ours, *control, strict=True):
         mean = statistics.fmean(turns)
         allowed = COUNT_TOLERANCE * mean
         if name.endswith("_ms"):
@@ -306,35 +276,38 @@ def shown(turns: list[Figures]) -> str:
     )
 
 
-def check(harness: Harness) -> Iterator[Row]:
+def compare(clients: Clients, client: str) -> Iterator[Row]:
+    random, enough = clients.harness.random, AGREEING[client]
     rates = [round(150 * 15 ** (index / SETTINGS)) for index in range(SETTINGS)]
-    harness.random.shuffle(rates)
-    settings = [
-        draw(harness.random, CODECS[index % len(CODECS)], rate)
-        for index, rate in enumerate(rates)
-    ]
+    random.shuffle(rates)
+    agreeing = 0
+    for index, rate in enumerate(rates):
+        setting = draw(random, client, CODECS[index % len(CODECS)], rate)
+        first, ours, second = (
+            clients.control(setting),
+            clients.ours(setting),
+            clients.control(setting),
+        )
+        names = differences([first, second], ours)
+        agreeing += not names
+        reported = shown([ours]) + "".join(f"; {name} DIFFERS" for name in names)
+        is_allowed = not names or index + 1 - agreeing <= SETTINGS - enough
+        yield Row(str(setting), shown([first, second]), reported, is_allowed)
+    yield Row(
+        f"{client}: settings that agree",
+        f"{enough} of {SETTINGS}",
+        str(agreeing),
+        agreeing >= enough,
+    )
+
+
+def check(harness: Harness) -> Iterator[Row]:
     with ExitStack() as cleanup:
         clients = Clients(harness, Cluster(harness, harness.data, 3, cleanup), cleanup)
         for codec in CODECS:
-            clients.java(Setting(4, 16 << 10, 0, True, codec, 0, 2_000), 2)
-        agreeing = 0
-        for done, setting in enumerate(settings, 1):
-            first, ours, second = (
-                clients.java(setting),
-                clients.ours(setting),
-                clients.java(setting),
-            )
-            names = differences([first, second], ours)
-            agreeing += not names
-            reported = shown([ours]) + "".join(f"; {name} DIFFERS" for name in names)
-            is_allowed = not names or done - agreeing <= SETTINGS - AGREEING
-            yield Row(str(setting), shown([first, second]), reported, is_allowed)
-        yield Row(
-            "settings that agree",
-            f"{AGREEING} of {SETTINGS}",
-            str(agreeing),
-            agreeing >= AGREEING,
-        )
+            clients.control(Setting("java", 4, 16 << 10, 0, True, codec, 0, 2_000), 2)
+        for client in sorted(AGREEING, reverse=True):
+            yield from compare(clients, client)
 
 
 def check_crowds(harness: Harness) -> Iterator[Row]:

@@ -165,7 +165,11 @@ impl DriveCommand<'_> {
         let mut inherited =
             Inherited { threads: self.arguments.driver_threads, ..Inherited::default() };
         let (servers, access) = access
-            .resolve_taking(&producer_file::keys(), &mut inherited.properties)
+            .resolve_taking(
+                producer_file::bears_on_load,
+                self.arguments.need.client_of_command_config(),
+                &mut inherited.properties,
+            )
             .map_err(Failure::unusable)?;
         let options = &self.verdict_options(inherited)?;
         let need = options

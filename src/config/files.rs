@@ -24,13 +24,18 @@ pub(crate) fn read_text(file: &Path) -> io::Result<Vec<u8>> {
         let limit = format!("must be at most {} MiB", FILE_BYTES_MAX >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, limit));
     }
+    Ok(decoded(bytes))
+}
+
+/// As [`read_text`], for bytes that have been read.
+pub(crate) fn decoded(bytes: Vec<u8>) -> Vec<u8> {
     let decoded = match &bytes[..] {
         [0xef, 0xbb, 0xbf, rest @ ..] => Some(rest.to_vec()),
         [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
         _ => None,
     };
-    Ok(decoded.unwrap_or(bytes))
+    decoded.unwrap_or(bytes)
 }
 
 fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {

@@ -92,7 +92,7 @@ pub(super) fn topic(survey: &Survey) -> Option<String> {
 
 /// The most frequent error, in the broker's own words.
 pub(super) fn refusal(view: &ClientView) -> Option<String> {
-    let refusal = view.refusals.iter().max_by_key(|refusal| refusal.batches)?;
+    let refusal = view.main_refusal()?;
     let message = refusal.message.as_ref().map(|text| format!(": {}", text.trim_end_matches('.')));
     Some(format!(
         "{}, {}{}",

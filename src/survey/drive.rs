@@ -95,10 +95,11 @@ impl Drive {
     }
 
     /// Whether `bytes_per_s` for each replica is a cap on requests. Volumes count 256 KiB as one, so the deep
-    /// probe's requests of half that size then carry half as much.
+    /// probe's requests of half that size then carry half as much as the other probes, and as the load.
     pub(super) fn is_capped_by_requests(&self, bytes_per_s: f64) -> bool {
-        let is_near = |one: f64, other: f64| one.min(other) > SLOW_SHARE * one.max(other);
-        self.deep_bytes_per_s.is_some_and(|deep| is_near(2.0 * deep, bytes_per_s))
+        let Some(capped) = self.deep_bytes_per_s.map(|deep| 2.0 * deep) else { return false };
+        let fastest = self.fastest_bytes_per_s();
+        fastest.min(bytes_per_s) > SLOW_SHARE * capped && capped > SLOW_SHARE * fastest
     }
 
     /// Adds a probe, given the speed of each replica.

@@ -151,9 +151,13 @@ impl Need {
     pub(super) fn batches_per_s(&self) -> f64 {
         let default =
             if self.system.profile().has_own_brokers { BATCH_BYTES } else { JAVA_BATCH_BYTES };
+        let records_max =
+            self.setup.producers.batch_records_max.map_or(f64::MAX, |count| count.max(1) as f64);
         let room = self.setup.producers.batch_bytes.unwrap_or(default) as f64 - BATCH_HEADER_BYTES;
         self.records_per_s() as f64
-            / (room / (f64::from(self.record_bytes) + FRAMING_BYTES)).floor().max(1.0)
+            / (room / (f64::from(self.record_bytes) + FRAMING_BYTES))
+                .floor()
+                .clamp(1.0, records_max)
     }
 
     /// The shortest run that can decide, if the load is sent in the fewest batches.

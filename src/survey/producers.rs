@@ -7,8 +7,9 @@ use super::settings;
 use super::stored::Record;
 use super::summary::number;
 use crate::analysis::results::schema::{Cell, RunResult, Workload};
-use crate::config::setup::producers::{JAVA_IN_FLIGHT, JAVA_LINGER, Producers};
+use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT, JAVA_LINGER, Producers};
 use crate::config::units::show_size;
+use crate::config::workload::JAVA_SEND_BUFFER_BYTES;
 use crate::config::workload::producers::QUEUES_MAX;
 
 /// The slowest commit that is planned for. Derived: replicas 100 ms apart need two round trips, and
@@ -64,11 +65,17 @@ pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
     };
     let chosen = enough_for(producers, demand).max(threads(record));
     let most = record.cluster.as_ref().and_then(|cluster| cluster.producers_max);
-    producers.count.or(Some(chosen.min(most.unwrap_or(u32::MAX))))
+    // Nobody asked for a number that follows from the threads.
+    let room =
+        if producers.is_one_per_thread { QUEUES_MAX / demand.partitions.max(1) } else { u32::MAX };
+    producers.count.map(|count| count.min(room)).or(Some(chosen.min(most.unwrap_or(u32::MAX))))
 }
 
 /// Only `--producers` makes their number part of a history's series.
 pub(super) fn continue_series(record: &Record, result: &mut RunResult) {
+    if record.need.as_ref().is_some_and(|need| need.setup.producers.has_file) {
+        result.mark_producer_file();
+    }
     if let Some(producers) = record.need.as_ref().map(|need| &need.setup.producers)
         && (producers.count.is_none() || producers.is_one_per_thread)
         && result.workload.load.get("producers").is_some_and(|count| *count != 0)
@@ -98,6 +105,7 @@ pub(super) fn describe(workload: &Workload, measured: Option<&Cell>) -> Option<S
                 .then_some(" on generated records: give yours as --payload-file"),
         );
     }
+    words.extend(count("producers").and(text("client")).map(|name| format!("; --client {name}")));
     words.extend(text("client_id").map(|id| format!("; client id {}", id.escape_debug())));
     Some(words)
 }
@@ -109,7 +117,11 @@ fn enough_for(producers: &Producers, demand: Demand) -> u32 {
     let commit_s = demand.limit_s.map_or(COMMIT_S_MAX, |limit_s| COMMIT_S_MAX.min(limit_s / 2.0));
     let filled = demand.batches_per_s * demand.linger_s.max(JAVA_LINGER.as_secs_f64());
     let for_commits = (per_leader * commit_s).min(filled.max(UNFILLED_MAX)).ceil() as u32;
-    let window = f64::from(producers.in_flight.unwrap_or(JAVA_IN_FLIGHT));
+    let buffered = match producers.send_buffer_bytes.unwrap_or(JAVA_SEND_BUFFER_BYTES) {
+        0 => f64::MAX,
+        bytes => bytes as f64 / producers.batch_bytes.unwrap_or(JAVA_BATCH_BYTES) as f64,
+    };
+    let window = f64::from(producers.in_flight.unwrap_or(JAVA_IN_FLIGHT)).min(buffered);
     let request_s = demand.client_trip_s / window + 2.0 * demand.replica_trip_s;
     // Twice the least, as a power of two so that the noise of a measured round trip seldom changes it.
     let for_distance =

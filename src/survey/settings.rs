@@ -8,11 +8,16 @@ use crate::config::keys::tables;
 use crate::config::units::{self, Scalar, duration_from_str};
 
 /// The keys that a survey's sizes or sentences depend on, or that have no effect in it.
-const RESERVED: [&str; 19] = [
+const RESERVED: [&str; 24] = [
     "producers",
     "compression",
     "payload_file",
     "client_id",
+    "client",
+    "send_buffer_bytes",
+    "request_bytes_max",
+    "batch_records_max",
+    "sticky_ms",
     "brokers",
     "replication_factor",
     "min_isr",
@@ -62,8 +67,8 @@ pub(crate) fn key(typed: &str) -> Result<&'static str, String> {
     let is_it = |(table, key): &(&str, &str)| typed == *key || typed == format!("{table}.{key}");
     settable().find(is_it).map(|(_, key)| key).ok_or_else(|| match typed.rsplit('.').next() {
         Some(
-            key
-            @ ("system" | "shards" | "producers" | "compression" | "payload_file" | "client_id"),
+            key @ ("system" | "shards" | "producers" | "compression" | "payload_file" | "client_id"
+            | "client"),
         ) => format!("use --{}", key.replace('_', "-")),
         Some("threads") => "use --driver-threads".to_owned(),
         _ => format!(

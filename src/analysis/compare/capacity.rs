@@ -4,14 +4,19 @@ use super::comparable::{Kind, Obstacle};
 use super::gate::{Decision, Judged, Judgement, Limits};
 use super::report::{CellReport, Report};
 use super::row::{Metric, Row};
+use super::upgrade::NEW_BASELINE;
 use super::verdict::Verdict;
 use crate::analysis::results::capacity::CapacityFigure;
 
-/// What the two searches were asked differently.
-pub(crate) fn obstacles(base: &CapacityFigure, new: &CapacityFigure) -> Vec<Obstacle> {
+/// What the two searches were asked differently, beside the `excused` settings.
+pub(crate) fn obstacles(
+    base: &CapacityFigure,
+    new: &CapacityFigure,
+    excused: &[String],
+) -> Vec<Obstacle> {
     let mut values = vec![("the figure", Some(&base.name), Some(&new.name))];
     let added = new.settings.keys().filter(|key| !base.settings.contains_key(*key));
-    let keys = base.settings.keys().chain(added);
+    let keys = base.settings.keys().chain(added).filter(|key| !excused.contains(key));
     values.extend(keys.map(|key| (key.as_str(), base.settings.get(key), new.settings.get(key))));
     let differing = values.into_iter().filter(|(_, base, new)| base != new);
     Vec::from_iter(differing.map(|(key, base, new)| {
@@ -25,6 +30,7 @@ pub(crate) fn judge(
     [base, new]: [&CapacityFigure; 2],
     report: Report,
     limits: Limits,
+    has_load_changed: bool,
 ) -> Judgement {
     let limit = limits.max_regression;
     let (verdict, decision) = decide(base, new, limit);
@@ -39,6 +45,12 @@ pub(crate) fn judge(
     };
     let reason = (decision == Decision::Inconclusive)
         .then(|| "NEW did not fail at a load that BASE held; give that load a verdict".to_owned());
+    let is_excused = has_load_changed && decision == Decision::Regression;
+    let (decision, reason) = if is_excused {
+        (Decision::Inconclusive, Some(NEW_BASELINE.to_owned()))
+    } else {
+        (decision, reason)
+    };
     let figures =
         vec![Judged { cell: new.name.clone(), figure: row.name.clone(), limit, decision, reason }];
     let cells = vec![CellReport { name: new.name.clone(), rows: vec![row] }];
@@ -90,8 +102,11 @@ mod tests {
     #[test]
     fn a_setting_that_only_one_search_has_is_an_obstacle() {
         let (base, mut new) = (figure(1.0, None), figure(2.0, None));
-        assert_eq!(obstacles(&base, &new), []);
+        assert_eq!(obstacles(&base, &new, &[]), []);
         new.settings.insert("preset".to_owned(), "fast".to_owned());
-        assert_eq!(obstacles(&base, &new)[0].what, "preset is not set in BASE and fast in NEW");
+        assert_eq!(
+            obstacles(&base, &new, &[])[0].what,
+            "preset is not set in BASE and fast in NEW"
+        );
     }
 }

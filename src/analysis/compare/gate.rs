@@ -6,6 +6,7 @@
 
 use serde::Serialize;
 
+use super::upgrade::NEW_BASELINE;
 use crate::analysis::results::schema::{RunResult, Status};
 
 use super::report::Report;
@@ -125,6 +126,9 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
     let allowed = limit.ln_1p();
     let (_, high) = estimate.interval();
     if row.verdict == Verdict::Worse && estimate.log > allowed {
+        if row.reason.as_deref() == Some(NEW_BASELINE) {
+            return (Decision::Inconclusive, row.reason.clone());
+        }
         if row.reason.as_deref() == Some(ONE_SEARCH)
             && estimate.log <= allowed + SEARCH_ERROR.ln_1p()
         {

@@ -5,7 +5,9 @@ use crate::analysis::results::schema::{Cell, RunResult};
 
 use super::comparable::{Kind, Obstacle};
 
-const BROKER_LINGER: &str = "linger per broker";
+pub(super) const BROKER_LINGER: &str = "linger per broker";
+pub(super) const PRODUCERS: &str = "independent producers";
+pub(super) const CLIENT: &str = ", client ";
 
 /// Layout, preparation and batching of `cell`; `None` if they are not known or [`original`].
 pub(crate) fn of(cell: &Cell) -> Option<String> {
@@ -19,13 +21,13 @@ pub(crate) fn of(cell: &Cell) -> Option<String> {
     if let Some(measured_by) = measured_by(cell) {
         method = format!("{method}, {measured_by}");
     }
+    method.extend(cell.observation("client").map(|client| format!("{CLIENT}{}", client.asked)));
     (method != original(&cell.name)).then_some(method)
 }
 
 /// How a survey measured `cell`, and with how many independent producers.
 fn measured_by(cell: &Cell) -> Option<String> {
-    let producers =
-        cell.observation("producers").map(|it| format!(", independent producers: {}", it.asked));
+    let producers = cell.observation("producers").map(|it| format!(", {PRODUCERS}: {}", it.asked));
     Some(format!("{}{}", cell.method()?, producers.unwrap_or_default()))
 }
 

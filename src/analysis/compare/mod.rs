@@ -25,6 +25,7 @@ pub mod row;
 pub(crate) mod steal;
 pub mod systems;
 pub mod text;
+pub(crate) mod upgrade;
 pub mod verdict;
 pub mod within;
 

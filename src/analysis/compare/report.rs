@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::upgrade;
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
@@ -236,6 +237,17 @@ fn report(
         |pair: &Pair| CellReport { name: pair.name.clone(), rows: rows(pair, paired, options) };
     let mut cells: Vec<CellReport> = pairs.iter().map(cell).collect();
     judge(&mut cells, options);
+    for report in &mut cells {
+        let cell = new.cells.iter().find(|cell| cell.name == report.name);
+        // A report has a rate only where the workload does not fix it.
+        if cell.and_then(|cell| upgrade::moved_since(base, twin(base, cell)?, cell)).is_some() {
+            let moved = report
+                .rows
+                .iter_mut()
+                .filter(|row| row.verdict == Verdict::Worse || row.estimate.is_none());
+            moved.for_each(|row| row.reason = Some(upgrade::NEW_BASELINE.to_owned()));
+        }
+    }
     Report {
         report_version: REPORT_VERSION,
         base: side(sides.iter().map(|(base, _)| *base)),

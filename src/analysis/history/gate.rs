@@ -8,6 +8,7 @@ use crate::analysis::compare::gate::{Decision, Judged, Limits};
 use crate::analysis::compare::interval::Estimate;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::steal::Rise;
+use crate::analysis::compare::upgrade::LOAD_CHANGED;
 use crate::analysis::compare::{method, outages, text as gate_text};
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 use crate::analysis::report::numbers;
@@ -110,10 +111,13 @@ type Earlier<'a> = [(&'a Run, &'a EntryCell)];
 /// `history` is in order of time and does not contain `run`.
 pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgement {
     let allows = |kind| options.allow.contains(&kind);
-    let are_twins = |one: &EntryCell, other: &EntryCell| {
-        one.name == other.name && (one.settings == other.settings || allows(Kind::Workload))
+    let are_twins = |earlier: &Run, one: &EntryCell, other: &EntryCell| {
+        one.name == other.name
+            && (one.settings == other.settings || allows(Kind::Workload) || run.continues(earlier))
     };
-    let is_measured = |cell: &EntryCell| run.entry.cells.iter().any(|it| are_twins(it, cell));
+    let is_measured = |earlier: &Run, cell: &EntryCell| {
+        run.entry.cells.iter().any(|it| are_twins(earlier, it, cell))
+    };
     let hosts = environment::hosts(&Vec::from_iter(history.iter().chain([run])));
     let host = |run: &Run| hosts.get(run.entry.machine.as_str()).copied();
     let is_here = |earlier: &Run| {
@@ -121,17 +125,15 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             || host(run).is_some() && host(earlier) == host(run)
             || allows(Kind::Environment)
     };
-    let comparable = Vec::from_iter(
-        history
-            .iter()
-            .filter(|earlier| is_here(earlier) && earlier.entry.cells.iter().any(is_measured)),
-    );
+    let comparable = Vec::from_iter(history.iter().filter(|earlier| {
+        is_here(earlier) && earlier.entry.cells.iter().any(|cell| is_measured(earlier, cell))
+    }));
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
     for cell in &run.entry.cells {
         let earlier = Vec::from_iter(comparable.iter().filter_map(|run| {
-            Some((*run, run.entry.cells.iter().find(|it| are_twins(it, cell))?))
+            Some((*run, run.entry.cells.iter().find(|it| are_twins(run, it, cell))?))
         }));
-        let Some((_, latest)) = earlier.last() else {
+        let Some(last @ (_, latest)) = earlier.last() else {
             notes.push(format!("{}: no earlier run on {}", cell.name, run.place()));
             continue;
         };
@@ -139,6 +141,12 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             .map(|cell| cell.method.as_deref().unwrap_or(method::original(&cell.name)));
         if before != after {
             notes.push(format!("change of method in {}: {before} -> {after}", cell.name));
+        }
+        if cell.figures.iter().any(|figure| run.is_moved_by_upgrade(cell, figure, *last)) {
+            notes.push(format!(
+                "{}: {LOAD_CHANGED}, so the figures that this can move begin a new level",
+                cell.name
+            ));
         }
         planned.push((cell, guarded(latest, options), earlier));
     }
@@ -151,7 +159,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         figures.extend(guarded.iter().map(row));
     }
     if let Some(latest) = comparable.last() {
-        let missing = latest.entry.cells.iter().filter(|cell| !is_measured(cell));
+        let missing = latest.entry.cells.iter().filter(|cell| !is_measured(latest, cell));
         let judged = missing.map(|cell| Judged::missing(&cell.name, &options.limits));
         figures.extend(judged.map(|judged| Row { judged, change: None }));
         // A failure may go back to an earlier change.
@@ -224,15 +232,26 @@ fn row(
         assumed_noise: guarded.assumed_noise,
         significance,
     });
-    for (run, cell) in earlier {
-        if let Some(figure) = find(cell, &name) {
+    let mut previous = None;
+    for &(run, cell) in earlier {
+        let Some(figure) = find(cell, &name) else { continue };
+        if previous
+            .replace((run, cell))
+            .is_some_and(|before| run.is_moved_by_upgrade(cell, figure, before))
+        {
+            level.accept(sample(run, cell, figure));
+        } else {
             level.add(sample(run, cell, figure), run.accepted);
         }
     }
     let figure = find(cell, &name);
+    let is_upgraded = figure
+        .zip(previous)
+        .is_some_and(|(figure, before)| run.is_moved_by_upgrade(cell, figure, before));
     let assessed =
         figure.and_then(|figure| Some((figure, level.assess(&sample(run, cell, figure))?)));
     let (decision, reason) = match &assessed {
+        Some(_) if is_upgraded => (Decision::Pass, Some("new level after an upgrade".to_owned())),
         Some((figure, assessment)) => {
             let is_beyond = sample(run, cell, figure).cost - assessment.level > limit.ln_1p();
             (assessment.decision, reason(assessment, is_beyond))
@@ -252,7 +271,7 @@ fn row(
         noise: assessment.noise,
         steal: assessment.steal,
         detectable: level.detectable(&sample(run, cell, figure)).exp_m1(),
-        accepted: run.accepted && level.is_change(&sample(run, cell, figure)),
+        accepted: is_upgraded || (run.accepted && level.is_change(&sample(run, cell, figure))),
     });
     Row {
         judged: Judged { cell: cell.name.clone(), figure: name, limit, decision, reason },

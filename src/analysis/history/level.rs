@@ -272,7 +272,7 @@ impl<'a> Level<'a> {
     }
 
     /// Begins a level with `sample` and the pending runs near it.
-    fn accept(&mut self, sample: Sample<'a>) {
+    pub(super) fn accept(&mut self, sample: Sample<'a>) {
         let reach = self.rules.allowed / 2.0;
         self.pending.retain(|run| (run.sample.cost - sample.cost).abs() <= reach);
         self.pending.push(Recorded { sample, has_failed: false });

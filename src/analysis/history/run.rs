@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::analysis::compare::blocks::complete_repeats;
 use crate::analysis::compare::cluster::Cluster;
 use crate::analysis::compare::row::Metric;
-use crate::analysis::compare::{comparable, steal};
+use crate::analysis::compare::upgrade::Moved;
+use crate::analysis::compare::{comparable, steal, upgrade};
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
 use crate::runtime::measure::machine::{self, Facts};
@@ -29,12 +30,15 @@ pub(crate) struct Run {
     /// The fewest repeats behind an interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<usize>,
-    /// The settings behind the cells' digests. They serve only to name a difference.
+    /// The settings behind the cells' digests. They name a difference, and match runs across an upgrade.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) workload_settings: BTreeMap<String, String>,
     /// The share of the CPU time that was stolen from each of the entry's cells, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) steal_percents: Vec<Option<f64>>,
+    /// As [`upgrade::reread_settings`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) reread_settings: Option<Vec<String>>,
     /// Whether the user accepted the changes of its figures.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) accepted: bool,
@@ -49,6 +53,7 @@ impl From<Entry> for Run {
             repeats: None,
             workload_settings: BTreeMap::new(),
             steal_percents: Vec::new(),
+            reread_settings: None,
             accepted: false,
         }
     }
@@ -62,6 +67,7 @@ impl Run {
             cluster: Some(Cluster::of(result)),
             repeats: repeats.filter(|count| *count > 1).min(),
             workload_settings: workload_settings(result),
+            reread_settings: upgrade::reread_settings(result),
             steal_percents: recorded_cells(result).map(steal::percent).collect(),
             ..Entry::new(result, commit)?.into()
         })
@@ -74,7 +80,12 @@ impl Run {
         joined.steal_percents = runs.iter().flat_map(|run| run.steal_percents.clone()).collect();
         workload.clone_into(&mut joined.entry.workload);
         joined.entry.cells.clear();
-        for Run { entry, workload_settings, .. } in runs {
+        for Run { entry, workload_settings, reread_settings, .. } in runs {
+            if reread_settings.as_ref().map(Vec::len)
+                > joined.reread_settings.as_ref().map(Vec::len)
+            {
+                joined.reread_settings = reread_settings;
+            }
             joined.workload_settings.retain(|key, value| workload_settings.get(key) == Some(value));
             for mut cell in entry.cells {
                 cell.name = format!("{}: {}", entry.workload, cell.name);
@@ -96,10 +107,42 @@ impl Run {
                 .map(|fails| (capacity.holds_per_s.round(), fails.round())),
         };
         let (name, settings) = (capacity.name.clone(), digest(&capacity.settings));
-        self.entry.cells = vec![EntryCell { name, settings, figures: vec![figure], method: None }];
+        let method =
+            self.entry.cells.first().and_then(|cell| upgrade::client_mark(cell.method.as_ref()?));
+        self.entry.cells = vec![EntryCell { name, settings, figures: vec![figure], method }];
         self.steal_percents.clear();
         CAPACITY_WORKLOAD.clone_into(&mut self.entry.workload);
         Run { workload_settings: publishable(capacity.settings.clone()), ..self }
+    }
+
+    /// Whether `earlier` is the same job under a release that read its files differently.
+    pub(super) fn continues(&self, earlier: &Run) -> bool {
+        let reread = self.reread_settings.as_deref().filter(|_| earlier.reread_settings.is_none());
+        upgrade::agree_beside(
+            reread.unwrap_or_default(),
+            &earlier.workload_settings,
+            &self.workload_settings,
+        )
+    }
+
+    /// Whether an upgrade since `before`, a cell of `earlier`, may have moved `figure` of `cell`.
+    pub(super) fn is_moved_by_upgrade(
+        &self,
+        cell: &EntryCell,
+        figure: &Figure,
+        (earlier, before): (&Run, &EntryCell),
+    ) -> bool {
+        let [old, new] = [before, cell].map(|cell| cell.method.as_deref().unwrap_or_default());
+        let is_reread = before.settings != cell.settings && self.continues(earlier);
+        let moved =
+            upgrade::moved(old, new, earlier.workload_settings.contains_key("load.linger_scope"));
+        match moved.or(is_reread.then_some(Moved::Latencies)) {
+            Some(Moved::Latencies) => {
+                !figure.bigger_is_better || self.entry.workload == CAPACITY_WORKLOAD
+            }
+            Some(Moved::All) => true,
+            None => false,
+        }
     }
 
     pub(super) fn steal_percent(&self, cell: &str) -> Option<f64> {

@@ -30,6 +30,9 @@ pub(crate) struct ClientView {
     pub(crate) brokers: Vec<BrokerView>,
     /// The errors in produce responses, other than those that point to another leader.
     pub(crate) refusals: Vec<Refusal>,
+    /// The first of them after which a batch was given up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) first_loss: Option<String>,
     /// The shortest time that a produce request took. It includes the first, which waited behind no other.
     pub(crate) fastest_response_ms: Option<f64>,
     /// The CPUs that the threads of the producers and consumers used.
@@ -84,6 +87,15 @@ pub(crate) struct BrokerEvent {
     pub(crate) broker: i32,
     /// When it was seen, in seconds of the measured part.
     pub(crate) second: u64,
+}
+
+impl ClientView {
+    /// The first error that lost records, or else the most frequent one.
+    pub(crate) fn main_refusal(&self) -> Option<&Refusal> {
+        self.refusals
+            .iter()
+            .max_by_key(|it| (self.first_loss.as_ref() == Some(&it.error), it.batches))
+    }
 }
 
 impl Cell {

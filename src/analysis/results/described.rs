@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::method::PAYLOAD_DIGEST;
 use crate::config::cells::Cell as Planned;
 use crate::config::keys::rebalance::varied::Varied;
 use crate::config::keys::replication::load::FlushTable;
@@ -43,6 +44,13 @@ pub fn workload(workload: &Workload) -> schema::Workload {
         group_event: events.iter().map(|one| object(group_event(one))).collect(),
     };
     described.load.extend(workload.later_load().described());
+    described.load.extend(
+        workload
+            .later_load()
+            .samples
+            .iter()
+            .map(|all| (PAYLOAD_DIGEST.to_owned(), all.digest().into())),
+    );
     add_presets(workload, &mut described);
     migration::add_deprecated_fields(&mut described);
     described

@@ -23,6 +23,10 @@ const REPLICATED_RUN: &str = "unbroken run with the cluster's default replicatio
 /// The key of `environment` for the settings by which a result is matched with others, where it ran with
 /// different ones.
 const SERIES_SETTINGS: &str = "series_settings";
+/// The key of `environment` that is true if a file described the producers.
+const PRODUCER_FILE: &str = "has_producer_file";
+/// The key of `[load]` in a result by which its sample records are matched, in place of their path.
+pub(crate) const PAYLOAD_DIGEST: &str = "payload_digest";
 /// The keys of `[cluster]` that a survey fits to the free space.
 const LOG_SIZES: [&str; 3] = ["segment_bytes", "retention_bytes", "message_bytes_max"];
 
@@ -60,6 +64,14 @@ impl RunResult {
         self.environment[SERIES_SETTINGS]["threads"] = threads.into();
     }
 
+    pub(crate) fn mark_producer_file(&mut self) {
+        self.environment[PRODUCER_FILE] = true.into();
+    }
+
+    pub(crate) fn has_producer_file(&self) -> bool {
+        self.environment[PRODUCER_FILE] == true
+    }
+
     /// Has this result matched by the values that `other` has for `keys`. Returns whether any differs.
     fn match_by(&mut self, other: &Workload, keys: &[&str]) -> bool {
         let mut differs = false;
@@ -78,7 +90,11 @@ impl RunResult {
 
     /// The value by which `key` is matched, if that is not the one that it ran with. Null leaves it out.
     pub(crate) fn series_setting(&self, key: &str) -> Option<&Value> {
-        self.environment.get(SERIES_SETTINGS)?.get(key)
+        match key {
+            PAYLOAD_DIGEST => Some(&Value::Null),
+            "payload_file" => self.workload.load.get(PAYLOAD_DIGEST),
+            _ => self.environment.get(SERIES_SETTINGS)?.get(key),
+        }
     }
 
     /// The workload with the values by which it is matched.

@@ -1,6 +1,7 @@
 //! Where a cluster is and how to connect to it: flags, and Kafka's `client.properties`. A flag
 //! overrides the file.
 
+mod client_file;
 mod jks;
 mod keystore;
 mod oauth;
@@ -12,15 +13,16 @@ mod tls;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
 
+pub(super) use self::client_file::{ClientFile, dotted};
 use self::properties::Properties;
-pub(super) use self::properties::{Setting, read_properties, unused};
+pub(super) use self::properties::{Setting, read_client_file, read_properties, unused};
 use self::sasl::SaslArguments;
 use self::tls::TlsArguments;
+use crate::config::workload::Client;
 use crate::load::client::access::Access;
 
 /// Values of `security.protocol`, with whether they use TLS and SASL.
@@ -54,16 +56,21 @@ impl AccessArguments {
     /// # Errors
     /// The setting that is missing or unusable.
     pub fn resolve(&self) -> Result<(String, Access), String> {
-        self.resolve_taking(&[], &mut BTreeMap::new())
+        self.resolve_taking(|_| false, None, &mut ClientFile::default())
     }
 
-    /// As [`AccessArguments::resolve`], and moves the file's settings of `keys` to `taken`.
+    /// As [`AccessArguments::resolve`], and moves the file's wanted settings to `taken`.
     pub(super) fn resolve_taking(
         &self,
-        keys: &[&str],
-        taken: &mut BTreeMap<String, Setting>,
+        is_wanted: fn(&str) -> bool,
+        client: Option<Client>,
+        taken: &mut ClientFile,
     ) -> Result<(String, Access), String> {
-        let file = self.command_config.as_deref().map(Properties::read).transpose()?;
+        let file = self
+            .command_config
+            .as_deref()
+            .map(|path| Properties::read(path, client))
+            .transpose()?;
         let mut file = file.unwrap_or_default();
         let listed = file.take("bootstrap.servers").map(|setting| setting.value);
         let servers = servers(self.bootstrap.as_deref().or(listed.as_deref()).unwrap_or(""))?;
@@ -71,7 +78,7 @@ impl AccessArguments {
         let (uses_tls, uses_sasl) = protocol.transpose()?.unwrap_or_default();
         let tls = self.tls.resolve(&mut file, uses_tls)?;
         let login = self.sasl.resolve(&mut file, uses_sasl, tls.as_ref())?;
-        taken.extend(keys.iter().filter_map(|&key| Some((key.to_owned(), file.take(key)?))));
+        *taken = file.take_for_producers(is_wanted);
         file.unused().iter().for_each(|note| super::say(note));
         Ok((servers, Access { tls, login }))
     }

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::client_file::ClientFile;
 use super::providers::Providers;
 use crate::config::files;
 use crate::config::units::{self, Scalar};
+use crate::config::workload::Client;
 
 /// Prefixes of the keys that can have an effect.
 const CONNECTION_KEYS: [&str; 5] = ["bootstrap.", "https.", "security.", "ssl.", "sasl."];
@@ -41,21 +43,25 @@ impl Setting {
 #[derive(Default)]
 pub(super) struct Properties {
     file: String,
+    client: Option<Client>,
     settings: BTreeMap<String, Setting>,
 }
 
 impl Properties {
-    pub(super) fn read(file: &Path) -> Result<Properties, String> {
+    pub(super) fn read(file: &Path, client: Option<Client>) -> Result<Properties, String> {
         let text = text_of(file)
             .map_err(|error| format!("--command-config {}: {error}", file.display()))?;
-        Properties::parse(&file.display().to_string(), &text)
+        Properties::parse(&file.display().to_string(), &text, client)
     }
 
     /// Placeholders are resolved. Outside the connection settings, one that cannot be stays as it is.
-    pub(super) fn parse(file: &str, text: &str) -> Result<Properties, String> {
-        let entries = entries(file, text)?.into_iter();
-        let settings = entries.map(|(key, setting)| (key.to_ascii_lowercase(), setting)).collect();
-        let mut properties = Properties { file: file.to_owned(), settings };
+    pub(super) fn parse(
+        file: &str,
+        text: &str,
+        client: Option<Client>,
+    ) -> Result<Properties, String> {
+        let ClientFile { client, settings } = ClientFile::parse(file, text, client)?;
+        let mut properties = Properties { file: file.to_owned(), client, settings };
         let providers = Providers::take(&mut properties);
         for (key, Setting { origin, value }) in &mut properties.settings {
             if CONNECTION_KEYS.iter().any(|prefix| key.starts_with(prefix)) {
@@ -65,6 +71,14 @@ impl Properties {
             }
         }
         Ok(properties)
+    }
+
+    /// Takes the settings that can bear on a verdict's producers.
+    pub(super) fn take_for_producers(&mut self, is_wanted: fn(&str) -> bool) -> ClientFile {
+        let (settings, rest) =
+            std::mem::take(&mut self.settings).into_iter().partition(|(key, _)| is_wanted(key));
+        self.settings = rest;
+        ClientFile { client: self.client, settings }
     }
 
     pub(super) fn name(&self) -> &str {
@@ -125,14 +139,32 @@ pub(in crate::cli) fn read_properties(
     let name = file.display().to_string();
     let text = text_of(file).map_err(|error| format!("{flag} {name}: {error}"))?;
     let mut settings = BTreeMap::from_iter(entries(&name, &text)?);
+    resolve_placeholders(name, &mut settings);
+    Ok(settings)
+}
+
+/// The same for a producer's file.
+pub(in crate::cli) fn read_client_file(
+    flag: &str,
+    file: &Path,
+    client: Option<Client>,
+) -> Result<ClientFile, String> {
+    let name = file.display().to_string();
+    let text = text_of(file).map_err(|error| format!("{flag} {name}: {error}"))?;
+    let mut read = ClientFile::parse(&name, &text, client)?;
+    resolve_placeholders(name, &mut read.settings);
+    Ok(read)
+}
+
+fn resolve_placeholders(name: String, settings: &mut BTreeMap<String, Setting>) {
     let lowered = settings.iter().map(|(key, setting)| (key.to_ascii_lowercase(), setting.clone()));
-    let providers = Providers::take(&mut Properties { file: name, settings: lowered.collect() });
+    let providers =
+        Providers::take(&mut Properties { file: name, client: None, settings: lowered.collect() });
     for Setting { value, .. } in settings.values_mut() {
         if let Ok(resolved) = providers.resolve(value) {
             *value = resolved;
         }
     }
-    Ok(settings)
 }
 
 /// A note that names the `keys` of `file` that have no effect.
@@ -161,7 +193,7 @@ pub(super) fn entries(file: &str, text: &str) -> Result<Vec<(String, Setting)>, 
     let text = text.replace("\r\n", "\n");
     let mut lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
     while let Some((line, number)) = lines.next() {
-        if line.is_empty() || line.starts_with(['#', '!']) {
+        if is_comment(line) {
             continue;
         }
         let mut line = line.to_owned();
@@ -169,14 +201,29 @@ pub(super) fn entries(file: &str, text: &str) -> Result<Vec<(String, Setting)>, 
             line.pop();
             line.push_str(lines.next().map_or("", |(next, _)| next));
         }
-        let (key, rest) = line.split_at(line.find(['=', ':', ' ', '\t']).unwrap_or(line.len()));
-        let rest = rest.trim_start();
-        let origin = format!("{file}:{number}: {key}");
-        let value = unescape(rest.strip_prefix(['=', ':']).unwrap_or(rest).trim())
+        let (key, Setting { origin, value }) = entry(file, number, &line);
+        let value = unescape(&value)
             .ok_or_else(|| format!("{origin}: \\u must be followed by four hex digits"))?;
-        entries.push((key.to_owned(), Setting { origin, value }));
+        entries.push((key, Setting { origin, value }));
     }
     Ok(entries)
+}
+
+/// The same without escapes and continued lines, as librdkafka's tools read a file.
+pub(super) fn verbatim_entries(file: &str, text: &str) -> Vec<(String, Setting)> {
+    let lines = text.lines().map(str::trim).zip(1..).filter(|(line, _)| !is_comment(line));
+    lines.map(|(line, number)| entry(file, number, line)).collect()
+}
+
+fn is_comment(line: &str) -> bool {
+    line.is_empty() || line.starts_with(['#', '!'])
+}
+
+fn entry(file: &str, number: usize, line: &str) -> (String, Setting) {
+    let (key, rest) = line.split_at(line.find(['=', ':', ' ', '\t']).unwrap_or(line.len()));
+    let rest = rest.trim_start();
+    let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim().to_owned();
+    (key.to_owned(), Setting { origin: format!("{file}:{number}: {key}"), value })
 }
 
 fn unescape(text: &str) -> Option<String> {

@@ -61,13 +61,13 @@ fn errors_and_unused_keys_are_named_without_secrets() {
         ("sasl.jaas.config=M required password=\"hunter2", ":2: sasl.jaas.config: must have"),
         ("sasl.jaas.config=M required password=hunter2 tokenauth=true;", "tokenauth: delegation"),
         ("sasl.password=hunter2", "name the user"),
-        ("sasl.password=hunter2\\u1", ":2: sasl.password: \\u must"),
+        ("sasl.jaas.config=hunter2\\u1", ":2: sasl.jaas.config: \\u must"),
     ] {
         let text = format!("security.protocol=SASL_PLAINTEXT\n{text}");
         let error = resolve("--bootstrap a:1 --command-config", text).unwrap_err();
         assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
     }
-    let file = Properties::parse("f", "linger.ms=5\nacks=all\nhunter2").unwrap();
+    let file = Properties::parse("f", "linger.ms=5\nacks=all\nhunter2", None).unwrap();
     assert_eq!(file.unused().unwrap(), "f: not used: (other), acks, linger.ms");
 }
 

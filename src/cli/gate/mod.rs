@@ -14,6 +14,7 @@ use crate::analysis::compare::comparable::{Kind, are_twins};
 use crate::analysis::compare::gate::{self, Decision, Judgement, Limits};
 use crate::analysis::compare::report::{self, Endpoints, Options, Report};
 use crate::analysis::compare::text;
+use crate::analysis::compare::upgrade;
 use crate::analysis::compare::verdict::Correction;
 use crate::analysis::compare::{capacity, comparable};
 use crate::analysis::results::capacity::CapacityFigure;
@@ -147,10 +148,19 @@ fn judge_capacities(
 ) -> Result<Judgement, Failure> {
     let mut obstacles = comparable::obstacles(base, new);
     obstacles.retain(|obstacle| obstacle.kind != Kind::Workload);
-    obstacles.extend(capacity::obstacles(figures[0], figures[1]));
+    obstacles.extend(capacity::obstacles(
+        figures[0],
+        figures[1],
+        &upgrade::excused_settings(base, new),
+    ));
     let allowed = compare::overridden(obstacles, &arguments.common.allow)?;
     let report = Report { allowed, ..done(report::compare(base, new, &options(arguments)))? };
-    Ok(capacity::judge(figures, report, limits(arguments)))
+    let has_load_changed = base
+        .cells
+        .iter()
+        .zip(&new.cells)
+        .any(|(before, after)| upgrade::moved_since(base, before, after).is_some());
+    Ok(capacity::judge(figures, report, limits(arguments), has_load_changed))
 }
 
 fn compare_stored(
@@ -158,6 +168,7 @@ fn compare_stored(
     base: &RunResult,
     new: &RunResult,
 ) -> Result<Report, Failure> {
+    let base = &upgrade::aligned(base, new);
     let allowed = compare::allowed(base, new, &arguments.common.allow)?;
     check_sound("BASE", base)?;
     check_sound("NEW", new)?;

@@ -10,6 +10,7 @@ use super::producers::{Described, Inherited, ProducerFlags};
 use crate::cli::exit::Failure;
 use crate::cli::say;
 use crate::config::units::{self, Scalar, duration_from_str};
+use crate::config::workload::Client;
 use crate::kafka::types::DurabilityMode;
 use crate::survey::capacity::Goal;
 use crate::survey::need::{Need, RECORDS_PER_S_MIN};
@@ -135,6 +136,11 @@ impl NeedFlags {
         Ok(Options { need, goal, settings, question, ..Options::default() })
     }
 
+    /// `--client` is about `--command-config` unless the producers have a file of their own.
+    pub(in crate::cli) fn client_of_command_config(&self) -> Option<Client> {
+        self.producers.client.filter(|_| self.producers.producer_config.is_none())
+    }
+
     fn goal(&self, need: &Need) -> Result<Option<Goal>, Failure> {
         let problem = match (self.need == Some(Wanted::Max), self.up_to) {
             (false, None) => return Ok(None),
@@ -200,10 +206,18 @@ impl NeedFlags {
     }
 
     fn need(&self, system: System, producers: Described) -> Result<Option<Need>, Failure> {
-        let Described { acks, linger, setup } = producers;
+        let Described { acks, linger, mut setup } = producers;
         let samples = setup.producers.samples.as_ref();
         let record_bytes =
             samples.map_or(self.record_bytes.into(), |samples| samples.mean_bytes() as f64);
+        if let Some(most) =
+            setup.producers.request_bytes_max.filter(|most| record_bytes > *most as f64)
+        {
+            say(&format!(
+                "Your producers would refuse records of {record_bytes} B: their requests are limited to {most} B."
+            ));
+            setup.unapplied.push(format!("the limit of {most} B on a record"));
+        }
         let bytes_per_s = match self.need {
             None => return Ok(None),
             Some(Wanted::Load(rate)) => rate.bytes_per_s("--need", record_bytes)?,

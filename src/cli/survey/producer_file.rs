@@ -4,46 +4,82 @@
 //! applied is named instead.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::cli::access::Setting;
-use crate::config::setup::producers::{JAVA_IN_FLIGHT, Producers};
+use crate::cli::access::{Setting, dotted};
+use crate::config::setup::keys::{self, Role};
+use crate::config::setup::producers::{
+    IN_FLIGHT_MAX, JAVA_IN_FLIGHT, JAVA_LINGER, LIBRDKAFKA_BATCH_BYTES, Producers,
+};
 use crate::config::units::{self, Scalar};
-use crate::config::workload::Codec;
+use crate::config::workload::{Client, Codec, STICKY_MS_MAX};
 
 pub(super) const BATCH_BYTES: RangeInclusive<u64> = 128..=1 << 20;
 const LINGER_MS_MAX: f64 = i32::MAX as f64;
 /// So many characters of a value are shown.
 const SHOWN_MAX: usize = 24;
 
-const ACKS: &[&str] = &["acks", "request.required.acks"];
-const BATCH_SIZE: &[&str] = &["batch.size"];
-const BUFFER: &[&str] = &["buffer.memory"];
-const CODEC: &[&str] = &["compression.type", "compression.codec"];
-const IDEMPOTENCE: &[&str] = &["enable.idempotence"];
-const IN_FLIGHT: &[&str] = &["max.in.flight.requests.per.connection", "max.in.flight"];
-const LINGER: &[&str] = &["linger.ms", "queue.buffering.max.ms"];
-const CLIENT_ID: &str = "client.id";
-const RETRIES: &str = "retries";
-/// The keys that change what a producer sends, each with the one value that a verdict has.
-const FIXED: [(&str, &str); 9] = [
-    ("compression.gzip.level", "-1"),
-    ("compression.lz4.level", "9"),
-    ("compression.zstd.level", "3"),
-    ("max.request.size", "1048576"),
-    ("partitioner.adaptive.partitioning.enable", "true"),
-    ("partitioner.availability.timeout.ms", "0"),
-    ("partitioner.class", ""),
-    ("partitioner.rack.aware", "false"),
-    ("transactional.id", ""),
-];
+/// Derived: a load that waits this long is abandoned and fails anyway.
+const HARMLESS_TIMEOUT_MS: u64 = 30_000;
+const INT_MAX: u64 = i32::MAX as u64;
 
-/// Every key that is read.
-pub(in crate::cli) fn keys() -> Vec<&'static str> {
-    let fixed = FIXED.map(|(key, _)| key);
-    [ACKS, BATCH_SIZE, BUFFER, CODEC, IDEMPOTENCE, IN_FLIGHT, LINGER, &[CLIENT_ID, RETRIES], &fixed]
-        .concat()
+const ACKS: &str = "acks";
+const BATCH_SIZE: &str = "batch.size";
+const IDEMPOTENCE: &str = "enable.idempotence";
+const IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
+const LINGER: &str = "linger.ms";
+const CLIENT_ID: &str = "client.id";
+
+/// A framework, the keys that show a file to be its own, and what it sets unless the file does.
+type Framework = (&'static str, &'static [&'static str], &'static [(&'static str, &'static str)]);
+const FRAMEWORKS: [Framework; 2] = [
+    (
+        "Kafka Streams",
+        &["application.id", "spring.kafka.streams.application-id"],
+        &[(LINGER, "100")],
+    ),
+    (
+        "Kafka Connect",
+        &["offset.storage.topic", "offset.storage.file.filename"],
+        &[(IN_FLIGHT, "1"), (IDEMPOTENCE, "false")],
+    ),
+];
+/// With these, the two frameworks write in transactions unless the value is the one given here.
+const GUARANTEES: [(&str, &str); 2] =
+    [("processing.guarantee", "at_least_once"), ("exactly.once.source.support", "disabled")];
+
+/// Whether the key of this name is applied, or may have to be named.
+pub(in crate::cli) fn bears_on_load(name: &str) -> bool {
+    match keys::find(name) {
+        Some(key) => !matches!(key.role, Role::Harmless | Role::Connection),
+        None => {
+            resembled(name).is_some()
+                || GUARANTEES.iter().any(|(key, _)| name.ends_with(key))
+                || FRAMEWORKS.iter().any(|(_, signs, _)| signs.contains(&name))
+        }
+    }
+}
+
+/// The applied key that an unknown one may stand for: misspelt, or under a prefix that is not read.
+fn resembled(name: &str) -> Option<&'static str> {
+    let words = format!(".{}.", dotted(name));
+    if [".consumer.", ".admin.", ".listener.", ".topic.", ".jaas."]
+        .iter()
+        .any(|other| words.contains(other))
+    {
+        return None;
+    }
+    let applied = Client::ALL
+        .into_iter()
+        .flat_map(|(_, client)| client.keys())
+        .filter(|key| key.role == Role::Applied);
+    applied.flat_map(|key| key.names.iter().copied()).find(|known| {
+        words.contains(&format!(".{known}."))
+            || words.ends_with(&format!(".{}.", known.replace('.', "")))
+            || strsim::osa_distance(name, known) <= 1
+    })
 }
 
 /// What flags or a file have said of the producers.
@@ -64,10 +100,11 @@ pub(super) struct ProducerFile {
 }
 
 impl ProducerFile {
-    /// Adds what the flags left open.
+    /// Adds what the flags left open, and then the defaults of a client that are not a verdict's own.
     pub(super) fn complete(&mut self, wishes: &mut Wishes) {
         let Wishes { acks, linger, codec, producers } = wishes;
-        if acks.is_none() && self.get(ACKS).is_some_and(|(_, setting)| setting.value == "0") {
+        self.add_framework_defaults();
+        if acks.is_none() && self.is(ACKS, "0") {
             self.refuse(ACKS, "a verdict times acknowledgements, so 1 is used");
             *acks = Some("1");
         }
@@ -76,20 +113,15 @@ impl ProducerFile {
             Ok(ms @ 0.0..=LINGER_MS_MAX) => Ok(Duration::from_micros((1e3 * ms).round() as u64)),
             _ => Err("must be a number of milliseconds".to_owned()),
         });
-        self.read(CODEC, codec, read_codec);
-        self.read(BUFFER, &mut producers.buffer_bytes, |text| whole(text, 1 << 10..=1 << 40));
-        if self
-            .read(BATCH_SIZE, &mut producers.batch_bytes, |text| whole(text, 0..=i32::MAX as u64))
-        {
-            self.limit_batch(&mut producers.batch_bytes);
-        }
+        self.read("compression.type", codec, read_codec);
+        self.read(BATCH_SIZE, &mut producers.batch_bytes, |text| whole(text, 0..=INT_MAX));
         let has_window = self.read(IN_FLIGHT, &mut producers.in_flight, |text| {
-            whole(text, 1..=i32::MAX as u64).map(|count| count.min(65_536) as u32)
+            whole(text, 1..=INT_MAX).map(|count| IN_FLIGHT_MAX.min(count as u32))
         });
-
+        let mut retries = None;
+        self.read("retries", &mut retries, |text| whole(text, 0..=INT_MAX));
         // As in Java, idempotence gives way to the settings that exclude it.
-        let never_retries = self.settings.get(RETRIES).is_some_and(|setting| setting.value == "0");
-        let is_excluded = never_retries
+        let is_excluded = retries == Some(0)
             || *acks == Some("1")
             || (has_window && producers.in_flight > Some(JAVA_IN_FLIGHT));
         self.read(IDEMPOTENCE, &mut producers.idempotent, |text| {
@@ -105,28 +137,116 @@ impl ProducerFile {
         if is_excluded {
             producers.idempotent.get_or_insert(false);
         }
-        if never_retries {
-            self.refuse(&[RETRIES], "a verdict retries until its run ends");
-        }
-        if producers.client_id.is_none() {
-            self.refuse(
-                &[CLIENT_ID],
-                "the load would share your producers' quota; --client-id sets one",
-            );
-        }
-        for (key, value) in FIXED {
-            if self
-                .settings
-                .get(key)
-                .is_some_and(|setting| !setting.value.eq_ignore_ascii_case(value))
-            {
-                self.refuse(&[key], "a verdict has Java's default");
+        producers.never_retries = retries == Some(0) && producers.idempotent == Some(false);
+        match producers.client {
+            Client::Java => self.complete_java(producers),
+            Client::Librdkafka => {
+                self.complete_librdkafka(producers, *linger.get_or_insert(JAVA_LINGER))
             }
+        }
+        self.limit_batch(&mut producers.batch_bytes);
+        self.name_the_rest(producers);
+    }
+
+    fn add_framework_defaults(&mut self) {
+        for (framework, signs, defaults) in FRAMEWORKS {
+            let is_its_file = signs.iter().any(|sign| self.settings.contains_key(*sign));
+            for (key, value) in defaults.iter().filter(|_| is_its_file) {
+                if let Entry::Vacant(entry) = self.settings.entry((*key).to_owned()) {
+                    entry.insert(Setting {
+                        origin: format!("{framework}: {key}"),
+                        value: (*value).to_owned(),
+                    });
+                    self.notes.push(format!(
+                        "This is a file of {framework}, whose producers default to {key}={value}."
+                    ));
+                }
+            }
+        }
+    }
+
+    fn complete_java(&mut self, producers: &mut Producers) {
+        self.read("buffer.memory", &mut producers.buffer_bytes, |text| {
+            whole(text, 1 << 10..=1 << 40)
+        });
+        self.read("max.request.size", &mut producers.request_bytes_max, |text| {
+            whole(text, 1..=INT_MAX)
+        });
+        self.read("send.buffer.bytes", &mut producers.send_buffer_bytes, |text| {
+            if text == "-1" { Ok(0) } else { whole(text, 1..=INT_MAX) }
+        });
+    }
+
+    fn complete_librdkafka(&mut self, producers: &mut Producers, linger: Duration) {
+        self.read("message.max.bytes", &mut producers.request_bytes_max, |text| {
+            whole(text, 1_000..=INT_MAX)
+        });
+        self.read("socket.send.buffer.bytes", &mut producers.send_buffer_bytes, |text| {
+            whole(text, 0..=INT_MAX)
+        });
+        self.read("batch.num.messages", &mut producers.batch_records_max, |text| {
+            whole(text, 1..=1_000_000)
+        });
+        self.read("sticky.partitioning.linger.ms", &mut producers.sticky_ms, |text| {
+            whole(text, 0..=STICKY_MS_MAX)
+        });
+        let [batch_bytes, request_bytes] = [producers.batch_bytes, producers.request_bytes_max]
+            .map(|bytes| bytes.unwrap_or(LIBRDKAFKA_BATCH_BYTES));
+        producers.batch_bytes = Some(batch_bytes.min(request_bytes));
+        producers.send_buffer_bytes.get_or_insert(0);
+        producers.sticky_ms.get_or_insert(STICKY_MS_MAX.min((2 * linger).as_millis() as u64));
+        let is_idempotent = *producers.idempotent.get_or_insert(false);
+        producers.in_flight.get_or_insert(if is_idempotent {
+            JAVA_IN_FLIGHT
+        } else {
+            IN_FLIGHT_MAX
+        });
+    }
+
+    /// Names every key that was not applied and can change the verdict.
+    fn name_the_rest(&mut self, producers: &Producers) {
+        let client = producers.client;
+        for (name, Setting { value, .. }) in self.settings.clone() {
+            let is_long =
+                |ms: u64| ms >= HARMLESS_TIMEOUT_MS || (ms == 0 && client == Client::Librdkafka);
+            let reason = match client.key(&name).or(keys::find(&name)) {
+                _ if name == CLIENT_ID && producers.client_id.is_some() => continue,
+                _ if name == CLIENT_ID => {
+                    "the load would share your producers' quota; --client-id sets one".to_owned()
+                }
+                Some(key) if value.eq_ignore_ascii_case(key.default) => continue,
+                Some(key) => match key.role {
+                    Role::Applied if client.key(&name).is_none() => {
+                        format!("{} has no such key; --client names the library", client.label())
+                    }
+                    Role::Unmodelled => "a verdict has the client's default".to_owned(),
+                    Role::Timeout if !value.parse().is_ok_and(is_long) => {
+                        "a verdict waits longer; --p99 limits the wait".to_owned()
+                    }
+                    _ => continue,
+                },
+                None if GUARANTEES
+                    .iter()
+                    .any(|(key, plain)| name.ends_with(key) && value != *plain) =>
+                {
+                    "a verdict has no transactions".to_owned()
+                }
+                None => match resembled(&name) {
+                    Some(known) => {
+                        format!("if it is your producers' {known}, write it under that name")
+                    }
+                    None => continue,
+                },
+            };
+            self.refuse(&name, &reason);
         }
     }
 
     /// The smallest batch holds one record, as under `batch.size=0`.
     fn limit_batch(&mut self, batch_bytes: &mut Option<u64>) {
+        if !self.settings.contains_key(BATCH_SIZE) {
+            return;
+        }
         if *batch_bytes > Some(*BATCH_BYTES.end()) {
             self.refuse(BATCH_SIZE, "the largest, 1MiB, is used");
         }
@@ -134,34 +254,35 @@ impl ProducerFile {
             batch_bytes.map(|bytes| bytes.clamp(*BATCH_BYTES.start(), *BATCH_BYTES.end()));
     }
 
-    fn get(&self, names: &[&str]) -> Option<(&String, &Setting)> {
-        names.iter().find_map(|name| self.settings.get_key_value(*name))
+    fn is(&self, name: &str, value: &str) -> bool {
+        self.settings.get(name).is_some_and(|setting| setting.value == value)
     }
 
     /// Sets `wish` from the file unless a flag has. Returns whether it did.
     fn read<T>(
         &mut self,
-        names: &[&str],
+        name: &str,
         wish: &mut Option<T>,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> bool {
-        let (None, Some((_, setting))) = (&wish, self.get(names)) else { return false };
+        let (None, Some(setting)) = (&wish, self.settings.get(name)) else { return false };
         match parse(&setting.value) {
             Ok(value) => *wish = Some(value),
             Err(_) if setting.value.contains("${") => {
-                self.refuse(names, "its placeholder is unresolved")
+                self.refuse(name, "its placeholder is unresolved")
             }
-            Err(allowed) => self.refuse(names, &allowed),
+            Err(allowed) => self.refuse(name, &allowed),
         }
         wish.is_some()
     }
 
-    fn refuse(&mut self, names: &[&str], reason: &str) {
-        let Some((key, Setting { origin, value })) = self.get(names) else { return };
+    fn refuse(&mut self, name: &str, reason: &str) {
+        let Some(Setting { origin, value }) = self.settings.get(name) else { return };
+        let written = origin.rsplit(": ").next().unwrap_or(name).escape_debug().to_string();
         let shown = value.escape_debug().to_string();
         let note = format!("{origin} = {shown}: not used: {reason}");
-        let is_name = key.ends_with(".id") || shown.len() > SHOWN_MAX;
-        self.unapplied.push(if is_name { key.clone() } else { format!("{key}={shown}") });
+        let is_name = name.ends_with(".id") || shown.is_empty() || shown.len() > SHOWN_MAX;
+        self.unapplied.push(if is_name { written } else { format!("{written}={shown}") });
         self.notes.push(note);
     }
 }
@@ -188,7 +309,10 @@ pub(super) mod tests {
         let entry = |(pair, line): (&str, u32)| {
             let (key, value) = pair.split_once('=').unwrap();
             (
-                key.to_owned(),
+                keys::find(key)
+                    .filter(|known| known.role == Role::Applied)
+                    .map_or(key, |known| known.names[0])
+                    .to_owned(),
                 Setting { origin: format!("f:{line}: {key}"), value: value.to_owned() },
             )
         };
@@ -197,7 +321,7 @@ pub(super) mod tests {
 
     fn read(text: &str, mut wishes: Wishes) -> (Wishes, ProducerFile) {
         let mut file = ProducerFile { settings: settings(text), ..ProducerFile::default() };
-        assert!(file.settings.keys().all(|key| keys().contains(&key.as_str())));
+        assert!(file.settings.keys().all(|key| bears_on_load(key)));
         file.complete(&mut wishes);
         (wishes, file)
     }
@@ -226,7 +350,7 @@ pub(super) mod tests {
 
     #[test]
     fn what_cannot_be_applied_is_named_and_a_client_id_is_never_taken() {
-        let named = "acks=0 linger.ms=${L} compression.type=brotli batch.size=9999999 enable.idempotence=true client.id";
+        let named = "acks=0 linger.ms=${L} compression.type=brotli enable.idempotence=true batch.size=9999999 client.id";
         let (wishes, file) =
             read(&format!("{named}=orders max.request.size=1048576"), Wishes::default());
         assert_eq!(file.unapplied.join(" "), named);
@@ -234,9 +358,51 @@ pub(super) mod tests {
         let nearest = Producers {
             batch_bytes: Some(1 << 20),
             idempotent: Some(false),
+            request_bytes_max: Some(1 << 20),
             ..Producers::default()
         };
         assert_eq!((wishes.acks, wishes.producers), (Some("1"), nearest));
+    }
+
+    #[test]
+    fn every_key_of_both_clients_does_what_its_table_says() {
+        for (_, client) in Client::ALL {
+            let completed = |settings| {
+                let mut wishes = Wishes::default();
+                wishes.producers.client = client;
+                let mut file = ProducerFile { settings, ..ProducerFile::default() };
+                file.complete(&mut wishes);
+                (format!("{wishes:?}"), file.unapplied.len())
+            };
+            let (plain, _) = completed(BTreeMap::new());
+            for key in client.keys() {
+                let value = match key.names[0] {
+                    ACKS => "1",
+                    IDEMPOTENCE => "true",
+                    "retries" => "0",
+                    "compression.type" => "lz4",
+                    _ => "2000",
+                };
+                let (wishes, named) = completed(settings(&format!("{}={value}", key.names[0])));
+                let is_named = matches!(key.role, Role::Unmodelled | Role::Timeout);
+                assert_eq!(
+                    (wishes != plain, named),
+                    (key.role == Role::Applied, is_named.into()),
+                    "{key:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_key_that_only_resembles_a_producers_is_named() {
+        let text = "batch.num.messages=5 kafka_linger_ms=9 linger.sm=9 processing.guarantee=exactly_once_v2";
+        let (wishes, file) = read(&format!("{text} application.id=a"), Wishes::default());
+        assert_eq!(
+            (file.unapplied.join(" ").as_str(), wishes.linger),
+            (text, Some(Duration::from_millis(100)))
+        );
+        assert!(!bears_on_load("consumer.send.buffer.bytes") && !bears_on_load("group.id"));
     }
 
     #[test]

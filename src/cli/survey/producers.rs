@@ -7,17 +7,14 @@ use std::time::Duration;
 use clap::Args;
 
 use super::producer_file::{self, BATCH_BYTES, ProducerFile, Wishes, read_acks, read_codec};
-use crate::cli::access::{self, Setting};
+use crate::cli::access::{self, ClientFile};
 use crate::cli::say;
 use crate::config::setup::Setup;
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, Producers};
 use crate::config::units::{self, Scalar, duration_from_str};
 use crate::config::workload::producers::{CLIENT_ID_BYTES_MAX, read_samples};
-use crate::config::workload::{Codec, PRODUCERS_MAX};
+use crate::config::workload::{Client, Codec, PRODUCERS_MAX};
 use crate::survey::settings;
-
-/// In a payload file of fewer batches than this, a batch often draws a line twice.
-const SAMPLE_BATCHES_MIN: u64 = 20;
 
 #[derive(Debug, Args)]
 pub(super) struct ProducerFlags {
@@ -26,9 +23,13 @@ pub(super) struct ProducerFlags {
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PRODUCERS_MAX)))]
     producers: Option<u32>,
-    /// Your producers' properties file; flags override it [default for drive: --command-config]
+    /// Your producers' properties or YAML file; flags override it [default for drive: --command-config]
     #[arg(long, value_name = "FILE", requires = "need")]
-    producer_config: Option<PathBuf>,
+    pub(super) producer_config: Option<PathBuf>,
+    /// Whose batching and defaults the producers have: java or librdkafka [default: by the file's keys, or
+    /// else java]
+    #[arg(long, value_name = "LIBRARY", value_parser = client, requires = "need")]
+    pub(super) client: Option<Client>,
     /// What producers wait for: 1 or all [default: all]
     #[arg(long, value_parser = read_acks, requires = "need", allow_negative_numbers = true)]
     acks: Option<&'static str>,
@@ -41,7 +42,8 @@ pub(super) struct ProducerFlags {
     /// The producers' compression.type: none, gzip, snappy, lz4 or zstd. --need counts bytes before it
     #[arg(long, value_name = "CODEC", value_parser = read_codec, requires = "need")]
     compression: Option<Codec>,
-    /// Sample records, one value on each line. Each record is drawn from them
+    /// Sample records to draw from: lines or JSON documents, plain or in gzip, or a directory with a file
+    /// for each
     #[arg(long, value_name = "FILE", requires = "need", conflicts_with = "record_bytes")]
     payload_file: Option<String>,
     /// The producers' client.id. The load shares that id's quota, so it is never read from a file
@@ -55,7 +57,7 @@ pub(in crate::cli) struct Inherited {
     /// `--driver-threads`, where it also gives their number.
     pub(in crate::cli) threads: Option<u8>,
     /// Their settings in `--command-config`.
-    pub(in crate::cli) properties: BTreeMap<String, Setting>,
+    pub(in crate::cli) properties: ClientFile,
 }
 
 /// The producers' part of a need.
@@ -79,6 +81,7 @@ impl ProducerFlags {
         let read = |path: &String| {
             read_samples(path).map_err(|why| format!("--payload-file {path}: {why}"))
         };
+        let samples = self.payload_file.as_ref().map(read).transpose()?;
         let producers = Producers {
             count: self.producers.or(inherited.threads.map(u32::from)),
             is_one_per_thread: self.producers.is_none() && inherited.threads.is_some(),
@@ -88,8 +91,11 @@ impl ProducerFlags {
             buffer_bytes: settings::size(settings, "buffer_bytes"),
             compression: Codec::None,
             payload_file: self.payload_file.clone(),
-            samples: self.payload_file.as_ref().map(read).transpose()?,
+            payload_digest: samples.as_ref().map(|all| all.digest()),
+            distinct_payload_bytes: samples.as_ref().map(|all| all.distinct_bytes as u64),
+            samples,
             client_id: self.client_id.clone(),
+            ..Producers::default()
         };
         // Only the workloads with independent producers may have this key.
         if producers.buffer_bytes.is_some() {
@@ -98,14 +104,18 @@ impl ProducerFlags {
         let linger = settings::duration(settings, "linger");
         let mut wishes = Wishes { acks: self.acks, linger, codec: self.compression, producers };
 
-        let mut file = ProducerFile { settings: inherited.properties, ..ProducerFile::default() };
+        let ClientFile { mut client, settings } = inherited.properties;
+        let mut file = ProducerFile { settings, ..ProducerFile::default() };
         if let Some(path) = &self.producer_config {
-            let (all, known) =
-                (access::read_properties("--producer-config", path)?, producer_file::keys());
-            let others = all.keys().filter(|key| !known.contains(&key.as_str()));
+            let own = access::read_client_file("--producer-config", path, self.client)?;
+            let others = own.settings.keys().filter(|key| !producer_file::bears_on_load(key));
             file.notes.extend(access::unused(&path.display().to_string(), others));
-            file.settings.extend(all);
+            // The login may be that of another tool than the producers.
+            client = own.client;
+            file.settings.extend(own.settings);
         }
+        wishes.producers.has_file = client.is_some() || !file.settings.is_empty();
+        wishes.producers.client = self.client.or(client).unwrap_or_default();
         file.complete(&mut wishes);
         let producers =
             Producers { compression: wishes.codec.unwrap_or_default(), ..wishes.producers };
@@ -115,15 +125,20 @@ impl ProducerFlags {
     }
 }
 
+/// Only the run shows how full the batches get, and its screen says so again if they were.
 fn few_samples(producers: &Producers) -> Option<String> {
-    let least = SAMPLE_BATCHES_MIN * producers.batch_bytes.unwrap_or(JAVA_BATCH_BYTES);
-    (producers.compresses() && (producers.samples.as_ref()?.total_bytes() as u64) < least).then(|| {
-        format!("--payload-file: lines will repeat within a batch, which flatters compression; give {} or more", units::show_size(least))
+    producers.is_ratio_flattered(producers.batch_bytes.unwrap_or(JAVA_BATCH_BYTES)).then(|| {
+        "--payload-file: records will repeat within a full batch, which flatters compression"
+            .to_owned()
     })
 }
 
 fn batch_bytes(text: &str) -> Result<u64, String> {
     units::size_in(BATCH_BYTES)(&Scalar::Text(text.to_ascii_lowercase()))
+}
+
+fn client(text: &str) -> Result<Client, String> {
+    units::choice(&Client::ALL)(&Scalar::Text(text.to_owned()))
 }
 
 fn client_id(text: &str) -> Result<String, String> {

@@ -3,6 +3,7 @@
 //! It is part of the verdict's need. The workloads, the judge, the screen and the dry run derive from it.
 
 pub(crate) mod brokers;
+pub(crate) mod keys;
 pub(crate) mod producers;
 
 use serde::{Deserialize, Serialize};

@@ -1,11 +1,11 @@
-//! The user's producers, and the defaults of Kafka's Java client.
+//! The user's producers, and the defaults of their clients.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::workload::{Codec, Samples};
+use crate::config::workload::{Client, Codec, Samples};
 
 /// The defaults of `linger.ms`, `batch.size` and `max.in.flight.requests.per.connection` in the Java
 /// producer of Kafka 4.
@@ -13,6 +13,12 @@ pub(crate) const JAVA_LINGER: Duration = Duration::from_millis(5);
 pub(crate) const JAVA_BATCH_BYTES: u64 = 16 << 10;
 pub(crate) const JAVA_IN_FLIGHT: u32 = 5;
 
+/// The default of librdkafka's `batch.size` and `message.max.bytes`. Its linger is Java's.
+pub(crate) const LIBRDKAFKA_BATCH_BYTES: u64 = 1_000_000;
+/// The largest window. It stands for librdkafka's default of a million.
+pub(crate) const IN_FLIGHT_MAX: u32 = 65_536;
+/// Threads that divide the partitions shrink their requests to bound a larger window's memory.
+const SHARED_IN_FLIGHT_MAX: u32 = 256;
 /// What a batch takes beside its records, and about what a record takes beside its value.
 pub(crate) const BATCH_HEADER_BYTES: f64 = 61.0;
 pub(crate) const FRAMING_BYTES: f64 = 10.0;
@@ -21,6 +27,9 @@ pub(crate) const FRAMING_BYTES: f64 = 10.0;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Producers {
+    pub(crate) client: Client,
+    /// Whether a file described them.
+    pub(crate) has_file: bool,
     pub(crate) count: Option<u32>,
     /// Whether `count` came from `--driver-threads`.
     pub(crate) is_one_per_thread: bool,
@@ -28,8 +37,17 @@ pub(crate) struct Producers {
     pub(crate) in_flight: Option<u32>,
     pub(crate) idempotent: Option<bool>,
     pub(crate) buffer_bytes: Option<u64>,
+    /// With 0, the kernel sizes it.
+    pub(crate) send_buffer_bytes: Option<u64>,
+    pub(crate) request_bytes_max: Option<u64>,
+    pub(crate) batch_records_max: Option<u64>,
+    pub(crate) sticky_ms: Option<u64>,
+    pub(crate) never_retries: bool,
     pub(crate) compression: Codec,
     pub(crate) payload_file: Option<String>,
+    /// What identifies its records, and the size of those that differ.
+    pub(crate) payload_digest: Option<String>,
+    pub(crate) distinct_payload_bytes: Option<u64>,
     #[serde(skip)]
     pub(crate) samples: Option<Arc<Samples>>,
     pub(crate) client_id: Option<String>,
@@ -40,12 +58,23 @@ impl Producers {
         self.compression != Codec::None
     }
 
+    /// Whether a batch of `plain_bytes` before compression draws a sample twice so often that it compresses
+    /// better than real records would. At a tenth of the samples, one record in twenty is such a repeat.
+    pub(crate) fn is_ratio_flattered(&self, plain_bytes: u64) -> bool {
+        self.compresses()
+            && self.distinct_payload_bytes.is_some_and(|bytes| bytes < 10 * plain_bytes)
+    }
+
     /// Whether they ask for something that only `load.producers` can do.
     pub(crate) fn are_independent(&self) -> bool {
         self.count.is_some()
             || self.compresses()
             || self.payload_file.is_some()
             || self.buffer_bytes.is_some()
+            || self.client != Client::Java
+            || self.send_buffer_bytes.is_some()
+            || self.request_bytes_max.is_some()
+            || (self.has_file && self.in_flight > Some(SHARED_IN_FLIGHT_MAX))
     }
 
     /// The keys of `[load]` that the user set, except for the count.
@@ -55,6 +84,12 @@ impl Producers {
             ("in_flight_max", self.in_flight.map(|count| count.to_string())),
             ("idempotent", self.idempotent.map(|flag| flag.to_string())),
             ("buffer_bytes", self.buffer_bytes.map(|bytes| format!("{bytes}B"))),
+            ("client", (self.client != Client::Java).then(|| self.client.name().to_owned())),
+            ("send_buffer_bytes", self.send_buffer_bytes.map(|bytes| format!("{bytes}B"))),
+            ("request_bytes_max", self.request_bytes_max.map(|bytes| format!("{bytes}B"))),
+            ("batch_records_max", self.batch_records_max.map(|count| count.to_string())),
+            ("sticky_ms", self.sticky_ms.map(|ms| ms.to_string())),
+            ("retry", self.never_retries.then(|| "never".to_owned())),
             ("compression", self.compresses().then(|| self.compression.name().to_owned())),
             ("payload_file", self.payload_file.clone()),
             ("client_id", self.client_id.clone()),

@@ -41,7 +41,7 @@ pub(super) fn check_repetitions(every: Duration, during: Duration) -> Result<(),
 
 /// The YAML loader recurses into collections and copies what an alias refers to. Syntax errors are
 /// left to it.
-pub(super) fn check_yaml(text: &str) -> Result<(), (Marker, String)> {
+pub(crate) fn check_yaml(text: &str) -> Result<(), (Marker, String)> {
     let (mut depth, mut nodes) = (0, 0);
     let mut anchored_collections = Vec::new();
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {

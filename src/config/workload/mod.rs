@@ -10,9 +10,10 @@ mod fault;
 mod group;
 pub(crate) mod input;
 mod kafka;
-mod limits;
+pub(crate) mod limits;
 mod omb;
 pub(crate) mod overrides;
+mod payload_file;
 mod presets;
 pub(crate) mod producers;
 mod raw;
@@ -27,7 +28,9 @@ pub use crate::config::keys::rebalance::group::{
 };
 pub(crate) use crate::config::keys::rebalance::upgrade::Offers;
 pub use crate::config::keys::replication::cluster::{Cluster, CommitRouteChoice};
-pub(crate) use crate::config::keys::replication::later_load::{Codec, LaterLoad, PRODUCERS_MAX};
+pub(crate) use crate::config::keys::replication::later_load::{
+    Client, Codec, JAVA_SEND_BUFFER_BYTES, LaterLoad, PRODUCERS_MAX, STICKY_MS_MAX,
+};
 pub use crate::config::keys::replication::load::{
     Arrival, ConsumerThread, LingerScope, Load, Mode, Pacing, Partitioner, Retry,
 };

@@ -1,8 +1,6 @@
 //! Reads the keys of independent producers, and checks them against the rest of their workload.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read as _;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use super::{LaterLoad, Pacing, Samples, Workload};
@@ -11,8 +9,6 @@ use crate::config::keys::replication::later_settings::LaterSettings;
 use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
 
-/// Only so much of a payload file is used.
-const SAMPLE_BYTES_MAX: usize = 64 << 20;
 /// Each producer has a queue for each partition, of some 300 bytes.
 pub(crate) const QUEUES_MAX: u32 = 1_000_000;
 pub(crate) const CLIENT_ID_BYTES_MAX: usize = 255;
@@ -31,16 +27,7 @@ pub(crate) fn read_samples(path: &str) -> Result<Arc<Samples>, String> {
     if let Some(samples) = in_use.get(path).and_then(Weak::upgrade) {
         return Ok(samples);
     }
-    let mut text = Vec::new();
-    File::open(expand_home(path))
-        .and_then(|file| file.take(SAMPLE_BYTES_MAX as u64).read_to_end(&mut text))
-        .map_err(|error| format!("cannot be read: {error}"))?;
-    if text.len() == SAMPLE_BYTES_MAX
-        && let Some(end) = text.iter().rposition(|byte| *byte == b'\n')
-    {
-        text.truncate(end);
-    }
-    let samples = Arc::new(Samples::of_lines(&text)?);
+    let samples = Arc::new(super::payload_file::read(&expand_home(path))?);
     in_use.insert(path.to_owned(), Arc::downgrade(&samples));
     Ok(samples)
 }
@@ -79,6 +66,11 @@ fn problem(load: &LaterLoad, workload: &Workload) -> Option<(&'static str, Strin
         let plain = LaterLoad::plain();
         let changes = [
             ("buffer_bytes", load.buffer_bytes != plain.buffer_bytes),
+            ("client", load.client != plain.client),
+            ("send_buffer_bytes", load.send_buffer_bytes != plain.send_buffer_bytes),
+            ("request_bytes_max", load.request_bytes_max != plain.request_bytes_max),
+            ("batch_records_max", load.batch_records_max != plain.batch_records_max),
+            ("sticky_ms", load.sticky_ms != plain.sticky_ms),
             ("compression", load.compression != plain.compression),
             ("payload_file", load.payload_file != plain.payload_file),
         ];

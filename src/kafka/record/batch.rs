@@ -184,6 +184,14 @@ pub(crate) fn split_at_crc(batch: &[u8]) -> Option<(&[u8], u32, u32)> {
     Some((uncovered, header.crc, u32::try_from(covered.len()).ok()?))
 }
 
+/// Gives a whole `batch` another place in its producer's sequence.
+pub(crate) fn renumber(batch: &mut [u8], producer_epoch: i16, base_sequence: i32) {
+    batch[PRODUCER_EPOCH_AT..BASE_SEQUENCE_AT].copy_from_slice(&producer_epoch.to_be_bytes());
+    batch[BASE_SEQUENCE_AT..RECORD_COUNT_AT].copy_from_slice(&base_sequence.to_be_bytes());
+    let crc = crc::crc32c(&batch[ATTRIBUTES_AT..]);
+    batch[CRC_AT..ATTRIBUTES_AT].copy_from_slice(&crc.to_be_bytes());
+}
+
 /// Writes what the leader decides into the batch at the start of `bytes`. The CRC does not cover
 /// these fields and stays right.
 ///

@@ -18,11 +18,11 @@ mod records;
 mod timestamps;
 pub mod varint;
 
-pub(crate) use batch::split_at_crc;
 pub use batch::{
     BatchHeader, Compression, HEADER_BYTES, check_crc, declared_bytes, parse_batch, stamp,
     validate_produced,
 };
+pub(crate) use batch::{renumber, split_at_crc};
 pub use batches::{Batches, batches};
 pub use builder::BatchBuilder;
 pub(crate) use compressed::first_value;

@@ -170,6 +170,10 @@ impl Io for SessionIo<'_> {
         self.io.send(connection, head, payload);
     }
 
+    fn limit_send_buffer(&mut self, connection: ConnectionId, bytes: usize) -> std::io::Result<()> {
+        self.io.limit_send_buffer(connection, bytes)
+    }
+
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
         let held_bytes = match self.sessions.get(&connection).map(|session| &session.state) {
             Some(State::Renewing { held_bytes, .. }) => *held_bytes,

@@ -264,10 +264,10 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    fn on_connected(&mut self, connection: ConnectionId) {
+    fn on_connected(&mut self, io: &mut dyn Io, connection: ConnectionId) {
         if let Some(metadata) = self.metadata.as_mut().filter(|client| client.owns(connection)) {
             metadata.on_connected();
-        } else if !self.producers.on_connected(connection)
+        } else if !self.producers.on_connected(io, connection)
             && let Some(fetchers) = &mut self.fetchers
         {
             fetchers.on_connected(connection);
@@ -499,7 +499,7 @@ impl App for CellRun<'_> {
             Event::Frame { connection, frame, received } => {
                 self.on_frame(io, connection, frame, received);
             }
-            Event::Connected { connection } => self.on_connected(connection),
+            Event::Connected { connection } => self.on_connected(io, connection),
             Event::Closed { connection, reason } => {
                 if self.times.is_none() {
                     self.on_closed_in_setup(connection, reason, io.now());

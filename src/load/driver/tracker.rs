@@ -77,7 +77,12 @@ impl Tracker {
         }
         // The announcements of several threads may overtake each other.
         let later = self.sent.iter().rev().take_while(|sent| sent.first_sequence > first_sequence);
-        self.sent.insert(self.sent.len() - later.count(), Sent { first_sequence, dues, at });
+        let place = self.sent.len() - later.count();
+        match place.checked_sub(1).map(|before| &mut self.sent[before]) {
+            // The first half of a batch that was split takes its place.
+            Some(whole) if whole.first_sequence == first_sequence => whole.dues = dues,
+            _ => self.sent.insert(place, Sent { first_sequence, dues, at }),
+        }
     }
 
     /// Records below `end` are acknowledged: the consumer must get them.

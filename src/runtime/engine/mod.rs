@@ -282,6 +282,15 @@ pub trait Io {
     fn encrypt(&mut self, tls: Tls);
     /// Replaces [`Limits::frame_bytes_max`] for the connections that are asked for from now on.
     fn limit_responses(&mut self, _frame_bytes_max: usize) {}
+    /// Sets SO_SNDBUF of a connection, as Kafka's `send.buffer.bytes` does. The io_uring and epoll engines
+    /// support it.
+    fn limit_send_buffer(
+        &mut self,
+        _connection: ConnectionId,
+        _bytes: usize,
+    ) -> std::io::Result<()> {
+        Err(std::io::ErrorKind::Unsupported.into())
+    }
     /// Sends one frame: the engine puts the length in front, then `head`, then `payload` in order.
     /// Ignored for a connection that is gone.
     ///

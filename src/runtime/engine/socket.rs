@@ -92,6 +92,11 @@ pub(super) fn stream(address: SocketAddr) -> io::Result<OwnedFd> {
     Ok(socket)
 }
 
+/// The kernel doubles `bytes` for its own records, and stops sizing the buffer by itself.
+pub(super) fn set_send_buffer(socket: &OwnedFd, bytes: usize) -> io::Result<()> {
+    set_option(socket, libc::SOL_SOCKET, libc::SO_SNDBUF, i32::try_from(bytes).unwrap_or(i32::MAX))
+}
+
 /// Turns Nagle's algorithm off: an acknowledgement must not wait for company.
 pub(super) fn set_no_delay(socket: &OwnedFd) -> io::Result<()> {
     set_option(socket, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::kafka::types::BrokerId;
+use crate::kafka::types::{BrokerId, MonotonicTime};
 
 /// Counts cover the measured part unless they say otherwise.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -88,6 +88,8 @@ pub(crate) struct ProducerEvidence {
     pub(crate) by_leader: BTreeMap<BrokerId, LateCounts>,
     /// For each error code, the batches that were refused with it and the first message.
     pub(crate) refusals: BTreeMap<i16, (u64, Option<String>)>,
+    /// When a batch was first given up after an error response, and its code.
+    pub(crate) first_loss: Option<(MonotonicTime, i16)>,
     /// The shortest time from a send to its acknowledgement, warm-up and drain included.
     pub(crate) fastest_response: Option<Duration>,
 }
@@ -99,6 +101,7 @@ impl ProducerEvidence {
 
     /// Adds what another producer saw.
     pub(crate) fn merge(&mut self, other: ProducerEvidence) {
+        self.first_loss = self.first_loss.into_iter().chain(other.first_loss).min();
         self.sockets += other.sockets;
         self.used_per_leader.extend(other.used_per_leader);
         self.requests += other.requests;

@@ -24,6 +24,9 @@ use super::stored::Record;
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
 
+/// An answer whose two loads are further apart than this factor is only a lower bound.
+const VAGUE: f64 = 2.0;
+
 /// `--need max`
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Goal {
@@ -97,7 +100,11 @@ impl Capacity {
         let bracket = Bracket::of(&trials);
         let [holds_bytes_per_s, fails_bytes_per_s] =
             [bracket.held, bracket.failed].map(|trial| trial.map(|trial| trial.bytes_per_s));
-        let is_at_least = !matches!(ended_by, End::Settled | End::Undecided | End::Lightest);
+        let is_at_least = match ended_by {
+            End::Settled | End::Lightest => false,
+            End::Undecided => fails_bytes_per_s > holds_bytes_per_s.map(|load| VAGUE * load),
+            _ => true,
+        };
         Capacity {
             goal,
             holds_bytes_per_s,
@@ -167,6 +174,13 @@ impl Record {
             .extend(asked.as_object()?.iter().map(|(key, value)| (key.clone(), value.to_string())));
         settings.extend(
             need.end_to_end_p99_ms.map(|ms| ("--end-to-end-p99".to_owned(), ms.to_string())),
+        );
+        settings.extend(
+            setup
+                .producers
+                .payload_digest
+                .clone()
+                .map(|digest| ("payload_file".to_owned(), digest)),
         );
         let per_s = |bytes_per_s: f64| bytes_per_s / f64::from(*record_bytes);
         Some(Ok(CapacityFigure {

@@ -28,7 +28,7 @@ const DESCENT: f64 = 4.0;
 /// Short steps end once they are this close, since a load near its limit is inconclusive.
 pub(super) const NARROW: f64 = 1.15;
 /// Every run is kept in memory until the search ends.
-const TRIALS_MAX: usize = 18;
+pub(in crate::survey) const TRIALS_MAX: usize = 18;
 const SHORT_STEPS_MAX: usize = 9;
 /// A short step is too short to hold.
 pub(in crate::survey) const SHORT_S_MIN: f64 = 3.0;

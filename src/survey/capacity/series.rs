@@ -225,7 +225,15 @@ impl Series<'_> {
             bytes: total.bytes - tried.written_bytes as f64 - rig.fixed_bytes(),
         };
         let next = match &tried.suspect {
-            Some((attempt, first, _)) => search.repeat(attempt.clone(), first, left),
+            Some((attempt, first, _)) => {
+                search.repeat(attempt.clone(), first, left).map_err(|end| {
+                    // A search that was only being narrowed has its answer without that load.
+                    let settled = search.next(&tried.trials, Cost::default()).err();
+                    settled
+                        .filter(|end| matches!(end, End::Settled | End::Undecided))
+                        .unwrap_or(end)
+                })
+            }
             None => search.next(&tried.trials, left),
         };
         next.map_err(|end| match end {

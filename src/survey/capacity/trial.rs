@@ -156,7 +156,7 @@ fn is_explained(run: &UnbrokenRun, is_whole: bool) -> bool {
         return true;
     }
     // One pause also makes a drive look slow, and the CPUs busy as they catch up.
-    let has_paused = evidence.standstill.is_some() || evidence.has_write_back_paused;
+    let has_paused = evidence.standstill.is_some() || evidence.write_back_pause_s >= 1.0;
     match Resource::of(evidence, &Decision::of(evidence), run.bottleneck) {
         Some(
             Resource::ProduceQuota(_)
@@ -173,6 +173,12 @@ fn is_explained(run: &UnbrokenRun, is_whole: bool) -> bool {
         Some(Resource::Cpus) if evidence.usage.are_cpus_saturated() && !has_paused => true,
         Some(Resource::DriveSyncs | Resource::Distance | Resource::Linger)
             if evidence.is_always_late() && !has_paused =>
+        {
+            true
+        }
+        // Their lag has risen over several periods of ten seconds.
+        Some(Resource::Consumers | Resource::Replication)
+            if is_whole && evidence.consumers.has_grown() && !has_paused =>
         {
             true
         }

@@ -164,6 +164,13 @@ pub(super) fn cost(load: TopicLoad, stored: f64, replicas: usize) -> String {
 
 pub(super) fn clients(need: &Need, verdict: &PlannedVerdict, cluster: &Cluster) -> Vec<String> {
     let mut lines = Vec::new();
+    lines.extend(
+        need.setup
+            .producers
+            .samples
+            .iter()
+            .map(|all| format!("Sample records: {}.", all.describe())),
+    );
     if need.setup.producers.compresses() {
         lines.push("These sizes are before compression, which brokers may undo.".to_owned());
     }

@@ -99,9 +99,12 @@ fn stayed_dirty(run: Run<'_>) -> bool {
             + f64::from(run.record.replicas()) * BACKLOG_S_MIN * run.stored_bytes_per_s()
 }
 
-/// If so, the records that they lack were not there to be read.
-fn did_consumers_keep_up(Run { repeat, .. }: Run<'_>) -> bool {
+/// If so, the records that they lack were not there to be read. A consumer that stops for good has read
+/// nothing late either, so the run's last period must show reads.
+fn did_consumers_keep_up(Run { cell, repeat, .. }: Run<'_>) -> bool {
     let slowest = repeat.consumed.max_ns.zip(repeat.acknowledged.max_ns);
-    slowest
-        .is_some_and(|(read, written)| read.saturating_sub(written) as f64 / 1e9 <= BACKLOG_S_MIN)
+    cell.periods.last().is_some_and(|last| !last.consumed.ns.is_empty())
+        && slowest.is_some_and(|(read, written)| {
+            read.saturating_sub(written) as f64 / 1e9 <= BACKLOG_S_MIN
+        })
 }

@@ -133,7 +133,8 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
         Reason::UnmetRolls if rolls.is_some_and(Rolls::is_shrunken) => return Some(Change::Space),
         Reason::UnmetRolls => for_rolls.max(2.0),
         Reason::Lag(Lag::Slowdown) => 3.0,
-        Reason::Lag(_) | Reason::FewBatches => 2.0,
+        Reason::Lag(_) => 2.0,
+        Reason::FewBatches => (evidence.run_s_min / evidence.planned_s).max(2.0),
         Reason::FewStalls => {
             let lateness = evidence.lateness.as_ref()?;
             let late = &lateness.late;
@@ -172,8 +173,12 @@ pub(in crate::survey) fn to_hold(
             .is_some_and(|speed| evidence.carried_bytes_per_s < IDLE_SHARE * speed);
     let was_broker_absent =
         limit == Resource::Broker && culprit(&evidence.view).is_some_and(|it| it.was_absent());
-    let has_hung = cause == Bottleneck::Stalls(Cause::Device) && evidence.standstill.is_some();
-    if !cause.ignores_load() && !has_hung && !stalls_while_idle && !was_broker_absent {
+
+    if !cause.ignores_load()
+        && !evidence.has_drive_hung()
+        && !stalls_while_idle
+        && !was_broker_absent
+    {
         // Only a run can tell the latency of a lighter load.
         let is_known = evidence.lateness.is_none()
             && matches!(cause, Bottleneck::Bandwidth | Bottleneck::Backlog(_))
@@ -231,15 +236,18 @@ fn remedy(record: &Record, evidence: &Evidence, limit: Resource) -> Option<Strin
             return Some(format!("--producers {enough}, or a larger --batch-size and --linger"));
         }
         Resource::Refusal => {
-            let refusal = evidence.view.refusals.iter().max_by_key(|it| it.batches);
+            let refusal = evidence.view.main_refusal();
             refusal
                 .and_then(|it| advice_by_name(&it.error))
                 .unwrap_or("look the errors up in `ackmark report` and the brokers' logs")
         }
         Resource::LostRecords => "look in the brokers' logs for truncations and stuck followers",
+        Resource::SendBuffer => {
+            "raise the producers' send.buffer.bytes and the brokers' socket.receive.buffer.bytes"
+        }
         Resource::DriveErrors => "read the kernel's log (dmesg), and check or replace the drive",
         Resource::IgnoredSyncs => FOR_IGNORED_SYNCS,
-        Resource::Unknown if evidence.followers.lag().is_some() => {
+        Resource::Unknown if evidence.may_followers_lag() => {
             "repeat with --acks all, which tells slow followers from slow consumers"
         }
         Resource::DriveRequests if evidence.is_capped_by_requests => {

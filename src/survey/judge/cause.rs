@@ -66,16 +66,18 @@ impl Bottleneck {
             Reason::Lag(Lag::Remainder(remainder)) if remainder != Remainder::Unanswered => {
                 Bottleneck::Loss(remainder)
             }
-            Reason::Lag(_)
-                if evidence.standstill.is_some_and(|it| it.is_the_drives)
-                    && !evidence.fills_drive =>
-            {
-                Bottleneck::Stalls(Cause::Device)
-            }
+            Reason::Lag(_) if evidence.has_drive_hung() => Bottleneck::Stalls(Cause::Device),
             _ if decision.doubt == Some(Doubt::Network) => Bottleneck::Network,
             _ if decision.reason.few_producers(evidence).is_some() => Bottleneck::Producers,
+            // Consumers read from memory, so a full drive slows them only through the followers' syncs.
+            Reason::Lag(Lag::Consumers(_))
+                if !(evidence.fills_drive
+                    && evidence.may_followers_lag()
+                    && evidence.sync_ms > 0.0) =>
+            {
+                Bottleneck::Consumers
+            }
             _ if evidence.fills_drive => Bottleneck::Bandwidth,
-            Reason::Lag(Lag::Consumers(_)) => Bottleneck::Consumers,
             _ if is_out_of_requests => Bottleneck::Requests,
             _ if evidence.drive.has_grown() => Bottleneck::Bandwidth,
             // Behind a full window every send is late, whatever holds the brokers up.

@@ -6,7 +6,7 @@ use super::account::Account;
 use super::drive_use::Sustained;
 use super::lateness::{Lateness, ReadWait};
 use super::queues::{Lag, Queue, Run};
-use super::standstill::{Standstill, has_write_back_paused};
+use super::standstill::{Standstill, write_back_pause_s};
 use super::usage::Usage;
 use super::wait::{Wait, round_trip_ns, windows_were_full};
 use super::windows::FewProducers;
@@ -31,6 +31,8 @@ use crate::survey::tail::{Tail, records_by_second};
 
 /// A drive is full from this share of its speed on. Derived: that speed is known within 10 %.
 const FULL_SHARE: f64 = 0.9;
+/// Derived: it is as long as the driver waits for its last responses.
+const HANG_S: f64 = 5.0;
 /// Derived from the Poisson distribution: nine controls in ten would then have met one.
 const LATE_SECONDS_EXPECTED: f64 = 2.3;
 /// A fetch cycle also has transfers and appends, so it carries less than its waits allow. The value is
@@ -49,6 +51,10 @@ pub(in crate::survey) struct Evidence {
     pub(super) system: System,
     pub(super) planned_s: f64,
     pub(super) measured_s: f64,
+    /// The shortest run that has the batches for a p99.
+    pub(super) run_s_min: f64,
+    /// Set if the producers' send buffers of this size cannot hold a round trip of the load.
+    pub(in crate::survey) full_send_buffer_bytes: Option<u64>,
     /// Whether the run was stopped for something that may pass, and had kept up until then.
     pub(super) is_only_disturbed: bool,
     pub(super) quota: QuotaKind,
@@ -57,8 +63,8 @@ pub(in crate::survey) struct Evidence {
     /// What the account leaves over.
     pub(in crate::survey) balance: Queue,
     pub(in crate::survey) standstill: Option<Standstill>,
-    /// Whether the drive stood still for a part of the write-back after the load.
-    pub(in crate::survey) has_write_back_paused: bool,
+    /// How long a drive stood still during the write-back after the load.
+    pub(in crate::survey) write_back_pause_s: f64,
     pub(in crate::survey) producers: Queue,
     pub(in crate::survey) followers: Queue,
     pub(in crate::survey) drive: Queue,
@@ -202,8 +208,12 @@ impl Evidence {
             balance: account.balance(run),
             account,
             standstill: Standstill::longest(run),
-            has_write_back_paused: has_write_back_paused(cell),
-            is_capped_by_requests: record.drive.is_capped_by_requests(speed),
+            write_back_pause_s: write_back_pause_s(cell),
+            is_capped_by_requests: record.drive.is_capped_by_requests(if under_load.is_some() {
+                speed / record.drive.amplification()
+            } else {
+                speed
+            }),
             write_bytes_max: record.write_cap.map(|cap| cap.bytes),
             usage,
             sync_ms,
@@ -215,6 +225,8 @@ impl Evidence {
             system: need.system,
             planned_s,
             measured_s: repeat.measured_s,
+            run_s_min: need.run_s_min(),
+            full_send_buffer_bytes: full_send_buffer_bytes(run),
             is_only_disturbed: run.is_only_disturbed(),
             quota: quota_kind(run),
             flaw: flaw(run),
@@ -268,6 +280,19 @@ impl Evidence {
     /// Whether round trips alone can exceed the limit.
     pub(in crate::survey) fn is_distant(&self) -> bool {
         self.is_slow_when_idle() && self.round_trip_ms > self.sync_ms
+    }
+
+    /// Whether the drive stood still for so long that its mean rate says nothing about its bandwidth.
+    pub(in crate::survey) fn has_drive_hung(&self) -> bool {
+        self.write_back_pause_s >= HANG_S
+            || self.standstill.is_some_and(|it| {
+                it.is_the_drives && (it.seconds as f64 >= HANG_S || !self.fills_drive)
+            })
+    }
+
+    /// Under `acks=1`, only ackmark's brokers show whether consumers wait for the followers.
+    pub(in crate::survey) fn may_followers_lag(&self) -> bool {
+        self.followers.lag().is_some() && !self.system.profile().has_own_brokers
     }
 
     /// Whether even the fastest record missed the limit.
@@ -361,6 +386,18 @@ fn are_fetches_full(Run { result, cell, .. }: Run<'_>, bytes_per_s: f64, cycle_m
         / 1e3
         / f64::from(cell.factors.partitions);
     fetch_bytes.is_some_and(|most| per_cycle >= FULL_FETCH_SHARE * most as f64)
+}
+
+fn full_send_buffer_bytes(run: Run<'_>) -> Option<u64> {
+    let setting =
+        |key: &str| run.result.workload.load.get(key)?.as_u64().filter(|value| *value > 0);
+    let cluster = run.record.cluster.as_ref()?;
+    let sockets =
+        setting("producers")? as f64 * f64::from(cluster.brokers.min(run.record.partitions()));
+    let in_transit = run.stored_bytes_per_s() * cluster.round_trip_ms? / 1e3;
+    let window = setting("in_flight_max")? * setting("batch_bytes")?;
+    setting("send_buffer_bytes")
+        .filter(|bytes| window > *bytes && in_transit > sockets * *bytes as f64)
 }
 
 fn few_consumers(Run { record, .. }: Run<'_>) -> Option<FewConsumers> {

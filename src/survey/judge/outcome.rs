@@ -66,10 +66,10 @@ impl Decision {
             Queue::Unclear(lag) | Queue::Grew(lag) => Some((Fails, Reason::Lag(lag))),
         };
         let balance = of_queue(evidence.balance, 0);
-        // Refused records, and those that had no connection, look like a backlog.
+        // Records that were refused, lost or without a connection look like a backlog.
         let explains_backlog = matches!(
             evidence.balance,
-            Queue::Grew(Lag::Remainder(Remainder::Refused))
+            Queue::Grew(Lag::Remainder(Remainder::Refused | Remainder::Unread))
                 | Queue::Unclear(Lag::Remainder(Remainder::Unsent))
         ) && evidence.account.refused_records
             >= evidence.account.unanswered_records;
@@ -115,6 +115,10 @@ impl Reason {
             Reason::LateShare
                 | Reason::Lag(Lag::Acknowledged(_) | Lag::Remainder(Remainder::Unanswered))
         )
+    }
+
+    pub(super) fn is_of_send_buffers(&self, evidence: &Evidence) -> bool {
+        self.is_of_producers() && evidence.full_send_buffer_bytes.is_some()
     }
 
     /// Set if the producers' own connections explain it.
@@ -203,6 +207,9 @@ fn doubt(evidence: &Evidence, reason: &Reason) -> Option<Doubt> {
         && let Some(limit) = outside.producers_cut_by
     {
         return Some(Doubt::Connections(limit));
+    }
+    if reason.is_of_send_buffers(evidence) {
+        return None;
     }
     if let Some(few) = reason.few_producers(evidence) {
         return (!few.are_the_users).then_some(Doubt::FewProducers(few.enough));

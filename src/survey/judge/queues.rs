@@ -20,6 +20,9 @@ use crate::survey::stored::Record;
 
 /// Derived: one stall lengthens up to two periods, so a rise takes three to show.
 const RISING_PERIODS: usize = 3;
+/// A write-back of this length has its rate within the second share. Derived: its end is timed within 2 %.
+const LONG_WRITE_BACK_S: f64 = 5.0;
+const LONG_TOLERANCE: f64 = 0.03;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(in crate::survey) enum Queue {
@@ -74,11 +77,11 @@ impl Queue {
         if is_lasting { Queue::Grew(lag) } else { Queue::Unclear(lag) }
     }
 
-    pub(in crate::survey) fn lag(self) -> Option<Lag> {
+    pub(super) fn lag(self) -> Option<Lag> {
         if let Queue::Unclear(lag) | Queue::Grew(lag) = self { Some(lag) } else { None }
     }
 
-    pub(super) fn has_grown(self) -> bool {
+    pub(in crate::survey) fn has_grown(self) -> bool {
         matches!(self, Queue::Grew(_))
     }
 }
@@ -252,15 +255,17 @@ impl Run<'_> {
             other_bytes_per_s,
         }) = self.write_back()
         {
+            let tolerance =
+                if took_s >= LONG_WRITE_BACK_S { LONG_TOLERANCE } else { DRIVE_TOLERANCE };
             let headroom = sustained.per_replica() / needed - 1.0;
             let is_lasting = took_s.min(replica_bytes / needed) > lasting_s;
             let lag = Lag::Drive(sustained, needed * sustained.copies);
-            return match least_per_replica / needed - 1.0 > DRIVE_TOLERANCE {
+            return match least_per_replica / needed - 1.0 > tolerance {
                 true if other_bytes_per_s + needed * sustained.copies > sustained.bytes_per_s => {
                     Queue::Unclear(Lag::SharedDrive(sustained, other_bytes_per_s))
                 }
                 true => Queue::Level,
-                false => Queue::of(lag, is_lasting && headroom < -DRIVE_TOLERANCE),
+                false => Queue::of(lag, is_lasting && headroom < -tolerance),
             };
         }
         let storage = self.cell.storage.as_ref();

@@ -13,6 +13,8 @@ use crate::survey::need::Outcome;
 
 /// A quota that holds the processes back for this share of the time limits them. The value is a convention.
 const THROTTLED_SHARE: f64 = 0.1;
+/// A drive without counters yields only to CPUs that have next to no idle time. The value is a convention.
+const UNSEEN_DRIVE_SHARE: f64 = 0.97;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::survey) enum Resource {
@@ -48,6 +50,7 @@ pub(in crate::survey) enum Resource {
     Producers,
     Consumers,
     Linger,
+    SendBuffer,
     /// What the stalls were seen to wait for.
     Stalls(Cause),
     Unknown,
@@ -77,7 +80,7 @@ impl Resource {
         let drive_share = evidence.usage.drive_share();
         let are_cpus_fuller = has_busy_cpus
             && !evidence.drive.has_grown()
-            && drive_share.is_some_and(|share| Some(share) < evidence.usage.busy);
+            && Some(drive_share.unwrap_or(UNSEEN_DRIVE_SHARE)) < evidence.usage.busy;
         let limit = match cause? {
             Bottleneck::Loss(Remainder::WriteError) => Resource::DriveErrors,
             Bottleneck::Loss(Remainder::Unsynced) => Resource::IgnoredSyncs,
@@ -97,13 +100,11 @@ impl Resource {
             Bottleneck::Producers if !has_busy_cpus => Resource::Producers,
             // Kafka's followers are not seen, but consumers get only what those have fetched.
             Bottleneck::Consumers
-                if evidence.followers.lag().is_some()
-                    && evidence.are_fetches_full
-                    && !has_busy_cpus =>
+                if evidence.may_followers_lag() && evidence.are_fetches_full && !has_busy_cpus =>
             {
                 sync_or_distance(evidence)
             }
-            Bottleneck::Consumers if evidence.followers.lag().is_some() && !has_busy_cpus => {
+            Bottleneck::Consumers if evidence.may_followers_lag() && !has_busy_cpus => {
                 Resource::Unknown
             }
             Bottleneck::Consumers if !has_busy_cpus => Resource::Consumers,
@@ -142,6 +143,7 @@ impl Resource {
             Resource::Producers => "producers",
             Resource::Consumers => "consumers",
             Resource::Linger => "linger",
+            Resource::SendBuffer => "send_buffer",
             Resource::Stalls(cause) => cause.name(),
             Resource::Unknown => "unknown",
         }
@@ -170,6 +172,7 @@ fn seen_by_client(evidence: &Evidence, decision: &Decision, cause: Bottleneck) -
         _ if !evidence.view.refusals.is_empty() => Resource::Refusal,
         (Bottleneck::Loss(Remainder::Refused), _) => Resource::Refusal,
         (Bottleneck::Loss(Remainder::Unread), _) => Resource::LostRecords,
+        _ if decision.reason.is_of_send_buffers(evidence) => Resource::SendBuffer,
         (Bottleneck::Producers, _) => Resource::Producers,
         (Bottleneck::Consumers, _) => Resource::Consumers,
         _ if is_of_followers(decision) => Resource::Replication,
@@ -230,7 +233,7 @@ fn of_stalls(evidence: &Evidence, cause: Cause) -> Resource {
     // If most records are over the limit, the system is slow and does not merely pause.
     let is_usual = evidence.lateness.as_ref().is_some_and(|it| it.p50_ms > Some(it.limit_ms));
     match cause {
-        Cause::Device if evidence.standstill.is_some() => Resource::Stalls(cause),
+        Cause::Device if evidence.has_drive_hung() => Resource::Stalls(cause),
         Cause::CpuContention => Resource::Cpus,
         Cause::RollFlush if is_usual && evidence.usage.are_cpus_saturated() => Resource::Cpus,
         Cause::BrokerBusy => exhausted(evidence).unwrap_or(Resource::BrokerThread),

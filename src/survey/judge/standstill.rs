@@ -41,17 +41,18 @@ impl Standstill {
     }
 }
 
-/// Whether a drive stored nothing for a whole second of the write-back after a load.
-pub(super) fn has_write_back_paused(cell: &Cell) -> bool {
-    let counted = Vec::from_iter(
-        cell.devices.iter().filter_map(|device| series(cell, device, WRITE_BACK_WRITTEN)),
-    );
+/// The longest time in which a drive stored nothing during the write-back after a load.
+pub(super) fn write_back_pause_s(cell: &Cell) -> f64 {
     // A fast drive is done before the others, so only a gap before further writes counts.
-    let has_gap = |bytes: &Vec<f64>| bytes.windows(2).any(|pair| pair[0] == 0.0 && pair[1] > 0.0);
-    if !counted.is_empty() {
-        return counted.iter().any(has_gap);
-    }
+    let counted = cell.devices.iter().filter_map(|device| {
+        let bytes = series(cell, device, WRITE_BACK_WRITTEN)?;
+        Some(bytes.rsplit(|bytes| *bytes > 0.0).skip(1).map(<[f64]>::len).max().unwrap_or(0) as f64)
+    });
     let syncs = cell.write_back().into_iter().flat_map(|logs| &logs.drives);
-    let mut levels = syncs.flat_map(|sync| sync.dirty_bytes.chunk_by(|a, b| a.1 == b.1));
-    levels.any(|level| level[0].1 > 0 && level[level.len() - 1].0 - level[0].0 >= 1.0)
+    let levels = syncs
+        .flat_map(|sync| sync.dirty_bytes.chunk_by(|a, b| a.1 == b.1))
+        .filter(|level| level[0].1 > 0);
+    let followed = levels.map(|level| level[level.len() - 1].0 - level[0].0).reduce(f64::max);
+    // Pages become clean in bunches, and an idle drive still writes now and then, so both must agree.
+    counted.reduce(f64::max).into_iter().chain(followed).reduce(f64::min).unwrap_or(0.0)
 }

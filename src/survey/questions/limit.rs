@@ -104,6 +104,11 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
         Resource::Fetches => {
             "the consumers' fetches: the records were committed in time, and read late".to_owned()
         }
+        Resource::SendBuffer => format!(
+            "the producers' send buffer of {} B, which is too small for a round trip of {} ms",
+            evidence.full_send_buffer_bytes.unwrap_or(0),
+            number(evidence.round_trip_ms)
+        ),
         Resource::DriveErrors => "the drive, which reported write errors".to_owned(),
         Resource::IgnoredSyncs => {
             "the file system, which ignores fsync (as a `volatile` overlay does)".to_owned()
@@ -111,7 +116,7 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
         Resource::Refusal if evidence.view.refusals.is_empty() => {
             "requests that failed and were not retried".to_owned()
         }
-        Resource::Unknown if evidence.followers.lag().is_some() => {
+        Resource::Unknown if evidence.may_followers_lag() => {
             "the followers or the consumers. Under acks=1, a client cannot tell which were slow"
                 .to_owned()
         }

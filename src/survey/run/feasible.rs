@@ -1,5 +1,6 @@
 //! Verdicts that are known before the load runs, so that no budget is spent on them.
 
+use crate::config::setup::Setup;
 use crate::survey::budget::{self, VERDICT_S_MIN, WriteCap};
 use crate::survey::drive::{Drive, PROBE_ERROR};
 use crate::survey::judge::MARGIN;
@@ -43,7 +44,9 @@ pub(in crate::survey) fn foregone(need: &Need, record: &Record, run_s: f64) -> O
         let advice = format!("{}, or try {lower}", more_bandwidth(record));
         return Some(Finding::fails(reason).advising(advice));
     }
-    if run_s >= least_s {
+    // A file's long linger leaves few batches, but they can still show that the load fails.
+    let unbatched = Need { linger_us: None, setup: Setup::default(), ..need.clone() };
+    if run_s >= least_s || (need.setup.producers.has_file && run_s >= unbatched.run_s_min()) {
         return None;
     }
     let reason = match least_s > VERDICT_S_MIN {

@@ -27,13 +27,30 @@ use crate::survey::summary::number;
 const ASSUMED_BYTES_PER_S: f64 = 2e9;
 
 pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
-    let Request { directories, options, .. } = request;
-    if let Some(missing) = directories.iter().find(|directory| !directory.is_dir()) {
+    if let Some(missing) = request.directories.iter().find(|directory| !directory.is_dir()) {
         return Err(SurveyError::NoDirectory(missing.clone()));
     }
-    let facts = HostFacts::size();
-    let machine = RealMachine::unopened(request);
-    let Draft { mut runner, schedule, all, host, assumption } = draft(request, &machine, &facts)?;
+    let machine = writable_machine(request)?;
+    preview_on(request, &machine, &HostFacts::size(), machine.free_bytes_without_leftovers())
+}
+
+fn writable_machine(request: &Request) -> Result<RealMachine, SurveyError> {
+    for directory in &request.directories {
+        require_writable(directory)
+            .map_err(|source| ScratchError { directory: directory.clone(), source })?;
+    }
+    Ok(RealMachine::unopened(request))
+}
+
+pub(in crate::survey) fn preview_on(
+    request: &Request,
+    machine: &dyn Machine,
+    facts: &HostFacts,
+    free_bytes: u64,
+) -> Result<String, SurveyError> {
+    let options = &request.options;
+    let Draft { mut runner, schedule, all, host, assumption } =
+        draft(request, machine, facts, free_bytes)?;
     let steps = &runner.steps;
     let plan = steps.planner.record.plan;
     let devices = steps.planner.record.devices;
@@ -61,6 +78,13 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
             "load".to_owned(),
             format!("acks={}; {}", need.acks, need.durability.join(", ")),
         ));
+        sizes.extend(
+            need.setup
+                .producers
+                .samples
+                .iter()
+                .map(|all| ("sample records".to_owned(), all.describe())),
+        );
         sizes.extend(
             describe(&described::workload(&workload), None)
                 .map(|words| ("client".to_owned(), words)),
@@ -102,7 +126,11 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
 pub(super) fn check(request: &Request) -> Result<(), SurveyError> {
     match request.options.hosts {
         Some(_) => Ok(()),
-        None => draft(request, &RealMachine::unopened(request), &HostFacts::size()).map(drop),
+        None => {
+            let machine = writable_machine(request)?;
+            draft(request, &machine, &HostFacts::size(), machine.free_bytes_without_leftovers())
+                .map(drop)
+        }
     }
 }
 
@@ -117,19 +145,15 @@ struct Draft<'a> {
 
 fn draft<'a>(
     request: &'a Request,
-    machine: &'a RealMachine,
+    machine: &'a dyn Machine,
     facts: &HostFacts,
+    free_bytes: u64,
 ) -> Result<Draft<'a>, SurveyError> {
     static NEVER: AtomicBool = AtomicBool::new(false);
-    let Request { directories, options, .. } = request;
-    for directory in directories {
-        require_writable(directory)
-            .map_err(|source| ScratchError { directory: directory.clone(), source })?;
-    }
+    let options = &request.options;
     let devices = machine.devices()?.len();
     let probes = Probes::new(machine, write_cap(options, devices)?);
     let (drive, assumption) = assumed_drive(request, devices);
-    let free_bytes = machine.free_bytes_without_leftovers();
     let host = sizing::describe(std::slice::from_ref(facts), free_bytes, &drive, options);
     let steps = plan(request, probes, (&host, drive), devices, String::new())?;
     steps.planner.budget.steps.iter().try_for_each(|step| steps.planner.parse(*step))?;

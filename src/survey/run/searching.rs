@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::steps::Steps;
-use super::{DELETION_REST, Runner, SurveyError, SurveyRun};
+use super::{DELETION_REST, Options, Runner, SurveyError, SurveyRun};
 use crate::config::units::show_duration;
 use crate::harness::runner::reason::with_sources;
 use crate::kafka::types::cold::ColdSort;
 use crate::survey::budget::VERDICT_S_MIN;
-use crate::survey::capacity::search::{Attempt, SHORT_S_MIN, Search};
+use crate::survey::capacity::search::{Attempt, SHORT_S_MIN, Search, TRIALS_MAX};
 use crate::survey::capacity::series::{Rig, Series};
 use crate::survey::capacity::trial::Trial;
 use crate::survey::capacity::{End, Goal};
@@ -40,10 +40,25 @@ impl Runner<'_> {
             Some(_) => " Kafka's warm-up takes up to 5 minutes more.",
             None => "",
         };
+        let Options { need, goal, .. } = &self.request.options;
+        let planner = &self.steps.planner;
+        let in_time = need.as_ref().zip(goal.and_then(|goal| goal.up_to_bytes_per_s)).map(
+            |(need, bytes_per_s)| {
+                let loads = self.steps.written_per_s(&Need { bytes_per_s, ..need.clone() })
+                    * planner.budget.total.seconds;
+                loads + TRIALS_MAX as f64 * planner.fixed_bytes(Step::Need)
+            },
+        );
+        let (bytes, bound) = match in_time {
+            Some(bytes) if bytes < planner.budget.total.bytes => {
+                (bytes, "--up-to for all of --budget, after a second or two of probes")
+            }
+            _ => (planner.budget.total.bytes, "--max-write"),
+        };
         format!(
-            "The search takes up to {} and writes up to {} GB (--max-write).{warm_up}",
+            "The search takes up to {} and writes up to {} GB ({bound}).{warm_up}",
             show_duration(self.request.budget),
-            number(self.steps.planner.budget.total.bytes / 1e9),
+            number(bytes / 1e9),
         )
     }
 

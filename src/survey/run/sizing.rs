@@ -68,6 +68,12 @@ pub(super) fn probe(
             && (options.goal.is_some() || options.need.as_ref().is_some_and(is_short));
         if drive.probes.len() == 2 && (is_useful || is_beyond(&drive)) {
             drive.deep_bytes_per_s = probes.unsynced(true)?.into_iter().reduce(f64::min);
+            // One pause of the drive would look the same.
+            if drive.is_capped_by_requests(f64::INFINITY) {
+                let again = probes.unsynced(true)?.into_iter().reduce(f64::min);
+                drive.deep_bytes_per_s =
+                    again.into_iter().chain(drive.deep_bytes_per_s).reduce(f64::max);
+            }
         }
     }
     Ok((describe(&facts, free_bytes, &drive, options), drive))

@@ -91,7 +91,16 @@ impl<'a> Steps<'a> {
         }
     }
 
+    /// What further steps may be estimated to write, given how far the estimates have fallen short.
+    /// The steps of a plain survey differ too much to conclude from one to the next.
     pub(super) fn bytes_left(&self) -> f64 {
+        if self.planner.record.need.is_none() {
+            return self.cap_left();
+        }
+        self.cap_left() * (1.0 - self.surplus_bytes / self.written_bytes().max(1.0))
+    }
+
+    fn cap_left(&self) -> f64 {
         self.planner.budget.total.bytes - self.earlier_bytes - self.written_bytes()
     }
 
@@ -289,7 +298,7 @@ impl<'a> Steps<'a> {
                     p99_limit: crate::survey::tail::p99_limit(&self.planner.record),
                     warm_up_bytes_max,
                     times_reads: part.is_judged() && self.planner.record.limits_reads(),
-                    write_bytes_max: part.is_judged().then(|| self.bytes_left()),
+                    write_bytes_max: part.is_judged().then(|| self.cap_left()),
                     ..method
                 };
                 let session = self.session(Workload::clone(&workload), method)?;

@@ -92,13 +92,21 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
     parts.push(counted(record.replicas() as usize, "replica"));
     let result = survey.result(Part::Need);
     let producers = result.and_then(|it| it.workload.load.get("producers")?.as_u64());
-    parts.extend(
-        producers.filter(|count| *count > 0).map(|count| counted(count as usize, "producer")),
-    );
+    parts.extend(producers.filter(|count| *count > 0).map(|count| {
+        format!("{} ({})", counted(count as usize, "producer"), need.setup.producers.client.label())
+    }));
     parts.push(format!("records of {}", show_size(need.record_bytes.into())));
     let setup = &need.setup.producers;
     if let (true, Some(cell)) = (setup.compresses(), survey.cells(Part::Need).first()) {
-        let source = if setup.payload_file.is_none() { " on generated records" } else { "" };
+        let batch_bytes = cell.counts.sent_records * u64::from(need.record_bytes)
+            / cell.counts.sent_batches.max(1);
+        let source = match setup.payload_file {
+            None => " on generated records",
+            Some(_) if setup.is_ratio_flattered(batch_bytes) => {
+                ", flattered because the few sample records repeat"
+            }
+            Some(_) => "",
+        };
         parts.push(format!(
             "{} (ratio {}{source})",
             setup.compression.name(),

@@ -92,10 +92,17 @@ fn verdicts_with_independent_producers_and_capacities_keep_their_outcomes() {
     }
 }
 
-fn assert_same_outcomes(then: &Value, now: &Value) {
-    for (key, value) in then["need"].as_object().unwrap() {
-        assert_eq!(&now["need"][key], value, "{key}");
+/// An object may have gained fields.
+fn assert_fields_kept(then: &Value, now: &Value, path: &str) {
+    let Some(fields) = then.as_object() else { return assert_eq!(now, then, "{path}") };
+    for (key, value) in fields {
+        let path = format!("{path}.{key}");
+        assert_fields_kept(value, now.get(key).expect(&path), &path);
     }
+}
+
+fn assert_same_outcomes(then: &Value, now: &Value) {
+    assert_fields_kept(&then["need"], &now["need"], "need");
     assert_eq!(now["outcome"].as_str().unwrap(), then["outcome"]);
     for mode in list(&then["modes"]) {
         let same = list(&now["modes"]).iter().find(|it| it["durability"] == mode["durability"]);

@@ -13,7 +13,7 @@ use super::{
 use crate::config::setup::brokers::{DAY_MS, Flushing, fit_control};
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT};
 use crate::config::units::{self, Scalar};
-use crate::config::workload::Cluster;
+use crate::config::workload::{Client, Cluster};
 use crate::kafka::types::DurabilityMode::{self, Fsync, PageCache};
 use crate::survey::budget::warm_up_s;
 use crate::survey::memory::{Clusters, result_bytes};
@@ -421,7 +421,7 @@ impl<'a> File<'a> {
         self.paced(modes, need.records_per_s(), &[&need.acks], need.linger());
         self.producers = producers::count(record, need);
         self.keys.extend(self.producers.map(|count| ("producers", count.to_string())));
-        if !record.profile().has_own_brokers {
+        if !record.profile().has_own_brokers || need.setup.producers.client != Client::Java {
             self.java_producers(need);
         } else if self.producers.is_some() {
             // Java's buffer would hold too few of these large batches to fill a window.

@@ -258,3 +258,51 @@ fn a_history_without_a_shared_cell_says_what_differs() {
         assert_eq!(judged(&history, &run(1, 100.0)).warning, None);
     }
 }
+
+#[test]
+fn an_upgrade_that_changes_the_load_begins_a_level_from_which_a_slowdown_is_caught() {
+    let after = |earlier: usize, method: &str, levels: &[f64]| {
+        let mut history = steady(earlier);
+        Vec::from_iter(levels.iter().map(|level| {
+            let mut run = run(history.len(), *level);
+            run.entry.cells[0].method = Some(method.to_owned());
+            let decision = judged(&history, &run).decision;
+            history.push(run);
+            decision == Outcome::Judged(Regression)
+        }))
+    };
+    for earlier in [2, 5, 30] {
+        for method in [
+            "segments, independent producers: 9",
+            "segments, client java",
+            "segments, linger per broker",
+        ] {
+            assert_eq!(after(earlier, method, &[200.0, 204.0, 198.0, 203.0, 201.0]), [false; 5]);
+            assert!(
+                after(earlier, method, &[200.0, 204.0, 280.0, 284.0, 279.0])[2..].contains(&true),
+                "{earlier}"
+            );
+        }
+    }
+    assert_eq!(after(30, "journal, client java", &[200.0]), [true]);
+}
+
+#[test]
+fn a_file_that_an_upgrade_reads_differently_keeps_its_history() {
+    let settings = |batch: &str, rate: &str| {
+        [("load.batch_bytes", batch), ("matrix.rate", rate)]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into()
+    };
+    let mut history = steady(10);
+    history.iter_mut().for_each(|run| run.workload_settings = settings("16384", "100"));
+    for (rate, expected) in [("100", Outcome::Judged(Pass)), ("200", Outcome::NotCompared)] {
+        let mut run = Run {
+            workload_settings: settings("1000000", rate),
+            reread_settings: Some(vec!["batch_bytes".to_owned()]),
+            ..run(10, 500.0)
+        };
+        run.entry.cells[0].settings = "another".to_owned();
+        assert_eq!(judged(&history, &run).decision, expected);
+    }
+}

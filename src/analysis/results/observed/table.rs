@@ -90,6 +90,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule("pin", Source::Measured(cluster::pin), Needs::Nothing),
     Rule("threads", Source::Measured(load::threads), Needs::Nothing),
     Rule("producers", Source::Reason("`connections` counts their sockets"), Needs::Nothing),
+    Rule("client", Source::Reason("the driver follows its rules"), Needs::Nothing),
     Rule("compression", Source::Reason("`sent_batch_bytes` shows its effect"), Needs::Nothing),
     Rule("linger", Source::Measured(load::linger), Needs::Nothing),
     Rule("linger_scope", Source::Reason("a rule of the run's own producer"), Needs::Nothing),
@@ -131,7 +132,7 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         ("driver", "load on schedule".to_owned()),
     ];
     let scope = linger_scope(workload, factors).map(|name| ("linger_scope", name.to_owned()));
-    let LaterLoad { producers, compression, .. } = *workload.later_load();
+    let LaterLoad { producers, client, compression, .. } = *workload.later_load();
     let controller_rtt = cluster.later_settings().controller_rtt;
     let distant =
         (!controller_rtt.is_zero()).then(|| ("controller_rtt", show_duration(controller_rtt)));
@@ -141,6 +142,7 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         .chain(scope)
         .chain((producers > 0).then(|| ("producers", producers.to_string())))
         .chain((compression != Codec::None).then(|| ("compression", compression.name().to_owned())))
+        .chain((producers > 0).then(|| ("client", client.name().to_owned())))
         .chain(distant)
         .chain(fetch_depth(workload, factors).map(|depth| ("fetch_depth", depth.to_string())))
         .collect()

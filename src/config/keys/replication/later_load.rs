@@ -14,19 +14,31 @@ use crate::config::keys::table::{key, keys};
 use crate::config::keys::values::{bytes, choice, count, words};
 
 pub(crate) const PRODUCERS_MAX: u32 = 2_000;
+pub(crate) const JAVA_SEND_BUFFER_BYTES: u64 = 128 << 10;
+pub(crate) const STICKY_MS_MAX: u64 = 900_000;
 
 keys! {
     /// The keys of `[load]` that are not fields of `Load`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterLoad in "load" {
-        /// Independent producers that each write to all partitions, and batch as Kafka's Java
-        /// client does. They need a fixed rate and no faults. With 0, the threads divide the partitions.
+        /// Independent producers that each write to all partitions, and batch as `client`
+        /// does. They need a fixed rate and no faults. With 0, the threads divide the partitions.
         producers: u32 = key(0, count(0..=PRODUCERS_MAX.into()));
-        /// buffer.memory of each of the producers.
+        /// The library whose batching the producers follow. It sets no other key.
+        client: Client = key(Client::Java, choice(&Client::ALL));
+        /// send.buffer.bytes of the producers' sockets. With 0, the kernel sizes it.
+        send_buffer_bytes: u64 = key(JAVA_SEND_BUFFER_BYTES, bytes(0..=1 << 31));
+        /// max.request.size of Java's producers.
+        request_bytes_max: u64 = key(1 << 20, bytes(1..=1 << 31));
+        /// batch.num.messages of librdkafka's producers.
+        batch_records_max: u32 = key(10_000, count(1..=1_000_000));
+        /// sticky.partitioning.linger.ms of librdkafka's producers.
+        sticky_ms: u32 = key(10, count(0..=STICKY_MS_MAX));
+        /// buffer.memory of each of Java's producers.
         buffer_bytes: u64 = key(32 << 20, bytes(1 << 10..=1 << 40));
         /// compression.type of the producers.
         compression: Codec = key(Codec::None, choice(&Codec::ALL));
-        /// The producers draw their values from the lines of this file. matrix.record_bytes must be
+        /// The producers draw their values from this file or directory. matrix.record_bytes must be
         /// their mean length.
         payload_file: String = key(String::new(), words("a path"));
         /// client.id of produce requests, if not ackmark-driver.
@@ -35,6 +47,28 @@ keys! {
     besides {
         /// The content of `payload_file`.
         samples: Option<Arc<Samples>> = None;
+    }
+}
+
+/// A client library.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Client {
+    #[default]
+    Java,
+    Librdkafka,
+}
+
+impl Client {
+    pub(crate) const ALL: [(&'static str, Client); 2] =
+        [("java", Client::Java), ("librdkafka", Client::Librdkafka)];
+
+    pub(crate) fn name(self) -> &'static str {
+        Client::ALL[self as usize].0
+    }
+
+    pub(crate) fn label(self) -> &'static str {
+        if self == Client::Java { "Java" } else { self.name() }
     }
 }
 

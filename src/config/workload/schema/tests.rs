@@ -86,6 +86,21 @@ fn a_fault_needs_what_the_schema_requires_and_may_be_of_each_kind() {
     assert_eq!(required.len(), 3);
 }
 
+/// Keys of `[load]` that keep their defaults unless there are independent producers.
+const OF_PRODUCERS: [&str; 7] = [
+    "buffer_bytes",
+    "compression",
+    "client",
+    "send_buffer_bytes",
+    "request_bytes_max",
+    "batch_records_max",
+    "sticky_ms",
+];
+
+fn default_of(table: &str, key: &str) -> String {
+    json_schema()["properties"][table]["properties"][key]["default"].to_string()
+}
+
 /// The reader's judgement of one value, others left out but for those it would clash with.
 fn verdict(table: &str, key: &str, value: &str) -> Result<Workload, String> {
     let (beside, before) = match (table, key) {
@@ -102,7 +117,7 @@ fn verdict(table: &str, key: &str, value: &str) -> Result<Workload, String> {
         ("load", "batch_bytes") | ("matrix", "record_bytes") => {
             ("", "cluster.message_bytes_max = \"64MiB\"\n")
         }
-        ("load", "buffer_bytes" | "compression") if !["\"32MiB\"", "\"none\""].contains(&value) => {
+        ("load", key) if OF_PRODUCERS.contains(&key) && value != default_of(table, key) => {
             ("producers = 1\n", "")
         }
         ("load", "backlog_bytes") if value.parse::<u64>().is_ok() => ("mode = \"max\"\n", ""),

@@ -159,6 +159,7 @@ impl ClientWatch {
             brokers: brokers.into_values().collect(),
             late_limit_ms: 1e3 * self.late_limit.as_secs_f64(),
             refusals: refusals.collect(),
+            first_loss: producer.first_loss.map(|(_, code)| ErrorCode::from_code(code).to_string()),
             driver_cpus: Some(load.threads.cpus),
             fastest_response_ms: producer.fastest_response.map(|took| 1e3 * took.as_secs_f64()),
             throttled_fetches: load.consumer.throttle.responses,

@@ -54,9 +54,13 @@ impl Choice {
         }
     }
 
+    pub(super) fn draw_evenly(&self, random: &mut ChaCha8Rng) -> usize {
+        self.available[random.random_range(0..self.available.len())]
+    }
+
     pub(super) fn draw(&self, random: &mut ChaCha8Rng) -> usize {
         loop {
-            let partition = self.available[random.random_range(0..self.available.len())];
+            let partition = self.draw_evenly(random);
             let longest_accepted = random.random_range(self.shortest..self.counts.len());
             if self.unused > 0 || self.lengths[partition] <= Some(longest_accepted) {
                 return partition;

@@ -11,8 +11,9 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::{Recipe, Record};
+use crate::config::workload::Client;
 use crate::kafka::record::{BatchBuilder, Compression, Compressor, HEADER_BYTES};
-use crate::kafka::types::{MonotonicTime, PartitionId};
+use crate::kafka::types::{MonotonicTime, PartitionId, ProducerEpoch, ProducerId};
 use crate::load::driver::payload;
 use crate::load::driver::producer::Sequence;
 use crate::load::driver::recorder::BatchFacts;
@@ -34,8 +35,6 @@ pub(in crate::load::driver) struct Encoder {
     /// The share of their size that records are expected to keep.
     share: f64,
     times: Vec<MonotonicTime>,
-    /// Emptied lists, for new batches.
-    pub(super) spare: Vec<Vec<Record>>,
     began: MonotonicTime,
     began_wall_ms: i64,
 }
@@ -49,37 +48,60 @@ impl Encoder {
             compressor: Compressor::new(recipe.compression, recipe.has_random_values),
             share: 0.0,
             times: Vec::new(),
-            spare: Vec::new(),
             began,
             began_wall_ms: clock::wall_ms(),
         };
         if recipe.compression != Compression::None {
             let mut random = ChaCha8Rng::seed_from_u64(recipe.seed);
             let turns = 0..recipe.batch_bytes.div_ceil(recipe.payload.value_bytes());
-            let trial = turns.map(|turn| recipe.draw(0, turn, &mut random)).collect();
-            encoder.encode(PartitionId(0), trial, None, began);
+            let trial: Vec<Record> = turns.map(|turn| recipe.draw(0, turn, &mut random)).collect();
+            encoder.encode(PartitionId(0), &trial, None, began);
         }
         encoder
     }
 
     /// What a byte of records counts towards `batch.size`.
     pub(super) fn size_factor(&self) -> f64 {
-        if self.recipe.compression == Compression::None { 1.0 } else { MARGIN * self.share }
+        if self.recipe.compression == Compression::None || self.recipe.client == Client::Librdkafka
+        {
+            1.0
+        } else {
+            MARGIN * self.share
+        }
     }
 
     pub(in crate::load::driver) fn encode(
         &mut self,
         partition: PartitionId,
-        mut records: Vec<Record>,
+        records: &[Record],
         sequence: Option<&mut Sequence>,
+        now: MonotonicTime,
+    ) -> Option<(BatchFacts, Bytes)> {
+        let first_sequence =
+            self.recipe.sequence.fetch_add(records.len() as u64, Ordering::Relaxed);
+        let producer = sequence.map(|sequence| sequence.take(records.len() as i32));
+        self.encode_as(partition, records, first_sequence, producer, now)
+    }
+
+    /// As Java does after a batch was too large.
+    pub(in crate::load::driver) fn forget_estimate(&mut self) {
+        self.share = self.share.max(1.0);
+    }
+
+    /// Encodes records that already have their numbers, in the cell and in their producer's sequence.
+    pub(in crate::load::driver) fn encode_as(
+        &mut self,
+        partition: PartitionId,
+        records: &[Record],
+        first_sequence: u64,
+        producer: Option<(ProducerId, ProducerEpoch, i32)>,
         now: MonotonicTime,
     ) -> Option<(BatchFacts, Bytes)> {
         let (recipe, builder) = (&*self.recipe, &mut self.builder);
         let value_bytes = recipe.payload.value_bytes();
-        let first_sequence = recipe.sequence.fetch_add(records.len() as u64, Ordering::Relaxed);
         builder.start(self.began_wall_ms + now.since(self.began).as_millis() as i64);
         self.times.clear();
-        for (record, number) in records.drain(..).zip(first_sequence..) {
+        for (record, number) in records.iter().copied().zip(first_sequence..) {
             let due = MonotonicTime(self.began.0 + record.due_ns);
             self.times.push(due);
             let key = recipe.keys.get(record.key as usize).map(|(_, key)| &key[..]);
@@ -96,7 +118,6 @@ impl Encoder {
                 }
             }
         }
-        self.spare.push(records);
         let facts = BatchFacts {
             partition,
             first_sequence,
@@ -107,7 +128,6 @@ impl Encoder {
             attempts: 0,
         };
         let plain_bytes = builder.size_bytes() - HEADER_BYTES;
-        let producer = sequence.map(|sequence| sequence.take(builder.record_count()));
         let batch = builder.finish_compressed(&mut self.compressor, producer);
         let observed = (batch.len() - HEADER_BYTES) as f64 / plain_bytes as f64;
         let step = if observed > self.share { RISE_STEP } else { -FALL_STEP };

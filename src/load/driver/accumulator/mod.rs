@@ -5,6 +5,9 @@
 //! twice as many (KIP-794); `choice` then draws the next. Once the batches fill `buffer.memory`, all are
 //! ready and further records wait. `encoder` turns a batch into bytes when it is sent.
 //!
+//! librdkafka differs in three ways: it counts bytes before compression, limits a batch's records too, and
+//! draws the next partition evenly after a fixed time.
+//!
 //! Nothing is sent before a batch is ready, so the records that fall due until then are appended ahead
 //! of time. That takes one timer for each batch, whatever the rate.
 //!
@@ -13,6 +16,7 @@
 mod choice;
 mod encoder;
 mod recipe;
+mod unanswered;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -23,7 +27,8 @@ use rand_chacha::ChaCha8Rng;
 use self::choice::Choice;
 pub(super) use self::encoder::Encoder;
 pub(super) use self::recipe::Recipe;
-use crate::config::workload::Partitioner;
+use self::unanswered::Unanswered;
+use crate::config::workload::{Client, Partitioner};
 use crate::kafka::record::HEADER_BYTES;
 use crate::kafka::types::BrokerId;
 use crate::load::driver::schedule::{Schedule, Share};
@@ -72,6 +77,9 @@ pub(super) struct Accumulator {
     choice: Choice,
     /// The sticky partition, and the bytes that it got.
     sticky: Option<(usize, f64)>,
+    /// When librdkafka draws the next one.
+    sticky_until_ns: u64,
+    pub(super) unanswered: Unanswered,
     /// The share of its size and linger that the next batch gets. The first batches of all producers
     /// differ in it, or those would send in step for the whole run.
     phase: f64,
@@ -98,6 +106,8 @@ impl Accumulator {
             is_exhausted: false,
             choice: Choice::new(recipe.partitions),
             sticky: None,
+            sticky_until_ns: 0,
+            unanswered: Unanswered::default(),
             recipe,
         }
     }
@@ -112,7 +122,7 @@ impl Accumulator {
 
     /// Appends the records that are due by `now_ns`, or before any batch is ready. The `unanswered`
     /// batches still take their part of the buffer.
-    pub(super) fn fill(&mut self, now_ns: u64, unanswered: usize, encoder: &mut Encoder) {
+    pub(super) fn fill(&mut self, now_ns: u64, unanswered: usize, encoder: &Encoder) {
         self.is_exhausted = false;
         while self.next.due_ns < self.end_ns
             && (self.next.due_ns <= now_ns || self.next.due_ns <= self.first_ready_ns())
@@ -146,7 +156,7 @@ impl Accumulator {
     }
 
     /// Appends the next record; `false` if it needs a new batch and the buffer has no room for one.
-    fn append(&mut self, unanswered: usize, encoder: &mut Encoder) -> bool {
+    fn append(&mut self, unanswered: usize, encoder: &Encoder) -> bool {
         let record = self.next;
         loop {
             let partition = self.partition();
@@ -155,7 +165,8 @@ impl Accumulator {
                 if self.batches + unanswered >= self.recipe.batches_max {
                     return false;
                 }
-                self.open(partition, encoder.spare.pop().unwrap_or_default());
+                let records = self.unanswered.spare_list();
+                self.open(partition, records);
                 continue;
             };
             let bytes = self.recipe.encoded_bytes(record, batch.records.len()) as f64;
@@ -169,7 +180,10 @@ impl Accumulator {
                     *got += header + estimate;
                 }
             }
-            if !fits || batch.room_bytes <= 0.0 {
+            if !fits
+                || batch.room_bytes <= 0.0
+                || batch.records.len() >= self.recipe.batch_records_max
+            {
                 batch.is_full = true;
                 self.hasten(partition, self.queues[partition].len() - 1, record.due_ns);
             }
@@ -186,6 +200,13 @@ impl Accumulator {
             Partitioner::KeyRoundRobin | Partitioner::KeyRandom => {
                 self.recipe.keys[self.next.key as usize].0
             }
+            Partitioner::Sticky if self.recipe.client == Client::Librdkafka => match self.sticky {
+                Some((partition, _)) if self.next.due_ns < self.sticky_until_ns => partition,
+                _ => {
+                    self.sticky_until_ns = self.next.due_ns + self.recipe.sticky_ns.max(1);
+                    self.sticky.insert((self.choice.draw_evenly(&mut self.random), 0.0)).0
+                }
+            },
             Partitioner::Sticky => {
                 if let Some((partition, got)) = self.sticky {
                     let is_open = self.queues[partition].back().is_some_and(|batch| !batch.is_full);

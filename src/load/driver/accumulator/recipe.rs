@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::Record;
-use crate::config::workload::{Codec, Partitioner, Samples};
+use crate::config::workload::{Client, Codec, Partitioner, Samples};
 use crate::kafka::record::{Compression, varint};
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::options::Options;
@@ -17,9 +17,19 @@ use crate::load::driver::payload::Payload;
 use crate::load::driver::schedule::{Arrivals, Rate};
 use crate::load::driver::spec::{CellSpec, RECORD_FIXED_BYTES};
 
+/// librdkafka reserves nothing for a batch. This is its limit on records, and so on batches of one.
+const LIBRDKAFKA_QUEUE_MAX: usize = 100_000;
+
 #[derive(Debug)]
 pub(in crate::load::driver) struct Recipe {
     pub(in crate::load::driver) producers: usize,
+    pub(in crate::load::driver) client: Client,
+    /// With 0, the kernel sizes it.
+    pub(in crate::load::driver) send_buffer_bytes: usize,
+    pub(in crate::load::driver) request_bytes_max: usize,
+    pub(super) batch_records_max: usize,
+    /// How long librdkafka keeps keyless records on one partition.
+    pub(super) sticky_ns: u64,
     pub(super) partitions: usize,
     pub(super) rate: Rate,
     pub(super) arrivals: Arrivals,
@@ -55,7 +65,19 @@ impl Recipe {
         let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
         random.set_stream(u64::MAX);
         let keys = std::iter::repeat_with(|| random_key(&mut random)).take(key_count);
+        let (batches_max, batch_records_max) = match later.client {
+            Client::Java => (
+                (later.buffer_bytes as usize / spec.batch_bytes.max(spec.record_bytes)).max(1),
+                usize::MAX,
+            ),
+            Client::Librdkafka => (LIBRDKAFKA_QUEUE_MAX, later.batch_records_max as usize),
+        };
         Some(Recipe {
+            client: later.client,
+            send_buffer_bytes: later.send_buffer_bytes as usize,
+            request_bytes_max: later.request_bytes_max as usize,
+            batch_records_max,
+            sticky_ns: 1_000_000 * u64::from(later.sticky_ms),
             producers,
             partitions: spec.partitions as usize,
             rate,
@@ -63,8 +85,7 @@ impl Recipe {
             seed: spec.seed,
             batch_bytes: spec.batch_bytes,
             linger: spec.linger,
-            batches_max: (later.buffer_bytes as usize / spec.batch_bytes.max(spec.record_bytes))
-                .max(1),
+            batches_max,
             partitioner: *partitioner,
             keys: keys.map(|key| (partition_of(&key, spec.partitions) as usize, key)).collect(),
             payload: Payload::new(spec.seed, spec.record_bytes, spec.compressible),

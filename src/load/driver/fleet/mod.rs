@@ -155,10 +155,10 @@ impl Fleet {
     }
 
     /// Returns whether `connection` is a producer's.
-    pub(super) fn on_connected(&mut self, connection: ConnectionId) -> bool {
+    pub(super) fn on_connected(&mut self, io: &mut dyn Io, connection: ConnectionId) -> bool {
         let Some(&index) = self.by_connection.get(&connection) else { return false };
         self.deadlines.hasten(index, MonotonicTime::ZERO);
-        self.producers[index].on_connected(connection)
+        self.producers[index].on_connected(io, connection)
     }
 
     /// Returns whether `connection` was a producer's.

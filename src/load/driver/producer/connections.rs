@@ -94,6 +94,7 @@ impl Producer {
     pub(super) fn on_batch_ended(&mut self, index: usize) {
         let partition = &mut self.partitions[index];
         partition.in_flight -= 1;
+        partition.close_gap();
         let Some(current) = partition.channel.filter(|_| !partition.spare.is_empty()) else {
             return;
         };

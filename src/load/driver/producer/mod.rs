@@ -8,6 +8,7 @@
 //! visited.
 
 mod connections;
+mod repair;
 mod requests;
 mod responses;
 mod sequence;
@@ -22,7 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::config::workload::LingerScope;
+use crate::config::workload::{Client, LingerScope};
 use crate::kafka::types::{Acks, BrokerId, MonotonicTime, PartitionId, Spares};
 use crate::kafka::wire::{self, ProduceParams, ProduceResults};
 use crate::load::client::gauges::LoadGauges;
@@ -118,7 +119,7 @@ struct Channel {
     in_flight: VecDeque<Request>,
     has_partitions: bool,
     turns: Turns,
-    /// Under `acks=0`, whether the socket was full when last polled.
+    /// Under `acks=0` and for librdkafka, whether the socket was full when last polled.
     is_socket_full: bool,
     /// Whether it is in `active`.
     is_active: bool,
@@ -131,6 +132,11 @@ struct Rules {
     request: ProduceParams,
     acks: Acks,
     retry: Retry,
+    is_librdkafka: bool,
+    /// Whether a batch that a broker finds too large is split, as Java does.
+    splits: bool,
+    request_bytes_max: usize,
+    send_buffer_bytes: Option<usize>,
     linger_scope: LingerScope,
     /// The linger, if a request for a ready batch also carries batches that are still lingering.
     shared_linger: Option<Duration>,
@@ -170,6 +176,8 @@ pub struct Producer {
     active: VecDeque<usize>,
     /// The number of batches in flight.
     in_flight: usize,
+    /// The partition and first record of each retry that is yet to be split.
+    oversized: Vec<(usize, u64)>,
     is_stale: bool,
     has_acknowledgement: bool,
     /// An authorization error before the first acknowledgement.
@@ -202,6 +210,10 @@ impl Producer {
             LoadMode::OpenLoop { .. } | LoadMode::MaxThroughput => None,
         };
         let linger_scope = role.shared.partitioning.linger_scope;
+        let recipe = role.shared.recipe.as_deref();
+        let is_librdkafka = recipe.is_some_and(|it| it.client == Client::Librdkafka);
+        let window_bytes =
+            if is_librdkafka { 1 } else { spec.in_flight_max.saturating_mul(spec.batch_bytes) };
         let lingers = matches!(spec.load, LoadMode::OpenLoop { .. }) && !spec.linger.is_zero();
         Producer {
             rules: Rules {
@@ -215,6 +227,11 @@ impl Producer {
                 },
                 acks: spec.acks,
                 retry: spec.retry,
+                is_librdkafka,
+                splits: recipe.is_some() && !is_librdkafka,
+                request_bytes_max: recipe
+                    .map_or(requests::REQUEST_BYTES_MAX, |it| it.request_bytes_max),
+                send_buffer_bytes: recipe.map(|it| it.send_buffer_bytes).filter(|bytes| *bytes > 0),
                 linger_scope,
                 shared_linger: (lingers && linger_scope == LingerScope::Broker)
                     .then_some(spec.linger),
@@ -226,7 +243,7 @@ impl Producer {
                 request_timeout: spec.request_timeout,
                 window: window_total.unwrap_or(spec.in_flight_max),
                 window_total: window_total.unwrap_or(usize::MAX),
-                unsent_bytes_max: (spec.in_flight_max.saturating_mul(spec.batch_bytes)).div_ceil(
+                unsent_bytes_max: window_bytes.div_ceil(
                     spec.connections.div_ceil(role.part_of(spec.partitions as usize).max(1)),
                 ),
                 injected_slowdown: spec.injected_slowdown,
@@ -242,6 +259,7 @@ impl Producer {
             dialled: Vec::new(),
             active: VecDeque::new(),
             in_flight: 0,
+            oversized: Vec::new(),
             is_stale: false,
             has_acknowledgement: false,
             denied: None,
@@ -332,9 +350,13 @@ impl Producer {
     }
 
     /// Marks `connection` as established. Returns whether it belongs to a producer.
-    pub fn on_connected(&mut self, connection: ConnectionId) -> bool {
+    pub fn on_connected(&mut self, io: &mut dyn Io, connection: ConnectionId) -> bool {
         let own = self.channels.iter().position(|channel| channel.link.owns(connection));
         let Some(index) = own else { return false };
+        if let Some(bytes) = self.rules.send_buffer_bytes {
+            // The kernel adjusts any size instead of refusing it, so only a simulated socket fails here.
+            let _ = io.limit_send_buffer(connection, bytes);
+        }
         self.channels[index].link.on_connected();
         if let Some(previous) = self.channels[index].established.replace(connection) {
             self.by_connection.remove(&previous);
@@ -358,6 +380,9 @@ impl Producer {
         self.pumped_at = round.io.now();
         self.expire_requests(round, self.pumped_at);
         self.reopen(round.io, self.pumped_at);
+        while let Some((index, first_sequence)) = self.oversized.pop() {
+            self.split(round, encoders, index, first_sequence);
+        }
         self.accumulate(encoders);
         // One request per connection in turn, so that none waits for another's whole window.
         let (mut sent, mut untried) = (0, self.active.len());

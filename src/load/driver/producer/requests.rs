@@ -2,7 +2,8 @@
 //!
 //! As in Kafka's `RecordAccumulator`, a request is sent when its connection has room and one batch is
 //! ready: full, or past its linger. Under [`LingerScope::Broker`] it then carries the oldest batch of
-//! every partition on that connection, ready or not, up to `max.request.size`.
+//! every partition on that connection, ready or not, up to `max.request.size`. librdkafka sends each
+//! batch in a request of its own, once the socket has taken the one before.
 
 use bytes::Bytes;
 
@@ -14,10 +15,10 @@ use crate::load::driver::trackers::Produced;
 use crate::runtime::engine::ConnectionId;
 
 use super::turns::Turn;
-use super::{Encoders, InFlight, Partition, Producer, Request, Round, index_of};
+use super::{Encoders, InFlight, Partition, Producer, Request, Round, Source, index_of};
 
 /// Bytes of batches after which a request is full: Kafka's `max.request.size`.
-const REQUEST_BYTES_MAX: usize = 1 << 20;
+pub(super) const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 /// The approximate limit on bytes in flight per connection, as Kafka's `buffer.memory`.
 pub(super) const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
@@ -37,7 +38,7 @@ impl Producer {
         if !self.has_window(channel) {
             return 0;
         }
-        if self.rules.acks == Acks::None {
+        if self.rules.acks == Acks::None || self.rules.is_librdkafka {
             let is_full = round.io.unsent_bytes(connection) >= self.rules.unsent_bytes_max;
             self.channels[index].is_socket_full = is_full;
             if is_full {
@@ -50,11 +51,17 @@ impl Producer {
         let places = self.channels[index].turns.count();
         let is_closed_loop = self.rules.window_total != usize::MAX;
         let (batches_max, size_max) = match self.rules.linger_scope {
-            _ if is_closed_loop => (1, usize::MAX),
-            LingerScope::Broker => (usize::MAX, REQUEST_BYTES_MAX),
+            _ if is_closed_loop || self.rules.is_librdkafka => (1, usize::MAX),
+            LingerScope::Broker => (usize::MAX, self.rules.request_bytes_max),
             LingerScope::Partition => (batches_max, usize::MAX),
         };
-        let bytes_max = (IN_FLIGHT_BYTES_MAX / self.rules.window).clamp(1, REQUEST_BYTES_MAX);
+        let bytes_max = match self.source {
+            Source::Planned(_) => {
+                (IN_FLIGHT_BYTES_MAX / self.rules.window).clamp(1, REQUEST_BYTES_MAX)
+            }
+            // Its buffer bounds what is in flight.
+            Source::Accumulated(_) => self.rules.request_bytes_max,
+        };
         let (mut batches, mut bytes, mut last_bytes) = (std::mem::take(&mut encoders.taken), 0, 0);
         let (mut ready, mut visited) = (self.pumped_at, None);
         // A batch is encoded only when taken, so its size is estimated from the previous one.
@@ -180,7 +187,10 @@ impl Producer {
             {
                 sequence.sent();
             }
-            InFlight { facts, batch: (self.rules.retry != Retry::Never).then_some(batch) }
+            InFlight {
+                facts,
+                batch: (self.rules.retry != Retry::Never || self.rules.splits).then_some(batch),
+            }
         });
         let mut batches = self.spare_batches.take();
         batches.extend(outstanding);

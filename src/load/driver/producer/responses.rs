@@ -166,6 +166,7 @@ impl Producer {
             sequence.ended(Some(ErrorCode::None));
             self.reschedule(index_of(facts.partition));
         }
+        self.source.release(facts);
         self.on_batch_ended(index_of(facts.partition));
         let received = self.with_slowdown(round, facts, received);
         round.recorder_for(facts, ready).acknowledged(facts, base_offset, result.stamps, received);
@@ -268,7 +269,11 @@ impl Producer {
             self.is_stale = true;
             partition.awaits_view = true;
         }
+        let is_split = self.rules.splits
+            && error == Some(ErrorCode::MessageTooLarge)
+            && out.facts.dues.records() > 1;
         let resend = out.batch.filter(|_| !has_lost).filter(|_| match self.rules.retry {
+            _ if is_split => true,
             Retry::Never => false,
             Retry::IfRefused => appended_nothing(failure),
             Retry::UntilAcknowledged => !is_final(failure),
@@ -278,11 +283,20 @@ impl Producer {
             let first = out.facts.first_sequence;
             let place = partition.resend.partition_point(|(facts, _)| facts.first_sequence < first);
             partition.resend.insert(place, (out.facts, batch));
-            partition.resend_at = at.plus(RETRY_BACKOFF);
+            partition.resend_at = at.plus(if is_split { Duration::ZERO } else { RETRY_BACKOFF });
+            self.oversized.extend(is_split.then_some((index, first)));
+        } else {
+            self.source.release(&out.facts);
+            self.evidence.first_loss =
+                self.evidence.first_loss.or(error.map(|code| (at, code.code())));
+            if let Some(sequence) = &mut partition.sequence {
+                sequence.give_up(out.facts.first_sequence);
+            }
         }
         if has_lost {
             for (facts, _) in partition.resend.drain(..) {
                 round.recorder.failed(&facts, failure, at, true);
+                self.source.release(&facts);
             }
         }
         self.on_batch_ended(index);

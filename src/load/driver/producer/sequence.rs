@@ -1,6 +1,6 @@
 //! An idempotent producer's sequence numbers, which let brokers deduplicate retries.
 //!
-//! Records are never resent under a new sequence number, since that could duplicate them. If the
+//! Records that may be in the log are never resent under a new number, which could duplicate them. If the
 //! log has lost acknowledged batches and rejects their successors, the pending batches fail and a
 //! new epoch begins.
 
@@ -21,8 +21,10 @@ pub struct Sequence {
     next: i32,
     in_flight: usize,
     refusals: u32,
-    /// Whether the partition has acknowledged a batch of this epoch.
+    /// Whether the partition has acknowledged a batch of this epoch, since any that was too large.
     is_ready: bool,
+    /// The first record of the earliest batch that was given up. The log takes no later one of this epoch.
+    gap: Option<u64>,
 }
 
 impl Sequence {
@@ -34,6 +36,7 @@ impl Sequence {
             in_flight: 0,
             refusals: 0,
             is_ready: false,
+            gap: None,
         }
     }
 
@@ -41,8 +44,7 @@ impl Sequence {
     /// number.
     pub fn take(&mut self, record_count: i32) -> (ProducerId, ProducerEpoch, i32) {
         if self.has_lost() {
-            let epoch = ProducerEpoch(self.epoch.0 + 1);
-            *self = Sequence { epoch, ..Sequence::new(self.id) };
+            self.begin_epoch();
         }
         let base_sequence = self.next;
         self.next = self.next.wrapping_add(record_count) & i32::MAX;
@@ -54,10 +56,24 @@ impl Sequence {
     /// The first batch travels alone. A new partition may refuse it and be ready for the second,
     /// after which every retry of the first would be out of order.
     pub(super) fn has_room(&self) -> bool {
-        match self.has_lost() || !self.is_ready {
+        match self.has_lost() || !self.is_ready || self.gap.is_some() {
             true => self.in_flight == 0,
             false => self.in_flight < IN_FLIGHT_MAX,
         }
+    }
+
+    pub(super) fn begin_epoch(&mut self) {
+        let epoch = ProducerEpoch(self.epoch.0.saturating_add(1));
+        *self = Sequence { epoch, ..Sequence::new(self.id) };
+    }
+
+    pub(super) fn give_up(&mut self, first_record: u64) {
+        self.gap = Some(self.gap.map_or(first_record, |gap| gap.min(first_record)));
+    }
+
+    /// Whether nothing is in flight, and a gap lies before the batch that begins with `next_record`.
+    pub(super) fn is_stuck_before(&self, next_record: u64) -> bool {
+        self.in_flight == 0 && self.gap.is_some_and(|gap| gap < next_record)
     }
 
     pub(super) fn sent(&mut self) {
@@ -70,6 +86,8 @@ impl Sequence {
         match error {
             Some(ErrorCode::None) => (self.refusals, self.is_ready) = (0, true),
             Some(ErrorCode::OutOfOrderSequenceNumber) => self.refusals += 1,
+            // Its halves may be too large as well, and would fail whatever follows them.
+            Some(ErrorCode::MessageTooLarge) => self.is_ready = false,
             _ => {}
         }
     }

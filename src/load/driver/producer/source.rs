@@ -91,8 +91,18 @@ impl Source {
             }
             Source::Accumulated(accumulator) => {
                 let records = accumulator.take(partition, now.0.checked_sub(encoders.began.0)?)?;
-                encoders.accumulated.as_mut()?.encode(id, records, sequence, now)
+                let (facts, batch) =
+                    encoders.accumulated.as_mut()?.encode(id, &records, sequence, now)?;
+                accumulator.unanswered.add(facts.first_sequence, records);
+                Some((facts, batch))
             }
+        }
+    }
+
+    /// Forgets a batch that was acknowledged or given up.
+    pub(super) fn release(&mut self, batch: &BatchFacts) {
+        if let Source::Accumulated(accumulator) = self {
+            accumulator.unanswered.release(batch.first_sequence);
         }
     }
 

@@ -101,6 +101,8 @@ pub struct Fake {
     pub freeze: Option<(u64, u64)>,
     /// The next produce requests get these codes instead of an append.
     pub refuse: VecDeque<ErrorCode>,
+    /// If set, larger batches are refused, and so are gaps in a producer's sequence.
+    pub message_bytes_max: Option<usize>,
     /// The offset of the brokers' timestamps from the driver's clock.
     pub skew_ns: i64,
     /// The brokers' clock.
@@ -149,6 +151,7 @@ impl Fake {
             answer_ns: 100_000,
             stall: None,
             freeze: None,
+            message_bytes_max: None,
             refuse: VecDeque::new(),
             skew_ns: 0,
             clock: clock::clock_id(),
@@ -414,6 +417,10 @@ impl Fake {
         let log = &self.logs[sent.partition.0 as usize];
         let error = if log.leader != broker {
             ErrorCode::NotLeaderOrFollower
+        } else if self.message_bytes_max.is_some_and(|most| sent.records.len() > most) {
+            ErrorCode::MessageTooLarge
+        } else if self.message_bytes_max.is_some() && !follows_on(log, &sent.records) {
+            ErrorCode::OutOfOrderSequenceNumber
         } else {
             self.refuse.pop_front().unwrap_or(ErrorCode::None)
         };
@@ -617,4 +624,14 @@ impl Io for Fake {
     fn waker(&self) -> Waker {
         unreachable!("the driver is woken by nobody")
     }
+}
+
+fn follows_on(log: &Log, batch: &[u8]) -> bool {
+    let new = record::parse_batch(batch).unwrap();
+    let mut earlier = log.batches.iter().map(|batch| record::parse_batch(batch).unwrap());
+    let last = earlier.rfind(|old| {
+        (old.producer_id, old.producer_epoch) == (new.producer_id, new.producer_epoch)
+    });
+    new.producer_id < 0
+        || new.base_sequence == last.map_or(0, |old| old.base_sequence + old.record_count)
 }

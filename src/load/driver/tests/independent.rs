@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::*;
-use crate::config::workload::{Codec, LaterLoad, Partitioner, Samples};
+use crate::config::workload::{Client, Codec, LaterLoad, Partitioner, Samples};
 use crate::load::driver::run::observe_cell;
 
 fn java(rate: f64, linger_ms: u64) -> CellSpec {
@@ -159,4 +159,55 @@ fn threads_divide_the_producers_and_their_consumers_count_every_record_once() {
             [300; 2]
         );
     }
+}
+
+#[test]
+fn java_splits_a_batch_that_is_too_large_and_librdkafka_gives_it_up() {
+    for (client, idempotent, acknowledged) in
+        [(Client::Java, true, 1_000), (Client::Java, false, 1_000), (Client::Librdkafka, false, 0)]
+    {
+        let mut fake = Fake::new(1);
+        fake.message_bytes_max = Some(1_200);
+        let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(1) };
+        options.later.client = client;
+        let spec = CellSpec { idempotent, partitions: 1, ..java(1_000.0, 50) };
+        let counts = run_with(&mut fake, &spec, &options).unwrap().outcome.counts;
+        assert_eq!(
+            [counts.records_acknowledged, counts.records_consumed, 1_000 - counts.records_failed],
+            [acknowledged; 3],
+            "{client:?}"
+        );
+    }
+}
+
+#[test]
+fn a_batch_that_is_given_up_takes_none_of_those_behind_it_along() {
+    let mut fake = Fake::new(1);
+    fake.message_bytes_max = Some(usize::MAX);
+    fake.answer_ns = 40 * MS;
+    fake.refuse = [ErrorCode::None; 50].into_iter().chain([ErrorCode::InvalidRecord]).collect();
+    let spec = CellSpec { partitions: 1, ..java(1_000.0, 50) };
+    let part = run_with(&mut fake, &spec, &sticky(1)).unwrap();
+    assert_eq!(
+        (part.outcome.counts.records_failed, part.outcome.counts.records_consumed),
+        (15, 985)
+    );
+    let producer = part.evidence.producer;
+    assert_eq!(producer.first_loss.unwrap().1, ErrorCode::InvalidRecord.code());
+    assert!((1..5).contains(&producer.refusals[&ErrorCode::OutOfOrderSequenceNumber.code()].0));
+}
+
+#[test]
+fn only_the_client_and_its_limit_decide_how_many_batches_a_request_takes() {
+    let per_request = |client, in_flight_max, request_bytes_max| {
+        let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(1) };
+        options.later = LaterLoad { client, request_bytes_max, ..options.later };
+        let spec =
+            CellSpec { partitions: 10, in_flight_max, idempotent: false, ..java(1_000.0, 100) };
+        let part = run_with(&mut Fake::new(1), &spec, &options).unwrap();
+        part.outcome.counts.batches_sent as f64 / part.evidence.producer.requests as f64
+    };
+    assert!(per_request(Client::Java, 60_000, 1 << 20) > 9.0);
+    assert!(per_request(Client::Java, 5, 30_000) < 5.0);
+    assert!(per_request(Client::Librdkafka, 60_000, 1 << 20) < 1.2);
 }

@@ -264,6 +264,10 @@ impl Io for DelayedIo<'_> {
         path.pieces.extend(payload.iter().cloned());
     }
 
+    fn limit_send_buffer(&mut self, connection: ConnectionId, bytes: usize) -> std::io::Result<()> {
+        self.io.limit_send_buffer(connection, bytes)
+    }
+
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
         let outbound = self.network.connections.get(&connection).map_or(0, |it| it.outbound_bytes);
         outbound.saturating_sub(WINDOW_BYTES) + self.io.unsent_bytes(connection)

@@ -11,7 +11,7 @@ use crate::survey::existing::harm::Sign;
 use crate::survey::existing::search::ClusterSearch;
 use crate::survey::existing::target::{Prepared, Target};
 use crate::survey::existing::topic::Replication;
-use crate::survey::existing::{Question, Remote, verdict};
+use crate::survey::existing::{Question, Remote, briefing, verdict};
 use crate::survey::need::{Need, Outcome};
 use crate::survey::plan::Sizes;
 use crate::survey::run::Options;
@@ -254,4 +254,35 @@ fn a_search_stays_below_a_load_that_was_stopped_twice() {
         "{loads:?}"
     );
     tests::assert_golden("cluster-capacity", &screen);
+}
+
+#[test]
+fn the_dry_run_of_a_search_shows_what_that_of_a_verdict_does() {
+    for (name, goal) in [("verdict", None), ("search", Some(Goal { up_to_bytes_per_s: Some(5e6) }))]
+    {
+        let cluster = Running::new(HEALTHY);
+        let options = &Options {
+            goal,
+            sizes: Sizes { shards: None, driver_threads: Some(1) },
+            ..Options::default()
+        };
+        let question = Question {
+            need: &need(5.0),
+            options,
+            replication: Replication::default(),
+            budget: Duration::from_secs(180),
+        };
+        let target = Target::new(&cluster, "kafka:9092".to_owned(), true);
+        let Prepared::Planned(both) = target.prepare(&question).unwrap() else { panic!("{name}") };
+        let (sample, plan) = &*both;
+        let search = ClusterSearch::new(&target, &question, sample, plan);
+        let lines = match goal {
+            Some(_) => [search.details(plan), vec![search.announcement()]],
+            None => [briefing::details(plan, 1.0), plan.announcement.clone()],
+        };
+        tests::assert_golden(
+            &format!("dry-run-cluster-{name}"),
+            &(lines.concat().join("\n") + "\n"),
+        );
+    }
 }

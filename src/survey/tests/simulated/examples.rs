@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::model::World;
 use super::{Answer, Case};
+use crate::survey::capacity::Goal;
 use crate::survey::judge::advice::Change;
 use crate::survey::need::Need;
 use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
@@ -186,8 +187,11 @@ fn an_interrupted_survey_keeps_its_first_round_and_starts_no_unbroken_run() {
 #[test]
 fn a_small_cap_on_writes_shortens_the_unbroken_runs() {
     let case = Case::new(World::default(), None).with("--budget 100s");
-    let [full, capped] = [case.clone(), case.with("--max-write 3GB")]
-        .map(|case| case.run().unwrap().survey.cells(Part::HalfTails)[0].repeats[0].measured_s);
+    let [full, capped] = [case.clone(), case.with("--max-write 3GB")].map(|case| {
+        let survey = case.run().unwrap().survey;
+        let notes = format!("{:?} {:?}", survey.record.notes, survey.record.written_bytes);
+        survey.cells(Part::HalfTails).first().expect(&notes).repeats[0].measured_s
+    });
     assert!(capped < full, "{capped:?} {full:?}");
 }
 
@@ -278,4 +282,28 @@ fn followers_that_lag_under_acks_1_miss_only_a_limit_on_end_to_end_latency() {
     expect(&case, Holds, "end-to-end p99 limit of 2000 ms");
     case.need.as_mut().unwrap().end_to_end_p99_ms = Some(300.0);
     assert_golden("ackmark-end-to-end", &expect(&case, Fails, "high watermark").screen);
+}
+
+#[test]
+fn dry_runs_show_finite_plans() {
+    assert_golden("dry-run-plain", &Case::new(World::default(), None).dry_run());
+    let mut verdict = case(World::default(), Ackmark, "fsync", 1.0, Some(50.0)).with("--budget 1m");
+    verdict.need.as_mut().unwrap().setup.producers.count = Some(4);
+    assert_golden("dry-run-verdict", &verdict.dry_run());
+    let search = Case { goal: Some(Goal { up_to_bytes_per_s: Some(2e6) }), ..verdict };
+    assert_golden("dry-run-search", &search.dry_run());
+}
+
+#[test]
+fn a_verdict_on_hosts_shows_their_network() {
+    let world = World { copies: 1.0, round_trip_s: 0.005, ..World::default() };
+    let mut survey = case(world, Ackmark, "fsync", 5.0, Some(10.0)).run().unwrap().survey;
+    survey
+        .results
+        .iter_mut()
+        .for_each(|result| result.environment["hosts"] = serde_json::json!([{}, {}, {}]));
+    assert_golden(
+        "ackmark-hosts",
+        &crate::survey::screen::render(&survey, &crate::survey::questions::answer(&survey)),
+    );
 }

@@ -20,6 +20,8 @@ use self::model::World;
 use crate::survey::capacity::Goal;
 use crate::survey::findings::verdict::ModeVerdict;
 use crate::survey::need::Need;
+use crate::survey::run::machine::Machine;
+use crate::survey::run::preview::preview_on;
 use crate::survey::run::{Options, Request, SurveyError, run_on};
 use crate::survey::schedule::Step;
 use crate::survey::stored::Survey;
@@ -93,10 +95,9 @@ impl Case {
         case
     }
 
-    /// Runs the survey, and checks what every one must keep to.
-    fn run(&self) -> Result<Answer, SurveyError> {
+    fn request(&self) -> Request {
         let system = self.need.as_ref().map(|need| need.system);
-        let request = Request {
+        Request {
             directories: vec!["simulated".into()],
             budget: self.budget,
             steps: match system {
@@ -115,7 +116,18 @@ impl Case {
                 settings: self.settings.clone(),
                 ..Options::default()
             },
-        };
+        }
+    }
+
+    fn dry_run(&self) -> String {
+        let machine = Simulated::new(self.world, self.seed);
+        preview_on(&self.request(), &machine, &machine.facts()[0], machine.free_bytes()).unwrap()
+    }
+
+    /// Runs the survey, and checks what every one must keep to.
+    fn run(&self) -> Result<Answer, SurveyError> {
+        let system = self.need.as_ref().map(|need| need.system);
+        let request = self.request();
         let machine = Simulated::new(self.world, self.seed);
         let interrupt = AtomicBool::new(false);
         let outcome = run_on(&machine, &request, &interrupt, &|line| {

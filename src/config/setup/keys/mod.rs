@@ -1,0 +1,108 @@
+//! Every producer key of each client, and what a verdict does with it.
+//!
+//! `scripts/check_producer_keys.py` holds the two tables against the clients' own listings.
+
+use std::sync::LazyLock;
+
+use crate::config::workload::Client;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Applied,
+    /// Any value but the default can change the verdict.
+    Unmodelled,
+    /// It is not modelled either, but only a short one fails records.
+    Timeout,
+    /// It has no effect on the load.
+    Harmless,
+    /// It is about the brokers' addresses, encryption or the login.
+    Connection,
+}
+
+#[derive(Debug)]
+pub(crate) struct Key {
+    pub(crate) role: Role,
+    /// The first stands for the others.
+    pub(crate) names: Vec<&'static str>,
+    pub(crate) default: &'static str,
+}
+
+fn parse(table: &'static str) -> Vec<Key> {
+    let key = |line: &'static str| {
+        let mut columns = line.splitn(3, ' ');
+        let role = match columns.next()? {
+            "applied" => Role::Applied,
+            "unmodelled" => Role::Unmodelled,
+            "timeout" => Role::Timeout,
+            "harmless" => Role::Harmless,
+            "connection" => Role::Connection,
+            _ => return None,
+        };
+        let names = columns.next()?.split('|').collect();
+        Some(Key { role, names, default: columns.next().unwrap_or_default() })
+    };
+    table.lines().filter_map(key).collect()
+}
+
+/// The key of this name in either client.
+pub(crate) fn find(name: &str) -> Option<&'static Key> {
+    Client::ALL.into_iter().find_map(|(_, client)| client.key(name))
+}
+
+impl Client {
+    pub(crate) fn keys(self) -> &'static [Key] {
+        static JAVA: LazyLock<Vec<Key>> = LazyLock::new(|| parse(include_str!("java.txt")));
+        static LIBRDKAFKA: LazyLock<Vec<Key>> =
+            LazyLock::new(|| parse(include_str!("librdkafka.txt")));
+        match self {
+            Client::Java => &JAVA,
+            Client::Librdkafka => &LIBRDKAFKA,
+        }
+    }
+
+    pub(crate) fn key(self, name: &str) -> Option<&'static Key> {
+        self.keys().iter().find(|key| key.names.contains(&name))
+    }
+
+    /// The client that knows more of these keys than the other does.
+    pub(crate) fn of_keys(names: &[String]) -> Option<Client> {
+        let known = |client: Client| names.iter().filter(|name| client.key(name).is_some()).count();
+        match known(Client::Java).cmp(&known(Client::Librdkafka)) {
+            std::cmp::Ordering::Greater => Some(Client::Java),
+            std::cmp::Ordering::Less => Some(Client::Librdkafka),
+            std::cmp::Ordering::Equal => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reference_lists_every_key() {
+        let mut page = "# Producer keys\n\nGenerated from `src/config/setup/keys`. It lists what a verdict does with each key \
+            of [a producer's file](kafka-verdicts.md), with the client's default in brackets.\n".to_owned();
+        for (_, client) in Client::ALL {
+            page += &format!("\n## {}\n", client.label());
+            for (role, lead) in [
+                (Role::Applied, "Applied"),
+                (Role::Unmodelled, "Not modelled, and named on the screen unless at the default"),
+                (Role::Timeout, "Not modelled, and named if under 30 s"),
+                (Role::Harmless, "No effect on the load"),
+                (Role::Connection, "Connection and login, which only `--command-config` reads"),
+            ] {
+                let keys = client.keys().iter().filter(|key| key.role == role).map(|key| {
+                    let names = key.names.join("` or `");
+                    match (key.default, role) {
+                        ("", _) | (_, Role::Connection) => format!("`{names}`"),
+                        (default, _) => format!("`{names}` ({default})"),
+                    }
+                });
+                page += &format!("\n**{lead}:** {}.\n", Vec::from_iter(keys).join(", "));
+            }
+        }
+        expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/docs/producer-keys.md")]
+            .assert_eq(&page);
+    }
+}

@@ -1,0 +1,73 @@
+//! Rewrites the batches that wait for a retry: one that was too large is split, and those behind one that
+//! was given up are numbered anew.
+
+use super::{Encoders, Partition, Producer, Round, Source};
+use crate::kafka::record;
+use crate::kafka::types::{ProducerEpoch, ProducerId};
+use crate::load::driver::recorder::BatchFacts;
+use crate::load::driver::trackers::Produced;
+
+impl Producer {
+    /// Replaces the retry of partition `index` that begins with `first_sequence` by its two halves. Their
+    /// records keep their numbers, so the batches behind them still follow on.
+    pub(super) fn split(
+        &mut self,
+        round: &mut Round<'_>,
+        encoders: &mut Encoders,
+        index: usize,
+        first_sequence: u64,
+    ) -> Option<()> {
+        let Source::Accumulated(accumulator) = &mut self.source else { return None };
+        let encoder = encoders.accumulated.as_mut()?;
+        let Partition { resend, sequence, .. } = &mut self.partitions[index];
+        let place = resend.iter().position(|(facts, _)| facts.first_sequence == first_sequence)?;
+        let header = record::parse_batch(&resend[place].1).ok()?;
+        let mut front = accumulator.unanswered.take(first_sequence)?;
+        let back = front.split_off(front.len() / 2);
+        let (whole, _) = resend.remove(place)?;
+        for (skipped, records) in [(front.len(), back), (0, front)] {
+            let first_sequence = first_sequence + skipped as u64;
+            let producer = sequence.as_ref().map(|_| {
+                let base_sequence = header.base_sequence.wrapping_add(skipped as i32) & i32::MAX;
+                (
+                    ProducerId(header.producer_id),
+                    ProducerEpoch(header.producer_epoch),
+                    base_sequence,
+                )
+            });
+            let (BatchFacts { dues, .. }, batch) = encoder.encode_as(
+                whole.partition,
+                &records,
+                first_sequence,
+                producer,
+                self.pumped_at,
+            )?;
+            round.trackers.announce(
+                index,
+                Produced::Sent { first_sequence, dues: dues.clone(), at: whole.first_sent },
+            );
+            resend.insert(place, (BatchFacts { first_sequence, dues, ..whole }, batch));
+            accumulator.unanswered.add(first_sequence, records);
+        }
+        encoder.forget_estimate();
+        Some(())
+    }
+}
+
+impl Partition {
+    /// Begins a new epoch once all batches before a gap have ended. No batch behind it can have been
+    /// appended, so new numbers duplicate nothing.
+    pub(super) fn close_gap(&mut self) {
+        let next = self.resend.front().map_or(u64::MAX, |(facts, _)| facts.first_sequence);
+        let Some(sequence) = self.sequence.as_mut().filter(|it| it.is_stuck_before(next)) else {
+            return;
+        };
+        sequence.begin_epoch();
+        for (facts, batch) in &mut self.resend {
+            let (_, epoch, base_sequence) = sequence.take(facts.dues.records() as i32);
+            let mut bytes = batch.to_vec();
+            record::renumber(&mut bytes, epoch.0, base_sequence);
+            *batch = bytes.into();
+        }
+    }
+}
