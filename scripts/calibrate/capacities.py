@@ -1,6 +1,7 @@
 """Checks the answer to `--need max` where the capacity is known."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import kafka
 from harness import REPLICAS, Harness, Row, Survey
@@ -12,6 +13,13 @@ SHARE_MIN, SHARE_MAX = 0.8, 1.05
 ON_RIG = "--need max --set linger=40ms"
 # A quota also counts the headers of requests, which full batches keep within 2 %.
 ON_KAFKA = "--need max --up-to 8MB/s --p99 2s --producers 1 --linger 50ms"
+# The warm-up uses up the drive's credit and the segments that brokers leave unflushed.
+PLAIN_RUN = """
+name = "plain"
+cluster = { segment_bytes = "64MiB", retention_bytes = "256MiB" }
+load = { mode = "max", warmup = "60s", duration = "8m", repeats = 1, linger = "40ms" }
+matrix = { acks = ["all"], durability = ["page-cache"], partitions = [3], record_bytes = [1024] }
+"""
 
 
 def near(condition: str, survey: Survey, truth: float) -> Row:
@@ -25,13 +33,25 @@ def near(condition: str, survey: Survey, truth: float) -> Row:
     )
 
 
+def carried_for_long(harness: Harness, volume: Behaviour) -> float:
+    """The bytes a second that a plain run at full speed gets through the page cache."""
+    with drive(volume) as mount:
+        workload = mount / "plain.toml"
+        workload.write_text(PLAIN_RUN)
+        cell = replace(harness, data=mount).result(str(workload))["cells"][0]
+    return float(cell["repeats"][0]["achieved_per_s"] * cell["factors"]["record_bytes"])
+
+
 def on_rig(harness: Harness, mode: str, burst_s: int) -> Row:
     speed = 1e6 * harness.random.randint(12, 24)
     volume = Behaviour(speed, burst_s=burst_s, is_parallel=True, is_write_through=True)
     with drive(volume) as mount:
         survey = harness.survey([mount], f"{ON_RIG} --durability {mode}")
     condition = f"{speed / 1e6:.0f} MB/s with {burst_s} s of credit, {mode}"
-    return near(condition, survey, speed / REPLICAS)
+    truth = speed / REPLICAS
+    if burst_s:
+        truth = min(truth, carried_for_long(harness, volume))
+    return near(condition, survey, truth)
 
 
 def under_quota(harness: Harness) -> Row:

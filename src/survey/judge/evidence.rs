@@ -12,6 +12,7 @@ use super::wait::{Wait, round_trip_ns, windows_were_full};
 use super::windows::FewProducers;
 use super::{BACKLOG_S_MIN, LATE_SHARE_MAX};
 use crate::analysis::results::client_view::ClientView;
+use crate::analysis::results::observed::NOTHING_DELIVERED;
 use crate::analysis::results::schema::Status;
 use crate::analysis::results::stalls::{Cause, PauseCost, Shares};
 use crate::config::units::{self, Scalar};
@@ -349,7 +350,9 @@ impl Evidence {
 
 fn flaw(Run { need, record, cell, repeat, planned_s, .. }: Run<'_>) -> Option<Flaw> {
     let mode = &cell.factors.durability;
-    if repeat.status != Status::Complete {
+    let was_refused = repeat.counts.failed_records > 0
+        && repeat.status_reason.as_deref() == Some(NOTHING_DELIVERED);
+    if repeat.status != Status::Complete && !was_refused {
         Some(Flaw::EndedEarly(repeat.status_reason.clone().unwrap_or("no reason given".into())))
     } else if let Some(sign) = record.stop() {
         Some(Flaw::Stopped(sign.clone()))

@@ -578,7 +578,10 @@ impl Runner<'_> {
                 .push("--max-write left some figures fewer rounds".to_owned());
         }
         self.steps.calibrate();
-        if turn.is_some_and(|(_, step)| step != Step::Throughput) {
+        let needed = self.reserved(&Step::LAST).bytes + self.steps.planner.probe_cost().bytes;
+        if turn.is_some_and(|(_, step)| step != Step::Throughput)
+            && needed <= self.steps.bytes_left()
+        {
             self.watch_drive()
         } else {
             Ok(())

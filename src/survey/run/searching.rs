@@ -115,7 +115,7 @@ impl Rig for OwnRig<'_> {
     }
 
     fn written_per_s(&self, need: &Need) -> f64 {
-        self.runner.steps.written_per_s(need)
+        self.runner.steps.written_per_s(need) / self.runner.steps.estimated_share()
     }
 
     fn fixed_bytes(&self) -> f64 {

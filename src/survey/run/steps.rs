@@ -82,7 +82,9 @@ impl<'a> Steps<'a> {
 
     /// Takes what `run` wrote into account, and keeps its files and a running Kafka.
     pub(super) fn take_over(&mut self, run: Steps<'_>) {
-        self.other_bytes += run.written_bytes() / self.planner.record.drive.amplification();
+        let estimated = run.written_bytes() - run.surplus_bytes;
+        self.other_bytes += estimated / self.planner.record.drive.amplification();
+        self.surplus_bytes += run.surplus_bytes;
         let mut sessions =
             run.sessions.open.into_values().map(|open| open.session).chain(run.sessions.warm);
         match self.planner.record.profile().has_own_brokers {
@@ -97,7 +99,12 @@ impl<'a> Steps<'a> {
         if self.planner.record.need.is_none() {
             return self.cap_left();
         }
-        self.cap_left() * (1.0 - self.surplus_bytes / self.written_bytes().max(1.0))
+        self.cap_left() * self.estimated_share()
+    }
+
+    /// The share of the writes so far that the estimates foresaw.
+    pub(super) fn estimated_share(&self) -> f64 {
+        1.0 - self.surplus_bytes / self.written_bytes().max(1.0)
     }
 
     fn cap_left(&self) -> f64 {

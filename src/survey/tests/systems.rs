@@ -9,6 +9,8 @@ use super::drive::probed;
 use super::verdict::{assert_is, blame, need, observe, verdict};
 use super::{assert_golden, figures_of, screen_of};
 use crate::analysis::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
+use crate::analysis::results::observed::NOTHING_DELIVERED;
+use crate::analysis::results::schema::Status;
 use crate::analysis::results::stalls::Cause;
 use crate::analysis::results::steady::SteadyWindow;
 use crate::config::setup::brokers::Flushing;
@@ -245,6 +247,16 @@ fn consumers_that_fall_behind_for_good_fail_unless_our_own_cpu_held_them_back() 
         "TOPIC_AUTHORIZATION_FAILED".to_owned();
     assert_is(&survey, Outcome::Holds, &["whether consumers keep up"]);
     assert_golden("cluster-holds", &screen_of(&survey));
+}
+
+#[test]
+fn a_load_of_which_every_record_was_refused_fails() {
+    let mut survey = on(System::Existing, "page-cache", 0, ClientView::default());
+    let repeat = &mut survey.results[0].cells[0].repeats[0];
+    repeat.status = Status::Partial;
+    repeat.status_reason = Some(NOTHING_DELIVERED.to_owned());
+    repeat.counts.failed_records = std::mem::take(&mut repeat.counts.acknowledged_records);
+    assert_is(&survey, Outcome::Fails, &["refused"]);
 }
 
 #[test]

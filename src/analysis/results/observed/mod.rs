@@ -25,6 +25,8 @@ use crate::analysis::statistics::biweight::ROUNDS_MIN;
 use crate::config::workload::Workload;
 use crate::kafka::types::cold::ColdSort;
 
+pub(crate) const NOTHING_DELIVERED: &str = "invalid: no record was delivered";
+
 /// Factors that a brief stall can disturb in a short repeat, each with the share of repeats that
 /// must differ before the cell is marked. Up to half of the repeats miss their rate by chance,
 /// whereas under overload nearly all do.
@@ -209,7 +211,7 @@ pub(crate) fn apply(
     }
     if let Some(invalid) = cell.observed.iter().find(|it| it.verdict == Verdict::Invalid) {
         let reason = match invalid.factor.as_str() {
-            "acks" => "invalid: no record was delivered".to_owned(),
+            "acks" => NOTHING_DELIVERED.to_owned(),
             factor => format!("invalid: {factor} was not {}", invalid.asked),
         };
         for repeat in &mut cell.repeats {

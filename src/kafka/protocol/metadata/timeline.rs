@@ -8,6 +8,7 @@
 
 use super::lineage::{Lineage, REBUILD_MS, Takeover};
 use super::{ClusterMetadata, ConfigResource, Record};
+use crate::kafka::types::crc::crc32c;
 use crate::kafka::types::{BrokerId, LeaderEpoch, Offset};
 
 const RESOURCE: ConfigResource = ConfigResource::Broker(BrokerId(-1));
@@ -96,7 +97,7 @@ impl ClusterMetadata {
     pub(crate) fn mark_rebuilt(&mut self) {
         let MetadataMark { timeline, end } = self.lineage().mark();
         let mark = format!("{} {end}", timeline.0);
-        let id = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, mark.as_bytes()) as u32;
+        let id = crc32c(mark.as_bytes());
         for record in [Timeline::new(id).record(end), Timeline::time_record(end, REBUILD_MS)] {
             self.take(self.end_offset(), record)
                 .expect("a broker's setting applies at the end of any log");

@@ -333,6 +333,11 @@ impl<'a> Cluster<'a> {
         let written = serve(self.flushing, streamed, by_drive);
         serve(self.holding, 0.0, written);
         serve(self.roll_period_s() - self.filled, 0.0, appended);
+        // A write-back is an event too, or what a roll has to flush would depend on the caller's steps.
+        if appended > streamed {
+            serve(cache / 2.0 - self.dirty, streamed, appended);
+            serve(self.flushed_at + world.dirty_expiry_s - from.time, 0.0, 1.0);
+        }
 
         // Commit groups grow until their padding and their requests fit the drive.
         let requests = if load.is_fast { 1.0 } else { 2.0 };
@@ -367,8 +372,8 @@ impl<'a> Cluster<'a> {
             self.holding = world.roll_hold * self.dirty;
         }
         if has_rolled
-            || self.dirty > cache / 2.0
-            || self.at.time - self.flushed_at >= world.dirty_expiry_s
+            || self.dirty >= cache / 2.0 - EPSILON
+            || self.at.time - self.flushed_at >= world.dirty_expiry_s - EPSILON
         {
             self.flush();
         }

@@ -302,13 +302,15 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     if distance > 0.1 {
         counts
             .extend((answer.mode.outcome != Outcome::Inconclusive).then_some(Count::DecidedAtOnce));
-        answer = answer.mode.advice.as_deref().filter(is_budget).and_then(follow).unwrap_or(answer);
+        let budget = answer.mode.advice.as_deref().filter(is_budget);
+        answer = budget.and_then(|flags| run(&case.with(flags))).unwrap_or(answer);
         if answer.mode.outcome == Outcome::Inconclusive {
             counts.push(Count::Undecided);
         } else {
             counts.push(if holds { Count::HoldingDecided } else { Count::FailingDecided });
             counts.extend((distance > 0.25).then_some(Count::Decided));
         }
+
         let deciding =
             answer.machine.state.borrow().runs.iter().rfind(|run| !run.is_of_search).copied();
         counts.push(if holds { Count::ClearlyHolding } else { Count::ClearlyFailing });
@@ -324,7 +326,13 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
             _ => None,
         });
     }
-    let misses = [Count::Undecided, Count::AdviceNotEnough, Count::WrongFails, Count::WrongHolds];
+    let misses = [
+        Count::Undecided,
+        Count::AdviceNotEnough,
+        Count::WrongFails,
+        Count::WrongHolds,
+        Count::HoldsButListedUntested,
+    ];
     for miss in counts.iter().filter(|count| misses.contains(count)) {
         eprintln!(
             "{miss:?}, seed {seed}, at {factor:.2} of the limit\n{case:?}\n{}",
@@ -362,13 +370,14 @@ pub(super) fn tally<C: Debug + Ord + Send>(
 }
 
 /// The steps after the verdict run in one world of every `whole_every`.
-fn check(seeds: Range<u64>, whole_every: u64) {
+/// Returns the share of the failing loads that held, with those whose trouble was listed as untested.
+fn check(seeds: Range<u64>, whole_every: u64) -> f64 {
     let counts = tally(seeds, &|seed| score(seed, seed.is_multiple_of(whole_every)));
     let count = |name| counts.get(&name).copied().unwrap_or(0.0);
     let [holding, failing] = [Count::ClearlyHolding, Count::ClearlyFailing].map(count);
     assert!(count(Count::WrongFails) <= 0.01 * holding);
     assert!(count(Count::WrongHolds) <= 0.01 * failing);
-    assert!(count(Count::WrongHolds) + count(Count::HoldsButListedUntested) <= 0.03 * failing);
+    assert!(count(Count::HoldsButListedUntested) <= 0.1 * failing);
     assert!(count(Count::HoldingDecided) >= 0.9 * holding);
     assert!(count(Count::FailingDecided) >= 0.9 * failing);
     assert!(count(Count::Decided) >= 0.9 * count(Count::FarFromLimit));
@@ -377,6 +386,7 @@ fn check(seeds: Range<u64>, whole_every: u64) {
     let advised = count(Count::AdviceCalledEnough);
     assert!(advised >= 0.5 * (count(Count::Fails) - count(Count::FailsUnderFault)));
     assert!(count(Count::HoldsAfterAdvice) >= 0.9 * advised);
+    (count(Count::WrongHolds) + count(Count::HoldsButListedUntested)) / failing
 }
 
 #[test]
@@ -398,7 +408,8 @@ fn the_padding_of_many_partitions_stays_within_the_cap_on_writes() {
 #[test]
 #[ignore = "takes minutes: make sim-verdicts"]
 fn many_worlds() {
-    check(asked_seeds(), 1);
+    // It mostly counts the drawn credits that outlast a survey, which takes a large sample.
+    assert!(check(asked_seeds(), 1) <= 0.03);
 }
 
 pub(super) fn asked_seeds() -> Range<u64> {
