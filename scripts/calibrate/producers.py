@@ -233,11 +233,9 @@ def draw(random: Random, client: str, codec: str, rate: int) -> Setting:
             distance_ms=random.choice([0, 5, 20, 60]),
             rate=rate,
         )
-        queues = setting.producers * (3 if setting.has_keys else 1)
-        if client == "librdkafka":
-            # Each batch is a request, and keyless records change their partition every 10 ms.
-            spread = PARTITIONS if setting.has_keys else 1 + setting.linger_ms // 10
-            queues = setting.producers * min(PARTITIONS, spread)
+        # Java sends a request to each broker, and librdkafka to each partition.
+        spread = 3 if client == "java" else PARTITIONS
+        queues = setting.producers * (spread if setting.has_keys else 1)
         lingered = setting.rate / (
             1 + setting.rate * setting.linger_ms // (1_000 * queues)
         )
