@@ -1,10 +1,11 @@
 """Checks the answer to `--need max` where the capacity is known."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 
 import kafka
-from harness import REPLICAS, Harness, Row, Survey
+from harness import REPLICAS, Harness, NotMeasuredError, Row, Survey
 from medium import Behaviour
 from rig import drive
 
@@ -13,12 +14,13 @@ SHARE_MIN, SHARE_MAX = 0.8, 1.05
 ON_RIG = "--need max --set linger=40ms"
 # A quota also counts the headers of requests, which full batches keep within 2 %.
 ON_KAFKA = "--need max --up-to 8MB/s --p99 2s --producers 1 --linger 50ms"
-# The warm-up uses up the drive's credit and the segments that brokers leave unflushed.
+# Plain runs try these shares of the bandwidth. Beyond it, memory would hide the backlog for minutes.
+PLAIN_SHARES, CARRIED_SHARE, RECORD_BYTES = [0.97, 0.9, 0.8, 0.7], 0.98, 1_024
 PLAIN_RUN = """
 name = "plain"
 cluster = { segment_bytes = "64MiB", retention_bytes = "256MiB" }
-load = { mode = "max", warmup = "60s", duration = "8m", repeats = 1, linger = "40ms" }
-matrix = { acks = ["all"], durability = ["page-cache"], partitions = [3], record_bytes = [1024] }
+load = { warmup = "60s", duration = "8m", repeats = 1, linger = "40ms" }
+matrix = { acks = ["all"], durability = ["page-cache"], partitions = [3] }
 """
 
 
@@ -34,12 +36,18 @@ def near(condition: str, survey: Survey, truth: float) -> Row:
 
 
 def carried_for_long(harness: Harness, volume: Behaviour) -> float:
-    """The bytes a second that a plain run at full speed gets through the page cache."""
-    with drive(volume) as mount:
-        workload = mount / "plain.toml"
-        workload.write_text(PLAIN_RUN)
-        cell = replace(harness, data=mount).result(str(workload))["cells"][0]
-    return float(cell["repeats"][0]["achieved_per_s"] * cell["factors"]["record_bytes"])
+    """The highest load, in bytes a second, that a plain run keeps up with."""
+    for share in PLAIN_SHARES:
+        rate = round(share * volume.bytes_per_s / REPLICAS / RECORD_BYTES)
+        with drive(volume) as mount, suppress(NotMeasuredError):
+            workload = mount / "plain.toml"
+            workload.write_text(PLAIN_RUN)
+            result = replace(harness, data=mount).result(
+                str(workload), f"rate={rate}/s", f"record_bytes={RECORD_BYTES}"
+            )
+            if result["cells"][0]["repeats"][0]["achieved_per_s"] >= CARRIED_SHARE * rate:
+                return rate * RECORD_BYTES
+    raise NotMeasuredError("no plain run kept up")
 
 
 def on_rig(harness: Harness, mode: str, burst_s: int) -> Row:
@@ -48,9 +56,7 @@ def on_rig(harness: Harness, mode: str, burst_s: int) -> Row:
     with drive(volume) as mount:
         survey = harness.survey([mount], f"{ON_RIG} --durability {mode}")
     condition = f"{speed / 1e6:.0f} MB/s with {burst_s} s of credit, {mode}"
-    truth = speed / REPLICAS
-    if burst_s:
-        truth = min(truth, carried_for_long(harness, volume))
+    truth = carried_for_long(harness, volume) if burst_s else speed / REPLICAS
     return near(condition, survey, truth)
 
 
