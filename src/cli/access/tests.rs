@@ -8,6 +8,7 @@ use kafka_protocol::messages::SaslAuthenticateResponse;
 
 use super::keystore::{Keystore, Passwords};
 use super::*;
+use crate::config::workload::Client;
 use crate::kafka::wire::{Request, Response};
 use crate::load::client::sasl::{Login, Mechanism, Talk};
 
@@ -67,6 +68,9 @@ fn errors_and_unused_keys_are_named_without_secrets() {
         let error = resolve("--bootstrap a:1 --command-config", text).unwrap_err();
         assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
     }
+    let escaped = "security.protocol=SASL_PLAINTEXT\nsasl.password=hunter2\\u1";
+    let error = Properties::parse("f", escaped, Some(Client::Java)).err().unwrap();
+    assert!(error.contains(":2: sasl.password: \\u must") && !error.contains("hunter2"), "{error}");
     let file = Properties::parse("f", "linger.ms=5\nacks=all\nhunter2", None).unwrap();
     assert_eq!(file.unused().unwrap(), "f: not used: (other), acks, linger.ms");
 }

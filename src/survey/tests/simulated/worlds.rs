@@ -384,7 +384,7 @@ fn check(seeds: Range<u64>, whole_every: u64) -> f64 {
     assert!(count(Count::RightLimit) >= 0.9 * count(Count::Fails));
     assert!(count(Count::WrongLimit) <= 0.03 * count(Count::Fails));
     let advised = count(Count::AdviceCalledEnough);
-    assert!(advised >= 0.5 * (count(Count::Fails) - count(Count::FailsUnderFault)));
+    assert!(advised >= 0.5 * count(Count::Fails));
     assert!(count(Count::HoldsAfterAdvice) >= 0.9 * advised);
     (count(Count::WrongHolds) + count(Count::HoldsButListedUntested)) / failing
 }
