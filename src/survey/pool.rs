@@ -42,9 +42,11 @@ impl Pool {
         pool
     }
 
-    /// The same, if so many of the missing `records` were still waiting when a load of `per_s` ended.
-    pub(super) fn with_waiting(self, records: u64, per_s: f64) -> Pool {
-        Pool { waiting: (per_s > 0.0).then_some((records.min(self.missing), per_s)), ..self }
+    /// One unbroken run. Its missing records were still waiting at its end, except those that had failed.
+    pub(super) fn of_run(run: &Slice, failed_records: u64) -> Pool {
+        let pool = Pool::of([run]);
+        let records = (run.missing_records - failed_records).min(pool.missing);
+        Pool { waiting: (run.rate_per_s > 0.0).then_some((records, run.rate_per_s)), ..pool }
     }
 
     pub(super) fn batches(&self) -> u64 {

@@ -40,9 +40,7 @@ impl<'a> Tail<'a> {
     /// Takes the first repeat of a paced cell.
     pub(super) fn of(cell: &'a Cell) -> Option<Tail<'a>> {
         let repeat = cell.repeats.first().filter(|repeat| repeat.counts.due_records > 0)?;
-        let slice = Slice::of_repeat(cell, repeat);
-        let waiting = slice.missing_records - repeat.counts.failed_records;
-        let records = Pool::of([&slice]).with_waiting(waiting, slice.rate_per_s);
+        let records = Pool::of_run(&Slice::of_repeat(cell, repeat), repeat.counts.failed_records);
         Some(Tail { records, seconds: &repeat.intervals, length_s: repeat.measured_s })
     }
 
@@ -54,8 +52,7 @@ impl<'a> Tail<'a> {
             Slice { latency: repeat.consumed.clone(), ..Slice::of_repeat(cell, repeat) };
         slice.missing_records +=
             counts.acknowledged_records.saturating_sub(counts.consumed_records);
-        let records = Pool::of([&slice])
-            .with_waiting(slice.missing_records - counts.failed_records, slice.rate_per_s);
+        let records = Pool::of_run(&slice, counts.failed_records);
         let seconds = &cell.steady_state.as_ref()?.windows.first()?.consumed_intervals;
         Some(Tail { records, seconds, length_s: repeat.measured_s })
     }

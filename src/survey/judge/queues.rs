@@ -212,11 +212,15 @@ impl Run<'_> {
         footprint::writes_per_byte(has_journal(self.cell), is_zero_filled(self.cell))
     }
 
+    /// What each replica needs of its drive.
+    fn written_bytes_per_s(&self) -> f64 {
+        self.writes_per_byte() * self.stored_bytes_per_s()
+    }
+
     /// The slowest write-back among those that had a backlog to write.
     pub(super) fn write_back(&self) -> Option<WriteBack> {
         let least_bytes = BACKLOG_S_MIN * self.stored_bytes_per_s();
-        let all = WriteBack::all(self.cell, self.writes_per_byte() * self.stored_bytes_per_s())?
-            .into_iter();
+        let all = WriteBack::all(self.cell, self.written_bytes_per_s())?.into_iter();
         all.filter(|drive| drive.replica_bytes > least_bytes)
             .min_by(|a, b| a.sustained.per_replica().total_cmp(&b.sustained.per_replica()))
     }
@@ -246,7 +250,7 @@ impl Run<'_> {
     fn page_cache(&self) -> Queue {
         // An overload beyond the tolerance leaves at least this backlog.
         let lasting_s = DRIVE_TOLERANCE * self.repeat.measured_s + BACKLOG_S_MIN;
-        let needed = self.writes_per_byte() * self.stored_bytes_per_s();
+        let needed = self.written_bytes_per_s();
         if let Some(WriteBack {
             took_s,
             replica_bytes,

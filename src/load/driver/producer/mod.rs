@@ -354,7 +354,8 @@ impl Producer {
         let own = self.channels.iter().position(|channel| channel.link.owns(connection));
         let Some(index) = own else { return false };
         if let Some(bytes) = self.rules.send_buffer_bytes {
-            // The kernel adjusts any size instead of refusing it, so only a simulated socket fails here.
+            // The kernel adjusts any size instead of refusing it, so this fails only on
+            // an engine without the option, such as glommio.
             let _ = io.limit_send_buffer(connection, bytes);
         }
         self.channels[index].link.on_connected();
