@@ -75,10 +75,8 @@ pub(super) fn unwritten_bytes(file: &File) -> io::Result<u64> {
     if result != 0 {
         return Err(io::Error::last_os_error());
     }
-    // SAFETY: takes a plain integer.
-    let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as u64;
     let [_, dirty, under_write_back, ..] = pages;
-    Ok((dirty + under_write_back) * page_bytes)
+    Ok((dirty + under_write_back) * crate::runtime::engine::direct_write::page_bytes()? as u64)
 }
 
 /// O_DIRECT alignment as the file system states it.
