@@ -6,7 +6,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::thread::{self, JoinHandle};
 
 use bytes::Bytes;
-use crossbeam::channel::{Receiver, Sender, unbounded};
+use crossbeam::channel::{Receiver, Sender, TryRecvError, unbounded};
 
 use super::{FileId, OperationId, Waker, Write};
 use crate::kafka::types::{MonotonicTime, Sync};
@@ -49,7 +49,7 @@ impl Helper {
         let name = format!("{} helper", thread::current().name().unwrap_or("shard"));
         let thread = threads::start(&name, move || {
             super::affinity::leave_shard_cpu();
-            for (write, more, fd) in received {
+            while let Some((write, more, fd)) = next_job(&received) {
                 let result = perform_vectored(&write, &more, fd);
                 let Write { operation, file, .. } = write;
                 let completion = Completion { operation, file, result, completed: clock::now() };
@@ -70,6 +70,9 @@ impl Helper {
     pub(super) fn submit_vectored(&mut self, write: Write, more: Vec<Bytes>, fd: RawFd) {
         let delivered = self.jobs.as_ref().is_some_and(|jobs| jobs.send((write, more, fd)).is_ok());
         assert!(delivered, "the helper thread ended while its shard was running");
+        if let Some(helper) = &self.thread {
+            helper.thread().unpark();
+        }
     }
 
     /// Moves the completions that are there to the end of `into`.
@@ -82,8 +85,21 @@ impl Drop for Helper {
     fn drop(&mut self) {
         self.jobs = None;
         if let Some(thread) = self.thread.take() {
+            thread.thread().unpark();
             // A panic of the thread has been printed by its hook; there is nobody to hand it to.
             let _ = thread.join();
+        }
+    }
+}
+
+/// Sleeps until the shard unparks this thread. The channel's own wait would first yield the CPU, and
+/// a thread that has yielded waits for its next turn even when its job has come.
+fn next_job<Job>(jobs: &Receiver<Job>) -> Option<Job> {
+    loop {
+        match jobs.try_recv() {
+            Ok(job) => return Some(job),
+            Err(TryRecvError::Empty) => thread::park(),
+            Err(TryRecvError::Disconnected) => return None,
         }
     }
 }
