@@ -92,10 +92,16 @@ impl Load {
         self.replicate(&mut self.create_replicas(directory)?)
     }
 
+    /// Only direct writes are aligned. A log's other appends end anywhere in a page, which the next
+    /// sync then writes again.
     fn frame_bytes(&self) -> usize {
         let paced = |rate: f64| (rate * FRAME_S / self.partitions as f64).ceil() as usize;
         let bytes = self.bytes_per_s.map_or(FRAME_BYTES_MAX, paced);
-        bytes.next_multiple_of(BLOCK_BYTES).min(FRAME_BYTES_MAX)
+        if self.mode.is_direct() {
+            bytes.next_multiple_of(BLOCK_BYTES).min(FRAME_BYTES_MAX)
+        } else {
+            bytes.clamp(BLOCK_BYTES, FRAME_BYTES_MAX - 1) | 1
+        }
     }
 
     fn create_replicas(&self, directory: &Path) -> io::Result<Vec<Replica>> {
@@ -325,7 +331,7 @@ fn write_frames(mut to: impl Write, frames: &[Frame<'_>]) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// 101 frames of 100 KiB, which is more than a window.
+    /// 103 frames of 100,001 bytes, which is more than a window.
     const LOAD: Load = Load {
         mode: DurabilityMode::PageCache,
         partitions: 1,
@@ -344,10 +350,10 @@ mod tests {
         for (replica, path) in replicas.iter_mut().zip(&paths) {
             replica.log = File::create(path).unwrap();
         }
-        assert_eq!(LOAD.replicate(&mut replicas).unwrap().frames, 98);
+        assert_eq!(LOAD.replicate(&mut replicas).unwrap().frames, 100);
         let logs = paths.map(|path| fs::read(path).unwrap());
         assert!(logs[0] == logs[1] && logs[0] == logs[2]);
-        assert!(logs[0].chunks(100 << 10).map(|frame| frame[CRC_BYTES]).eq(0..101));
+        assert!(logs[0].chunks(100_001).map(|frame| frame[CRC_BYTES]).eq(0..103));
     }
 
     #[test]
@@ -355,7 +361,7 @@ mod tests {
         let (folder, load) =
             (tempfile::tempdir().unwrap(), Load { lap_bytes: Some(1 << 20), ..LOAD });
         let mut replicas = load.create_replicas(folder.path()).unwrap();
-        assert_eq!(load.replicate(&mut replicas).unwrap().frames, 98);
+        assert_eq!(load.replicate(&mut replicas).unwrap().frames, 100);
         for Replica { log, .. } in replicas {
             assert!((1 << 20..9 << 20).contains(&log.metadata().unwrap().len()));
         }
