@@ -282,8 +282,7 @@ pub trait Io {
     fn encrypt(&mut self, tls: Tls);
     /// Replaces [`Limits::frame_bytes_max`] for the connections that are asked for from now on.
     fn limit_responses(&mut self, _frame_bytes_max: usize) {}
-    /// Sets SO_SNDBUF of a connection, as Kafka's `send.buffer.bytes` does. The io_uring and epoll engines
-    /// support it.
+    /// Sets SO_SNDBUF of a connection that is up, as Kafka's `send.buffer.bytes` does.
     fn limit_send_buffer(
         &mut self,
         _connection: ConnectionId,

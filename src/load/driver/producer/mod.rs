@@ -355,7 +355,7 @@ impl Producer {
         let Some(index) = own else { return false };
         if let Some(bytes) = self.rules.send_buffer_bytes {
             // The kernel adjusts any size instead of refusing it, so this fails only on
-            // an engine without the option, such as glommio.
+            // a simulated network.
             let _ = io.limit_send_buffer(connection, bytes);
         }
         self.channels[index].link.on_connected();

@@ -117,6 +117,10 @@ impl Connection {
         self.tls.borrow().as_ref().is_some_and(|session| session.is_greeting())
     }
 
+    pub(super) fn limit_send_buffer(&self, bytes: usize) -> io::Result<()> {
+        socket::set_send_buffer(self.socket.get().ok_or(io::ErrorKind::NotConnected)?, bytes)
+    }
+
     pub(super) fn unsent_bytes(&self) -> usize {
         if self.is_deferred.get() { 0 } else { self.queue.borrow().bytes() }
     }

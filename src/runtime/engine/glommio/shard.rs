@@ -343,6 +343,13 @@ impl Io for Rc<Shard> {
         }
     }
 
+    fn limit_send_buffer(&mut self, connection: ConnectionId, bytes: usize) -> io::Result<()> {
+        self.connections
+            .borrow()
+            .get(&connection)
+            .map_or(Ok(()), |open| open.limit_send_buffer(bytes))
+    }
+
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
         self.connections.borrow().get(&connection).map_or(0, |it| it.unsent_bytes())
     }
