@@ -236,9 +236,9 @@ def draw(random: Random, client: str, codec: str, rate: int) -> Setting:
         # Java sends a request to each broker, and librdkafka to each partition.
         spread = 3 if client == "java" else PARTITIONS
         queues = setting.producers * (spread if setting.has_keys else 1)
-        lingered = setting.rate / (
-            1 + setting.rate * setting.linger_ms // (1_000 * queues)
-        )
+        joining = setting.rate * setting.linger_ms / (1_000 * queues)
+        # Keys spread records at random. Without them, records come at equal intervals.
+        lingered = setting.rate / (1 + (joining if setting.has_keys else int(joining)))
         full = setting.rate / (setting.batch_bytes // (RECORD_BYTES + 20))
         # Beyond its windows, a load's latency would depend on the length of the turn.
         windows = 5 * setting.producers * 1e3 / (setting.distance_ms + 5)
