@@ -10,6 +10,7 @@ use clap::Args;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
 use crate::config::workload::{Preset, Workload};
+use crate::harness::live::Live;
 use crate::harness::runner::subject;
 use crate::load::client::access::Access;
 use crate::load::client::run_topics::RunTopics;
@@ -128,8 +129,9 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
             super::say(&not_deleted(&name, "interrupted twice"));
         }
     })?;
+    let start = if arguments.workload.is_some() { Live::start } else { Live::start_for_verdict };
     let show = |workload: &Workload| {
-        arguments.live.start(workload).map_err(|failure| match failure.exit {
+        arguments.live.start_with(workload, start).map_err(|failure| match failure.exit {
             Exit::Usage => DriveError::Unusable(failure.message),
             _ => DriveError::Failed(failure.message),
         })

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use clap::Args;
 
 use crate::config::workload::Workload;
-use crate::harness::live::{Live, Settings, terminal};
+use crate::harness::live::{Live, LiveError, Settings, terminal};
 
 use super::exit::Failure;
 use super::signals;
@@ -45,13 +45,21 @@ impl LiveArguments {
 
     /// Begins to show a run of `workload`.
     pub fn start(&self, workload: &Workload) -> Result<Live, Failure> {
+        self.start_with(workload, Live::start)
+    }
+
+    pub(super) fn start_with(
+        &self,
+        workload: &Workload,
+        start: fn(&Settings) -> Result<Live, LiveError>,
+    ) -> Result<Live, Failure> {
         let settings = Settings {
             workload: workload.name.clone(),
             steps: workload.cells().len() * workload.load.repeats,
             plain: self.plain,
             metrics_listen: self.metrics_listen,
         };
-        let live = Live::start(&settings).map_err(|error| Failure::usage(&error))?;
+        let live = start(&settings).map_err(|error| Failure::usage(&error))?;
         if let Some(address) = live.metrics() {
             live.progress().note(&format!("metrics at http://{address}/metrics"));
         }

@@ -13,9 +13,15 @@ const REPEATS_SHOWN: usize = 4;
 pub(super) struct Lines {
     /// How often each kind of event has occurred.
     events: BTreeMap<String, usize>,
+    /// A verdict has progress lines of its own, and neither cells nor repeats.
+    is_of_verdict: bool,
 }
 
 impl Lines {
+    pub(super) fn of_verdict() -> Lines {
+        Lines { is_of_verdict: true, ..Lines::default() }
+    }
+
     /// Prints a progress line if `update` warrants one. During a measurement only faults do.
     pub(super) fn show(&mut self, update: &Update, steps: usize) {
         if let Some(line) = self.unless_repeated(update, steps) {
@@ -25,6 +31,9 @@ impl Lines {
     }
 
     fn unless_repeated(&mut self, update: &Update, steps: usize) -> Option<String> {
+        if self.is_of_verdict && matches!(update, Update::CellIsOver { .. }) {
+            return None;
+        }
         let Update::Event(text) = update else { return line(update, steps) };
         let count =
             self.events.entry(text.chars().filter(|c| c.is_alphabetic()).collect()).or_default();
@@ -83,6 +92,7 @@ mod tests {
             Some("[3/24] acks=all fsync, repeat 2: ack p50 315.4 us")
         );
         assert!(line(&over(None), 24).is_some_and(|line| line.ends_with("ack p50 n/a")));
+        assert_eq!(Lines::of_verdict().unless_repeated(&over(None), 1), None);
         assert_eq!(line(&Update::CellBegins(cell), 24), None);
     }
 }

@@ -25,6 +25,7 @@ use crate::harness::runner::progress::{Progress, SNAPSHOT_INTERVAL, Update};
 use crate::runtime::measure::exporter;
 use crate::runtime::measure::threads::stand_back;
 
+use self::lines::Lines;
 use self::state::State;
 use self::terminal::Terminal;
 
@@ -73,6 +74,14 @@ impl Live {
     /// # Errors
     /// [`LiveError`]; then the terminal is as it was.
     pub fn start(settings: &Settings) -> Result<Live, LiveError> {
+        Live::start_with(settings, Lines::default())
+    }
+
+    pub(crate) fn start_for_verdict(settings: &Settings) -> Result<Live, LiveError> {
+        Live::start_with(settings, Lines::of_verdict())
+    }
+
+    fn start_with(settings: &Settings, lines: Lines) -> Result<Live, LiveError> {
         let state = State::new(&settings.workload, settings.steps, Instant::now());
         let state = Arc::new(Mutex::new(state));
         let serve = |address| {
@@ -85,7 +94,7 @@ impl Live {
         let terminal = if settings.plain { None } else { Terminal::take() };
         let is_watched = terminal.is_some() || metrics.is_some();
         let (updates, told) = channel::unbounded();
-        let show = move || show(&told, &state, terminal);
+        let show = move || show(&told, &state, terminal, lines);
         let thread = thread::Builder::new().name("live".to_owned()).spawn(show);
         let thread = Some(thread.map_err(LiveError::Thread)?);
         Ok(Live { updates, is_watched, metrics, thread })
@@ -112,9 +121,13 @@ impl Drop for Live {
     }
 }
 
-fn show(told: &Receiver<Update>, state: &Mutex<State>, mut terminal: Option<Terminal>) {
+fn show(
+    told: &Receiver<Update>,
+    state: &Mutex<State>,
+    mut terminal: Option<Terminal>,
+    mut lines: Lines,
+) {
     stand_back();
-    let mut lines = lines::Lines::default();
     let mut next_frame = Instant::now();
     loop {
         match told.recv_deadline(next_frame) {
