@@ -38,8 +38,14 @@ impl Bottleneck {
     /// `None` if the run neither fell behind nor had a record over its limit.
     pub(in crate::survey) fn of(evidence: &Evidence, decision: &Decision) -> Option<Bottleneck> {
         let Evidence { view, wait, .. } = evidence;
+        // A sync's time includes that of its thread on a run queue, so only a control can accuse the drive.
+        let is_queued = *wait == Some(Wait::Disk)
+            && evidence.usage.are_cpus_crowded()
+            && !evidence.is_slow_when_idle()
+            && !evidence.is_drive_at_fault();
+        let usual_wait = if is_queued { Some(Wait::Cpu) } else { *wait };
         let of_latency = |stalls: Option<Cause>| {
-            stalls.map_or(Bottleneck::UsualLatency(*wait), Bottleneck::Stalls)
+            stalls.map_or(Bottleneck::UsualLatency(usual_wait), Bottleneck::Stalls)
         };
         if decision.outcome != Outcome::Fails && decision.doubt.is_none() {
             let is_late = evidence.lateness.as_ref()?.late.share() > 0.0;

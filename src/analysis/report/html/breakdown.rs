@@ -50,11 +50,20 @@ pub fn largest(cell: &Cell, count: usize) -> Vec<(String, u64, f64)> {
     parts.into_iter().take(count).map(named).collect()
 }
 
+/// A sync is timed from the append until its call returns, and the thread that makes it may be on a
+/// run queue for part of that time.
+fn legend(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Disk => "sync (disk and waits for a CPU)",
+        _ => kind.name(),
+    }
+}
+
 /// The bars of a slice; `None` if no cell was traced.
 pub fn stacks(slice: &Slice<'_>) -> Option<Block> {
     let mut blocks =
         Vec::from_iter(TAKEN_APART.into_iter().filter_map(|it| stack_table(slice, it)));
-    let key = |kind: Kind| (format!("box {}", class(kind)), kind.name().to_owned());
+    let key = |kind: Kind| (format!("box {}", class(kind)), legend(kind).to_owned());
     blocks.push(Block::Legend(Kind::ALL.map(key).into()));
     (blocks.len() > 1).then(|| Block::group(blocks))
 }
@@ -82,7 +91,7 @@ fn stack(parts: &[(String, u64)], longest: u64) -> Entry {
         let own = parts.iter().filter(|(name, _)| stages::kind(name) == kind);
         (kind, own.map(|(_, part)| part).sum::<u64>())
     });
-    let words = |(kind, part): &(Kind, u64)| format!("{} {}", kind.name(), micros(*part));
+    let words = |(kind, part): &(Kind, u64)| format!("{} {}", legend(*kind), micros(*part));
     let shown: Vec<(Kind, u64)> = by_kind.into_iter().filter(|(_, part)| *part > 0).collect();
     let parts =
         shown.iter().map(|&(kind, part)| (class(kind), part as f64 / longest.max(1) as f64));
