@@ -52,6 +52,13 @@ impl<'a> Bracket<'a> {
         let whole =
             passed.iter().copied().filter(|trial| trial.is_whole && is_below(trial, failed));
         let held = whole.max_by(by_rate);
+        // A whole run that holds above a doubtful short step shows that such doubts mean nothing here.
+        let is_doubt = |trial: &Trial| {
+            !trial.is_whole && trial.outcome != Outcome::Fails && !trial.is_driver_bound
+        };
+        if held.is_some() && others.iter().any(|trial| is_doubt(trial) && is_below(trial, held)) {
+            others.retain(|trial| !is_doubt(trial));
+        }
         let above =
             others.into_iter().filter(|trial| held.is_none_or(|held| is_below(held, Some(trial))));
         let upper = above.rev().min_by(by_rate);

@@ -36,9 +36,12 @@ const SHORT_S_MAX: f64 = VERDICT_S_MIN - 1.0;
 /// The shares of the time and of the bytes for one short step, for all of them and for one whole run.
 const SHORT_SHARE: f64 = 0.04;
 const ALL_SHORT_SHARE: f64 = 0.4;
-const WHOLE_SHARE: f64 = 0.2;
-/// Beyond the length of a default verdict, a whole run takes only half its share. The rest buys more runs.
+const WHOLE_SHARE: f64 = 0.15;
+/// A whole run may take this share if it needs it for meeting its rolls.
+const ROLLS_SHARE: f64 = 0.4;
+/// Beyond the length of a default verdict, a whole run takes a smaller share. The rest buys more runs.
 const AMPLE_S: f64 = 120.0;
+const WHOLE_SHARE_MIN: f64 = 0.1;
 /// This share of the bytes is kept for indexes, journals and the errors of the count.
 const UNCOUNTED_SHARE: f64 = 0.03;
 /// The time for starting, draining and storing a run.
@@ -162,12 +165,11 @@ impl Search<'_> {
         if trials.len() >= TRIALS_MAX {
             return Err(End::Budget);
         }
-        let share = (AMPLE_S / self.total.seconds).clamp(WHOLE_SHARE / 2.0, WHOLE_SHARE);
+        let share = (AMPLE_S / self.total.seconds).clamp(WHOLE_SHARE_MIN, WHOLE_SHARE);
         let usual_s = self.share_s(&need, share).max(need.run_s_min());
         let rolls_bytes = trials.iter().map(|trial| trial.rolls_bytes).fold(0.0, f64::max);
-        let run_s = (rolls_bytes / need.bytes_per_s)
-            .min(self.share_s(&need, 2.0 * WHOLE_SHARE))
-            .max(usual_s);
+        let run_s =
+            (rolls_bytes / need.bytes_per_s).min(self.share_s(&need, ROLLS_SHARE)).max(usual_s);
         let least_s = (usual_s / 2.0).max(need.run_s_min());
         let is_new = trials.iter().all(|trial| trial.bytes_per_s != need.bytes_per_s);
         match self.fitted(Attempt { need: need.clone(), run_s, is_whole: true }, least_s, left) {
