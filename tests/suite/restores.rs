@@ -187,8 +187,38 @@ fn the_copy_of_a_broker_that_followed_restored_controllers_is_refused() {
     wait_for("the topic", || try_command_json(cluster.address(3), &create));
     let named = rebuild_from(&mut cluster, 3).expect("a refusal");
     assert_eq!(rebuild_from(&mut cluster, named), None);
-    assert!(cluster.controller_log().contains("will not rejoin: 3;"));
+    assert!(cluster.controller_log().contains("that ask for it: 3;"));
     assert_serves(&cluster, "later", &["late"]);
+}
+
+#[test]
+fn a_broker_that_missed_a_rebuild_yields_all_logs_but_those_that_only_it_has() {
+    let mut cluster = Cluster::start(Shape { shards: 2, ..Shape::plain(DurabilityMode::Fsync) });
+    administer(&cluster, "topics --create --topic sole --replica-assignment 1");
+    administer(&cluster, "topics --create --topic t --replica-assignment 2:1:3");
+    append(&cluster, "sole", "early");
+    append(&cluster, "t", "early");
+    cluster.stop_broker(1);
+    back_up(&mut cluster);
+    administer(&cluster, "topics --create --topic later --replica-assignment 2:3");
+    append(&cluster, "t", "late");
+    restore(&mut cluster);
+    cluster.restart_broker(1);
+    append(&cluster, "sole", "late");
+    if let Some(named) = rebuild_from(&mut cluster, 2) {
+        assert_eq!(rebuild_from(&mut cluster, named), None);
+    }
+    wait("the advice", || cluster.said_by_broker(1).contains("Restart this broker"));
+    for _ in 0..2 {
+        cluster.stop_broker(1);
+        cluster.restart_broker(1);
+        wait("the ISR", || cluster.partitions(2, "t")[0]["isr"].as_array().unwrap().len() == 3);
+    }
+    assert_serves(&cluster, "t", &["early", "late"]);
+    assert_serves(&cluster, "sole", &["early", "late"]);
+    let strays = Vec::from_iter(fs::read_dir(cluster.data_dir(1).join("stray")).unwrap().flatten());
+    assert_eq!(strays.len(), 1);
+    assert!(StoredBatches::open(&strays[0].path()).unwrap().next().unwrap().is_ok());
 }
 
 #[test]

@@ -314,6 +314,20 @@ impl LogManager {
         self.stored.set_aside(id)
     }
 
+    pub(crate) fn yield_logs(
+        &mut self,
+        keeps: &dyn Fn(TopicPartition) -> bool,
+    ) -> Result<(), HostError> {
+        if self.storage.awaits_space() {
+            let what = format!(
+                "{}: cannot replay the journal before the logs move to stray/",
+                self.config.data_dir.display()
+            );
+            return Err(HostError::Place { what, source: io::ErrorKind::StorageFull.into() });
+        }
+        self.stored.yield_all(keeps)
+    }
+
     pub(crate) fn close_logs(
         &mut self,
         mut logs: Vec<(TopicPartition, Log)>,

@@ -120,10 +120,45 @@ impl StoredLogs {
         if !stray.exists() {
             return Ok(());
         }
-        let mut names = (1..u32::MAX).map(|number| stray.with_extension(number.to_string()));
-        let retired = names.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+        let retired = self.retired_path(id)?;
         (self.warn)(format_args!("{}: kept as {}", stray.display(), retired.display()));
         storage::move_log(&stray, &retired)
+    }
+
+    fn retired_path(&self, id: TopicPartition) -> io::Result<PathBuf> {
+        let stray = self.stray_path(id);
+        let mut names = (1..u32::MAX).map(|number| stray.with_extension(number.to_string()));
+        names.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists.into())
+    }
+
+    /// Retires the logs of all shards, except those that it `keeps`. Also forgets the reassignments,
+    /// whose offsets are those of another metadata log.
+    pub(super) fn yield_all(
+        &mut self,
+        keeps: &dyn Fn(TopicPartition) -> bool,
+    ) -> Result<(), HostError> {
+        self.scan(&|_, id| !keeps(id))?;
+        for (id, directory) in std::mem::take(&mut self.directories) {
+            self.retire(id, &directory).map_err(failed("set aside", &directory))?;
+        }
+        for offset in addition_marks(&self.data_dir) {
+            let mark = self.data_dir.join(format!("{ADDED_PREFIX}{offset}"));
+            fs::remove_file(&mark).map_err(failed("remove", &mark))?;
+        }
+        self.last_added_at = Offset::ZERO;
+        Ok(storage::sync_directory(&self.data_dir)?)
+    }
+
+    fn retire(&self, id: TopicPartition, directory: &Path) -> io::Result<()> {
+        fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY))?;
+        let retired = self.retired_path(id)?;
+        storage::move_log(directory, &retired)?;
+        (self.warn)(format_args!(
+            "{}: moved to {}, which may hold the only copy of a record",
+            directory.display(),
+            retired.display()
+        ));
+        Ok(())
     }
 
     /// The log could not be opened after all.

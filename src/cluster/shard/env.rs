@@ -89,6 +89,18 @@ pub trait ShardEnv {
     /// On shard 0: stores that the logs are ahead of that copy.
     fn set_metadata_outdated(&mut self) {}
 
+    /// On shard 0, before any shard lists its logs: sets those of all shards aside for good, except
+    /// the ones that it `keeps`.
+    #[doc(hidden)]
+    fn yield_logs(&mut self, _keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
+        let what = "set the logs aside".to_owned();
+        Err(HostError::Place { what, source: io::ErrorKind::Unsupported.into() })
+    }
+
+    /// On shard 0: the heartbeat that was just sent to a controller; `None` once that connection ends.
+    #[doc(hidden)]
+    fn set_last_heartbeat(&mut self, _heartbeat: Option<(SocketAddr, Bytes)>) {}
+
     /// [`Log::start_writes`], for an environment whose logs are committed together.
     ///
     /// # Errors

@@ -17,6 +17,11 @@ pub(crate) use crate::cluster::storage::{
 
 const VERSION_LINE: &str = "0\n";
 
+/// The timelines of the copy that a broker's probe reports.
+pub(crate) fn lineage_words(probe: &wire::FetchRequest) -> Vec<i32> {
+    probe.forgotten.iter().flat_map(|topic| &topic.partitions).map(|word| word.0).collect()
+}
+
 /// The beginning of a file.
 pub(crate) fn encode_snapshot(metadata: &ClusterMetadata) -> Vec<u8> {
     let header = format!("{VERSION_LINE}{}\n", metadata.end_offset());

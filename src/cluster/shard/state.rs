@@ -69,6 +69,8 @@ pub struct Shard {
     pub(super) is_halted: bool,
     /// On shard 0: the epoch of the last clean stop, if there is no copy of the metadata to check.
     pub(super) unverified_stop: Option<BrokerEpoch>,
+    /// On shard 0: the stored logs belong to metadata that a rebuild has superseded.
+    pub(super) yields_logs: bool,
     pub(super) damaged: DamagedLogs,
     pub(super) unwritable: UnwritableLogs,
     pub(super) handovers: Handovers,
@@ -101,6 +103,7 @@ impl Shard {
             is_stopping: false,
             is_halted: false,
             unverified_stop: None,
+            yields_logs: false,
             now: MonotonicTime::ZERO,
             spare_records: Spares::default(),
             spare_steps: Spares::default(),

@@ -113,7 +113,10 @@ impl ShardEnv for SimEnv {
         is_own: &dyn Fn(&str, TopicPartition) -> bool,
     ) -> Result<Vec<TopicPartition>, HostError> {
         match &mut self.stored {
-            Some(stored) => stored.logs.stored_logs(is_own),
+            Some(stored) => {
+                stored.give_up_yielded(&mut self.disks);
+                stored.logs.stored_logs(is_own)
+            }
             None => Ok(self.disks.keys().copied().collect()),
         }
     }
@@ -151,6 +154,10 @@ impl ShardEnv for SimEnv {
 
     fn copy_metadata(&mut self, metadata: &ClusterMetadata, added: Option<&[(Offset, Record)]>) {
         self.stored.iter_mut().for_each(|stored| stored.logs.copy_metadata(metadata, added));
+    }
+
+    fn yield_logs(&mut self, keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
+        self.stored.iter_mut().try_for_each(|stored| stored.yield_logs(keeps))
     }
 
     fn set_metadata_outdated(&mut self) {

@@ -3,12 +3,13 @@
 //!
 //! Reading order: `shard` (the event loop), `process` (the host's environment), `mailbox` (messages
 //! between shards), `events` and `gauges` (ISR events and metrics), `fault_control` and `slow_disk`
-//! (injected faults).
+//! (injected faults), `heartbeats` (while a write blocks).
 
 pub(crate) mod bench;
 mod events;
 mod fault_control;
 mod gauges;
+mod heartbeats;
 mod mailbox;
 mod process;
 mod shard;
@@ -30,6 +31,7 @@ use uuid::Uuid;
 use self::events::{EventSink, EventWriter};
 use self::fault_control::Switches;
 use self::gauges::{Exchanged, Gauges, Publisher};
+use self::heartbeats::HeartbeatRepeater;
 use self::mailbox::Mailbox;
 use self::process::Process;
 use self::shard::Shard;
@@ -196,6 +198,9 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             .with_store(store.clone(), mailboxes[index].clone())
             .with_events(sink);
         process.storage.is_unverified = earlier_run == EarlierRun::Unknown;
+        if id == ShardId::FIRST {
+            process.heartbeats = Some(repeat_heartbeats(&config)?);
+        }
         let mailbox = mailboxes[index].clone();
         let publisher = config.metrics_listen.map(|_| Publisher::new(gauges[index].clone()));
         let (disk_faults, ended) = (disk_faults.clone(), ended.clone());
@@ -247,6 +252,12 @@ fn check_bucket(buckets: &Buckets) -> io::Result<()> {
         }
     };
     threads::start("bucket check", check).map(drop)
+}
+
+fn repeat_heartbeats(config: &BrokerConfig) -> Result<Arc<HeartbeatRepeater>, BrokerError> {
+    HeartbeatRepeater::new(config.heartbeat_interval, config.replica_lag_time_max)
+        .start()
+        .map_err(|source| BrokerError::System { operation: "start the heartbeat thread", source })
 }
 
 fn engine_of(config: &BrokerConfig) -> Engine {

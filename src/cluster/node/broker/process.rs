@@ -6,7 +6,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::events::EventSink;
+use super::heartbeats::HeartbeatRepeater;
 use super::mailbox::Mailbox;
 use crate::cluster::log_manager::{self, Log, LogManager, OpenReplicas};
 use crate::cluster::node::logging::warn;
@@ -41,6 +44,8 @@ pub(super) struct Process {
     traffic: Arc<Traffic>,
     /// The object store and the callback for its responses.
     store: Option<(Service, Reply)>,
+    /// Set on shard 0.
+    pub(super) heartbeats: Option<Arc<HeartbeatRepeater>>,
     has_refused: bool,
     /// The number of protocol errors logged so far.
     protocol_errors: u32,
@@ -76,6 +81,7 @@ impl Process {
             events: EventSink::discarding(),
             traffic: Arc::default(),
             store: None,
+            heartbeats: None,
             has_refused: false,
             protocol_errors: 0,
         }
@@ -182,6 +188,16 @@ impl ShardEnv for Process {
 
     fn set_metadata_outdated(&mut self) {
         self.storage.set_metadata_outdated();
+    }
+
+    fn yield_logs(&mut self, keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
+        self.storage.yield_logs(keeps)
+    }
+
+    fn set_last_heartbeat(&mut self, heartbeat: Option<(SocketAddr, Bytes)>) {
+        if let Some(repeater) = &self.heartbeats {
+            repeater.set_last(heartbeat, clock::now());
+        }
     }
 
     fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {

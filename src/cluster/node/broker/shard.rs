@@ -46,6 +46,12 @@ impl Shard {
         self.host.into_result()
     }
 
+    fn set_writing(&self, is_writing: bool) {
+        if let Some(repeater) = &self.host.place().heartbeats {
+            repeater.set_writing(is_writing);
+        }
+    }
+
     fn take_messages(&mut self, io: &mut dyn Io) {
         while let Ok(message) = self.inbox.try_recv() {
             self.host.on_message(io, message);
@@ -115,10 +121,12 @@ impl App for Shard {
         self.stalls.working(|| io.now());
         // Wake the other shards before the host's writes, which may block.
         self.peers.iter().for_each(Mailbox::flush);
+        self.set_writing(true);
         self.host.on_batch_end(io);
         self.peers.iter().for_each(Mailbox::flush);
         // Submitting a write can block. In the engine's waiting call that would look like sleep.
         io.submit_now();
+        self.set_writing(false);
         let mut now = io.now();
         if let Some(publisher) = &mut self.publisher
             && publisher.due() <= now

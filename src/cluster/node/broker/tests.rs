@@ -438,3 +438,24 @@ fn a_fetch_is_answered_once_one_of_its_partitions_has_news() {
     assert_eq!(answers_to(ConnectionId(50), [0, 0]), 0, "it waits for records");
     assert_eq!(answers_to(ConnectionId(51), [0, 99]), 1);
 }
+
+#[test]
+fn a_large_batch_is_received_into_the_memory_of_the_logs_with_its_records_aligned() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(dir.path(), 1);
+    let placer = broker.shard.frame_placer().expect("the segments layout receives in place");
+    let place = |length: u32| {
+        // Produce v3 without client or transactional id, for partition 0 of the topic `t`.
+        let header = b"\0\0\0\x03\0\0\0\x01\xff\xff";
+        let body = b"\xff\xff\0\x01\0\0\0\x01\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\0";
+        let head = [&header[..], body, &length.to_be_bytes()].concat();
+        let buffer = placer.place(&head, false, head.len() + length as usize)?;
+        Some(buffer.freeze().slice(head.len()..))
+    };
+    let records = place(600 << 10).expect("the pool has room");
+    assert_eq!(records.as_ptr().addr() % 4096, 0);
+    assert!(place(600 << 10).is_none(), "the logs' 1 MiB holds only one such frame");
+    assert!(place(1 << 10).is_none(), "a small batch is copied");
+    drop(records);
+    assert!(place(600 << 10).is_some());
+}

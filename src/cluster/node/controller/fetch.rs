@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use super::describe_quorum::Observers;
 use super::raft::Quorum;
+use crate::cluster::shard::metadata_copy::lineage_words;
 use crate::kafka::protocol::metadata::MetadataMark;
 use crate::kafka::types::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionId, TopicId};
 use crate::kafka::wire::{
@@ -49,7 +50,8 @@ impl MetadataReader {
         if self.active.borrow().is_some()
             && let Some(mark) =
                 MetadataMark::of_fetch(asked.1.last_fetched_epoch, asked.1.fetch_offset)
-            && let Some(diverging) = self.quorum.voter.divergence(mark)
+            && let Some(diverging) =
+                self.quorum.voter.diverging_epoch(mark, &lineage_words(request))
         {
             let mut response = self.response(asked.0, asked.1.partition, Ok(Bytes::new()));
             response.topics[0].partitions[0].diverging = Some(diverging);

@@ -16,7 +16,7 @@ use super::connection::read_frame;
 use super::metadata_log::{DIRECTORY, MetadataLogError, at, sync_directory};
 use super::raft::{is_raft_frame, seed_snapshot};
 use crate::cluster::node::logging;
-use crate::cluster::shard::metadata_copy::{FILE, OUTDATED_FILE, decode};
+use crate::cluster::shard::metadata_copy::{FILE, OUTDATED_FILE, decode, lineage_words};
 use crate::config::node::ControllerConfig;
 use crate::kafka::protocol::controller::{CopyCheck, CopyVerdict};
 use crate::kafka::protocol::metadata::{ClusterMetadata, Lineage, MetadataMark};
@@ -103,8 +103,8 @@ impl<'a> Rebuild<'a> {
         warn_of(&check.missing(), "rebuilding without having heard from these brokers");
         warn_of(
             &check.diverged(),
-            "these brokers followed other controllers. Keep their data directories, which may hold \
-             the only copy of a record. They will not rejoin",
+            "these brokers followed other controllers, and will move their logs to stray/. Keep their \
+             data directories, and restart those that ask for it",
         );
         Ok(())
     }
@@ -144,8 +144,8 @@ impl<'a> Rebuild<'a> {
             {
                 let asked = probe.topics.first()?.partitions.first()?;
                 let mark = MetadataMark::of_fetch(asked.last_fetched_epoch, asked.fetch_offset)?;
-                let words = probe.forgotten.iter().flat_map(|topic| &topic.partitions);
-                Some((probe.replica?.id, mark, words.map(|word| word.0).collect()))
+
+                Some((probe.replica?.id, mark, lineage_words(&probe)))
             }
             _ => None,
         }

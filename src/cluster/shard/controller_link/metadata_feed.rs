@@ -81,6 +81,8 @@ pub(super) enum FetchOutcome {
     Foreign,
     /// The controller's log does not continue what this broker has read.
     Diverged,
+    /// Likewise, because of a rebuild that this broker has missed.
+    Superseded,
     /// A malformed response, or an unexpected error.
     Invalid,
 }
@@ -142,6 +144,9 @@ pub(super) fn parse_response(
     let partition = response.topics.first().and_then(|topic| topic.partitions.first());
     let Some(partition) = partition else { return Ok(FetchOutcome::Invalid) };
     match partition.error {
+        ErrorCode::None if partition.diverging == Some(Lineage::SUPERSEDED) => {
+            return Ok(FetchOutcome::Superseded);
+        }
         ErrorCode::None if partition.diverging.is_some() => return Ok(FetchOutcome::Diverged),
         ErrorCode::None => {}
         ErrorCode::NotLeaderOrFollower => return Ok(FetchOutcome::NotActive),

@@ -54,6 +54,7 @@ pub struct ControllerLink {
     probed_end: Offset,
     /// A divergence was reported, and no probe has passed since.
     has_diverged: bool,
+    has_asked_for_restart: bool,
     /// The last registration or heartbeat, kept to resend it after NOT_CONTROLLER.
     lifecycle_frame: Bytes,
     /// The request to resend to the next controller.
@@ -98,6 +99,7 @@ impl ControllerLink {
             earlier_run: EarlierRun::Unknown,
             probed_end: Offset::ZERO,
             has_diverged: false,
+            has_asked_for_restart: false,
             to_resend: None,
             registration,
             heartbeat_interval: config.heartbeat_interval,
@@ -246,6 +248,7 @@ impl ControllerLink {
         }
         if is_requests || (is_feed && is_moving) {
             self.requests.disconnect(cx.io, connection);
+            cx.env.set_last_heartbeat(None);
             self.current += 1;
             for pending in std::mem::take(&mut self.in_flight) {
                 pending.fail(cx.shard);
@@ -357,6 +360,10 @@ impl ControllerLink {
             }
             Ok(FetchOutcome::Diverged) => {
                 self.report_diverged(cx);
+                false
+            }
+            Ok(FetchOutcome::Superseded) => {
+                self.ask_for_restart(cx);
                 false
             }
             Ok(FetchOutcome::Invalid) => false,

@@ -103,6 +103,9 @@ impl ControllerLink {
                 if matches!(pending, Pending::Registration | Pending::Heartbeat) {
                     self.lifecycle_frame = frame.clone();
                 }
+                if matches!(pending, Pending::Heartbeat) {
+                    cx.env.set_last_heartbeat(Some((self.address(), frame.clone())));
+                }
                 if self.in_flight.is_empty() {
                     self.timeout_start = cx.io.now();
                 }

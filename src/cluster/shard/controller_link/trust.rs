@@ -3,6 +3,9 @@
 //! Another cluster's controller would attribute the requests to a broker of its own. One that was
 //! restored from a backup would elect replicas that lack records, and have the others truncate. The
 //! broker treats both as unreachable, and keeps trying.
+//!
+//! A rebuild is different, since it is the cluster's history once it is accepted. A broker that has
+//! missed it registers as after a crash, and yields its logs before it takes any role.
 
 use bytes::Bytes;
 
@@ -12,7 +15,7 @@ use crate::cluster::shard::env::ShardEnv;
 use crate::cluster::shard::metadata_copy;
 use crate::cluster::shard::roles::{RESTORE_MANUAL, halt};
 use crate::cluster::shard::state::{Context, Shard};
-use crate::kafka::protocol::broker::EarlierRun;
+use crate::kafka::protocol::broker::{EarlierRun, Lifecycle};
 use crate::kafka::protocol::metadata::Lineage;
 use crate::runtime::engine::ConnectionId;
 
@@ -25,6 +28,7 @@ impl ControllerLink {
     /// The latest metadata that this process or an earlier one has acted on.
     pub(super) fn acted_on(&self, shard: &Shard) -> Lineage {
         match &self.earlier_run {
+            _ if shard.yields_logs && shard.epoch.is_some() => shard.metadata.lineage(),
             EarlierRun::ActedOn(stored) if stored.end > shard.metadata.end_offset() => {
                 stored.clone()
             }
@@ -42,6 +46,9 @@ impl ControllerLink {
         let end = self.probed_end;
         match metadata_feed::parse_response(frame, end, end) {
             Ok(FetchOutcome::Records(_) | FetchOutcome::Purged) => {
+                if cx.shard.epoch.is_none() {
+                    cx.shard.yields_logs = false;
+                }
                 if std::mem::take(&mut self.has_diverged) {
                     cx.env.log(format_args!(
                         "controllers: their metadata log continues this broker's again"
@@ -53,12 +60,43 @@ impl ControllerLink {
             Ok(FetchOutcome::Foreign) if cx.shard.epoch.is_none() => {
                 self.open_requests(cx, connection)
             }
+            Ok(FetchOutcome::Superseded) if cx.shard.epoch.is_none() => {
+                self.accept_rebuild(cx);
+                self.open_requests(cx, connection);
+            }
+            Ok(FetchOutcome::Superseded) => self.ask_for_restart(cx),
             Ok(FetchOutcome::Foreign) => self.report_foreign(cx),
             Ok(FetchOutcome::Diverged) => self.report_diverged(cx),
             Ok(FetchOutcome::NotActive | FetchOutcome::Invalid) => {}
             Err(error) => cx.shard.fail(error),
         }
         self.requests.up().is_some()
+    }
+
+    /// Starts the registration over, since the clean shutdown marker no longer vouches for the logs.
+    fn accept_rebuild<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        if std::mem::replace(&mut cx.shard.yields_logs, true) {
+            return;
+        }
+        cx.env.log(format_args!(
+            "controllers: they were rebuilt without this broker's last changes of the metadata, so \
+             it moves its logs to stray/ and copies them again; {RESTORE_MANUAL}"
+        ));
+        self.has_diverged = false;
+        self.to_resend = None;
+        self.registration.previous_epoch = None;
+        let registration = self.registration.clone();
+        self.lifecycle = Some(Lifecycle::new(registration, self.heartbeat_interval, cx.io.now()));
+    }
+
+    /// Logs that are open cannot be yielded.
+    pub(super) fn ask_for_restart<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        if !std::mem::replace(&mut self.has_asked_for_restart, true) {
+            cx.env.log(format_args!(
+                "controllers: they were rebuilt without this broker's last changes of the metadata. \
+                 Restart this broker on the same data directory; {RESTORE_MANUAL}"
+));
+        }
     }
 
     /// Logs, once per address, that the current controller belongs to another cluster.
@@ -79,8 +117,7 @@ impl ControllerLink {
         }
         cx.env.log(format_args!(
             "controllers: the metadata log of {} does not continue the one that this broker has \
-             acted on up to offset {}: they were restored from a backup, lost their data, or were \
-             rebuilt without this broker. The \
+             acted on up to offset {}: they were restored from a backup, or lost their data. The \
              broker ignores them and keeps its logs. Start each controller on a data directory that \
              holds only a broker's file {}; they name the right broker if that one is wrong; \
              {RESTORE_MANUAL}",

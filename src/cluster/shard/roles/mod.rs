@@ -17,7 +17,7 @@ use super::replicas::{Replica, Replicas, check};
 use super::slots::Slot;
 use super::state::{Context, Shard};
 use super::trace::Trace;
-use crate::kafka::protocol::broker::{lacks_earlier_run, may_take_roles};
+use crate::kafka::protocol::broker::{is_last_resort, lacks_earlier_run, may_take_roles};
 use crate::kafka::protocol::metadata::{ClusterMetadata, Record, Touched};
 use crate::kafka::protocol::partition::{
     Input, LeaderEpochs, LogState, Partition, PartitionMetadata, Settings,
@@ -80,6 +80,14 @@ impl Roles {
             return cx.shard.fail(error);
         }
         let begins = !self.has_roles && may_take_roles(&cx.shard.metadata, own, cx.shard.epoch);
+        // Until the copy is replaced, the next start yields whatever a crash has left.
+        if begins && cx.shard.yields_logs {
+            let keeps =
+                |id| cx.shard.metadata.partition(id).is_some_and(|it| is_last_resort(it, own));
+            if let Err(error) = cx.env.yield_logs(&keeps) {
+                return cx.shard.fail(error);
+            }
+        }
         // The other shards get these records only after this call.
         if cx.shard.is_first() && (begins || self.has_roles) {
             cx.env.copy_metadata(&cx.shard.metadata, (!begins && !is_snapshot).then_some(records));

@@ -2,7 +2,7 @@
 
 use super::{Controllers, index};
 use crate::cluster::sim::random::Random;
-use crate::kafka::protocol::metadata::Record;
+use crate::kafka::protocol::metadata::{ClusterMetadata, Record};
 use crate::kafka::types::Offset;
 
 impl Controllers {
@@ -13,6 +13,15 @@ impl Controllers {
         let end = random.pick(&self.commits);
         self.replace_log(whole[..index(end)].to_vec());
         whole
+    }
+
+    /// Starts over from a broker's `copy`, which the log continues.
+    pub(crate) fn rebuild(&mut self, mut copy: ClusterMetadata) {
+        let mut log = self.log[..index(copy.end_offset())].to_vec();
+        log.extend(copy.mark_rebuilt());
+        self.replace_log(log);
+        self.take_snapshot();
+        self.is_rebuilt = true;
     }
 
     pub fn replace_log(&mut self, log: Vec<Record>) {

@@ -17,6 +17,7 @@ use super::io::SimIo;
 use super::stats::Stats;
 use super::stored::Defect;
 use crate::cluster::shard::controller_api::{self, Asked, not_controller, replica_logs};
+use crate::cluster::shard::metadata_copy::lineage_words;
 use crate::kafka::protocol::controller::{
     Controller, Input, Notice, Output, QueryId, ReplicaLogs, ReplicaLogsAnswer, Request, RequestId,
     Response, Settings,
@@ -51,6 +52,8 @@ pub struct Controllers {
     asked: u64,
     /// Metadata fetches end before each registration, as a size limit might have it.
     splits_fetches: bool,
+    /// Takeovers are dated from the first rebuild on, since only rebuilds compare their times.
+    is_rebuilt: bool,
 }
 
 /// A connection, which handles one request at a time, as in Kafka.
@@ -116,6 +119,7 @@ impl Controllers {
             waiting: BTreeMap::new(),
             queries: BTreeMap::new(),
             asked: 0,
+            is_rebuilt: false,
             splits_fetches,
         }
     }
@@ -152,7 +156,8 @@ impl Controllers {
         let (settings, end) = (self.settings.clone(), self.committed_end);
         let mut outputs = Vec::new();
         self.life += 1;
-        let timeline = Some((Timeline::new((self.life as u32) << 2), None));
+        let began_ms = self.is_rebuilt.then(|| (out.io.now().0 / 1_000_000) as i64);
+        let timeline = Some((Timeline::new((self.life as u32) << 2), began_ms));
         self.machine =
             Controller::start_on(timeline, settings, metadata, end, out.io.now(), &mut outputs);
         self.active = voter;
@@ -278,7 +283,8 @@ impl Controllers {
         let news = committed.get(index(from)..).filter(|news| is_active && !news.is_empty());
         let mark = MetadataMark::of_fetch(asked.last_fetched_epoch, from)
             .filter(|_| is_active && self.defect != Some(Defect::TrustedRestore));
-        let diverging = mark.and_then(|mark| self.metadata().divergence(mark));
+        let diverging =
+            mark.and_then(|mark| self.metadata().diverging_epoch(mark, &lineage_words(fetch)));
         if is_active && news.is_none() && diverging.is_none() && *deadline > out.io.now() {
             return;
         }

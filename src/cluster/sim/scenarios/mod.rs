@@ -48,8 +48,10 @@ pub(super) const LASTING_DELETIONS: &str = "partitions live under constant delet
 pub(super) const FULL_BESIDE_FULL: &str = "full leaders of full followers";
 pub(super) const FULL_BESIDE_SILENT: &str = "full leaders of silent followers";
 pub(super) const CONTROLLERS_RESTORED: &str = "controllers restored from a backup";
+pub(super) const REBUILD_MISSED: &str = "brokers that return after missing a rebuild";
 
-pub(super) const OF_STORAGE: [&str; 25] = [
+pub(super) const OF_STORAGE: [&str; 26] = [
+    REBUILD_MISSED,
     FULL_BESIDE_FULL,
     FULL_BESIDE_SILENT,
     LASTING_FULL_DISK,

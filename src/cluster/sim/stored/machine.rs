@@ -51,6 +51,8 @@ pub(crate) struct Shared {
     pub(super) superseded: RefCell<BTreeMap<TopicPartition, Vec<Disk>>>,
     /// The offsets that the running process has reported.
     pub(super) reported: RefCell<BTreeMap<TopicPartition, Reported>>,
+    /// The logs that the running process has moved to `stray/` after a missed rebuild.
+    pub(super) yielded: RefCell<BTreeSet<TopicPartition>>,
     violation: RefCell<Option<Violation>>,
     stats: RefCell<Stats>,
 }
@@ -94,6 +96,7 @@ impl Machine {
             is_on_reserve: Cell::default(),
             superseded: RefCell::default(),
             reported: RefCell::default(),
+            yielded: RefCell::default(),
             violation: RefCell::default(),
             stats: RefCell::default(),
         });
@@ -140,6 +143,7 @@ impl Machine {
     pub(crate) fn start(&mut self, was_clean: bool) -> Result<Vec<StoredPlace>, StorageError> {
         let (jobs, storages) = open(self.drive(), &self.config, was_clean)?;
         self.jobs = Some(jobs);
+        self.shared.yielded.take();
         self.loops = storages.iter().map(|_| LoopFiles::new(&self.shared.drive)).collect();
         let open = OpenReplicas::new(&self.config);
         let place = |(storage, files): (ShardStorage, &LoopFiles)| StoredPlace {

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use super::StoredLog;
 use super::machine::Shared;
 use crate::cluster::log_manager::LogManager;
+use crate::cluster::shard::HostError;
 use crate::cluster::shard::{Log, Opened};
 use crate::cluster::sim::clients::TOPIC_NAME;
 use crate::cluster::sim::disk::Disk;
@@ -87,6 +88,20 @@ impl StoredPlace {
         self.shared.count(scenarios::DELETED_IN_FLIGHT, log.log.in_flight() > 0);
         self.shared.supersede(log.id, log.disk.clone());
         self.logs.begin_delete(log.id, &mut log.log, io)
+    }
+
+    pub(crate) fn yield_logs(
+        &mut self,
+        keeps: &dyn Fn(TopicPartition) -> bool,
+    ) -> Result<(), HostError> {
+        let yielded = identified_logs(self.shared.drive.path()).filter(|&id| !keeps(id));
+        self.shared.yielded.borrow_mut().extend(yielded);
+        self.shared.count(scenarios::REBUILD_MISSED, true);
+        self.logs.yield_logs(keeps)
+    }
+
+    pub(crate) fn give_up_yielded(&self, disks: &mut BTreeMap<TopicPartition, Disk>) {
+        self.shared.yielded.borrow().iter().for_each(|&id| self.give_up(id, disks));
     }
 
     /// Stops expecting any contents in a log that was never opened.

@@ -11,6 +11,7 @@ mod controller;
 mod disks;
 mod liveness;
 mod outages;
+mod rebuilds;
 mod recovery;
 mod replacements;
 mod restore;
@@ -171,6 +172,8 @@ impl<'t> World<'t> {
         self.write_everywhere()?;
         if self.random.faults.chance(500) {
             self.survive_two_faults()?;
+        } else if self.random.faults.chance(500) {
+            self.survive_rebuilds()?;
         }
         Ok(())
     }

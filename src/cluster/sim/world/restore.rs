@@ -46,11 +46,7 @@ pub(super) fn check(committed: &[Committed], cluster: &Cluster) -> Outcome {
 
 impl World<'_> {
     pub(super) fn survive_restore(&mut self) -> Outcome {
-        self.run_until("copy_is_current", RESTORED_FOR, |world| {
-            let end = world.cluster.metadata().end_offset();
-            let mut shards = world.cluster.brokers.iter().flat_map(|broker| broker.shards());
-            shards.all(|host| host.metadata().end_offset() == end)
-        })?;
+        self.spread_metadata()?;
         let (metadata, committed) = (self.cluster.metadata().clone(), self.committed());
         // The others run on. Feature level 0 tolerates no unclean shutdown.
         let killed_per_mille = self.random.faults.pick(&[0, 500, 1000]);
@@ -91,7 +87,16 @@ impl World<'_> {
         self.restart_all_controllers()
     }
 
-    fn committed(&self) -> Vec<Committed> {
+    /// Runs until every running shard has applied the whole metadata log.
+    pub(super) fn spread_metadata(&mut self) -> Outcome {
+        self.run_until("copy_is_current", RESTORED_FOR, |world| {
+            let end = world.cluster.metadata().end_offset();
+            let mut shards = world.cluster.brokers.iter().flat_map(|broker| broker.shards());
+            shards.all(|host| host.metadata().end_offset() == end)
+        })
+    }
+
+    pub(super) fn committed(&self) -> Vec<Committed> {
         let mut committed = Vec::new();
         for (index, broker) in self.cluster.brokers.iter().enumerate() {
             for (id, machine, log) in broker.shards().flat_map(Host::replicas) {
@@ -119,7 +124,7 @@ impl World<'_> {
         Ok(())
     }
 
-    fn restart_all_controllers(&mut self) -> Outcome {
+    pub(super) fn restart_all_controllers(&mut self) -> Outcome {
         for voter in 0..VOTERS {
             self.agenda.end_process(&mut self.random.network, Address::Controller(voter));
             self.cluster.controllers.process_ended(voter);

@@ -79,8 +79,8 @@ impl Cluster {
         }
     }
 
-    /// Applies a record at once and queues it for appending.
-    pub(super) fn write(&mut self, record: Record) {
+    /// Writes the records of this controller's timeline, unless that has been done.
+    pub(super) fn begin_timeline(&mut self) {
         if let Some((timeline, began_ms)) = self.new_timeline.take() {
             let start = self.next_offset;
             self.write(timeline.record(start));
@@ -88,6 +88,11 @@ impl Cluster {
                 self.write(Timeline::time_record(start, began_ms));
             }
         }
+    }
+
+    /// Applies a record at once and queues it for appending.
+    pub(super) fn write(&mut self, record: Record) {
+        self.begin_timeline();
         let applied = self.metadata.apply(self.next_offset, &record);
         assert!(applied.is_ok(), "decided on a record that does not fit: {applied:?}");
         self.next_offset = self.next_offset.plus(1);

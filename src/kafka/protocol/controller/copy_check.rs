@@ -67,7 +67,7 @@ impl<'a> CopyCheck<'a> {
         registered.filter(|broker| !self.reports.contains_key(broker)).collect()
     }
 
-    /// The brokers that will ignore controllers which are rebuilt from the copy.
+    /// The brokers that must yield their logs to controllers which are rebuilt from the copy.
     pub(crate) fn diverged(&self) -> Vec<BrokerId> {
         let reports = self.reports.iter();
         let diverged = reports.filter(|(_, report)| self.copy.divergence(report.mark()).is_some());

@@ -164,6 +164,10 @@ impl Controller {
             waiting: VecDeque::new(),
         };
         controller.cluster.new_timeline = timeline;
+        // A rebuild counts from this takeover on, which must not wait for the next change.
+        if controller.metadata().lineage().ends_in_rebuild() {
+            controller.cluster.begin_timeline();
+        }
         controller.cluster.finalize_first_features();
         controller.append_batch(out);
         controller.recovery.drive(now, &mut controller.cluster, out);

@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 
 use super::timeline::{MetadataMark, Timeline};
-use crate::kafka::types::Offset;
+use crate::kafka::types::{LeaderEpoch, Offset};
 
 /// A longer lineage is not sent. Derived: its words stay far below the limit on a request's elements.
 const TAKEOVERS_SENT_MAX: usize = 10_000;
@@ -33,6 +33,9 @@ pub(crate) struct Lineage {
 impl Lineage {
     pub(crate) const EMPTY: Lineage = Lineage { takeovers: Vec::new(), end: Offset::ZERO };
 
+    /// The diverging epoch for a broker that has missed a rebuild. No timeline has this epoch.
+    pub(crate) const SUPERSEDED: (LeaderEpoch, Offset) = (LeaderEpoch(0), Offset::ZERO);
+
     pub(crate) fn mark(&self) -> MetadataMark {
         let timeline = self.takeovers.last().map_or(Timeline::FIRST, |last| last.timeline);
         MetadataMark { timeline, end: self.end }
@@ -48,8 +51,12 @@ impl Lineage {
         (self.rebuilt_ms(), Vec::from_iter(steps.chain([(self.end, None)])))
     }
 
+    pub(crate) fn ends_in_rebuild(&self) -> bool {
+        self.takeovers.last().is_some_and(|last| last.began_ms == REBUILD_MS)
+    }
+
     /// When a controller first became active after the latest rebuild.
-    fn rebuilt_ms(&self) -> Option<i64> {
+    pub(super) fn rebuilt_ms(&self) -> Option<i64> {
         let rebuilds = self.takeovers.windows(2).filter(|pair| pair[0].began_ms == REBUILD_MS);
         rebuilds.map(|pair| pair[1].began_ms).max()
     }

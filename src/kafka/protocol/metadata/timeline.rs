@@ -93,15 +93,31 @@ impl ClusterMetadata {
         settings.filter_map(|(key, value)| parse(key, value))
     }
 
-    /// Records that controllers are rebuilt from this copy. Each voter derives the same timeline.
-    pub(crate) fn mark_rebuilt(&mut self) {
+    /// Records that controllers are rebuilt from this copy, and returns those records. Each voter
+    /// derives the same timeline.
+    pub(crate) fn mark_rebuilt(&mut self) -> [Record; 2] {
         let MetadataMark { timeline, end } = self.lineage().mark();
         let mark = format!("{} {end}", timeline.0);
         let id = crc32c(mark.as_bytes());
-        for record in [Timeline::new(id).record(end), Timeline::time_record(end, REBUILD_MS)] {
-            self.take(self.end_offset(), record)
+        let records = [Timeline::new(id).record(end), Timeline::time_record(end, REBUILD_MS)];
+        for record in &records {
+            self.apply(self.end_offset(), record)
                 .expect("a broker's setting applies at the end of any log");
         }
+        records
+    }
+
+    /// As [`ClusterMetadata::divergence`], but [`Lineage::SUPERSEDED`] if this log comes from a later
+    /// rebuild than that of the broker, which has sent `words`.
+    pub(crate) fn diverging_epoch(
+        &self,
+        mark: MetadataMark,
+        words: &[i32],
+    ) -> Option<(LeaderEpoch, Offset)> {
+        let diverging = self.divergence(mark)?;
+        let lineage = self.lineage();
+        let is_superseded = lineage.rebuilt_ms() > lineage.of_other(mark, words).rebuilt_ms();
+        Some(if is_superseded { Lineage::SUPERSEDED } else { diverging })
     }
 
     pub(crate) fn lineage(&self) -> Lineage {

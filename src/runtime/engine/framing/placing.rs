@@ -44,6 +44,15 @@ impl FramePlacer {
     ) -> FramePlacer {
         FramePlacer(Rc::new(place))
     }
+
+    pub(crate) fn place(
+        &self,
+        head: &[u8],
+        is_outgoing: bool,
+        length: usize,
+    ) -> Option<Box<dyn FrameBuffer>> {
+        self.0(head, is_outgoing, length)
+    }
 }
 
 pub(in crate::runtime::engine) enum Frame {
@@ -150,7 +159,7 @@ impl PlacingReader {
         else {
             return;
         };
-        let buffer = (placer.0)(head, self.is_outgoing, frame_bytes + LOOKAHEAD_BYTES);
+        let buffer = placer.place(head, self.is_outgoing, frame_bytes + LOOKAHEAD_BYTES);
         self.short_reads = if buffer.is_some() { SHORT_READS } else { 0 };
         match buffer {
             Some(mut buffer) if arrived.len() < frame_bytes => {

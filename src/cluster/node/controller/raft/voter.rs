@@ -112,12 +112,13 @@ impl Voter {
         Ok(())
     }
 
-    /// See [`ClusterMetadata::divergence`].
-    pub(in crate::cluster::node::controller) fn divergence(
+    /// See [`ClusterMetadata::diverging_epoch`].
+    pub(in crate::cluster::node::controller) fn diverging_epoch(
         &self,
         mark: MetadataMark,
+        words: &[i32],
     ) -> Option<(LeaderEpoch, Offset)> {
-        self.state.borrow().metadata.divergence(mark)
+        self.state.borrow().metadata.diverging_epoch(mark, words)
     }
 
     /// Makes everything pushed durable.

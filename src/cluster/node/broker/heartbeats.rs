@@ -1,0 +1,127 @@
+//! Repeats the broker's last heartbeat while a write blocks the event loop that sends them.
+//!
+//! Kafka sends heartbeats from a thread of their own, so a wait for write-back delays its records
+//! but does not get it fenced. A broker whose drive stays hung must still give up its partitions,
+//! so the repeats end at the limit on replica lag.
+
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::CONTROLLER_SILENCE_MAX;
+use crate::kafka::types::MonotonicTime;
+use crate::runtime::measure::{clock, threads};
+
+#[derive(Clone)]
+struct Heartbeat {
+    controller: SocketAddr,
+    frame: Bytes,
+    sent: MonotonicTime,
+}
+
+pub(super) struct HeartbeatRepeater {
+    interval: Duration,
+    age_max: Duration,
+    last: Mutex<Option<Heartbeat>>,
+    is_writing: AtomicBool,
+}
+
+impl HeartbeatRepeater {
+    pub(super) fn new(interval: Duration, age_max: Duration) -> HeartbeatRepeater {
+        HeartbeatRepeater {
+            interval,
+            age_max,
+            last: Mutex::new(None),
+            is_writing: AtomicBool::new(false),
+        }
+    }
+
+    /// Starts the thread, which ends once the result is dropped.
+    pub(super) fn start(self) -> io::Result<Arc<HeartbeatRepeater>> {
+        let repeater = Arc::new(self);
+        let shared = Arc::downgrade(&repeater);
+        threads::start("heartbeats", move || {
+            while let Some(repeater) = shared.upgrade() {
+                if let Some(heartbeat) = repeater.overdue(clock::now()) {
+                    // The event loop deals with a controller that has failed.
+                    let _ = heartbeat.send();
+                }
+                thread::sleep(repeater.interval);
+            }
+        })?;
+        Ok(repeater)
+    }
+
+    pub(super) fn set_last(&self, heartbeat: Option<(SocketAddr, Bytes)>, sent: MonotonicTime) {
+        *self.last() = heartbeat.map(|(controller, frame)| Heartbeat { controller, frame, sent });
+    }
+
+    pub(super) fn set_writing(&self, is_writing: bool) {
+        self.is_writing.store(is_writing, Ordering::Relaxed);
+    }
+
+    fn last(&self) -> MutexGuard<'_, Option<Heartbeat>> {
+        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn overdue(&self, now: MonotonicTime) -> Option<Heartbeat> {
+        if !self.is_writing.load(Ordering::Relaxed) {
+            return None;
+        }
+        let ages = self.interval..self.age_max;
+        self.last().clone().filter(|last| ages.contains(&now.since(last.sent)))
+    }
+}
+
+impl Heartbeat {
+    /// Waits for the response to begin, since a closed connection may cancel its request.
+    fn send(&self) -> io::Result<()> {
+        let mut stream = TcpStream::connect_timeout(&self.controller, CONTROLLER_SILENCE_MAX)?;
+        stream.set_read_timeout(Some(CONTROLLER_SILENCE_MAX))?;
+        let length = (self.frame.len() as u32).to_be_bytes();
+        stream.write_all(&[&length[..], &self.frame].concat())?;
+        stream.read(&mut [0; 256]).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn only_a_blocked_loop_has_its_heartbeat_repeated_and_not_for_ever() {
+        let repeater = HeartbeatRepeater::new(Duration::from_secs(2), Duration::from_secs(30));
+        let is_overdue = |seconds| {
+            repeater.overdue(MonotonicTime::ZERO.plus(Duration::from_secs(seconds))).is_some()
+        };
+        repeater
+            .set_last(Some(("127.0.0.1:1".parse().unwrap(), Bytes::new())), MonotonicTime::ZERO);
+        assert!(!is_overdue(5));
+        repeater.set_writing(true);
+        assert_eq!([1, 5, 29, 31].map(is_overdue), [false, true, true, false]);
+        repeater.set_last(None, MonotonicTime::ZERO);
+        assert!(!is_overdue(5));
+    }
+
+    #[test]
+    fn the_controller_gets_the_same_frame_again_and_again() {
+        let controller = TcpListener::bind("127.0.0.1:0").unwrap();
+        let repeater =
+            HeartbeatRepeater::new(Duration::from_millis(1), Duration::MAX).start().unwrap();
+        repeater
+            .set_last(Some((controller.local_addr().unwrap(), Bytes::from("beat"))), clock::now());
+        repeater.set_writing(true);
+        for connection in controller.incoming().take(2) {
+            let mut frame = [0; 8];
+            connection.unwrap().read_exact(&mut frame).unwrap();
+            assert_eq!(&frame, b"\0\0\0\x04beat");
+        }
+    }
+}

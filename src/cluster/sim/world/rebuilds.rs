@@ -1,0 +1,107 @@
+//! The controllers fail together with a broker that alone has fetched their last changes. They are
+//! rebuilt without it, perhaps once more when it is back, and it returns. This may repeat.
+//!
+//! | property | what must hold |
+//! |---|---|
+//! | `rebuild_keeps_history` | a copy is accepted, and never one from before the last rebuild |
+//! | `restore_destroys_nothing` | once the cluster has healed, every replica has what it had committed |
+
+use std::time::Duration;
+
+use super::{Address, Outcome, World, broken, expect, operator, restore};
+use crate::cluster::sim::options::VOTERS;
+use crate::cluster::sim::stored::End;
+use crate::kafka::protocol::controller::{CopyCheck, CopyVerdict};
+use crate::kafka::protocol::metadata::ClusterMetadata;
+use crate::kafka::types::{BrokerId, MonotonicTime};
+
+/// Derived: three session timeouts, in which the absent broker is fenced and others lead.
+const ABSENT_FOR: Duration = Duration::from_millis(1_500);
+
+impl World<'_> {
+    pub(super) fn survive_rebuilds(&mut self) -> Outcome {
+        // Feature level 0 tolerates no unclean shutdown, and a rebuild needs a majority.
+        if self.options.faults.level_min == 0 || self.cluster.brokers.len() < 3 {
+            return Ok(());
+        }
+        self.restored = Some(Vec::new());
+        for _ in 0..=self.random.faults.below(2) {
+            let absent = self.random.faults.below(self.cluster.brokers.len());
+            self.spread_metadata()?;
+            let mut committed = self.committed();
+            self.fork_and_rebuild(absent)?;
+            self.reaches_within(ABSENT_FOR, |_| false)?;
+            self.spread_metadata()?;
+            committed.extend(self.committed());
+            if self.random.faults.chance(500) {
+                self.rebuild(None)?;
+            }
+            self.heal()?;
+            restore::check(&committed, &self.cluster)?;
+            self.write_everywhere()?;
+        }
+        Ok(())
+    }
+
+    fn fork_and_rebuild(&mut self, absent: usize) -> Outcome {
+        let id = self.cluster.brokers[absent].id();
+        let mut links = Vec::new();
+        for other in self.cluster.brokers.iter().filter(|broker| broker.id() != id) {
+            let broker = Address::Broker(other.id());
+            for controller in (0..VOTERS).map(Address::Controller) {
+                links.extend([(broker, controller), (controller, broker)]);
+            }
+        }
+        self.agenda.cut(&links);
+        self.restart_all_controllers()?;
+        for change in 0..2 + self.random.faults.below(20) {
+            self.administer(operator::change_min_isr(1 + change % 2))?;
+        }
+        let end = self.cluster.metadata().end_offset();
+        self.reaches_within(ABSENT_FOR, |world| {
+            world.cluster.brokers[absent].shards().all(|host| host.metadata().end_offset() >= end)
+        })?;
+        self.end_process(absent, End::Killed);
+        self.note_unclean_end(id);
+        self.rebuild(Some(id))?;
+        self.agenda.mend(&mut self.random.network, links);
+        Ok(())
+    }
+
+    /// The operator begins with any broker's copy, and follows a refusal.
+    fn rebuild(&mut self, silent: Option<BrokerId>) -> Outcome {
+        let heard = self.cluster.brokers.iter().filter(|broker| Some(broker.id()) != silent);
+        let copies =
+            Vec::from_iter(heard.filter_map(|broker| {
+                Some((broker.id(), broker.machine.as_ref()?.metadata_copy()?))
+            }));
+        let mut chosen = &copies[self.random.faults.below(copies.len())];
+        if let CopyVerdict::Refused(better) = verdict(&chosen.1, &copies) {
+            chosen = copies.iter().find(|(id, _)| *id == better).unwrap_or(chosen);
+        }
+        let (id, copy) = chosen;
+        if verdict(copy, &copies) != CopyVerdict::Accepted {
+            return broken(
+                "rebuild_keeps_history",
+                format!("the copy of broker {id} is not accepted"),
+            );
+        }
+        let is_history = self.cluster.metadata().divergence(copy.lineage().mark()).is_none();
+        expect(is_history, "rebuild_keeps_history", || {
+            format!("the superseded copy of broker {id} is accepted")
+        })?;
+        self.trace
+            .event(self.agenda.now(), || format!("the controllers are rebuilt from broker {id}"));
+        self.cluster.controllers.rebuild(copy.clone());
+        self.restart_all_controllers()
+    }
+}
+
+fn verdict(copy: &ClusterMetadata, reports: &[(BrokerId, ClusterMetadata)]) -> CopyVerdict {
+    let mut check = CopyCheck::new(copy, ABSENT_FOR, MonotonicTime::ZERO);
+    for (id, report) in reports {
+        let lineage = report.lineage();
+        check.hear(MonotonicTime::ZERO, *id, lineage.mark(), &lineage.to_words());
+    }
+    check.verdict(MonotonicTime::ZERO.plus(ABSENT_FOR))
+}
