@@ -127,7 +127,7 @@ ci-demo: build
 ## Experiments
 .PHONY: experiments group-experiments experiment-s3 model-check results results-plan doc-tables
 
-# run all experiments of docs/experiments.md into results/experiments; QUICK=1 for a look
+# run all experiments of docs/findings/experiments.md into results/experiments; QUICK=1 for a look
 experiments: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(EXPERIMENTS))
 
@@ -158,7 +158,7 @@ results: build kafka $(WEED)
 results-plan:
 	@$(MEASURE) --list $(ONLY)
 
-# generate the tables of the docs from the published results
+# generate the tables in results/ and the README from the published results
 doc-tables: build
 	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
 	scripts/calibrate/published.py
@@ -249,7 +249,7 @@ fix:
 lint-scripts:
 	scripts/lint_scripts.sh
 
-# check the library's public API against every release; docs/upgrading.md
+# check the library's public API against every release; docs/internals/formats.md
 compat:
 	python3 -m unittest discover --start-directory scripts/compat
 	@# Cargo skips rustdoc if the HTML index is up to date.
@@ -290,7 +290,7 @@ sim: build
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile remote-wal
 
 .PHONY: sim-verdicts sim-capacities sim-clusters
-# judge simulated machines and count the wrong verdicts: WORLDS=5000, SEED=n; docs/calibration.md
+# judge simulated machines and count the wrong verdicts: WORLDS=5000, SEED=n; results/calibration/README.md
 sim-verdicts:
 	SEED=$(SEED) WORLDS=$(or $(WORLDS),5000) $(CARGO) test --lib many_worlds -- --ignored --nocapture
 
@@ -320,11 +320,11 @@ event-check: build
 	$(CALIBRATE) events --kafka "$(KAFKA)" --trials $(PARTS)
 
 .PHONY: calibrate stall-check
-# print reported figures beside the truth on drives of known behaviour; needs root; SEED=n, PARTS: docs/calibration.md
+# print reported figures beside the truth on drives of known behaviour; needs root; SEED=n, PARTS: results/calibration/README.md
 calibrate: build
 	$(CALIBRATE) $(PARTS)
 
-# compare the named causes of stalls with injected ones (three minutes); needs root; SEED=n, TRIALS: docs/calibration.md
+# compare the named causes of stalls with injected ones (three minutes); needs root; SEED=n, TRIALS: results/calibration/README.md
 stall-check: build
 	$(CALIBRATE) stalls --trials $(TRIALS)
 
@@ -332,7 +332,7 @@ stall-check: build
 torture: build
 	$(ACKMARK) torture --minutes 10 --seed $(SEED) $(if $(PRESET),--preset $(PRESET)) --data "$(DATA)"
 
-# run third-party clients against these brokers and Apache Kafka; docs/compatibility.md
+# run third-party clients against these brokers and Apache Kafka; docs/reference/clients.md
 test-peers: build kafka
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" scripts/peers/run.sh
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" QUICK=1 scripts/compare_kafka.sh latency
@@ -363,7 +363,7 @@ history-calibration: build
 	$(CALIBRATE) history
 
 .PHONY: history-replay
-# show how often gate --history and trend are wrong on recorded runs: HISTORIES=FILE; docs/calibration.md
+# show how often gate --history and trend are wrong on recorded runs: HISTORIES=FILE; results/calibration/README.md
 history-replay: build
 	$(CALIBRATE) replay $(if $(HISTORIES),--histories "$(HISTORIES)")
 

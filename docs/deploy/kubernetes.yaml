@@ -1,4 +1,5 @@
-# A controller, three brokers on local volumes, and a load that measures them. docs/operations.md
+# A controller, three brokers on local volumes, and a load that measures them.
+# docs/guides/run-on-several-hosts.md
 # says how it is used. Every broker is on a node of its own, and is in the rack of that node's name.
 apiVersion: v1
 kind: Namespace

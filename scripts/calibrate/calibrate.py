@@ -2,7 +2,7 @@
 """Print what ackmark reports beside the truth, under conditions that are known because they are set.
 
 The default parts need root, /dev/fuse, loop devices, mkfs.ext4, fio and 12 GB of memory.
-docs/calibration.md has the targets of all parts. This script limits and freezes only
+results/calibration/README.md has the targets of all parts. This script limits and freezes only
 devices and control groups that it creates. Exit status: 0 if every row meets its target, 1 if one
 misses it, 2 for bad arguments.
 """
@@ -90,7 +90,7 @@ def new_parser() -> argparse.ArgumentParser:
         "--screens", action="store_true", help="copy each survey's output to stderr"
     )
     parser.add_argument(
-        "--publish", action="store_true", help="store the rows, and show them in the manual"
+        "--publish", action="store_true", help="store the rows, and update their tables"
     )
     parser.add_argument("--keep", type=Path, metavar="DIR", help="copy the results there")
     add = parser.add_argument_group("the parts from zones on").add_argument

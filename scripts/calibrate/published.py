@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generate the tables of docs/calibration.md from the stored output of each part.
+"""Generate the calibration's tables and their summary from the stored output of each part.
 
 A part's table stands between the lines `<!-- PART -->` and `<!-- end -->`.
 """
@@ -15,7 +15,8 @@ from harness import Row
 
 ROOT = Path(__file__).resolve().parents[2]
 STORED = ROOT / "results/calibration"
-PAGE = ROOT / "docs/calibration.md"
+TABLES = STORED / "README.md"
+PAGES = [TABLES, ROOT / "docs/findings/calibration.md"]
 BLOCK = re.compile(r"^<!-- (\w+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 SUMMARY = "summary"
 HEAD = "| Condition | Truth | Reported | Target |\n|---|---|---|---|"
@@ -54,14 +55,14 @@ def summary(parts: Iterable[str]) -> list[str]:
             met, count = sum(row.is_met for row in output.rows), len(output.rows)
             missed = f": {count - met} MISSED" if met < count else ""
             cells = f"{met} of {count}{missed} | {output.seed} | {output.commit}"
-        lines.append(f"| [`{part}`](#{part}) | {cells} |")
+        lines.append(f"| [`{part}`](../../{TABLES.relative_to(ROOT)}#{part}) | {cells} |")
     return lines
 
 
 def regenerated(page: str) -> str:
     def block(match: re.Match[str]) -> str:
         if match[1] == SUMMARY:
-            lines = summary(part for part in BLOCK.findall(page) if part != SUMMARY)
+            lines = summary(BLOCK.findall(TABLES.read_text()))
         else:
             output = load(match[1])
             lines = [HEAD, *map(line, output.rows)] if output else ["Not run."]
@@ -71,13 +72,20 @@ def regenerated(page: str) -> str:
 
 
 def write() -> None:
-    PAGE.write_text(regenerated(PAGE.read_text()))
+    for page in PAGES:
+        page.write_text(regenerated(page.read_text()))
+
+
+def check() -> None:
+    for page in PAGES:
+        if page.read_text() != regenerated(page.read_text()):
+            raise SystemExit(f"{page} differs from {STORED}: run `make doc-tables`")
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--check", action="store_true", help="only fail if a table differs")
-    if not parser.parse_args().check:
+    if parser.parse_args().check:
+        check()
+    else:
         write()
-    elif PAGE.read_text() != regenerated(PAGE.read_text()):
-        raise SystemExit(f"{PAGE} differs from {STORED}: run `make doc-tables`")

@@ -100,7 +100,7 @@ def main() -> None:
         paths, exempt = len(by_path(released(release))), len(exemptions(release))
         print(f"{release.name}: {paths} paths, {exempt} exemptions, {len(found)} breaks")
     if errors:
-        raise SystemExit("\n".join([*errors, "See docs/upgrading.md, Compatibility checks."]))
+        raise SystemExit("\n".join([*errors, "See docs/internals/formats.md#compatibility-checks"]))
 
 
 if __name__ == "__main__":

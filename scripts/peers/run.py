@@ -17,7 +17,7 @@ import time
 
 from checks import CHECKS, NotTried, System, run
 
-PAGE = "docs/compatibility.md"
+PAGE = "docs/reference/clients.md"
 # Ends a check that was not tried: the client is missing, or the system has no way to do it.
 NOT_TRIED = 77
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generate the tables of the docs from the published results.
+"""Generate the tables of results/README.md and the README's screen from the published results.
 
 A table stands between the lines `<!-- NAME -->` and `<!-- end -->`. ACKMARK names the program.
 """
@@ -26,16 +26,7 @@ from stored import (
     provenance,
 )
 
-PAGES = [
-    ROOT / name
-    for name in (
-        "README.md",
-        "docs/experiments.md",
-        "docs/performance.md",
-        "docs/vs-kafka.md",
-        "results/README.md",
-    )
-]
+PAGES = [ROOT / "README.md", ROOT / "results/README.md"]
 BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n(.*?)^<!-- end -->$", re.MULTILINE | re.DOTALL)
 MISSING = "No result is published yet.\n"
 

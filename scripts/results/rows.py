@@ -24,7 +24,7 @@ RULES = {
     ("legacy", "controller"): "no min-ISR gate",
     ("kip966", "none"): "no wait",
 }
-# The README's rows, by workload: its controller, and the rules that differ in each event.
+# The summary's rows, by workload: its controller, and the rules that differ in each event.
 ONE, TWO = "one follower stops", "two followers stop"
 DIES = f"{ONE} and the active controller dies"
 GATE_ROWS: dict[str, tuple[str, dict[str, list[str]]]] = {
@@ -177,7 +177,7 @@ def outage_time(outages: list[Json], part: str, key: str) -> str:
 
 
 def gate(result: Json) -> Rows:
-    """The README's part of the table of events: fsync, with and without each rule."""
+    """The summary of the table of events: fsync, with and without each rule."""
     controller, events = GATE_ROWS[result["workload"]["name"]]
     table: dict[tuple[str, str], dict[str, object]] = {}
     for cell in result["cells"]:

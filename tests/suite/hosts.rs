@@ -489,10 +489,10 @@ fn what_needs_one_machine_is_refused_by_name() {
     }
 }
 
-/// `docs/operations.md` lists the keys of host files; `UPDATE_EXPECT=1` rewrites the table.
+/// `docs/reference/hosts.md` lists the keys of host files; `UPDATE_EXPECT=1` rewrites the table.
 #[test]
 fn the_reference_of_host_files_is_made_from_their_table() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/operations.md");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/hosts.md");
     let page = fs::read_to_string(&file).unwrap();
     let table = TableRows { name: hosts::Host::NAME, about: "", rows: hosts::Host::rows() };
     expect_file![file].assert_eq(&reference::filled(&page, &[table]));

@@ -1,4 +1,4 @@
-//! `docs/kafka-api.md` lists the APIs that nodes serve; `UPDATE_EXPECT=1` rewrites the table.
+//! `docs/reference/kafka-api.md` lists the APIs that nodes serve; `UPDATE_EXPECT=1` rewrites the table.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -29,7 +29,7 @@ fn table() -> String {
 
 #[test]
 fn the_page_lists_what_is_served() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/kafka-api.md");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/kafka-api.md");
     let page = std::fs::read_to_string(&file).expect("the page");
     let (before, rest) = page.split_once(BEGIN).expect("where the table begins");
     let (_, after) = rest.split_once(END).expect("where it ends");

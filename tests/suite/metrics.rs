@@ -117,12 +117,12 @@ fn measured(acks: Acks) -> CellSpec {
     CellSpec { consume: false, ..spec }
 }
 
-/// `docs/metrics.md` names every family there is, and none that is not.
+/// `docs/reference/metrics.md` names every family there is, and none that is not.
 #[test]
 fn every_family_is_there_and_documented() {
     let cluster = start();
     cluster.run(&measured(Acks::All));
-    let documented = include_str!("../../docs/metrics.md");
+    let documented = include_str!("../../docs/reference/metrics.md");
     let documented: Vec<&str> = documented.lines().flat_map(documented_families).collect();
     let scrapes = [cluster.controller_metrics(0), cluster.broker_metrics(1)];
     let mut told: Vec<&str> = scrapes.iter().flat_map(Metrics::families).collect();

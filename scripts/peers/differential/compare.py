@@ -1,9 +1,9 @@
 """Sends the same requests to ackmark and to Apache Kafka and compares the responses.
 
-Every scenario runs at the oldest and at the newest version of each API that docs/kafka-api.md
-lists. The test fails on a difference that the page does not list as intended, on a listed
-difference that no longer occurs, on an API that no scenario uses, and on an API key that Kafka
-knows under another name or not at all.
+Every scenario runs at the oldest and at the newest version of each API that
+docs/reference/kafka-api.md lists. The test fails on a difference that intended.json does not list,
+on a listed difference that no longer occurs, on an API that no scenario uses, and on an API key
+that Kafka knows under another name or not at all.
 """
 
 import argparse
@@ -24,7 +24,8 @@ import group_scenarios
 from codec import Message, load_schemas, version_range
 from session import CONTROLLER, Nodes, Session
 
-PAGE = Path(__file__).parents[3] / "docs/kafka-api.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/kafka-api.md"
+INTENDED = Path(__file__).with_name("intended.json")
 SCENARIOS = admin_scenarios.SCENARIOS + data_scenarios.SCENARIOS + group_scenarios.SCENARIOS
 
 
@@ -105,10 +106,13 @@ def differences(path: str, own: Any, kafka: Any) -> Iterator[tuple[str, str]]:
 
 
 def intended() -> list[str]:
-    """The path patterns in the last column of the page's table of differences."""
+    """The patterns (API/case/version/field) of the differences that the page lists."""
     section = PAGE.read_text("utf-8").partition("## Intended differences")[2].split("\n## ")[0]
-    cells = [row.split("|")[-2] for row in section.splitlines() if row.startswith("|")]
-    return re.findall(r"`([^`]+)`", " ".join(cells))
+    subjects = re.findall(r"(?m)^\| (.+?) \|", section)[1:]
+    patterns: dict[str, list[str]] = json.loads(INTENDED.read_text("utf-8"))
+    if unmatched := set(subjects) ^ set(patterns):
+        raise SystemExit(f"in only one of {PAGE.name} and {INTENDED.name}: {sorted(unmatched)}")
+    return [pattern for subject in subjects for pattern in patterns[subject]]
 
 
 def report(own: Message, kafka: Message) -> bool:
@@ -119,7 +123,7 @@ def report(own: Message, kafka: Message) -> bool:
     for path in unlisted:
         print(f"{path}: {found[path]}")
     for pattern in stale:
-        print(f"{PAGE.name} lists {pattern}, which does not differ")
+        print(f"{INTENDED.name} lists {pattern}, which does not differ")
     print(f"{len(own)} responses compared: {len(unlisted)} unintended differences")
     return not unlisted and not stale
 

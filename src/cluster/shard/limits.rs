@@ -1,5 +1,5 @@
 //! What one request may ask for, and what it counts towards its connection's work in progress.
-//! docs/kafka-api.md states these limits.
+//! docs/reference/kafka-api.md states these limits.
 
 use std::collections::BTreeSet;
 use std::ops::{AddAssign, SubAssign};

@@ -14,7 +14,7 @@ use crate::cluster::storage::{self, StorageError};
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{}: O_DIRECT is not available: {reason}: use durability page-cache or fsync, or a directory \
-     on a block device; see docs/troubleshooting.md",
+     on a block device; see docs/guides/troubleshooting.md",
     directory.display()
 )]
 pub struct DirectIoUnavailable {

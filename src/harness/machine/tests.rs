@@ -392,7 +392,7 @@ fn tmpfs_is_refused_though_it_accepts_o_direct() {
     assert_eq!(
         error.to_string(),
         "/dev/shm: O_DIRECT is not available: it is on tmpfs: no device behind it: use durability \
-         page-cache or fsync, or a directory on a block device; see docs/troubleshooting.md"
+         page-cache or fsync, or a directory on a block device; see docs/guides/troubleshooting.md"
     );
 }
 

@@ -36,7 +36,7 @@ pub struct UringFacts {
 pub enum UringUnavailable {
     /// EPERM or EACCES: the sysctl, a seccomp filter or a security module forbids it.
     #[error(
-        "io_uring is forbidden here {}, or use engine epoll; see docs/troubleshooting.md",
+        "io_uring is forbidden here {}, or use engine epoll; see docs/guides/troubleshooting.md",
         cause_and_remedy(sysctl, source)
     )]
     Forbidden {
@@ -49,7 +49,7 @@ pub enum UringUnavailable {
     /// The kernel has no io_uring, or one without a required feature, or a seccomp filter hides it.
     #[error(
         "io_uring is missing or too old here (kernel {release}): use Linux 5.11 or later with a \
-         seccomp profile that allows it, or engine epoll; see docs/troubleshooting.md"
+         seccomp profile that allows it, or engine epoll; see docs/guides/troubleshooting.md"
     )]
     Missing {
         /// The kernel's release, or `unknown`.
@@ -62,7 +62,7 @@ pub enum UringUnavailable {
     #[error(
         "io_uring_setup found no memory for {rings} rings: locked memory (RLIMIT_MEMLOCK) is \
          limited to {limit} bytes for all processes of this user, {} KiB are needed: raise it with \
-         `ulimit -l {}` or LimitMEMLOCK; see docs/troubleshooting.md",
+         `ulimit -l {}` or LimitMEMLOCK; see docs/guides/troubleshooting.md",
         rings * ring_kibibytes(),
         rings * ring_kibibytes()
     )]
@@ -78,7 +78,7 @@ pub enum UringUnavailable {
     /// glommio starts no executor below its own bound, whatever the kernel charges.
     #[error(
         "engine glommio: locked memory (RLIMIT_MEMLOCK) is limited to {limit} bytes, {} KiB are \
-         needed: raise it with `ulimit -l {}` or LimitMEMLOCK; see docs/troubleshooting.md",
+         needed: raise it with `ulimit -l {}` or LimitMEMLOCK; see docs/guides/troubleshooting.md",
         GLOMMIO_KIBIBYTES,
         GLOMMIO_KIBIBYTES
     )]

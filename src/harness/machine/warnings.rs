@@ -109,12 +109,12 @@ impl fmt::Display for Warning {
             Warning::Oversubscribed { cpu_count, process_count } => write!(
                 f,
                 "oversubscribed: {process_count} processes share {cpu_count} CPUs, so latencies \
-                 include waiting for a CPU; see docs/troubleshooting.md"
+                 include waiting for a CPU; see docs/guides/troubleshooting.md"
             ),
             Warning::CpuQuota { cpus } => write!(
                 f,
                 "a control group's quota allows {cpus} CPUs, so latencies may include \
-                 throttling; see docs/troubleshooting.md"
+                 throttling; see docs/guides/troubleshooting.md"
             ),
             Warning::Preloaded { libraries } => write!(
                 f,

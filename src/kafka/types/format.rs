@@ -1,4 +1,4 @@
-//! Version checks for stored formats. `docs/upgrading.md` lists the formats.
+//! Version checks for stored formats. `docs/internals/formats.md` lists the formats.
 
 use std::{error, fmt, io};
 

@@ -1,6 +1,6 @@
 //! The types that modules share: offsets, epochs, ids, durability modes and error codes. No I/O.
 //!
-//! Terms follow `docs/glossary.md`. Numbers that could be confused are newtypes
+//! Terms follow `docs/reference/glossary.md`. Numbers that could be confused are newtypes
 //! without conversions between them.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]

@@ -10,7 +10,7 @@ pub enum EngineError {
     #[error(
         "io_uring is not available here ({source}): needs kernel 5.11 or newer, \
          kernel.io_uring_disabled = 0, and a container seccomp profile that allows io_uring_setup; \
-         engine = \"epoll\" needs none of these; see docs/troubleshooting.md"
+         engine = \"epoll\" needs none of these; see docs/guides/troubleshooting.md"
     )]
     Unavailable {
         /// What the kernel said.

@@ -70,19 +70,19 @@ fn bad_workloads_are_refused_in_words() {
     }
 }
 
-/// The tables of `docs/workloads.md` are those the reader reads by; `UPDATE_EXPECT=1` rewrites
+/// The tables of `docs/reference/workloads.md` are those the reader reads by; `UPDATE_EXPECT=1` rewrites
 /// them.
 #[test]
 fn the_reference_is_made_from_the_tables() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/workloads.md");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/workloads.md");
     let page = std::fs::read_to_string(&file).expect("the reference");
     expect_file![file].assert_eq(&reference::filled(&page, &experiment::tables()));
 }
 
-/// The reader's own list of keys against `docs/workloads.md`.
+/// The reader's own list of keys against `docs/reference/workloads.md`.
 #[test]
 fn every_key_is_in_the_reference() {
-    let reference = std::fs::read_to_string("docs/workloads.md").expect("the reference");
+    let reference = std::fs::read_to_string("docs/reference/workloads.md").expect("the reference");
     for table in TABLES {
         let text = format!("name = \"t\"\n{table}\nno_such_key = 1\n");
         let error = Workload::from_text(Path::new("t.toml"), &text).expect_err("an unknown key");

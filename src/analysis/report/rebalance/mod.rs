@@ -1,5 +1,5 @@
 //! What rebalances cost, from a result: the costs of each kind of event, and whether the bars of a
-//! rebalance experiment are met (docs/experiments.md).
+//! rebalance experiment are met (docs/findings/experiments.md).
 
 mod bars;
 mod waits;

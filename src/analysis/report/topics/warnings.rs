@@ -84,7 +84,7 @@ fn steal(result: &RunResult) -> Option<String> {
     let (place, percent, count) = worst(result, "steal_percent", STEAL_PERCENT_NOTED)?;
     Some(format!(
         "CPU time was stolen by the hypervisor, more than {STEAL_PERCENT_NOTED:.0} % in {}; worst \
-         {percent:.1} % ({place}); see docs/troubleshooting.md",
+         {percent:.1} % ({place}); see docs/guides/troubleshooting.md",
         repeats_of(count)
     ))
 }
@@ -93,7 +93,7 @@ fn throttled(result: &RunResult) -> Option<String> {
     let (place, throttled_us, count) = worst(result, "cgroup_throttled_us", 0.0)?;
     Some(format!(
         "a cgroup CPU quota throttled the processes in {}; worst {:.0} ms ({place}); see \
-         docs/troubleshooting.md",
+         docs/guides/troubleshooting.md",
         repeats_of(count),
         throttled_us / 1e3
     ))

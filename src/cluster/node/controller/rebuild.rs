@@ -24,7 +24,7 @@ use crate::kafka::types::BrokerId;
 use crate::kafka::wire::{self, Listener, Request};
 use crate::runtime::measure::clock;
 
-const MANUAL: &str = "see docs/operations.md, Restoring the controllers";
+const MANUAL: &str = "see docs/reference/operations.md, Restoring the controllers";
 /// How often the verdict is asked for while nothing arrives.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 

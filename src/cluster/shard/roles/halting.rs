@@ -16,7 +16,7 @@ use crate::runtime::engine::{ConnectionId, Io};
 /// In [`Message::Registered`], this epoch halts a shard.
 pub(in crate::cluster::shard) const NO_EPOCH: BrokerEpoch = BrokerEpoch(-1);
 pub(in crate::cluster::shard) const RESTORE_MANUAL: &str =
-    "see docs/operations.md, Restoring the controllers";
+    "see docs/reference/operations.md, Restoring the controllers";
 
 /// Halts all shards.
 pub(in crate::cluster::shard) fn halt(shard: &mut Shard) {

@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn the_reference_lists_every_key() {
         let mut page = "# Producer keys\n\nGenerated from `src/config/setup/keys`. It lists what a verdict does with each key \
-            of [a producer's file](kafka-verdicts.md), with the client's default in brackets.\n".to_owned();
+            of [a producer's file](producers.md), with the client's default in brackets.\n".to_owned();
         for (_, client) in Client::ALL {
             page += &format!("\n## {}\n", client.label());
             for (role, lead) in [
@@ -102,7 +102,10 @@ mod tests {
                 page += &format!("\n**{lead}:** {}.\n", Vec::from_iter(keys).join(", "));
             }
         }
-        expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/docs/producer-keys.md")]
-            .assert_eq(&page);
+        expect_test::expect_file![concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/docs/reference/producer-keys.md"
+        )]
+        .assert_eq(&page);
     }
 }

@@ -130,7 +130,7 @@ impl Topology {
         {
             warnings.push(format!(
                 "idle states add latency at light load: a CPU takes up to {exit_latency_us} us to \
-                 wake from {name}; see docs/troubleshooting.md"
+                 wake from {name}; see docs/guides/troubleshooting.md"
             ));
         }
         warnings

@@ -8,7 +8,7 @@
 //!
 //! Invariant: whenever a leader's committed ISR lets it commit, the partition had no ELR at that
 //! metadata offset, and only members of its maximal ISR can have become eligible since. With *v* as
-//! that offset, and the three rules of docs/design.md, "Controller":
+//! that offset, and the three rules of docs/internals/design.md, "Controller":
 //!
 //! 1. A committed proposal carries the current partition epoch, so by rule 1 no relevant setting
 //!    changed unread. By rule 2, the leader's ISR and settings are both those of *v*.

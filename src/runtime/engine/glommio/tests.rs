@@ -24,6 +24,6 @@ fn a_low_memlock_limit_is_named_with_the_way_out() {
     assert_eq!(
         refused(GlommioError::ReactorError(kind)).to_string(),
         "glommio engine: memlock is limited to 65536 bytes, at least 524288 are needed: raise it \
-         with `ulimit -l 512` or LimitMEMLOCK; see docs/troubleshooting.md"
+         with `ulimit -l 512` or LimitMEMLOCK; see docs/guides/troubleshooting.md"
     );
 }

@@ -108,7 +108,7 @@ impl Ring {
                         engine: "uring",
                         what: "io_uring_setup found no memory for a ring: raise the limit of \
                                locked memory (RLIMIT_MEMLOCK) with `ulimit -l` or LimitMEMLOCK; \
-                               see docs/troubleshooting.md"
+                               see docs/guides/troubleshooting.md"
                             .to_owned(),
                     });
                 }

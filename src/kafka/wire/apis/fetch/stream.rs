@@ -1,4 +1,4 @@
-//! The tagged fields of a fetch stream (docs/design.md, "Fetch streams").
+//! The tagged fields of a fetch stream (docs/internals/design.md, "Fetch streams").
 
 use bytes::Bytes;
 
