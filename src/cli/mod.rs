@@ -73,9 +73,13 @@ struct Arguments {
 const AFTER_HELP: &str = "\
 Run a benchmark:
   ackmark survey /mnt/nvme
+  ackmark survey /mnt/nvme --dry-run
+  ackmark survey /mnt/nvme --need max --p99 10ms
   ackmark run workload.toml --data /mnt/nvme
   ackmark run isr-gate --set durability=fsync --set rate=5k/s
+  ackmark drive --bootstrap 127.0.0.1:9092 --need 50MB/s --p99 20ms --dry-run
   ackmark drive --bootstrap 127.0.0.1:9092 --need 50MB/s --p99 20ms
+  ackmark drive --bootstrap 127.0.0.1:9092 --need max --up-to 200MB/s --p99 20ms
   ackmark drive workload.toml --bootstrap 127.0.0.1:9092
 
 Start from a shipped workload:
