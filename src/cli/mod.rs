@@ -34,6 +34,8 @@ mod pack;
 mod peer;
 mod probe;
 mod read_log;
+#[cfg(test)]
+mod reference;
 mod report;
 mod run;
 mod schema;

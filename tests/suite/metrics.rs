@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use ackmark::driver::spec::CellSpec;
 use ackmark::measure::isr::{IsrEvent, IsrEventKind};
 use ackmark::types::{Acks, DurabilityMode};
+use expect_test::expect_file;
 
 use crate::client::{high_watermark, produce};
 use crate::cluster::{Cluster, Shape, small_cell, wait};
@@ -49,6 +51,19 @@ impl Metrics {
     /// Whether there is a sample of this name: of flows those that there were.
     pub fn has(&self, sample: &str) -> bool {
         self.0.lines().any(|line| line.starts_with(sample))
+    }
+
+    /// The families as a Markdown table, sorted by name.
+    fn table(&self) -> String {
+        let described = |field: &str, family: &str| {
+            let prefix = format!("# {field} {family} ");
+            self.0.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().to_owned()
+        };
+        let mut rows = Vec::from_iter(self.families().into_iter().map(|name| {
+            format!("| `{name}` | {} | {} |\n", described("TYPE", name), described("HELP", name))
+        }));
+        rows.sort_unstable();
+        format!("| family | type | meaning |\n|---|---|---|\n{}", rows.concat())
     }
 
     fn families(&self) -> Vec<&str> {
@@ -117,25 +132,22 @@ fn measured(acks: Acks) -> CellSpec {
     CellSpec { consume: false, ..spec }
 }
 
-/// `docs/reference/metrics.md` names every family there is, and none that is not.
+/// `docs/reference/metrics.md` lists what the nodes serve; `UPDATE_EXPECT=1` rewrites its tables.
 #[test]
 fn every_family_is_there_and_documented() {
     let cluster = start();
     cluster.run(&measured(Acks::All));
-    let documented = include_str!("../../docs/reference/metrics.md");
-    let documented: Vec<&str> = documented.lines().flat_map(documented_families).collect();
-    let scrapes = [cluster.controller_metrics(0), cluster.broker_metrics(1)];
-    let mut told: Vec<&str> = scrapes.iter().flat_map(Metrics::families).collect();
-    let mut documented = documented;
-    told.sort_unstable();
-    documented.sort_unstable();
-    assert_eq!(told, documented);
-    assert_eq!(cluster.broker_metrics(3).families(), scrapes[1].families());
-}
-
-/// The names in the first cell of a table's row.
-fn documented_families(line: &str) -> impl Iterator<Item = &str> {
-    line.split('|').nth(1).unwrap_or_default().split('`').filter(|name| name.contains('_'))
+    let (controller, broker) = (cluster.controller_metrics(0), cluster.broker_metrics(1));
+    assert_eq!(cluster.broker_metrics(3).families(), broker.families());
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/metrics.md");
+    let mut page = std::fs::read_to_string(&file).unwrap();
+    for (role, metrics) in [("controller", controller), ("broker", broker)] {
+        let (begin, end) = (format!("<!-- {role} -->\n"), "<!-- end -->");
+        let (before, rest) = page.split_once(&begin).expect("where the table begins");
+        let (_, after) = rest.split_once(end).expect("where it ends");
+        page = format!("{before}{begin}{}{end}{after}", metrics.table());
+    }
+    expect_file![file].assert_eq(&page);
 }
 
 #[test]

@@ -1,0 +1,25 @@
+//! Generates `docs/reference/commands.md`; `UPDATE_EXPECT=1` rewrites it.
+
+use clap::Command;
+
+/// The help of `command` and of the commands below it.
+fn sections(name: &str, command: &Command) -> String {
+    let help = command.clone().term_width(100).render_long_help().to_string();
+    let help = Vec::from_iter(help.trim_end().lines().map(str::trim_end)).join("\n");
+    let mut text = format!("\n## {name}\n\n```text\n{help}\n```\n");
+    for inner in command.get_subcommands().filter(|it| !it.is_hide_set() && it.get_name() != "help")
+    {
+        text += &sections(&format!("{name} {}", inner.get_name()), inner);
+    }
+    text
+}
+
+#[test]
+fn the_reference_has_the_help_of_every_command() {
+    let mut command = super::command();
+    command.build();
+    let sections = sections("ackmark", &command);
+    let page = format!("# Commands\n\nGenerated from each command's `--help`.\n{sections}");
+    expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/commands.md")]
+        .assert_eq(&page);
+}
