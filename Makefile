@@ -229,11 +229,11 @@ check:
 	$(CARGO) clippy --test report_check -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --no-deps --document-private-items
 
-# check module rules, citations and the size of the published results, in seconds
+# check module rules, citations, links and the size of the published results, in seconds
 check-sources:
 	@# These tests use only std, so they need not wait for the library.
 	mkdir -p target
-	for test in architecture citations; do \
+	for test in architecture citations links; do \
 		rustc --edition 2024 --test tests/suite/$$test.rs -o target/$$test && target/$$test --quiet || exit; \
 	done
 	@# Without Python 3.11, the suite reports this test as skipped.

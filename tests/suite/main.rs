@@ -29,6 +29,7 @@ mod judging;
 mod kafka_api;
 mod kcat;
 mod limits;
+mod links;
 mod live;
 mod local_cluster;
 mod log_rules;
