@@ -1,4 +1,4 @@
-//! `docs/reference/kafka-api.md` lists the APIs that nodes serve; `UPDATE_EXPECT=1` rewrites the table.
+//! `docs/reference/kafka-api.md` lists the served APIs; `UPDATE_EXPECT=1` rewrites the table.
 
 use std::fmt::Write;
 use std::path::Path;

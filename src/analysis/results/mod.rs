@@ -1,8 +1,8 @@
 //! The result format, and how results are built, stored and loaded. Start with
 //! [`schema::RunResult`].
 //!
-//! - [`schema`] has the serialised types, which `docs/reference/results.md` describes; [`migration`] upgrades
-//!   older versions.
+//! - [`schema`] has the serialised types, which `docs/reference/results.md` describes;
+//!   [`migration`] upgrades older versions.
 //! - [`described`] records the workload, and [`measured`] turns histograms into a [`schema::Cell`].
 //!   [`isr`], [`group`] and [`traffic`] add ISR changes, rebalances and cross-zone bytes.
 //!   [`sweeps`] and [`knee`] relate cells by rate.

@@ -47,7 +47,7 @@ pub struct Stall {
     /// The stage in which they waited; absent without stage timestamps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage: Option<String>,
-    /// One of the causes in `docs/reference/stalls.md`, or `unknown`. Later releases may add others.
+    /// A cause from `docs/reference/stalls.md`, or `unknown`. Later releases may add others.
     pub cause: String,
     /// The kernel function in which a thread was blocked, if one was.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -148,7 +148,8 @@ pub(crate) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Re
 /// What to do about the limit on this process's open files.
 pub(super) fn too_few_files() -> String {
     format!(
-        "this process may have {} files open: raise the limit (`ulimit -n` or LimitNOFILE; see docs/guides/troubleshooting.md), or lower \
+        "this process may have {} files open: raise the limit (`ulimit -n` or LimitNOFILE; \
+         see docs/guides/troubleshooting.md), or lower \
          connections_max if it is set, and restart the broker",
         open_files_max()
     )

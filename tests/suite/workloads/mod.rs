@@ -70,8 +70,8 @@ fn bad_workloads_are_refused_in_words() {
     }
 }
 
-/// The tables of `docs/reference/workloads.md` are those the reader reads by; `UPDATE_EXPECT=1` rewrites
-/// them.
+/// The tables of `docs/reference/workloads.md` are those the reader reads by; `UPDATE_EXPECT=1`
+/// rewrites them.
 #[test]
 fn the_reference_is_made_from_the_tables() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/workloads.md");

@@ -5,7 +5,8 @@
 //! `handler` on a follower to which the leader streams.
 //!
 //! Unlike in Kafka, a session ends with its connection, and a follower lists a partition again
-//! after each response with records or an error for it (docs/internals/design.md, "Fetch sessions").
+//! after each response with records or an error for it
+//! (docs/internals/design.md, "Fetch sessions").
 
 mod cache;
 mod deprecated;

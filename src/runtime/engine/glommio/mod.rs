@@ -124,7 +124,8 @@ fn refused(error: GlommioError<()>) -> EngineError {
                 engine: ENGINE,
                 what: format!(
                     "memlock is limited to {actual} bytes, at least {needed} are needed: \
-                     raise it with `ulimit -l {}` or LimitMEMLOCK; see docs/guides/troubleshooting.md",
+                     raise it with `ulimit -l {}` or LimitMEMLOCK; \
+                     see docs/guides/troubleshooting.md",
                     needed / 1024
                 ),
             }
