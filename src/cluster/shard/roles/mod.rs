@@ -17,7 +17,7 @@ use super::replicas::{Replica, Replicas, check};
 use super::slots::Slot;
 use super::state::{Context, Shard};
 use super::trace::Trace;
-use crate::kafka::protocol::broker::{is_last_resort, lacks_earlier_run, may_take_roles};
+use crate::kafka::protocol::broker::{lacks_earlier_run, may_take_roles};
 use crate::kafka::protocol::metadata::{ClusterMetadata, Record, Touched};
 use crate::kafka::protocol::partition::{
     Input, LeaderEpochs, LogState, Partition, PartitionMetadata, Settings,
@@ -82,8 +82,7 @@ impl Roles {
         let begins = !self.has_roles && may_take_roles(&cx.shard.metadata, own, cx.shard.epoch);
         // Until the copy is replaced, the next start yields whatever a crash has left.
         if begins && cx.shard.yields_logs {
-            let keeps =
-                |id| cx.shard.metadata.partition(id).is_some_and(|it| is_last_resort(it, own));
+            let keeps = |id| cx.shard.metadata.partition(id).is_some_and(|it| it.relies_on(own));
             if let Err(error) = cx.env.yield_logs(&keeps) {
                 return cx.shard.fail(error);
             }

@@ -3,8 +3,8 @@
 //! The rule: a broker acts only on a metadata log that continues that metadata. With a copy, the
 //! controller checks this exactly. Without one, the broker looks for epochs that the log lacks.
 
-use crate::kafka::protocol::metadata::{Lineage, PartitionRegistration};
-use crate::kafka::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+use crate::kafka::protocol::metadata::Lineage;
+use crate::kafka::types::{BrokerEpoch, LeaderEpoch, Offset};
 
 /// A partition's leader rarely changes this often between two of its batches.
 const UNLIKELY_ELECTIONS: i32 = 32;
@@ -30,15 +30,6 @@ pub(crate) fn lacks_earlier_run(
 ) -> bool {
     // A snapshot hides earlier registrations.
     stopped >= Some(epoch) || (registered.is_some() && registered < stopped) || added_at.0 > epoch.0
-}
-
-/// Whether a broker that has missed a rebuild keeps its log of `partition`, because no other replica
-/// can be expected to have the records. Any other log is yielded: its leader epochs may have been
-/// given out again, so a leader could not tell where it diverges.
-pub(crate) fn is_last_resort(partition: &PartitionRegistration, own: BrokerId) -> bool {
-    let mut candidates =
-        partition.isr.iter().chain(&partition.elr).chain(&partition.last_known_elr);
-    partition.replicas.contains(&own) && candidates.all(|broker| *broker == own)
 }
 
 /// Whether `written`, the leader epoch of a single batch, is damage and no sign of a restore. The

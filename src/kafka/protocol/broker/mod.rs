@@ -20,7 +20,7 @@ pub use clean_shutdown::{
     previous_broker_epoch,
 };
 pub(crate) use damaged_logs::DamagedLogs;
-pub(crate) use earlier_run::{EarlierRun, is_damaged_epoch, is_last_resort, lacks_earlier_run};
+pub(crate) use earlier_run::{EarlierRun, is_damaged_epoch, lacks_earlier_run};
 pub(crate) use handovers::{FollowerReport, Handovers, Unable};
 pub use isr_proposals::{IsrProposals, IsrProposalsInput, IsrProposalsOutput, PartitionAnswer};
 pub use lifecycle::{Lifecycle, LifecycleInput, LifecycleOutput, LifecycleState, may_take_roles};

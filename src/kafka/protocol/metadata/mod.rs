@@ -7,6 +7,7 @@ mod lineage;
 pub(crate) mod log_policy;
 mod outdated;
 mod page;
+mod rebuild;
 mod record;
 mod registration;
 mod snapshot;

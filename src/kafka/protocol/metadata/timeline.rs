@@ -6,9 +6,8 @@
 //!
 //! The ids are settings of broker -1, which no request can change and earlier releases ignore.
 
-use super::lineage::{Lineage, REBUILD_MS, Takeover};
+use super::lineage::{Lineage, Takeover};
 use super::{ClusterMetadata, ConfigResource, Record};
-use crate::kafka::types::crc::crc32c;
 use crate::kafka::types::{BrokerId, LeaderEpoch, Offset};
 
 const RESOURCE: ConfigResource = ConfigResource::Broker(BrokerId(-1));
@@ -91,20 +90,6 @@ impl ClusterMetadata {
     fn timelines(&self) -> impl Iterator<Item = (Offset, Timeline)> {
         let settings = self.configs.get(&RESOURCE).into_iter().flatten().rev();
         settings.filter_map(|(key, value)| parse(key, value))
-    }
-
-    /// Records that controllers are rebuilt from this copy, and returns those records. Each voter
-    /// derives the same timeline.
-    pub(crate) fn mark_rebuilt(&mut self) -> [Record; 2] {
-        let MetadataMark { timeline, end } = self.lineage().mark();
-        let mark = format!("{} {end}", timeline.0);
-        let id = crc32c(mark.as_bytes());
-        let records = [Timeline::new(id).record(end), Timeline::time_record(end, REBUILD_MS)];
-        for record in &records {
-            self.apply(self.end_offset(), record)
-                .expect("a broker's setting applies at the end of any log");
-        }
-        records
     }
 
     /// As [`ClusterMetadata::divergence`], but [`Lineage::SUPERSEDED`] if this log comes from a later
