@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::load::client::logged_in::LoggedIn;
 use crate::load::driver::cell::CellRun;
@@ -18,6 +18,7 @@ use crate::load::driver::timeline::Exchange;
 use crate::runtime::engine::affinity::allowed_cpus;
 use crate::runtime::engine::{Limits, LoopOptions, delayed};
 use crate::runtime::measure::evidence::{LoadEvidence, ThreadEvidence};
+use crate::runtime::measure::threads::own_runnable_time;
 use crate::runtime::measure::{clock, pages};
 
 /// Twice the fetch size limit, which a response may exceed by one batch.
@@ -98,11 +99,13 @@ pub(super) fn run_role(
         }
     };
     let mut part = cell.into_result()?;
+    let runnable = meter.runnable_share();
     part.evidence.threads = ThreadEvidence {
         producers: role.produces.into(),
         consumers: (!role.produces).into(),
         cpus: meter.share.unwrap_or(0.0),
         busy: meter.share,
+        runnable,
     };
     Ok(part)
 }
@@ -114,15 +117,26 @@ pub(crate) struct CpuMeter {
     first: Option<(Duration, Duration)>,
     /// The share of one CPU used; `None` before the second sample.
     pub(crate) share: Option<f64>,
+    /// The time of the first sample, and how long the thread had been runnable by then.
+    first_runnable: Option<(Instant, Duration)>,
 }
 
 impl CpuMeter {
+    /// Includes the drain, since reading the figure takes too long for every sample.
+    fn runnable_share(&self) -> Option<f64> {
+        let (began, before) = self.first_runnable?;
+        Some(own_runnable_time()?.saturating_sub(before).div_duration_f64(began.elapsed()))
+    }
+
     pub(crate) fn sample(&mut self, now: &Progress<'_>) {
         if now.phase == Phase::WarmUp {
             *self = CpuMeter::default();
         }
         if now.phase != Phase::Measuring {
             return;
+        }
+        if self.first.is_none() {
+            self.first_runnable = own_runnable_time().map(|runnable| (Instant::now(), runnable));
         }
         let used = clock::thread_cpu_time();
         let (from, used_before) = *self.first.get_or_insert((now.elapsed, used));

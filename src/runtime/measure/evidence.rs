@@ -40,6 +40,7 @@ impl LoadEvidence {
         own.producers += threads.producers;
         own.consumers += threads.consumers;
         own.cpus += threads.cpus;
+        own.runnable = own.runnable.into_iter().chain(threads.runnable).reduce(f64::max);
         own.busy = own.busy.into_iter().chain(threads.busy).reduce(f64::max);
     }
 }
@@ -65,6 +66,8 @@ pub(crate) struct ThreadEvidence {
     pub(crate) cpus: f64,
     /// Utilisation of the busiest thread, or of the CPUs that all share if that is higher; 0 to 1.
     pub(crate) busy: Option<f64>,
+    /// The highest share of the time that a thread was on a CPU or waited for one.
+    pub(crate) runnable: Option<f64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

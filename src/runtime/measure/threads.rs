@@ -16,6 +16,18 @@ pub fn stand_back() {
     let _ = rustix::process::nice(NICENESS);
 }
 
+/// The sum of the first two fields of a `schedstat`: the time on a CPU and on a run queue.
+pub(crate) fn runnable(schedstat: &str) -> Option<Duration> {
+    let mut fields = schedstat.split_whitespace().map(|field| field.parse::<u64>().ok());
+    let sum = fields.next()??.checked_add(fields.next()??)?;
+    (sum > 0).then(|| Duration::from_nanos(sum))
+}
+
+/// How long the calling thread has been [`runnable`].
+pub(crate) fn own_runnable_time() -> Option<Duration> {
+    runnable(&std::fs::read_to_string("/proc/thread-self/schedstat").ok()?)
+}
+
 /// Starts a thread.
 ///
 /// # Errors

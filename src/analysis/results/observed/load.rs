@@ -5,6 +5,8 @@ use crate::analysis::results::warnings::ACHIEVED_SHARE_MIN;
 
 /// From this share of a CPU on, a driver thread has no headroom. The value is a convention.
 const DRIVER_CPUS_MAX: f64 = 0.9;
+/// A thread with less work is runnable that long only because it is woken often. The value is a convention.
+const STARVED_CPUS_MIN: f64 = 0.3;
 /// A median schedule lag below this is timer and wake-up latency.
 const LAG_NOTED_NS: u64 = 1_000_000;
 /// Share of the acknowledged rate that high watermarks must keep up with. The value is a
@@ -253,13 +255,24 @@ pub(super) fn driver(context: &Context<'_>) -> Observation {
         && measured.errors.is_empty()
         && !context.has_faults();
     let service_ns = measured.acknowledged_service.value_at_quantile(0.5).unwrap_or(0);
+    // Beside nodes that the run has started, the CPUs that all share are the limit instead.
+    let is_starved = context.evidence.placement.is_none()
+        && threads.runnable >= Some(DRIVER_CPUS_MAX)
+        && cpus >= Some(STARVED_CPUS_MIN);
+    let is_late = lag_ns > LAG_NOTED_NS.max(service_ns);
     if cpus.is_some_and(|cpus| cpus >= DRIVER_CPUS_MAX) {
         context.judged(
             false,
             observed,
             "the driver is the limit: a thread was saturated (see load.threads)",
         )
-    } else if was_free && lag_ns > LAG_NOTED_NS.max(service_ns) {
+    } else if is_starved && is_late {
+        context.judged(
+            false,
+            observed,
+            "the driver is the limit: a thread was always busy or waiting for a CPU",
+        )
+    } else if was_free && is_late {
         context.judged(false, observed, "the driver is the limit: it sent late with a free window")
     } else {
         context.judged(true, observed, "measured by the driver")

@@ -198,7 +198,7 @@ fn any_setting_that_the_cluster_reports_otherwise_marks_the_row() {
 #[test]
 fn each_departure_is_marked_with_its_cause() {
     type Change = fn(&mut Measured, &mut Evidence);
-    let cases: [(&str, Change, &str, &str); 14] = [
+    let cases: [(&str, Change, &str, &str); 15] = [
         ("connections = 9", |_, _| {}, "connections", "asked for 9, observed 1"),
         ("threads = 4", |_, _| {}, "threads", "asked for 4, observed 1"),
         ("idempotent = true", |_, _| {}, "idempotent", "observed false"),
@@ -221,6 +221,17 @@ fn each_departure_is_marked_with_its_cause() {
         ("", |_, it| it.load.producer.window_full = 900, "mode", "paced by responses"),
         ("", |_, it| it.load.threads.busy = Some(0.97), "driver", "load.threads"),
         ("", |_, it| it.driver_cpus = Some(0.97), "driver", "saturated"),
+        (
+            "",
+            |measured, it| {
+                (0..9).for_each(|_| measured.schedule_lag.record_ns(1 << 24));
+                it.placement = None;
+                it.load.threads.busy = Some(0.54);
+                it.load.threads.runnable = Some(0.98);
+            },
+            "driver",
+            "waiting for a CPU",
+        ),
         (
             "",
             |it, _| (0..9).for_each(|_| it.schedule_lag.record_ns(1 << 24)),

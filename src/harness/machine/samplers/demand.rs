@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::harness::machine::text;
+use crate::runtime::measure::threads::runnable;
 
 /// Runnable time by thread id; empty if the kernel keeps no scheduler statistics.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,13 +58,6 @@ fn parse_idle_time(stat: &str) -> Option<Duration> {
 
 fn threads(pid: u32) -> impl Iterator<Item = fs::DirEntry> {
     fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten()
-}
-
-/// The first two fields are nanoseconds on a CPU and on a run queue.
-fn runnable(schedstat: &str) -> Option<Duration> {
-    let mut fields = schedstat.split_whitespace().map(|field| field.parse::<u64>().ok());
-    let sum = fields.next()??.checked_add(fields.next()??)?;
-    (sum > 0).then(|| Duration::from_nanos(sum))
 }
 
 #[cfg(test)]
