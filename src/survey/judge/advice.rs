@@ -254,7 +254,9 @@ fn remedy(record: &Record, evidence: &Evidence, limit: Resource) -> Option<Strin
             "get more IOPS, or a drive for each broker"
         }
         Resource::DriveBandwidth => more_bandwidth(record),
-        Resource::DriveRequests => "get more IOPS or fewer --partitions, which need fewer syncs",
+        Resource::DriveRequests => {
+            "get more IOPS, or use fewer --partitions: each has its own syncs"
+        }
         Resource::DriveSyncs if !evidence.is_slow_when_idle() && !evidence.are_fetches_full => {
             more_bandwidth(record)
         }

@@ -194,11 +194,9 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
         }
         Resource::Elections => "leader elections during the run".to_owned(),
         Resource::Refusal => "the brokers refused batches with the error below".to_owned(),
-        Resource::Producers => {
-            "too few producers. Each had all the requests in flight that it may, \
+        Resource::Producers => "too few producers. Each was at its limit of requests in flight, \
              while the brokers responded about as fast as when idle"
-                .to_owned()
-        }
+            .to_owned(),
         Resource::Consumers if decision.doubt.is_some() => {
             "ackmark's consumers, which need more partitions to read this fast \
              from this distance"

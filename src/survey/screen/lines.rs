@@ -181,7 +181,11 @@ fn drive_use(survey: &Survey, usage: &Usage) -> Option<String> {
         false => format!("wrote {} of its {} MB/s", number(written / 1e6), number(most / 1e6)),
     };
     let is_cached = written < survey.record.copies() as f64 * usage.sent_bytes_per_s / 2.0;
-    let what = if is_cached { "the rest is still in memory" } else { "replicas and overhead" };
+    let what = if is_cached {
+        "most of the load is still in the page cache"
+    } else {
+        "all replicas, in whole blocks"
+    };
     let utilisation =
         usage.drive_utilisation.map(|share| format!(", %util\u{a0}{:.0}", 100.0 * share));
     Some(format!(
@@ -254,7 +258,7 @@ pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
         parts.push("whether the drive keeps up once the page cache is full".to_owned());
     } else if let (None, Some(bytes)) = (record.drive.slowdown(), record.written_bytes) {
         parts.push(format!(
-            "whether the drive has burst credits beyond the {} GB of this whole survey",
+            "whether the drive has burst credits beyond the {} GB that probes and loads wrote",
             drive::gigabytes(record, bytes as f64)
         ));
     }

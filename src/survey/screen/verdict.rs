@@ -96,7 +96,7 @@ fn comparison(verdict: &Verdict, mode: &ModeVerdict) -> Option<String> {
         .iter()
         .chain(&verdict.control)
         .find(|own| own.durability == mode.durability)?;
-    let lead = "ackmark's own, lighter brokers";
+    let lead = "in a second run, ackmark's lighter brokers";
     match own.outcome {
         Outcome::Holds => Some(format!("{lead} passed the same test on this machine")),
         Outcome::Fails => Some(format!("{lead} failed here too: {}", result(own))),
