@@ -4,6 +4,7 @@
 //! | property | what must hold |
 //! |---|---|
 //! | `rebuild_keeps_history` | a copy is accepted, and never one from before the last rebuild |
+//! | `brokers_rejoin` | the absent broker is unfenced again, on the rebuilt metadata |
 //! | `restore_destroys_nothing` | once the cluster has healed, every replica has what it had committed |
 
 use std::time::Duration;
@@ -17,6 +18,8 @@ use crate::kafka::types::{BrokerId, MonotonicTime};
 
 /// Derived: three session timeouts, in which the absent broker is fenced and others lead.
 const ABSENT_FOR: Duration = Duration::from_millis(1_500);
+/// As long as the first start may take.
+const REJOIN_WITHIN: Duration = Duration::from_secs(10);
 
 impl World<'_> {
     pub(super) fn survive_rebuilds(&mut self) -> Outcome {
@@ -24,6 +27,7 @@ impl World<'_> {
         if self.options.faults.level_min == 0 || self.cluster.brokers.len() < 3 {
             return Ok(());
         }
+        self.gather_brokers()?;
         self.restored = Some(Vec::new());
         for _ in 0..=self.random.faults.below(2) {
             let absent = self.random.faults.below(self.cluster.brokers.len());
@@ -36,11 +40,26 @@ impl World<'_> {
             if self.random.faults.chance(500) {
                 self.rebuild(None)?;
             }
+            self.gather_brokers()?;
             self.heal()?;
             restore::check(&committed, &self.cluster)?;
             self.write_everywhere()?;
         }
         Ok(())
+    }
+
+    /// Healing does not wait for a broker without replicas, but a rebuild's majority may need it.
+    fn gather_brokers(&mut self) -> Outcome {
+        self.start_brokers();
+        self.run_until("brokers_rejoin", REJOIN_WITHIN, |world| {
+            let metadata = world.cluster.metadata();
+            world.cluster.brokers.iter().all(|broker| {
+                let is_current = broker
+                    .shards()
+                    .all(|host| host.metadata().end_offset() == metadata.end_offset());
+                broker.is_up() && metadata.is_active(broker.id()) && is_current
+            })
+        })
     }
 
     fn fork_and_rebuild(&mut self, absent: usize) -> Outcome {
