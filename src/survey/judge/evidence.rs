@@ -76,6 +76,8 @@ pub(in crate::survey) struct Evidence {
     pub(super) carried_bytes_per_s: f64,
     /// The same without the caution that advice needs: neither the probes nor the mean of the run lower it.
     pub(in crate::survey) final_bytes_per_s: f64,
+    /// What the load adds to the logs of one replica.
+    pub(in crate::survey) stored_bytes_per_s: f64,
     /// Set if a drive was seen at its limit.
     pub(in crate::survey) sustained: Option<Sustained>,
     /// Whether the replicas need all the bytes that their drive writes.
@@ -237,6 +239,7 @@ impl Evidence {
             consumers: run.consumers(),
             lateness: Lateness::worst(need, cell, tail, rolls.as_ref()),
             carried_bytes_per_s: delivered.min(mean).min(drive_bytes_per_s),
+            stored_bytes_per_s: run.stored_bytes_per_s(),
             final_bytes_per_s: if counted.is_some() {
                 delivered.max(stored).min(drive_bytes_per_s)
             } else {

@@ -224,12 +224,25 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
 
 fn bandwidth(record: &Record, evidence: &Evidence) -> String {
     let own_share = evidence.sustained.map_or(1.0, |it| it.own_bytes_per_s() / it.bytes_per_s);
+    let copies = record.copies();
+    let needed = copies as f64 * evidence.stored_bytes_per_s;
     match record.drive.amplification() {
-        copies @ 2.0.. => {
-            format!("the drive's bandwidth; it wrote {copies} bytes for each byte of a file")
+        written @ 2.0.. => {
+            format!("the drive's bandwidth; it wrote {written} bytes for each byte of a file")
         }
         _ if own_share < DISK_BOUND => {
             format!("the drive's bandwidth, of which the logs got only {}", percent(own_share))
+        }
+        _ if copies > 1
+            && evidence
+                .usage
+                .drive_bytes_per_s_max
+                .is_some_and(|most| needed > DISK_BOUND * most) =>
+        {
+            format!(
+                "the drive's bandwidth; {copies} copies of the load need {} MB/s",
+                number(needed / 1e6)
+            )
         }
         _ => "the drive's bandwidth".to_owned(),
     }
