@@ -4,10 +4,10 @@
 //! there until one holds, and then up until one fails; further ones halve the gap. The ratios and shares are
 //! conventions, which `make sim-capacities` checks.
 
-use super::End;
 use super::bracket::Bracket;
 use super::plateau::{Plateau, WIDE_SPAN};
 use super::trial::Trial;
+use super::{End, VAGUE};
 use crate::survey::budget::{VERDICT_S_MIN, warm_up_s};
 use crate::survey::judge::LATE_SHARE_MAX;
 use crate::survey::need::{Need, Outcome, RECORDS_PER_S_MIN};
@@ -25,6 +25,8 @@ const DISTINCT: f64 = 1.03;
 const WITHIN_ROUNDING: f64 = 0.98;
 /// While nothing has passed, the load falls by two doublings at a time.
 const DESCENT: f64 = 4.0;
+/// An undecided load is close to the limit, and a far lighter one needs a long run to meet its rolls.
+const UNDECIDED_DESCENT: f64 = 1.6;
 /// Short steps end once they are this close, since a load near its limit is inconclusive.
 pub(super) const NARROW: f64 = 1.15;
 /// Every run is kept in memory until the search ends.
@@ -215,7 +217,10 @@ impl Search<'_> {
         let divisor = match upper.stalled_share {
             // Stalls make a share of the records late that grows at least as fast as the load.
             Some(share) if upper.is_whole => {
-                (share / LATE_SHARE_MAX).clamp(STRIDE, 2.0_f64.powi(misses as i32))
+                let alike =
+                    trials.iter().filter(|it| it.is_whole && it.outcome == upper.outcome).count();
+                let step = if upper.outcome == Outcome::Fails { 2.0 } else { UNDECIDED_DESCENT };
+                (share / LATE_SHARE_MAX).clamp(STRIDE, step.powi(alike as i32))
             }
             // A short step is inconclusive close to the limit, so the load that fails is still above it.
             _ if misses == 0 && upper.outcome != Outcome::Fails => NARROW,
@@ -242,7 +247,7 @@ impl Search<'_> {
         let (from, wanted) = if lowest > SETTLED * held {
             let middle = rate(bracket.upper).map_or(2.0 * held, |upper| (held * upper).sqrt());
             (held, middle.max(WITHIN_ROUNDING * SETTLED * held))
-        } else if failed > SETTLED * highest {
+        } else if failed > (SETTLED * highest).max(VAGUE * held) {
             (highest, STRIDE * highest)
         } else {
             return Err(End::Undecided);
