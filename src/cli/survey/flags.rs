@@ -48,8 +48,8 @@ pub(in crate::cli) struct NeedFlags {
     #[arg(ignore_case = true, requires = "need")]
     #[arg(value_parser = mode_parser())]
     durability: Vec<String>,
-    /// Partitions that the load is spread over [default: three times --shards] [default for drive:
-    /// one for each broker]
+    /// Partitions that the load is spread over. The three brokers have --shards each [default: one for
+    /// each shard] [default for drive: one for each broker]
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: Option<u32>,

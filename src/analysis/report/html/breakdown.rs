@@ -91,7 +91,7 @@ fn stack(parts: &[(String, u64)], longest: u64) -> Entry {
         let own = parts.iter().filter(|(name, _)| stages::kind(name) == kind);
         (kind, own.map(|(_, part)| part).sum::<u64>())
     });
-    let words = |(kind, part): &(Kind, u64)| format!("{} {}", legend(*kind), micros(*part));
+    let words = |(kind, part): &(Kind, u64)| format!("{} {}", kind.name(), micros(*part));
     let shown: Vec<(Kind, u64)> = by_kind.into_iter().filter(|(_, part)| *part > 0).collect();
     let parts =
         shown.iter().map(|&(kind, part)| (class(kind), part as f64 / longest.max(1) as f64));
