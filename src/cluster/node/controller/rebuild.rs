@@ -144,7 +144,6 @@ impl<'a> Rebuild<'a> {
             {
                 let asked = probe.topics.first()?.partitions.first()?;
                 let mark = MetadataMark::of_fetch(asked.last_fetched_epoch, asked.fetch_offset)?;
-
                 Some((probe.replica?.id, mark, lineage_words(&probe)))
             }
             _ => None,

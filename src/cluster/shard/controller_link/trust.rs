@@ -117,7 +117,8 @@ impl ControllerLink {
         }
         cx.env.log(format_args!(
             "controllers: the metadata log of {} does not continue the one that this broker has \
-             acted on up to offset {}: they were restored from a backup, or lost their data. The \
+             acted on up to offset {}: they were restored from a backup, lost their data, or were \
+             rebuilt without this broker. The \
              broker ignores them and keeps its logs. Start each controller on a data directory that \
              holds only a broker's file {}; they name the right broker if that one is wrong; \
              {RESTORE_MANUAL}",
