@@ -5,8 +5,9 @@ The load is acks=all on three partitions, without a consumer. The parts are:
   max   MB/s and CPU seconds per GB flat out, in four modes; 3 rounds of 3 s
   p50   the median at 60 MB/s less half the linger, in the synced modes; 3 rounds of 6 s
   tail  p90 and p99 at 50 MB/s less the linger, in the page cache and with O_DIRECT; 5 of 60 s
-The sides run in turns, and a ratio is the median over the rounds. The brokers have a retention
-limit, and warm up until they can recycle segments; at a fixed rate in the page cache they have none.
+The sides run in turns, and a ratio is the median over the rounds. In the part p50, and at a fixed
+rate in the page cache, both sides append. Otherwise the brokers have a retention limit and warm up
+until they can recycle segments, and the bare replicas overwrite their files.
 Flat out in the page cache, both sides write every byte to the drive, the brokers warm up until
 their backlog is full, and runs are five times as long. Only the first variant is held to the
 targets, and flat out it must not be slower than another in every round. Each run is also printed
@@ -62,6 +63,7 @@ class Part:
     rounds: int
     milliseconds: int
     targets: dict[str, float]
+    may_recycle: bool = True
 
 
 PARTS = {
@@ -72,7 +74,7 @@ PARTS = {
         3_000,
         {"MB/s": 0.9, CPU: 1.15},
     ),
-    "p50": Part(("fsync", "direct-dsync"), 60, 3, 6_000, {"p50": 1.2}),
+    "p50": Part(("fsync", "direct-dsync"), 60, 3, 6_000, {"p50": 1.2}, may_recycle=False),
     "tail": Part(
         ("page-cache", "direct-dsync"), 50, 5, 60_000, {"p90": 1.5, "p99": 2.0}
     ),
@@ -105,7 +107,7 @@ class Bench:
         )
         self.is_sustained = mode == "page-cache" and not part.mb_per_s
         # The small segments that recycling needs would add syncs that the paced bare stream lacks.
-        self.has_retention = mode != "page-cache" or self.is_sustained
+        self.has_retention = part.may_recycle and (mode != "page-cache" or self.is_sustained)
         filled_mib = SEGMENTS_BEFORE_RECYCLING * options.segment_mib
         filled_mib += (
             min(32 * options.segment_mib, BACKLOG_MIB) if self.is_sustained else 0
@@ -179,8 +181,9 @@ class Bench:
         flags = ["--durability", self.mode, "--milliseconds", self.milliseconds]
         flags += ["--partitions", PARTITIONS]
         flags += ["--rate", self.part.mb_per_s] if self.part.mb_per_s else []
-        warmup_ms = self.warmup_ms // SUSTAINED_FACTOR
-        flags += ["--recycle", "--warmup-ms", warmup_ms] if self.is_sustained else []
+        warmup_ms = self.warmup_ms // (SUSTAINED_FACTOR if self.is_sustained else 1)
+        # A growing file pays for new blocks and memory, so it is no floor for logs that reuse theirs.
+        flags += ["--recycle", "--warmup-ms", warmup_ms] if self.has_retention else []
         before = device_bytes(self.options.data)
         done = execute(self.options.ackmark, "bench-stream", self.options.data, *flags)
         found = json.loads(done.stdout)
