@@ -143,7 +143,7 @@ fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
                 (0, format!("use {FAST}, which are as durable and held for {run_s:.0} s"))
             }
             (Change::Remedy(_), _) if effect.falls_short() => {
-                (1, format!("{}; that alone is not enough", lines::step(&words)))
+                (1, format!("{}; the p99 would still be too high", lines::step(&words)))
             }
             (Change::Remedy(_), _) => (1, lines::step(&words)),
             (_, Effect::Tried(Outcome::Holds, run_s)) => {

@@ -101,6 +101,7 @@ on_each_engine! {
         tells_that_the_peer_reset
         sees_an_end_that_arrives_with_the_last_frame
         queues_for_a_slow_reader_and_drains
+        queues_what_exceeds_a_limited_send_buffer
         sends_what_is_queued_before_it_closes
         closes_at_last_towards_a_peer_that_takes_nothing
         closes_a_paused_connection_whose_peer_takes_nothing

@@ -403,3 +403,18 @@ pub(super) fn leaves_a_connection_idle_between_frames_alone(engine: Run) {
     assert_eq!(host.frame_from(quiet_connection), b"two");
     assert!(host.finish().is_empty());
 }
+
+/// Left to itself, the kernel would take the whole frame.
+pub(super) fn queues_what_exceeds_a_limited_send_buffer(engine: Run) {
+    let mut host = Host::start(engine);
+    let (mut peer, connection) = host.peer();
+    peer.write_all(&framed(b"first")).unwrap();
+    host.frame_from(connection);
+    host.call(move |_, io| io.limit_send_buffer(connection, 64 << 10)).unwrap();
+    let body = numbered(1, 1 << 20);
+    host.send(connection, framed(&body));
+    peer.peek(&mut [0]).unwrap();
+    let unsent = host.call(move |_, io| io.unsent_bytes(connection));
+    assert!(unsent > body.len() / 2, "{unsent} bytes");
+    assert!(read_frame(&mut peer) == body);
+}
