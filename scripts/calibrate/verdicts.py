@@ -23,11 +23,11 @@ Drives = list[Behaviour]
 
 # What the rig does for advice that is not a flag.
 REMEDIES: dict[str, Callable[[Drives], Drives]] = {
-    "a drive for each broker": lambda drives: drives[:1] * REPLICAS,
-    "a faster drive": lambda drives: (
+    "use a faster drive, or a drive for each broker": lambda drives: drives[:1] * REPLICAS,
+    "use a faster drive": lambda drives: (
         [max(drives, key=lambda one: one.bytes_per_s)] * len(drives)
     ),
-    "a drive with faster syncs": lambda drives: [
+    "use a drive with faster syncs, such as NVMe with power-loss protection": lambda drives: [
         replace(one, flush_s=0) for one in drives
     ],
     "check the volume's limits, or use a faster drive": lambda drives: [
