@@ -136,8 +136,9 @@ class Cluster:
 
 def named(condition: str, survey: Survey, truth: str) -> Row:
     """The screen must say `truth`, and neither it nor the advice may accuse another broker."""
-    line = re.search(r"^Broker +([^:.]*)", survey.screen, re.MULTILINE)
-    reported = line[1] if line else "nobody"
+    unwrapped = re.sub(r"\n +", " ", survey.screen)
+    line = re.search(r"^(?:Broker|Limit) +(.*?brokers? \d[^:\n]*)", unwrapped, re.MULTILINE)
+    reported = line[1].rstrip(".") if line else "nobody"
     advice = survey.deciding_mode().get("advice") or ""
     brokers = re.compile(r"brokers? \d+")
     accused = set(brokers.findall(f"{reported} {advice}"))
