@@ -412,7 +412,7 @@ pub(super) fn queues_what_exceeds_a_limited_send_buffer(engine: Run) {
     host.frame_from(connection);
     host.call(move |_, io| io.limit_send_buffer(connection, 64 << 10)).unwrap();
     let body = numbered(1, 1 << 20);
-    host.send(connection, framed(&body));
+    host.send(connection, body.clone());
     peer.peek(&mut [0]).unwrap();
     let unsent = host.call(move |_, io| io.unsent_bytes(connection));
     assert!(unsent > body.len() / 2, "{unsent} bytes");
