@@ -328,7 +328,7 @@ def main(arguments: Sequence[str]) -> int:
         "--segment-mib",
         type=positive,
         default=32,
-        help="segment size and retention limit",
+        help="segment size and retention limit, where the brokers have one",
     )
     add("--warmup-ms", type=positive, help="of the brokers")
     add("--rest-ms", type=positive, default=2_000, help="pause before each run")
