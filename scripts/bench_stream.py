@@ -7,7 +7,7 @@ The load is acks=all on three partitions, without a consumer. The parts are:
   tail  p90 and p99 at 50 MB/s less the linger, in the page cache and with O_DIRECT; 5 of 60 s
 The sides run in turns, and a ratio is the median over the rounds. In the part p50, and at a fixed
 rate in the page cache, both sides append. Otherwise the brokers have a retention limit and warm up
-until they can recycle segments, and the bare replicas overwrite their files, except with `direct`.
+until they can recycle segments, and the bare replicas overwrite their files.
 Flat out in the page cache, both sides write every byte to the drive, the brokers warm up until
 their backlog is full, and runs are five times as long. Only the first variant is held to the
 targets, and flat out it must not be slower than another in every round. Each run is also printed
@@ -183,8 +183,7 @@ class Bench:
         flags += ["--rate", self.part.mb_per_s] if self.part.mb_per_s else []
         warmup_ms = self.warmup_ms // (SUSTAINED_FACTOR if self.is_sustained else 1)
         # A growing file pays for new blocks and memory, so it is no floor for logs that reuse theirs.
-        # But each lap ends with a sync, for which appends in the mode `direct` never wait.
-        if self.has_retention and self.mode != "direct":
+        if self.has_retention:
             flags += ["--recycle", "--warmup-ms", warmup_ms]
         before = device_bytes(self.options.data)
         done = execute(self.options.ackmark, "bench-stream", self.options.data, *flags)

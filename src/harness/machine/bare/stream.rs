@@ -51,8 +51,8 @@ pub(crate) struct Load {
     pub(crate) partitions: usize,
     /// Over all partitions; `None` keeps the windows full.
     pub(crate) bytes_per_s: Option<f64>,
-    /// A log is written back as it grows, and overwritten once it has this length. A sync comes
-    /// first, since a page that is overwritten while dirty would reach the drive only once.
+    /// A log is written back as it grows, and overwritten once it has this length. A buffered log
+    /// is synced first, since a page that is overwritten while dirty would reach the drive only once.
     pub(crate) lap_bytes: Option<u64>,
     pub(crate) warmup: Duration,
     pub(crate) duration: Duration,
@@ -299,7 +299,9 @@ impl Load {
                 let start = position;
                 position += (group.len() * self.frame_bytes()) as u64;
                 if position >= lap_bytes {
-                    log.sync_data()?;
+                    if !self.mode.is_direct() {
+                        log.sync_data()?;
+                    }
                     log.rewind()?;
                     position = 0;
                 } else if start / WRITE_BACK_BYTES < position / WRITE_BACK_BYTES {
