@@ -278,9 +278,9 @@ impl Segments {
         if matches!(spec.preparation, Preparation::Fallocate | Preparation::Recycle)
             && segment.allocated_bytes < spec.capacity_bytes.min(end + end / 4)
         {
-            let bytes = spec.allocation(end * 2);
+            let (bytes, capacity_bytes) = (spec.allocation(end * 2), spec.capacity_bytes);
             segment.allocated_bytes = bytes;
-            self.background.push(Task::Allocate { segment: base_offset, bytes });
+            self.background.push(Task::Allocate { segment: base_offset, bytes, capacity_bytes });
         }
         if end >= spec.capacity_bytes / 2 && self.spares.is_empty() {
             let order = self.order(spec.capacity_bytes);

@@ -2,6 +2,7 @@
 //! is arranged so that a crash at any point leaves a directory that recovery can open.
 
 use std::fs::{self, File};
+use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use super::small_files::SmallFiles;
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::allocation::SegmentSpec;
 use crate::cluster::storage::disk::device;
+use crate::cluster::storage::disk::space::Allowance;
 use crate::cluster::storage::format::checkpoint::{self, RECOVERY_POINT_FILE};
 use crate::cluster::storage::format::index::Index;
 use crate::cluster::storage::format::log_start::{self, LogStart};
@@ -50,6 +52,8 @@ pub(in crate::cluster::storage) enum Task {
     Allocate {
         segment: Offset,
         bytes: u64,
+        /// The topic's segment size, which may have changed.
+        capacity_bytes: u64,
     },
     /// Starts write-back of the first `bytes` of a segment.
     WriteBack {
@@ -153,6 +157,8 @@ pub(in crate::cluster::storage) struct LogFiles {
     /// Each until it is named as a segment.
     spares: Vec<Spare>,
     small_files: SmallFiles,
+    /// For the segment that was extended last.
+    allowance: Option<Allowance>,
     /// As stored.
     pub(in crate::cluster::storage) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
@@ -192,9 +198,9 @@ impl Executor for LogFiles {
                 }
                 Ok(Done::Nothing)
             }
-            Task::Allocate { segment, bytes } => {
+            Task::Allocate { segment, bytes, capacity_bytes } => {
                 let path = self.path(segment);
-                let allocated = self.spec.allocate(&open(&path)?, bytes);
+                let allocated = self.allocate(&open(&path)?, bytes, capacity_bytes);
                 allocated.map_err(StorageError::io("reserve the segment", &path))?;
                 Ok(Done::Nothing)
             }
@@ -262,6 +268,7 @@ impl LogFiles {
             spares: Vec::new(),
             small_files: SmallFiles::new(spec.recycles()),
             recovery_point,
+            allowance: None,
             writing: None,
             deferred: Vec::new(),
             unsynced_start: None,
@@ -269,6 +276,14 @@ impl LogFiles {
             has_unsynced_names: false,
             has_unsynced_directory: false,
         }
+    }
+
+    fn allocate(&mut self, file: &File, bytes: u64, capacity_bytes: u64) -> io::Result<()> {
+        let spec = SegmentSpec { capacity_bytes, ..self.spec };
+        // The previous allowance must not count against its own renewal.
+        self.allowance = None;
+        self.allowance = spec.reserve_extent(file)?;
+        spec.allocate(file, bytes)
     }
 
     fn path(&self, segment: Offset) -> PathBuf {

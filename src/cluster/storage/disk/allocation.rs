@@ -9,7 +9,8 @@ use bytes::Bytes;
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
-use super::{device, space};
+use super::device;
+use super::space::{self, Allowance};
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::format::trailer::{Key, TRAILER_BYTES};
 use crate::cluster::storage::memory::aligned::Chunk;
@@ -22,6 +23,9 @@ pub(in crate::cluster::storage) const PIECE_BYTES: usize = 1 << 20;
 
 /// The most that [`SegmentSpec::zero_rest`] writes: two batches of the default maximum size.
 const ZEROED_REST_BYTES_MAX: u64 = 2 << 20;
+
+/// The length of ext4's largest extent.
+const EXTENT_BYTES_MAX: u64 = 128 << 20;
 
 /// How the segment files of a log are made.
 #[derive(Clone, Copy, Debug)]
@@ -111,6 +115,24 @@ impl SegmentSpec {
             Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSPC | Errno::DQUOT) => Ok(()),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Reserves a segment of synced appends in one piece, if the disk can spare that. Each step of a
+    /// gradual reservation is an extent, and an ext4 inode holds only four. Further ones need a block
+    /// of their own, which every sync would have to write too.
+    ///
+    /// The file keeps its size, so recovery has no more to scan.
+    pub(in crate::cluster::storage) fn reserve_extent(
+        &self,
+        file: &File,
+    ) -> io::Result<Option<Allowance>> {
+        if self.keeps_size || self.defers_syncs {
+            return Ok(None);
+        }
+        let bytes = self.capacity_bytes.min(EXTENT_BYTES_MAX);
+        let Some(allowance) = Allowance::take(file, bytes) else { return Ok(None) };
+        SegmentSpec { keeps_size: true, ..*self }.allocate(file, bytes)?;
+        Ok(Some(allowance))
     }
 
     fn fill(

@@ -20,7 +20,11 @@ const RACING_LOGS: u64 = 8;
 const HEADROOM_BYTES: u64 = 64 << 20;
 /// A disk with this much free space is not running out, however much it had.
 const AMPLE_BYTES: u64 = 64 << 30;
+/// A process's allowances take at most one part in so many of the free space. Those of three brokers
+/// then fit into the tenth that a run's space check leaves spare.
+const ALLOWANCE_DIVISOR: u64 = 32;
 
+static ALLOWED_BYTES: AtomicU64 = AtomicU64::new(0);
 static PROMISED_LOGS: AtomicU64 = AtomicU64::new(0);
 static PROMISED_BYTES: AtomicU64 = AtomicU64::new(0);
 
@@ -43,6 +47,32 @@ impl Drop for Promise {
     fn drop(&mut self) {
         PROMISED_LOGS.fetch_sub(1, Ordering::Relaxed);
         PROMISED_BYTES.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+/// Space that a log may reserve although it may never write it. Counted for the whole process.
+#[derive(Debug)]
+pub(in crate::cluster::storage) struct Allowance {
+    total: &'static AtomicU64,
+    bytes: u64,
+}
+
+impl Allowance {
+    /// `None` if the file system of `file` cannot spare `bytes`.
+    pub(in crate::cluster::storage) fn take(file: &File, bytes: u64) -> Option<Allowance> {
+        Allowance::take_from(&ALLOWED_BYTES, available_bytes(file)?, bytes)
+    }
+
+    fn take_from(total: &'static AtomicU64, available_bytes: u64, bytes: u64) -> Option<Allowance> {
+        let taken_bytes = total.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let allowance = Allowance { total, bytes };
+        (taken_bytes <= available_bytes / ALLOWANCE_DIVISOR).then_some(allowance)
+    }
+}
+
+impl Drop for Allowance {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -137,4 +167,21 @@ fn used_bytes(directory: &Path, device: u64) -> u64 {
         _ => 0,
     };
     entries.map(size).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn allowances_share_a_small_part_of_the_free_space_until_they_are_dropped() {
+        static TOTAL: AtomicU64 = AtomicU64::new(0);
+        let take = |bytes| Allowance::take_from(&TOTAL, 3_200, bytes);
+        let first = take(60).unwrap();
+        assert!(take(41).is_none());
+        let _second = take(40).expect("a refusal takes nothing");
+        assert!(take(1).is_none());
+        drop(first);
+        assert!(take(60).is_some());
+    }
 }

@@ -1,8 +1,10 @@
 //! Whole commit groups, buffered writes on a helper, and the choices of write-back.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::bench::{FLUSH, config, directory};
+use super::limited_disk::with_disk;
 use super::power::{self, Image};
 use super::rig::{Rig, Settings};
 use super::shard::{EPOCH, fill};
@@ -81,6 +83,36 @@ fn a_failed_write_of_a_whole_group_is_not_acknowledged_by_its_sync() {
     assert_eq!(log.written(sync.0, sync.1).unwrap(), None);
     assert!(log.written(write.0, write.1).is_err());
     assert_eq!(log.durable_offset(), Offset(2));
+}
+
+#[test]
+fn a_busy_synced_log_reserves_its_whole_first_segment_if_space_is_ample() {
+    use DurabilityMode::{Fsync, PageCache};
+    for (mode, free_gib, reserved_mib) in [(Fsync, 9_999, 4), (Fsync, 0, 2), (PageCache, 9_999, 2)]
+    {
+        with_disk(|disk| {
+            disk.free_gib.set(Some(free_gib));
+            let root = directory(mode).unwrap();
+            let mut settings = one_log(mode);
+            settings.log.segment_bytes = 4 << 20;
+            settings.storage.preparation = Some(Preparation::Fallocate);
+            let mut rig = Rig::start(root.path(), &settings);
+            let mut written = fill(&mut rig, 1);
+            let path = rig.replicas[0].log.segments.active().path.clone();
+            let allocated_mib = || (path.metadata().unwrap().blocks() * 512) >> 20;
+            assert_eq!(allocated_mib(), 1, "{mode}");
+            while written.len() < 900 << 10 {
+                written.extend(rig.append(0, EPOCH, LARGE));
+                rig.turn([0]);
+                rig.settle();
+            }
+            assert_eq!(allocated_mib(), reserved_mib, "{mode}");
+            assert!(path.metadata().unwrap().len() <= 2 << 20, "{mode}: recovery scans this much");
+            rig.close();
+            assert_eq!(allocated_mib(), 0, "{mode}: a clean stop frees the rest");
+            assert!(Rig::start(root.path(), &settings).read(0).unwrap() == written);
+        });
+    }
 }
 
 #[test]
