@@ -81,8 +81,7 @@ fn operations_are_what_the_mode_promises() {
         bench.start();
         let write = &bench.disk.pending[0];
         assert_eq!((write.sync, write.route), (sync, route), "{mode}");
-        // Buffered bytes went to the page cache before; the sync comes alone.
-        assert_eq!(write.data.is_empty(), !mode.is_direct(), "{mode}");
+        assert!(write.data.len() > 700, "{mode}: the event loop does not write the bytes itself");
     }
 }
 

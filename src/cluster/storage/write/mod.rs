@@ -1,8 +1,9 @@
 //! Commit groups out to the engine, completions back in.
 //!
-//! Buffered modes: by default an inline pwrite fills the page cache (an asynchronous one always
-//! costs a kernel worker, spec/io.md finding 3), then a sync goes by the configured route where the
-//! mode wants one. Direct modes: bytes and sync are one operation on the configured route.
+//! In the direct modes, bytes and sync are one operation on the configured route. So they are for
+//! `fsync` on a helper, which leaves the event loop free to serve fetches. Other buffered writes are
+//! by default an inline pwrite (an asynchronous one always costs a kernel worker, spec/io.md finding
+//! 3), and a sync follows by the configured route where the mode wants one.
 //! Whatever is appended while groups are in flight goes out as the next group.
 //!
 //! A write ends with its chunk of the tail, and so does a [`GroupCommit::Bounded`] group. A
@@ -255,10 +256,8 @@ impl Writes {
 
     /// Buffered writes leave the event loop only for a helper, which keeps their order.
     fn writes_by_route(&self) -> bool {
-        let has_helper = self.plan.route == Route::Helper;
         match self.plan.mode {
-            DurabilityMode::PageCache => has_helper,
-            DurabilityMode::Fsync => has_helper && self.group_commit == GroupCommit::Whole,
+            DurabilityMode::PageCache | DurabilityMode::Fsync => self.plan.route == Route::Helper,
             mode => mode.is_direct(),
         }
     }
