@@ -86,6 +86,32 @@ fn a_failed_write_of_a_whole_group_is_not_acknowledged_by_its_sync() {
 }
 
 #[test]
+fn a_group_waits_for_the_next_sync_only_on_a_route_where_syncs_overlap() {
+    for (_, layout) in LogLayout::ALL {
+        for (route, durable) in [(CommitRoute::BlockingHelper, 4), (CommitRoute::LinkedFsync, 2)] {
+            let root = directory(DurabilityMode::Fsync).unwrap();
+            let mut settings =
+                Settings { logs: 1, ..Settings::small(DurabilityMode::Fsync, layout) };
+            (settings.log.commit_pipeline_depth, settings.log.commit_route) = (2, route);
+            let mut rig = Rig::start(root.path(), &settings);
+            fill(&mut rig, 1);
+            for _ in 0..2 {
+                rig.append(0, EPOCH, b"value");
+                rig.turn([0]);
+            }
+            assert_eq!(rig.disk.pending.len(), 2);
+            rig.complete(0);
+            rig.turn([0]);
+            assert_eq!(
+                rig.replicas[0].log.durable_offset(),
+                Offset(durable),
+                "{layout:?} {route:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_busy_synced_log_reserves_its_whole_first_segment_if_space_is_ample() {
     use DurabilityMode::{Fsync, PageCache};
     for (mode, free_gib, reserved_mib) in [(Fsync, 9_999, 4), (Fsync, 0, 2), (PageCache, 9_999, 2)]

@@ -25,8 +25,10 @@ pub(in crate::cluster::storage) struct Plan {
 
 impl Plan {
     /// Whether one sync can receive the write-back error of another. A direct write gets its own.
+    /// So does a group of `fsync` on a helper, which syncs it before it writes the next.
     pub(in crate::cluster::storage) fn shares_errors(&self) -> bool {
-        self.sync != Sync::None && !self.mode.is_direct()
+        let is_serial = self.mode == DurabilityMode::Fsync && self.route == Route::Helper;
+        self.sync != Sync::None && !self.mode.is_direct() && !is_serial
     }
 
     pub(in crate::cluster::storage) fn new(config: &LogConfig) -> Plan {
