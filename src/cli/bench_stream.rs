@@ -34,7 +34,7 @@ pub(super) struct BenchStreamArguments {
     /// Time before that
     #[arg(long, default_value_t = 500, value_parser = value_parser!(u64).range(..=3_600_000))]
     warmup_ms: u64,
-    /// Write each log back as it grows, and sync and overwrite it after every 64 MiB
+    /// Write each log back as it grows, and overwrite it every 64 MiB, after a sync if buffered
     #[arg(long)]
     recycle: bool,
 }

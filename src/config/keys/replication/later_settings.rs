@@ -47,7 +47,7 @@ keys! {
         /// fetch, with up to this many times replica_fetch_bytes_max in flight. Not for remote-wal.
         fetch_depth: usize = key(1, count(1..=1_024));
         /// A bounded commit group is one write of about 1 MiB at most. A whole one takes a
-        /// partition's backlog, and under fsync the helper thread also makes its writes.
+        /// partition's backlog.
         group_commit: GroupCommit = key(GroupCommit::Bounded, choice(&GroupCommit::ALL));
         /// When page-cache segments go to the device: with a sync at their roll, as in Kafka, or
         /// paced behind the appends before that sync.
