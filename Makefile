@@ -150,7 +150,7 @@ target/seaweedfs/bin/weed:
 model-check: experiment-model
 	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
 
-# measure and replace all published figures, in 90 minutes; resumes; ONLY="NAME...", QUICK=1
+# measure and replace the published figures, in 90 minutes; resumes; ONLY="NAME...", QUICK=1
 results: build kafka $(WEED)
 	$(MEASURE) $(ONLY)
 
@@ -195,15 +195,15 @@ bench-controller: build
 bench-driver: build
 	$(ACKMARK) bench-driver
 
-# compare the driver's CPU time with franz-go's and Java's; four minutes; needs Go
+# compare the driver's CPU time with franz-go's and Java's; five minutes; needs Go
 bench-clients: build kafka
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" scripts/bench_clients.py
 
-# compare a request's CPU time and latency with a bare relay; under three minutes
+# compare a request's CPU time and latency with a bare relay; four minutes
 bench-request: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py
 
-# compare throughput and latency with a bare stream: PARTS="max p50 tail" (5, 4 and 35 minutes)
+# compare throughput and latency with a bare stream: PARTS="max p50 memory tail" (8, 4, 3 and 45 minutes)
 bench-stream: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_stream.py $(if $(PARTS),--only $(PARTS))
 

@@ -4,24 +4,27 @@
 Unpaced, the drain must reach half of fio's sequential read (O_DIRECT, 1 MiB blocks, one stream
 per partition at queue depth 1, as the brokers read). Only bytes read from disk count. Paced at
 twice the producers' rate, their p99 must be at most twice that before and after the drain.
+Each run follows a rest. A ratio is undecided if the range of its rounds spans the target.
 The variables ACKMARK and DATA set the defaults of those options.
-Exit status: 0 if every target is met, 1 if one is missed or not measured, 2 for bad arguments.
+Exit status: 0 if every target is met, 1 if one is missed, undecided or not measured, 2 for bad
+arguments.
 """
 
 import argparse
 import json
 import os
-import statistics
 import subprocess
 import sys
 import tempfile
-import time
 import tomllib
-from collections.abc import Callable
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import run_results
-from bench_storage import REST_SECONDS, ROOT, WORKLOADS, Figure, Json, NotMeasured, line
+from bench_storage import ROOT, WORKLOADS, Figure, Json, NotMeasured, line
+from rest import rest
+from rounds import Spread, in_turns
 
 WORKLOAD = WORKLOADS / "backlog.toml"
 # The backlog takes 5.2 s to build.
@@ -68,33 +71,44 @@ def readers(ackmark: str, data: Path, mode: str, setting: str) -> Json:
     return dict(cell["readers"])
 
 
-def unpaced(ackmark: str, data: Path, mode: str) -> Sample:
-    disk = fio_bytes_per_s(data)
-    drain = readers(ackmark, data, mode, f"load.duration={UNPACED_DURATION}")["drains"][0]
-    cold = min(drain["disk_read_bytes"], drain["drained_bytes"]) / drain["took_s"]
-    return cold / disk, f"{cold / 1e6:.0f} / {disk / 1e6:.0f} MB/s"
+@contextmanager
+def rested_folder(options: argparse.Namespace) -> Iterator[Path]:
+    with tempfile.TemporaryDirectory(prefix="ackmark-bench-", dir=options.data) as data:
+        rest(data)
+        yield Path(data)
 
 
-def paced(ackmark: str, data: Path, mode: str) -> Sample:
-    latency = readers(ackmark, data, mode, "load.backlog_pace=2x")["drain_latency"]
-    during, outside = (latency[side]["percentiles_ns"].get("p99") for side in ("during", "outside"))
-    if not (during and outside):
-        raise NotMeasured("too few batches for a p99")
-    return during / outside, f"{during / 1e6:.2f} / {outside / 1e6:.2f} ms"
+def unpaced(options: argparse.Namespace, mode: str) -> Iterator[Sample]:
+    def reference() -> float:
+        with rested_folder(options) as data:
+            return fio_bytes_per_s(data)
+
+    def ours() -> float:
+        with rested_folder(options) as data:
+            found = readers(options.ackmark, data, mode, f"load.duration={UNPACED_DURATION}")
+        drain = found["drains"][0]
+        return float(min(drain["disk_read_bytes"], drain["drained_bytes"]) / drain["took_s"])
+
+    for disk, cold in zip(*in_turns(options.rounds, [reference, ours]), strict=True):
+        yield cold / disk, f"{cold / 1e6:.0f} / {disk / 1e6:.0f} MB/s"
 
 
-def median(
-    measure: Callable[[str, Path, str], Sample], options: argparse.Namespace, mode: str
-) -> tuple[float | str, str]:
-    samples = []
+def paced(options: argparse.Namespace, mode: str) -> Iterator[Sample]:
     for _ in range(options.rounds):
-        time.sleep(REST_SECONDS)
-        try:
-            with tempfile.TemporaryDirectory(prefix="ackmark-bench-", dir=options.data) as data:
-                samples.append(measure(options.ackmark, Path(data), mode))
-        except (NotMeasured, OSError) as error:
-            return str(error), ""
-    return statistics.median(ratio for ratio, _ in samples), "; ".join(text for _, text in samples)
+        with rested_folder(options) as data:
+            latency = readers(options.ackmark, data, mode, "load.backlog_pace=2x")["drain_latency"]
+        during, outside = (latency[it]["percentiles_ns"].get("p99") for it in ("during", "outside"))
+        if not (during and outside):
+            raise NotMeasured("too few batches for a p99")
+        yield during / outside, f"{during / 1e6:.2f} / {outside / 1e6:.2f} ms"
+
+
+def summary(samples: Iterator[Sample]) -> tuple[Spread | str, str]:
+    try:
+        ratios, texts = zip(*samples, strict=True)
+    except (NotMeasured, OSError) as error:
+        return str(error), ""
+    return Spread.of(ratios), "; ".join(texts)
 
 
 def main() -> int:
@@ -117,7 +131,7 @@ def main() -> int:
             ("unpaced drain / fio's sequential read", unpaced, 0.5, True),
             ("p99 in a paced drain / without it", paced, 2.0, False),
         ):
-            value, detail = median(measure, options, mode)
+            value, detail = summary(measure(options, mode))
             figure = Figure(f"{mode}: {name}", value, target, detail, at_least)
             print(figure, flush=True)
             all_met &= figure.is_met()

@@ -3,10 +3,11 @@
 
 All sides produce at the same rate to one ackmark broker in memory, with 30 partitions, batches of
 16 KiB, 5 ms of linger and idempotence, and time every record. The many producers send one record
-in each request. Sides run in turns, and a ratio is the median over the rounds.
+in each request. Sides run in turns, each after a rest. A ratio is the median over the rounds, and
+is undecided if their range spans the target.
 It needs Go, `make kafka` and 2 GB in /dev/shm. Use a release build on an idle machine.
-Exit status: 0 if every target is met, 1 if one is missed or not judged or a run fails, 2 for bad
-arguments.
+Exit status: 0 if every target is met, 1 if one is missed, undecided or not judged or a run fails,
+2 for bad arguments.
 """
 
 import argparse
@@ -17,11 +18,14 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 import steal
 from bench_request import Row, execute, line, positive
+from rest import rest
+from rounds import in_turns
 
 PARTITIONS = 30
 TOPIC = "peer"
@@ -73,6 +77,7 @@ class Bench:
 
     def cost_ns(self, side: Side, size: int, rate: int) -> float:
         """The CPU time per record, on a new broker."""
+        rest(self.scratch)
         with tempfile.TemporaryDirectory(dir="/dev/shm") as name:
             cluster, broker_log, log = (Path(name, it) for it in ("data", "broker", "producer"))
             start = [self.ackmark, "cluster", str(cluster), "--brokers=1"]
@@ -96,8 +101,8 @@ class Bench:
         return float(used_ns / (rate * seconds))
 
     def in_turns(self, sides: list[Side], size: int, rate: int) -> list[list[float]]:
-        rounds = [[self.cost_ns(it, size, rate) for it in sides] for _ in range(self.options.rounds)]
-        return [list(costs) for costs in zip(*rounds, strict=True)]
+        runs = [partial(self.cost_ns, side, size, rate) for side in sides]
+        return in_turns(self.options.rounds, runs)
 
     def driver(self, size: int, rate: int) -> Side:
         workload = self.scratch / "clients.toml"

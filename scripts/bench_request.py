@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Compare what a request costs the brokers with a relay that only receives, appends and forwards.
 
-The load is acks=all on the page cache, one record per request. Both sides run in turns, and each
-figure is the median over the rounds. Use a release build on an idle machine.
+The load is acks=all on the page cache, one record per request. Both sides run in turns, each
+after a rest. A figure is the median over the rounds, and is undecided if their range spans the
+target. Use a release build on an idle machine.
 The variables ACKMARK and DATA set the defaults of those options.
-Exit status: 0 if every target is met, 1 if one is missed or not judged or a run fails, 2 for bad
-arguments.
+Exit status: 0 if every target is met, 1 if one is missed, undecided or not judged or a run fails,
+2 for bad arguments.
 """
 
 import argparse
@@ -17,13 +18,15 @@ import statistics
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import run_results
 import steal
+from rest import rest
+from rounds import MET, Bounds, Spread, bounds_of, in_turns
 
 # What a batch adds to the value of its only record.
 BATCH_OVERHEAD_BYTES = 70
@@ -56,31 +59,32 @@ class Row:
     at_least: bool = False
     stolen_percent: float = 0.0
 
-    def value(self) -> float:
+    def spread(self) -> Spread:
         if self.reference is None:
-            return statistics.median(self.ours)
-        return statistics.median(a / b for a, b in zip(self.ours, self.reference, strict=True))
+            return Spread.of(self.ours)
+        return Spread.of_ratios(self.ours, self.reference)
 
-    def is_within_target(self) -> bool:
-        return self.value() >= self.target if self.at_least else self.value() <= self.target
+    def bounds(self) -> Bounds:
+        return bounds_of(self.target, self.at_least)
 
     def is_met(self) -> bool:
-        return self.stolen_percent <= steal.JUDGED_PERCENT_MAX and self.is_within_target()
+        is_judged = self.stolen_percent <= steal.JUDGED_PERCENT_MAX
+        return is_judged and self.spread().outcome(self.bounds()) == MET
 
     def outcome(self) -> str:
         stolen = f"{self.stolen_percent:.0f} % stolen"
         if self.stolen_percent > steal.JUDGED_PERCENT_MAX:
             return f"not judged: {stolen}"
-        outcome = "met" if self.is_met() else "MISSED"
-        return f"{outcome:7}{stolen}" if self.stolen_percent >= steal.NOTED_PERCENT else outcome
+        outcome = self.spread().outcome(self.bounds())
+        return f"{outcome:10}{stolen}" if self.stolen_percent >= steal.NOTED_PERCENT else outcome
+
+    def figures(self) -> list[str]:
+        sides = (self.ours, self.reference)
+        medians = [number(statistics.median(side)) if side else "" for side in sides]
+        return [*medians, self.spread().text(self.bounds())]
 
     def __str__(self) -> str:
-        ours = number(statistics.median(self.ours))
-        against = ["", ""]
-        if self.reference is not None:
-            ratio = rounded(self.value(), self.target, self.is_within_target())
-            against = [number(statistics.median(self.reference)), ratio]
-        return line(self.name, ours, *against, self.bound(), self.outcome())
+        return line(self.name, *self.figures(), self.bound(), self.outcome())
 
     def bound(self) -> str:
         return f"{'>=' if self.at_least else '<='} {self.target}"
@@ -89,17 +93,11 @@ class Row:
 class Likeness(Row):
     """A figure in which both sides must agree within the factor `target`."""
 
-    def is_within_target(self) -> bool:
-        return 1 / self.target <= self.value() <= self.target
+    def bounds(self) -> Bounds:
+        return 1 / self.target, self.target
 
     def bound(self) -> str:
         return f"{1 / self.target:.2f}-{self.target}"
-
-
-def rounded(value: float, target: float, is_met: bool) -> str:
-    """Two decimals, or four if a miss would be rounded to its target."""
-    is_close = not is_met and round(value, 2) == target
-    return f"{value:.{4 if is_close else 2}f}"
 
 
 def number(value: float) -> str:
@@ -107,7 +105,7 @@ def number(value: float) -> str:
 
 
 def line(*cells: str) -> str:
-    return "{:46}{:>9}{:>11}{:>7}  {:9}{}".format(*cells).rstrip()
+    return "{:46}{:>9}{:>11}  {:28} {:9}{}".format(*cells).rstrip()
 
 
 def execute(*command: object) -> subprocess.CompletedProcess[str]:
@@ -133,6 +131,7 @@ class Bench:
             file = Path(out, "request.toml")
             file.write_text("\n".join(lines) + "\n")
             options = ["--no-floors", "--data", self.options.data, "--out", out]
+            rest(self.options.data)
             execute(self.options.ackmark, "run", file, *options)
             result = run_results.latest(out)
         cell = result["cells"][0]
@@ -149,11 +148,7 @@ class Bench:
         per_append = counts["records"] / appends if appends else None
         return Cost(brokers * 1e6 / per_s, per_s, p50_us, per_append, sum(cpus.values()))
 
-    def in_turns(self, *sides: Callable[[], Cost]) -> list[tuple[Cost, ...]]:
-        rounds = [[side() for side in sides] for _ in range(self.options.rounds)]
-        return list(zip(*rounds, strict=True))
-
-    def against_relay(self, value_bytes: int, rate: int | None) -> list[tuple[Cost, ...]]:
+    def against_relay(self, value_bytes: int, rate: int | None) -> list[list[Cost]]:
         milliseconds = self.options.milliseconds
         load: dict[str, Any] = {"subscriptions": 0, "batch_bytes": f"{value_bytes + 100}B"}
         matrix = {"record_bytes": value_bytes}
@@ -165,12 +160,13 @@ class Bench:
             relay += ["--rate", rate]
 
         def bare() -> Cost:
+            rest(self.options.data)
             done = execute(self.options.ackmark, "bench-relay", self.options.data, *relay)
             cost = json.loads(done.stdout)
             figures = cost["cpu_us_per_request"], cost["requests_per_s"], cost["p50_us"]
             return Cost(*figures, cost.get("requests_per_append"))
 
-        return self.in_turns(lambda: self.cell(milliseconds, load, matrix), bare)
+        return in_turns(self.options.rounds, [lambda: self.cell(milliseconds, load, matrix), bare])
 
     def keyed(self, shards: int) -> Cost:
         load = {"linger": "5ms", "partitioner": "key-round-robin"}
@@ -206,7 +202,7 @@ class Bench:
             yield row("64 KiB flat out: brokers' CPU us per request", "cpu_us", 1.15)
             yield from batching("64 KiB flat out")
         else:
-            sides = self.in_turns(lambda: self.keyed(2), lambda: self.keyed(1))
+            sides = in_turns(self.options.rounds, [lambda: self.keyed(2), lambda: self.keyed(1)])
             cores = [cost.cores for cost in sides[1]]
             stolen = steal.percent_since(before)
             yield Row("keyed: cores of brokers and driver", cores, None, 0.5, stolen_percent=stolen)
@@ -253,6 +249,7 @@ def main(arguments: Sequence[str]) -> int:
     if options.instructions:
         instructions(options)
         return 0
+    Path(options.data).mkdir(parents=True, exist_ok=True)
     print(line("", "ours", "reference", "ratio", "target", ""), flush=True)
     is_met = True
     for table in options.only:

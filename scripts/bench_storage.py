@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Measure the log writer under sustained load and compare each figure with its target.
 
-The two sides of a ratio run in turns, and each is the median over the rounds. Use a release
-build on an idle machine. All rows at full length take about three hours.
+The two sides of a ratio run in turns, each after a rest, and each is the median over the rounds.
+A ratio is undecided if the range of its rounds spans the target. Use a release build on an idle
+machine. All rows at full length take about three hours.
 The variables ACKMARK, AGAINST, DATA and KAFKA set the defaults of those options.
-Exit status: 0 if every target is met, 1 if one is missed or not measured, 2 for bad arguments.
+Exit status: 0 if every target is met, 1 if one is missed, undecided or not measured, 2 for bad
+arguments.
 """
 
 import argparse
@@ -28,19 +30,20 @@ from pathlib import Path
 from typing import Any
 
 import run_results
-from bench_request import rounded
+from rest import rest
+from rounds import MET, Spread, bounds_of, in_turns, rounded
 from steal import JUDGED_PERCENT_MAX, cpu_ticks
 
 ROOT = Path(__file__).resolve().parent.parent
 WORKLOADS = ROOT / "fixtures" / "workloads"
-# A virtual disk stalls for a few seconds after large files are deleted.
-REST_SECONDS = 5
 SYNCED_MODES = ("fsync", "direct-fsync", "direct-dsync")
 # Exit status of ackmark when the checker finds a violation.
 DATA_WRONG = 6
 STEAL_PERCENT_MIN = 0.5
 
 Json = dict[str, Any]
+# The cell of each round, and a percentile.
+Side = tuple[list[Json], str]
 
 
 class NotMeasured(Exception):
@@ -52,29 +55,33 @@ class Figure:
     """One line of the output. `value` is a text if the figure could not be measured."""
 
     name: str
-    value: float | str
+    value: Spread | float | str
     target: float
     detail: str = ""
     at_least: bool = False
     # Stolen CPU time distorts times and rates, but not counts and sizes.
     is_timed: bool = False
 
-    def is_met(self) -> bool:
+    def outcome(self) -> str:
         if isinstance(self.value, str):
-            return False
-        return self.value >= self.target if self.at_least else self.value <= self.target
+            return f"not measured: {self.value}"
+        spread = self.value if isinstance(self.value, Spread) else Spread.of([self.value])
+        return spread.outcome(bounds_of(self.target, self.at_least))
+
+    def is_met(self) -> bool:
+        return self.outcome() == MET
 
     def __str__(self) -> str:
         target = f"{'>=' if self.at_least else '<='} {self.target:.3g}"
-        if isinstance(self.value, str):
-            return line(self.name, "-", target, f"not measured: {self.value}")
-        verdict = "met" if self.is_met() else "MISSED"
-        value = rounded(self.value, self.target, self.is_met())
-        return line(self.name, value, target, f"{verdict:7}{self.detail}")
+        value, bounds = self.value, bounds_of(self.target, self.at_least)
+        if isinstance(value, str):
+            return line(self.name, "-", target, self.outcome())
+        text = value.text(bounds) if isinstance(value, Spread) else rounded(value, bounds)
+        return line(self.name, text, target, f"{self.outcome():10}{self.detail}")
 
 
 def line(name: str, value: str, target: str, verdict: str) -> str:
-    return f"{name:58} {value:>7}  {target:9} {verdict}".rstrip()
+    return f"{name:58} {value:>28}  {target:9} {verdict}".rstrip()
 
 
 def disk_usage(directory: Path) -> int:
@@ -111,8 +118,7 @@ class Bench:
         watch_disk: bool = False,
     ) -> str:
         """Return the standard output of `command`."""
-        os.sync()
-        time.sleep(self.options.rest)
+        rest(self.data, self.options.rest)
         output, errors = folder / "stdout.txt", folder / "stderr.txt"
         with (
             output.open("w") as stdout,
@@ -164,14 +170,7 @@ class Bench:
         return self.run(name, cluster=cluster or {}, matrix=matrix)[0]
 
     def in_turns(self, *sides: Callable[[], Json]) -> list[list[Json]]:
-        """Run every side once a round, in reverse order every other round."""
-        results: list[list[Json]] = [[] for _ in sides]
-        order = list(range(len(sides)))
-        for _ in range(self.options.rounds):
-            for index in order:
-                results[index].append(sides[index]())
-            order.reverse()
-        return results
+        return in_turns(self.options.rounds, sides)
 
     def modes(self, *modes: str) -> list[str]:
         chosen = [mode for mode in modes if mode in (self.options.mode or modes)]
@@ -180,24 +179,38 @@ class Bench:
         return chosen
 
 
-def latency_ms(cells: list[Json], percentile: str) -> float | None:
-    """The median over the rounds, provided that no round with too few samples could change it.
+def limits_ns(cell: Json, percentile: str) -> tuple[float, float]:
+    """With too few samples, a percentile lies between the deepest known one and the maximum."""
+    latency = cell["latency"]["acknowledged"]
+    known = latency["percentiles_ns"]
+    low = known.get(percentile, max(known.values(), default=1))
+    return low, known.get(percentile, latency.get("max_ns", math.inf))
 
-    Such a round's percentile lies between the deepest one that it has and its maximum.
-    """
-    lows, highs = [], []
-    for latency in (cell["latency"]["acknowledged"] for cell in cells):
-        known = latency["percentiles_ns"]
-        lows.append(known.get(percentile, max(known.values(), default=0)))
-        highs.append(known.get(percentile, latency.get("max_ns", math.inf)))
+
+def latency_ms(cells: list[Json], percentile: str) -> float | None:
+    """The median over the rounds, provided that no round with too few samples could change it."""
+    lows, highs = zip(*(limits_ns(cell, percentile) for cell in cells), strict=True)
     low, high = statistics.median(lows), statistics.median(highs)
     return float(low) / 1e6 if low == high else None
 
 
 def ratio(name: str, ours: float | None, control: float | None, target: float) -> Figure:
+    """The ratio of two times from one round."""
     if ours is None or control is None:
         return Figure(name, "too few samples for the percentile", target)
-    return Figure(name, ours / control, target, f"{ours:.3f} ms / {control:.3f} ms", is_timed=True)
+    detail = f"{ours:.3f} ms / {control:.3f} ms"
+    return Figure(name, Spread.of([ours / control]), target, detail, is_timed=True)
+
+
+def latency_ratio(name: str, ours: Side, control: Side, target: float) -> Figure:
+    """The range allows for every value that a round with too few samples may have had."""
+    figure = ratio(name, latency_ms(*ours), latency_ms(*control), target)
+    if isinstance(figure.value, Spread):
+        limits = ([limits_ns(cell, which) for cell in cells] for cells, which in (ours, control))
+        pairs = list(zip(*limits, strict=True))
+        each = [a / b for own, other in pairs for a in own for b in other]
+        figure.value = Spread(figure.value.value, min(each), max(each), len(pairs))
+    return figure
 
 
 def provided(figure: Figure, holds: bool, otherwise: str) -> Figure:
@@ -215,10 +228,10 @@ def rolls(bench: Bench) -> Iterator[Figure]:
         ours, control = bench.in_turns(
             side, partial(side, {"segment_bytes": "1GiB", "retention_bytes": -1})
         )
-        figure = ratio(
+        figure = latency_ratio(
             f"rolls, {mode}: p99 / without a roll",
-            latency_ms(ours, "p99"),
-            latency_ms(control, "p99"),
+            (ours, "p99"),
+            (control, "p99"),
             1.5,
         )
         figure = provided(
@@ -234,10 +247,10 @@ def default(bench: Bench) -> Iterator[Figure]:
         bench.run("default", matrix={"durability": ["direct"]}) for _ in range(bench.options.rounds)
     ]
     for cells in map(list, zip(*rounds, strict=True)):
-        yield ratio(
+        yield latency_ratio(
             f"default, {cells[0]['name']}: p99 / p50",
-            latency_ms(cells, "p99"),
-            latency_ms(cells, "p50"),
+            (cells, "p99"),
+            (cells, "p50"),
             3,
         )
 
@@ -249,7 +262,7 @@ def amplification(bench: Bench) -> Iterator[Figure]:
         sides = bench.in_turns(*(partial(side, log_layout=layout) for layout in targets))
         for (layout, target), cells in zip(targets.items(), sides, strict=True):
             values = [cell["storage"].get("device_bytes_per_replicated_byte") for cell in cells]
-            value = "bytes were not counted" if None in values else statistics.median(values)
+            value = "bytes were not counted" if None in values else Spread.of(values)
             yield Figure(f"{layout}, {mode}: device bytes / replicated byte", value, target)
 
 
@@ -279,8 +292,8 @@ def fio(bench: Bench, mode: str, preparation: str, seconds: float) -> Json:
     return {"mb_per_s": written / elapsed_ms / 1e3}
 
 
-def flat_out_in(bench: Bench, mode: str) -> tuple[float, float, str]:
-    """Return the median MB/s of ackmark and of fio, and what they ran with."""
+def flat_out_in(bench: Bench, mode: str) -> tuple[float, Spread, str]:
+    """Return the median MB/s of ackmark, its ratio to fio's, and both in words."""
     cell: Json = {}
 
     def ours() -> Json:
@@ -292,20 +305,20 @@ def flat_out_in(bench: Bench, mode: str) -> tuple[float, float, str]:
             bench, mode, cell["storage"]["segment_preparation"], cell["repeats"][0]["measured_s"]
         )
 
-    rate, fio_rate = (
-        statistics.median(run["mb_per_s"] for run in side) for side in bench.in_turns(ours, control)
-    )
-    return rate, fio_rate, f"{mode}, {cell['storage']['segment_preparation']}"
+    sides = [[run["mb_per_s"] for run in side] for side in bench.in_turns(ours, control)]
+    rate, fio_rate = map(statistics.median, sides)
+    words = f"{rate:.0f} / {fio_rate:.0f} MB/s ({mode}, {cell['storage']['segment_preparation']})"
+    return rate, Spread.of_ratios(*sides)._replace(value=rate / fio_rate), words
 
 
 def flat_out(bench: Bench) -> Iterator[Figure]:
     if not shutil.which("fio"):
         raise NotMeasured("fio is not installed")
     rates = sorted((flat_out_in(bench, mode) for mode in bench.modes(*SYNCED_MODES)), reverse=True)
-    detail = "; ".join(f"{ours:.0f} / {control:.0f} MB/s ({how})" for ours, control, how in rates)
+    detail = "; ".join(words for _, _, words in rates)
     yield Figure(
         "flat-out, best synced mode: bytes per second / fio",
-        rates[0][0] / rates[0][1],
+        rates[0][1],
         0.8,
         detail,
         at_least=True,
@@ -319,7 +332,7 @@ def journal_partitions(bench: Bench) -> Iterator[Figure]:
     for many in others:
         for percentile, target in (("p50", 1.5), ("p99", 3)):
             name = f"journal, {many[0]['factors']['partitions']} partitions: {percentile} / 3 partitions"
-            figure = ratio(name, latency_ms(many, percentile), latency_ms(few, percentile), target)
+            figure = latency_ratio(name, (many, percentile), (few, percentile), target)
             yield provided(
                 figure,
                 all(has_marks(cell, "checkpoints") for cell in many),
@@ -330,10 +343,10 @@ def journal_partitions(bench: Bench) -> Iterator[Figure]:
 def cached_partitions(bench: Bench) -> Iterator[Figure]:
     side = partial(bench.cell, "storage/cached-partitions")
     few, many = bench.in_turns(partial(side, partitions=10), partial(side, partitions=1000))
-    yield ratio(
+    yield latency_ratio(
         "page cache, 1000 partitions: p50 / 10 partitions",
-        latency_ms(many, "p50"),
-        latency_ms(few, "p50"),
+        (many, "p50"),
+        (few, "p50"),
         1.5,
     )
 
@@ -348,10 +361,10 @@ def kafka(bench: Bench) -> Iterator[Figure]:
     rounds = {cell["factors"].get("system", "ackmark"): cell["repeats"] for cell in cells}
     ours, theirs = ([{"latency": it} for it in rounds[name]] for name in ("ackmark", "kafka"))
     for percentile in ("p99", "p99.9"):
-        yield ratio(
+        yield latency_ratio(
             f"kafka-loaded: {percentile} / Kafka",
-            latency_ms(ours, percentile),
-            latency_ms(theirs, percentile),
+            (ours, percentile),
+            (theirs, percentile),
             1 / 3,
         )
 
@@ -405,11 +418,18 @@ def gate_with(bench: Bench, pin: bool) -> Iterator[Figure]:
         "--out",
         file.parent,
     ]
-    for cell in json.loads(bench.execute(file.parent, command, (0, 1)))["report"]["cells"]:
-        row = next(row for row in cell["rows"] if row["name"].endswith(" p50"))
-        new, base = (row[side] and row[side] / 1e6 for side in ("new", "base"))
-        placement = "pinned" if pin else "unpinned"
-        yield ratio(f"gate, {cell['name']}, {placement}: p50 / earlier release", new, base, 1)
+    report = json.loads(bench.execute(file.parent, command, (0, 1)))["report"]
+
+    def side(program: str, name: str) -> Side:
+        results = map(run_results.latest, sorted(file.parent.glob(f"gate-*/round-*-{program}")))
+        cells = [cell for result in results for cell in result["cells"] if cell["name"] == name]
+        if not cells:
+            raise NotMeasured(f"the {program} program has no cell named {name}")
+        return cells, "p50"
+
+    for name in (cell["name"] for cell in report["cells"]):
+        title = f"gate, {name}, {'pinned' if pin else 'unpinned'}: p50 / earlier release"
+        yield latency_ratio(title, side("new", name), side("base", name), 1)
 
 
 def torture_in(bench: Bench, layout: str, folder: Path) -> Figure:
@@ -493,7 +513,7 @@ def parse_arguments() -> argparse.Namespace:
         metavar="TOML",
         help="change every workload, such as 'matrix.rate=[\"10k/s\"]'",
     )
-    add("--rest", type=positive, default=REST_SECONDS, help="seconds to wait before each run")
+    add("--rest", type=positive, help="seconds before each run (default: until the drive is quiet)")
     add(
         "--ackmark",
         default=os.getenv("ACKMARK") or ROOT / "target/release/ackmark",

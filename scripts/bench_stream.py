@@ -2,35 +2,44 @@
 """Compare the brokers with three bare replicas that only receive, checksum, forward and store.
 
 The load is acks=all on three partitions, without a consumer. The parts are:
-  max   MB/s and CPU seconds per GB flat out, in four modes; 3 rounds of 3 s
-  p50   the median at 60 MB/s less half the linger, in the synced modes; 3 rounds of 6 s
-  tail  p90 and p99 at 50 MB/s less the linger, in the page cache and with O_DIRECT; 5 of 60 s
-The sides run in turns, and a ratio is the median over the rounds. In the part p50, and at a fixed
-rate in the page cache, both sides append. Otherwise the brokers have a retention limit and warm up
-until they can recycle segments, and the bare replicas overwrite their files.
+  max     MB/s and CPU seconds per GB flat out, in four modes; 3 rounds of 3 s
+  p50     the median at 60 MB/s less half the linger of 1 ms, in the synced modes; 3 rounds of 6 s
+  memory  the same at 50 MB/s, on XFS on a loop device in memory; 3 rounds of 4 s. It is left out
+          without root, mkfs.xfs or 6 GiB of free memory.
+  tail    p90 and p99 at 50 MB/s less the linger, in the page cache and with O_DIRECT; 5 of 60 s
+The sides run in turns, each after a rest. A ratio is the median over the rounds, and is undecided
+if their range spans the target. In the parts p50 and memory, and at a fixed rate in the page cache,
+both sides append. Otherwise the brokers have a retention limit and warm up until they can recycle
+segments. Flat out, the bare replicas overwrite their files. In the part tail, each variant is set
+against bare logs that roll, write back and expire their segments as it does.
 Flat out in the page cache, both sides write every byte to the drive, the brokers warm up until
 their backlog is full, and runs are five times as long. Only the first variant is held to the
 targets, and flat out it must not be slower than another in every round. Each run is also printed
 on standard error.
 Use a release build on an idle machine. ACKMARK and DATA set the defaults of those options.
-Exit status: 0 if the first variant meets every target, 1 if one is missed or not judged, 2 for bad
-arguments, 3 if a run fails.
+Exit status: 0 if the first variant meets every target, 1 if one is missed, undecided or not judged,
+2 for bad arguments, 3 if a run fails or every part is left out.
 """
 
 import argparse
 import json
+import math
 import os
+import signal
 import statistics
 import sys
 import tempfile
-import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
+import memory_drive
 import run_results
 import steal
 from bench_request import Row, execute, line, number, positive
+from rest import rest, sync
+from rounds import in_turns
 
 MODES = ("page-cache", "fsync", "direct", "direct-fsync", "direct-dsync")
 PARTITIONS = 3
@@ -52,6 +61,11 @@ SUSTAINED_FACTOR = 5
 WRITTEN_SHARE_MIN = 0.9
 UNWRITTEN = "not all records reached the drive"
 REPLICAS = 3
+# The segments of a log without a retention limit have the brokers' default size.
+KEPT_SEGMENT_MIB = 64
+# The drive in memory has room for so many runs, lest the brokers choose a retention limit.
+MEMORY_RUNS = 3
+MEMORY_GIB_MIN = 4
 
 
 @dataclass
@@ -64,6 +78,8 @@ class Part:
     milliseconds: int
     targets: dict[str, float]
     may_recycle: bool = True
+    is_in_memory: bool = False
+    bare_logs_roll: bool = False
 
 
 PARTS = {
@@ -75,8 +91,11 @@ PARTS = {
         {"MB/s": 0.9, CPU: 1.15},
     ),
     "p50": Part(("fsync", "direct-dsync"), 60, 3, 6_000, {"p50": 1.2}, may_recycle=False),
+    "memory": Part(
+        ("fsync", "direct-dsync"), 50, 3, 4_000, {"p50": 1.2}, may_recycle=False, is_in_memory=True
+    ),
     "tail": Part(
-        ("page-cache", "direct-dsync"), 50, 5, 60_000, {"p90": 1.5, "p99": 2.0}
+        ("page-cache", "direct-dsync"), 50, 5, 60_000, {"p90": 1.5, "p99": 2.0}, bare_logs_roll=True
     ),
 }
 
@@ -102,11 +121,13 @@ class Bench:
 
     def __init__(self, options: argparse.Namespace, part: Part, mode: str) -> None:
         self.options, self.part, self.mode = options, part, mode
+        self.data: str = options.data
         self.load = f"{mode} " + (
             f"at {part.mb_per_s} MB/s" if part.mb_per_s else "flat out"
         )
+        self.load += " on a drive in memory" if part.is_in_memory else ""
         self.is_sustained = mode == "page-cache" and not part.mb_per_s
-        # The small segments that recycling needs would add syncs that the paced bare stream lacks.
+        # The small segments that recycling needs would add syncs to a paced load in the page cache.
         self.has_retention = part.may_recycle and (mode != "page-cache" or self.is_sustained)
         filled_mib = SEGMENTS_BEFORE_RECYCLING * options.segment_mib
         filled_mib += (
@@ -138,6 +159,8 @@ class Bench:
         if self.has_retention:
             size = f"{self.options.segment_mib}MiB"
             keys |= {"cluster.segment_bytes": size, "cluster.retention_bytes": size}
+        else:
+            keys["cluster.segment_bytes"] = f"{KEPT_SEGMENT_MIB}MiB"
         if self.part.mb_per_s:
             keys |= {"load.linger": f"{LINGER_MS:g}ms", "load.batch_bytes": "512KiB"}
             keys["matrix.rate"] = round(self.part.mb_per_s * 1e6 / RECORD_BYTES)
@@ -153,7 +176,7 @@ class Bench:
         with tempfile.TemporaryDirectory() as scratch:
             file, out = Path(scratch, "stream.toml"), Path(self.options.out or scratch)
             file.write_text(self.workload())
-            flags = ["--no-floors", "--data", self.options.data, "--out", out]
+            flags = ["--no-floors", "--data", self.data, "--out", out]
             flags += [f"--set={key}" for key in variant.split()]
             execute(self.options.ackmark, "run", file, *flags)
             result = run_results.latest(out)
@@ -177,16 +200,33 @@ class Bench:
             notes.append("a debug build, whose figures are not valid")
         return Run(figures, notes)
 
-    def bare(self) -> Run:
+    def reference(self, variant: str) -> str:
+        """The side that `variant` is set against: the word bare, and the flags for its rolls."""
+        if not self.part.bare_logs_roll:
+            return BARE
+        keys = dict(key.removeprefix("cluster.").split("=", 1) for key in variant.split())
+        if keys.get("preset") == "fast":
+            keys = {"write_back": "paced", "segment_preparation": "recycle"} | keys
+        if not self.has_retention:
+            paced = " --paced" if keys.get("write_back") == "paced" else ""
+            return f"{BARE} --segment-mib={KEPT_SEGMENT_MIB}{paced}"
+        preparation = keys.get("segment_preparation", "by-mode")
+        recycles = preparation == "recycle" or (preparation, self.mode) == ("by-mode", "direct")
+        expiry = "recycle" if recycles else "delete"
+        return f"{BARE} --segment-mib={self.options.segment_mib} --expiry={expiry}"
+
+    def bare(self, rolls: Sequence[str]) -> Run:
         flags = ["--durability", self.mode, "--milliseconds", self.milliseconds]
         flags += ["--partitions", PARTITIONS]
         flags += ["--rate", self.part.mb_per_s] if self.part.mb_per_s else []
         warmup_ms = self.warmup_ms // (SUSTAINED_FACTOR if self.is_sustained else 1)
-        # A growing file pays for new blocks and memory, so it is no floor for logs that reuse theirs.
-        if self.has_retention:
+        if rolls:
+            flags += [*rolls, "--warmup-ms", warmup_ms]
+        elif self.has_retention:
+            # A growing file pays for new blocks and memory, unlike logs that reuse theirs.
             flags += ["--recycle", "--warmup-ms", warmup_ms]
-        before = device_bytes(self.options.data)
-        done = execute(self.options.ackmark, "bench-stream", self.options.data, *flags)
+        before = device_bytes(self.data)
+        done = execute(self.options.ackmark, "bench-stream", self.data, *flags)
         found = json.loads(done.stdout)
         figures = {
             "MB/s": found["mb_per_s"],
@@ -195,7 +235,7 @@ class Bench:
         figures[CPU] = found.get("cpu_s_per_gb")
         notes = []
         if self.is_sustained and before is not None:
-            written = (device_bytes(self.options.data) or before) - before
+            written = (device_bytes(self.data) or before) - before
             stored = (
                 REPLICAS * found["mb_per_s"] * 1e3 * (warmup_ms + self.milliseconds)
             )
@@ -203,11 +243,13 @@ class Bench:
         return Run({name: value for name, value in figures.items() if value}, notes)
 
     def run(self, side: str) -> Run:
-        # The previous run's files are written back and discarded before this one begins.
-        execute("sync", "--file-system", self.options.data)
-        time.sleep(self.options.rest_ms / 1e3)
+        if self.part.is_in_memory:
+            sync(self.data)
+        # Only a real drive shows when the hypervisor is still taking freed memory back.
+        rest(self.options.data, self.options.rest_ms and self.options.rest_ms / 1e3)
         before = steal.cpu_ticks()
-        run = self.bare() if side == BARE else self.brokers(side)
+        first, *rolls = side.split()
+        run = self.bare(rolls) if first == BARE else self.brokers(side)
         run.stolen_percent = steal.percent_since(before)
         figures = [f"{name} {number(value)}" for name, value in run.figures.items()]
         details = ", ".join([*figures, f"{run.stolen_percent:.0f} % stolen", *run.notes])
@@ -219,13 +261,10 @@ class Bench:
         return run
 
     def in_turns(self) -> dict[str, list[Run]]:
-        sides = [*self.options.variant, BARE]
-        runs: dict[str, list[Run]] = {side: [] for side in sides}
-        for _ in range(self.part.rounds):
-            for side in sides:
-                runs[side].append(self.run(side))
-            sides.reverse()
-        return runs
+        variants = self.options.variant
+        sides = [*variants, *dict.fromkeys(map(self.reference, variants))]
+        runs = in_turns(self.part.rounds, [partial(self.run, side) for side in sides])
+        return dict(zip(sides, runs, strict=True))
 
     def report(self, runs: dict[str, list[Run]]) -> bool:
         """Print the rows, and return whether the first variant met its targets."""
@@ -235,8 +274,8 @@ class Bench:
         for name, target in self.part.targets.items():
             is_latency = name in LINGERED_MS
             print(f"{self.load}, {name}{' ms less the linger' if is_latency else ''}")
-            bare = [run.figures[name] for run in runs[BARE]]
             for variant in self.options.variant:
+                bare = [run.figures[name] for run in runs[self.reference(variant)]]
                 ours = [
                     max(it.figures[name] - LINGERED_MS.get(name, 0), 0)
                     for it in runs[variant]
@@ -246,8 +285,7 @@ class Bench:
                     print(row)
                     is_met &= row.is_met()
                 else:
-                    medians = [number(statistics.median(side)) for side in (ours, bare)]
-                    print(line(row.name, *medians, f"{row.value():.2f}", "", ""))
+                    print(line(row.name, *row.figures(), "", ""))
         is_ranked = not self.part.mb_per_s and stolen <= steal.JUDGED_PERCENT_MAX
         for other in others if is_ranked else []:
             pairs = zip(runs[first], runs[other], strict=True)
@@ -265,7 +303,21 @@ class Bench:
         return is_met
 
 
-def benches(options: argparse.Namespace) -> Iterator[Bench]:
+def verdicts_in_memory(benches: Sequence[Bench]) -> list[bool]:
+    kilobytes = max((it.part.mb_per_s or 0) * (it.warmup_ms + it.milliseconds) for it in benches)
+    size_gib = max(math.ceil(MEMORY_RUNS * REPLICAS * kilobytes / 1e6), MEMORY_GIB_MIN)
+    try:
+        with memory_drive.mounted("xfs", size_gib) as mount:
+            for bench in benches:
+                bench.data = str(mount)
+            return [bench.report(bench.in_turns()) for bench in benches]
+    except memory_drive.UnavailableError as reason:
+        print(f"The drive in memory is left out: {reason}", flush=True)
+        return []
+
+
+def measure(options: argparse.Namespace) -> Iterator[bool]:
+    """Whether the targets were met, for each part and mode."""
     for name in options.only:
         part = PARTS[name]
         part = replace(
@@ -274,7 +326,11 @@ def benches(options: argparse.Namespace) -> Iterator[Bench]:
             rounds=options.rounds or part.rounds,
             milliseconds=options.milliseconds or part.milliseconds,
         )
-        yield from (Bench(options, part, mode) for mode in options.modes or part.modes)
+        benches = [Bench(options, part, mode) for mode in options.modes or part.modes]
+        if part.is_in_memory:
+            yield from verdicts_in_memory(benches)
+        else:
+            yield from (bench.report(bench.in_turns()) for bench in benches)
 
 
 def in_milliseconds(seconds: str) -> int:
@@ -322,7 +378,7 @@ def main(arguments: Sequence[str]) -> int:
         help="of each run",
     )
     add("--milliseconds", type=positive, metavar="MS", help="the same in milliseconds")
-    add("--rate", type=positive, help="MB/s of the parts p50 and tail")
+    add("--rate", type=positive, help="MB/s of the parts p50, memory and tail")
     add(
         "--segment-mib",
         type=positive,
@@ -330,19 +386,24 @@ def main(arguments: Sequence[str]) -> int:
         help="segment size and retention limit, where the brokers have one",
     )
     add("--warmup-ms", type=positive, help="of the brokers")
-    add("--rest-ms", type=positive, default=2_000, help="pause before each run")
+    add("--rest-ms", type=positive, help="pause before each run (default: until the drive is quiet)")
     options = parser.parse_args(arguments)
     options.variant = list(
         dict.fromkeys(options.variant or ["preset=fast", "preset=default"])
     )
     print(line("", "ours", BARE, "ratio", "target", ""), flush=True)
     try:
-        verdicts = [bench.report(bench.in_turns()) for bench in benches(options)]
+        verdicts = list(measure(options))
     except (SystemExit, OSError) as failure:
         print(failure, file=sys.stderr)
+        return 3
+    if not verdicts:
         return 3
     return 0 if all(verdicts) else 1
 
 
 if __name__ == "__main__":
+    # The drive in memory is removed after these signals too.
+    for ending in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(ending, signal.default_int_handler)
     sys.exit(main(sys.argv[1:]))

@@ -1,5 +1,7 @@
 """Measures the share of the CPU time that the hypervisor takes during a benchmark."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 # From here on a row shows the share.
@@ -8,11 +10,22 @@ NOTED_PERCENT = 5
 # The value is chosen: synced loads alone make some hosts take up to a fifth.
 JUDGED_PERCENT_MAX = 25
 
+_left_out = [0, 0]
+
 
 def cpu_ticks() -> tuple[int, int]:
-    """The stolen and the total CPU time since boot."""
+    """The stolen and the total CPU time since boot, less what was left out."""
     ticks = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
-    return ticks[7], sum(ticks)
+    return ticks[7] - _left_out[0], sum(ticks) - _left_out[1]
+
+
+@contextmanager
+def left_out() -> Iterator[None]:
+    """Stops the count during a rest, whose idle time would dilute the share."""
+    before = cpu_ticks()
+    yield
+    for index, after in enumerate(cpu_ticks()):
+        _left_out[index] += after - before[index]
 
 
 def percent_since(before: tuple[int, int]) -> float:

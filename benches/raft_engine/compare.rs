@@ -28,20 +28,35 @@ fn main() -> Outcome<ExitCode> {
     let mut status = ExitCode::SUCCESS;
     for concurrency in env::var("CONCURRENCY").as_deref().unwrap_or("1 16 64").split_whitespace() {
         let mut ratios = Vec::new();
-        for _ in 0..rounds.get() {
-            let ours = journal(&directory, concurrency)?;
-            let theirs = raft_engine(&directory, concurrency.parse()?)?;
+        for round in 0..rounds.get() {
+            let (mut ours, mut theirs) = (0.0, 0.0);
+            for side in [round % 2, 1 - round % 2] {
+                rest()?;
+                match side {
+                    0 => ours = journal(&directory, concurrency)?,
+                    _ => theirs = raft_engine(&directory, concurrency.parse()?)?,
+                }
+            }
             println!("  ackmark {ours:.0}/s, raft-engine {theirs:.0}/s");
             ratios.push(ours / theirs);
         }
         ratios.sort_by(f64::total_cmp);
         let median = ratios[(ratios.len() - 1) / 2];
-        println!("concurrency {concurrency}: {median:.2}x (target: at least {TARGET})");
-        if median < TARGET {
+        let (low, high) = (ratios[0], ratios[ratios.len() - 1]);
+        let doubt = if low < TARGET && TARGET <= high { ", undecided" } else { "" };
+        let ratio = format!("{median:.2} ({low:.2}-{high:.2}, {rounds} rounds){doubt}");
+        println!("concurrency {concurrency}: {ratio} (target: at least {TARGET})");
+        if low < TARGET {
             status = ExitCode::FAILURE;
         }
     }
     Ok(status)
+}
+
+fn rest() -> Outcome<()> {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/rest.py");
+    let status = Command::new(script).arg(env::var("DATA")?).status()?;
+    if status.success() { Ok(()) } else { Err(format!("{script}: {status}").into()) }
 }
 
 fn journal(directory: &Path, concurrency: &str) -> Outcome<f64> {

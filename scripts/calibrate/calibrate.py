@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Print what ackmark reports beside the truth, under conditions that are known because they are set.
 
-The default parts need root, /dev/fuse, loop devices, mkfs.ext4, fio and 12 GB of memory.
+The default parts need root, /dev/fuse, loop devices, mkfs.ext4, mkfs.xfs, fio and 12 GB of memory.
 results/calibration/README.md has the targets of all parts. This script limits and freezes only
 devices and control groups that it creates. Exit status: 0 if every row meets its target, 1 if one
 misses it, 2 for bad arguments.
@@ -19,6 +19,7 @@ from random import Random
 import agreement
 import answers
 import capacities
+import costs
 import culprits
 import drives
 import events
@@ -34,12 +35,16 @@ import producers
 import published
 import replay
 import stalls
+import tails
 import verdicts
 import zones
 from harness import Harness, measured
 
 PARTS = {
     "drives": drives.check,
+    "null": costs.check_null,
+    "syncs": costs.check_syncs,
+    "tails": tails.check,
     "limits": limits.check,
     "verdicts": verdicts.check,
     "margins": margins.check,
@@ -67,6 +72,7 @@ FURTHER_PARTS = {
 }
 ALL_PARTS = PARTS | FURTHER_PARTS
 TRIALS = {
+    "null": costs.FILE_SYSTEMS,
     "stalls": list(stalls.TRIALS),
     "zones": list(zones.TRIALS),
     "events": list(events.TRIALS),
@@ -93,10 +99,10 @@ def new_parser() -> argparse.ArgumentParser:
         "--publish", action="store_true", help="store the rows, and update their tables"
     )
     parser.add_argument("--keep", type=Path, metavar="DIR", help="copy the results there")
+    parser.add_argument("--budget", help="of each survey in null, syncs, tails and from zones on")
     add = parser.add_argument_group("the parts from zones on").add_argument
     add("--kafka", type=Path, default=kafka.JARS, help="holds Apache Kafka's jars")
     add("--set", action="append", default=[], metavar="KEY=VALUE", help="for each workload")
-    add("--budget", help="of each survey")
     add("--out", type=Path, default="target", help="keeps surveys and histories")
     for module in events, hosts, agreement, long_run, history_jobs, replay:
         module.add_arguments(parser.add_argument_group(module.__name__.replace("_", "-")))
@@ -115,7 +121,7 @@ def main() -> int:
             parser.error(f"--trials {trial}: these parts have {', '.join(known) or 'none'}")
     if {*PARTS, "hosts"}.intersection(parts) and os.geteuid() != 0:
         parser.error("loop devices, control groups and network namespaces need root")
-    if {"drives", "verdicts", "answers", "gate"}.intersection(
+    if {"drives", "syncs", "verdicts", "answers", "gate"}.intersection(
         parts
     ) and not shutil.which("fio"):
         parser.error("the reference measurements need fio: apt-get install fio")

@@ -50,7 +50,7 @@ COMPARISONS = ["latency", "throughput"]
 # The output folders of each table of storage figures.
 STORAGE = {"loaded-partitions": "storage/*-partitions"}
 # Commands whose output is shown as printed.
-VERBATIM = ["survey", "request", "clients", "stream"]
+VERBATIM = ["survey", "request", "clients", "stream", "memory-stream", "tail-stream"]
 EVENTS = "isr-events"
 NAMES = [EVENTS, *TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
 

@@ -16,8 +16,8 @@ import signal
 import subprocess
 import sys
 import tempfile
-from contextlib import ExitStack
-from os import environ
+from contextlib import ExitStack, chdir
+from os import environ, killpg
 from pathlib import Path
 from typing import IO
 
@@ -83,12 +83,13 @@ def clean_commit() -> str:
 def call(
     command: list[str], environment: dict[str, str] | None, stdout: IO[str] | None = None
 ) -> int:
-    """Runs ackmark, and lets it stop its nodes and delete their data if this is interrupted."""
+    """Runs a command, and lets it stop its nodes and delete their data if this is interrupted."""
     process = subprocess.Popen(command, env=environment, stdout=stdout, process_group=0)
     try:
         status = process.wait()
     finally:
-        process.terminate()
+        if process.poll() is None:
+            killpg(process.pid, signal.SIGINT)
         process.wait()
     if status == INTERRUPTED:
         raise KeyboardInterrupt
@@ -140,16 +141,17 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
     command, is_storage = list(step.command), step.matches("storage")
     if options.quick:
         command += ["--rounds=1", "--seconds=8" if is_storage else "--milliseconds=500"]
-    ended = subprocess.run(
-        command, cwd=ROOT, env=environ | variables, stdout=subprocess.PIPE, text=True, check=False
-    )
-    print(ended.stdout)
-    # Status 1 is a missed target, which is a result.
-    has_figures = figure_lines(ended.stdout) if is_storage else ended.stdout.strip()
-    if ended.returncode not in (0, 1) or not has_figures:
-        raise NotMeasured(f"{' '.join(command)} gave no figure (status {ended.returncode})")
-    store_output(out, " ".join(step.command), re.sub(r"; results in .*", "", ended.stdout))
-    return ended.returncode
+    with tempfile.TemporaryFile("w+") as printed, chdir(ROOT):
+        status = call(command, environ | variables, printed)
+        printed.seek(0)
+        text = printed.read()
+    print(text)
+    # Status 1 is a missed or undecided target, which is a result.
+    has_figures = figure_lines(text) if is_storage else text.strip()
+    if status not in (0, 1) or not has_figures:
+        raise NotMeasured(f"{' '.join(command)} gave no figure (status {status})")
+    store_output(out, " ".join(step.command), re.sub(r"; results in .*", "", text))
+    return status
 
 
 def run_survey(options: argparse.Namespace, out: Path) -> int:

@@ -3,6 +3,7 @@
 import math
 import re
 import tomllib
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -12,6 +13,8 @@ WORKLOADS = ROOT / "fixtures/workloads"
 SURVEY = "experiments/survey"
 SURVEY_SECONDS = 180
 REPEATS_MIN = 5
+STREAM = ("scripts/bench_stream.py", "--only")
+SHORT_TAIL = ("tail", "--rounds=3", "--seconds=10", "--segment-mib=16")
 
 # The workloads whose latencies are published, with the part of the matrix that the table shows.
 LATENCIES: dict[str, Json] = {
@@ -49,7 +52,7 @@ COUNTS = (
     "experiments/remote-wal-republish",
 )
 # The rows of `make bench-storage`, with their minutes.
-STORAGE_ROWS = {"journal-partitions": 8}
+STORAGE_ROWS = {"journal-partitions": 7.5}
 OTHER_STORAGE_ROWS = {
     "amplification": 5,
     "cached-partitions": 4,
@@ -72,6 +75,7 @@ class Step:
     workload: Path | None = None
     overrides: Json = field(default_factory=dict)  # values by `table.key`
     command: tuple[str, ...] = ()
+    only_when_named: bool = False
 
     def matches(self, word: str) -> bool:
         """Whether `word` names this step, its section, or the experiment it is a variant of."""
@@ -120,7 +124,7 @@ def workload_step(file: Path, matrix: Json | None = None, repeats_min: int = 1) 
     return Step(name, estimate(tables), file, overrides)
 
 
-def storage_steps(rows: dict[str, int]) -> list[Step]:
+def storage_steps(rows: Mapping[str, float]) -> list[Step]:
     return [
         Step(f"storage/{row}", 60 * minutes, command=("scripts/bench_storage.py", row))
         for row, minutes in rows.items()
@@ -135,11 +139,12 @@ def steps() -> list[Step]:
     """The published measurements."""
     return [
         Step(SURVEY, SURVEY_SECONDS + 10),
-        Step("experiments/request", 150, command=("scripts/bench_request.py",)),
-        Step("experiments/clients", 240, command=("scripts/bench_clients.py",)),
-        Step(
-            "experiments/stream", 720, command=("scripts/bench_stream.py", "--only", "max", "p50")
-        ),
+        Step("experiments/request", 240, command=("scripts/bench_request.py",)),
+        Step("experiments/clients", 290, command=("scripts/bench_clients.py",)),
+        Step("experiments/stream", 720, command=(*STREAM, "max", "p50")),
+        # These two do not fit into the ninety minutes of the others.
+        Step("experiments/memory-stream", 180, command=(*STREAM, "memory"), only_when_named=True),
+        Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
         *(workload_step(file) for file in files(*COUNTS)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
@@ -173,4 +178,4 @@ def matching(word: str) -> list[Step]:
 
 def selected(words: list[str]) -> list[Step]:
     named = {step.name: step for word in words for step in matching(word)}
-    return list(named.values()) if words else steps()
+    return list(named.values()) if words else [it for it in steps() if not it.only_when_named]

@@ -30,7 +30,12 @@ def load(folder: Path) -> Json:
 
 def figure_lines(output: str) -> list[tuple[str, str, str]]:
     """Name, value and detail of each figure that a storage benchmark has printed."""
-    return re.findall(r"^(.+?) +([\d.]+)  [<>]= \S+ +(?:met|MISSED) *(.*)$", output, re.MULTILINE)
+    value, outcome = r"[\d.]+(?: \([^()]*rounds?\))?", "met|MISSED|undecided"
+    found = re.findall(rf"^(.+?) +({value})  [<>]= \S+ +({outcome}) *(.*)$", output, re.MULTILINE)
+    return [
+        (name, f"{figure}, {word}" if word == "undecided" else figure, detail)
+        for name, figure, word, detail in found
+    ]
 
 
 def median(values: Iterable[float]) -> float | None:

@@ -79,6 +79,19 @@ class Results(unittest.TestCase):
             figure_lines(output), [("a: p50", "1.64", "4 ms / 2 ms"), ("b", "1.09", "")]
         )
 
+    def test_a_storage_ratio_is_published_with_its_range(self) -> None:
+        def side(*percentiles: dict[str, float]) -> object:
+            rounds = [{"percentiles_ns": it, "max_ns": 9e6} for it in percentiles]
+            return [{"latency": {"acknowledged": it}} for it in rounds], "p99"
+
+        ours, control = side({"p99": 1e6}, {"p99": 2e6}, {"p90": 3e6}), side(*[{"p99": 1e6}] * 3)
+        figure = script("bench_storage.py")["latency_ratio"]("a", ours, control, 4)
+        self.assertEqual(
+            figure_lines(str(figure)),
+            [("a", "2.00 (1.00-9.00, 3 rounds), undecided", "2.000 ms / 1.000 ms")],
+        )
+        self.assertFalse(figure.is_met())
+
     def test_a_round_without_a_percentile_counts_where_it_cannot_move_the_median(self) -> None:
         latency_ms = script("bench_storage.py")["latency_ms"]
 

@@ -5,6 +5,7 @@ use clap::{Args, value_parser};
 use super::exit::{Exit, Failure};
 use crate::analysis::statistics::median::median;
 use crate::harness::components::driver::{Cost, RECORD_BYTES, Trial};
+use crate::harness::components::rounds::{Ratios, in_turns};
 
 const THREADS: [u64; 2] = [1, 4];
 /// The targets: payload per CPU second on one thread, and CPU per record of four against one.
@@ -41,15 +42,18 @@ pub(super) fn run(arguments: &BenchDriverArguments) -> Result<Exit, Failure> {
     let mut is_met = true;
     for (mode, rate) in [("max", None), ("open", Some(rate))] {
         let mut costs: [Vec<Cost>; 2] = Default::default();
-        for _ in 0..rounds {
-            for (threads, costs) in THREADS.into_iter().zip(&mut costs) {
+        for round in 0..rounds as usize {
+            for side in in_turns(round, THREADS.len()) {
+                let threads = THREADS[side];
                 let trial = Trial { threads, rate, partitions, batch_bytes, in_flight, seconds };
-                costs.push(trial.run().map_err(|error| Failure::failed(&*error))?);
+                costs[side].push(trial.run().map_err(|error| Failure::failed(&*error))?);
             }
         }
         let of = |costs: &[Cost], value: fn(&Cost) -> f64| {
             median(costs.iter().map(value)).unwrap_or(f64::NAN)
         };
+        let each_ns = |costs: &[Cost]| Vec::from_iter(costs.iter().map(|it| it.cpu_ns_per_record));
+        let single_rounds = each_ns(&costs[0]);
         let single_ns = of(&costs[0], |cost| cost.cpu_ns_per_record);
         is_met &= RECORD_BYTES as f64 / single_ns >= GB_PER_CPU_SECOND_MIN;
         for (threads, costs) in THREADS.into_iter().zip(&costs) {
@@ -57,15 +61,15 @@ pub(super) fn run(arguments: &BenchDriverArguments) -> Result<Exit, Failure> {
                 (of(costs, |it| it.records_per_s), of(costs, |it| it.cpu_ns_per_record));
             let (gb, ratio) = (RECORD_BYTES as f64 / ns, ns / single_ns);
             is_met &= ratio <= CPU_RATIO_MAX;
-            super::print(&format!(
-                "{mode:4}{threads:9}{rate:11.0}{ns:15.0}{gb:10.2}{ratio:17.2}x\n"
-            ))?;
+            let ratios = Ratios::of(&each_ns(costs), &single_rounds);
+            let ratio = ratios.around(ratio, |it| it <= CPU_RATIO_MAX);
+            super::print(&format!("{mode:4}{threads:9}{rate:11.0}{ns:15.0}{gb:10.2}  {ratio}\n"))?;
         }
     }
     let (verdict, exit) = if is_met { ("PASS", Exit::Done) } else { ("SHORT", Exit::Short) };
     super::print(&format!(
-        "driver: {verdict} (targets: at least {GB_PER_CPU_SECOND_MIN} GB per CPU second, at most \
-         {CPU_RATIO_MAX}x with four threads)\n"
+        "driver: {verdict} (targets for the medians: at least {GB_PER_CPU_SECOND_MIN} GB per CPU \
+         second, at most {CPU_RATIO_MAX}x with four threads)\n"
     ))?;
     Ok(exit)
 }

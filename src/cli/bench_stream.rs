@@ -8,6 +8,7 @@ use clap::{Args, value_parser};
 use super::exit::{Exit, Failure};
 use crate::config::units::{self, Scalar};
 use crate::harness::machine::bare::stream::Load;
+use crate::harness::machine::bare::stream::rolls::{Expiry, Rolls};
 use crate::kafka::types::DurabilityMode;
 use crate::survey::workloads::ALL_MODES;
 
@@ -37,6 +38,21 @@ pub(super) struct BenchStreamArguments {
     /// Write each log back as it grows, and overwrite it every 64 MiB, after a sync if buffered
     #[arg(long)]
     recycle: bool,
+    /// Roll each log at this size, and sync the full segment in the background
+    #[arg(long, conflicts_with = "recycle", value_parser = value_parser!(u64).range(1..=1_024))]
+    segment_mib: Option<u64>,
+    /// What becomes of a segment once the next is full: never (the default), delete or recycle
+    #[arg(long, requires = "segment_mib", conflicts_with = "recycle", value_parser = expiry)]
+    expiry: Option<Expiry>,
+    /// Write a segment back as it grows
+    #[arg(long, requires = "segment_mib", conflicts_with = "recycle")]
+    paced: bool,
+}
+
+fn expiry(text: &str) -> Result<Expiry, String> {
+    const CHOICES: [(&str, Expiry); 3] =
+        [("never", Expiry::Never), ("delete", Expiry::Delete), ("recycle", Expiry::Recycle)];
+    units::choice(&CHOICES)(&Scalar::Text(text.to_owned()))
 }
 
 fn mode(text: &str) -> Result<DurabilityMode, String> {
@@ -51,6 +67,11 @@ pub(super) fn run(arguments: &BenchStreamArguments) -> Result<Exit, Failure> {
         partitions: partitions.into(),
         bytes_per_s: rate.map(|megabytes| 1e6 * f64::from(megabytes)),
         lap_bytes: arguments.recycle.then_some(LAP_BYTES),
+        rolls: arguments.segment_mib.map(|mebibytes| Rolls {
+            segment_bytes: mebibytes << 20,
+            expiry: arguments.expiry.unwrap_or(Expiry::Never),
+            is_paced: arguments.paced,
+        }),
         warmup: Duration::from_millis(arguments.warmup_ms),
         duration: Duration::from_millis(milliseconds),
     };

@@ -4,3 +4,4 @@ pub mod controller;
 pub(crate) mod driver;
 pub mod floor;
 pub(crate) mod journal;
+pub(crate) mod rounds;

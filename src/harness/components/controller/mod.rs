@@ -16,6 +16,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use super::rounds::{Ratios, in_turns};
 use crate::analysis::statistics::median::median_of_rounds;
 use crate::cluster::node::controller::{SeedError, seed};
 use crate::config::ConfigError;
@@ -29,6 +30,7 @@ use crate::load::client::workbench::{Workbench, WorkbenchError};
 use self::parts::{Loopback, SyncedFile, cold_read, median_ratio, timed};
 
 pub use render::render;
+pub(crate) use render::render_with_ranges;
 
 /// The target for AlterPartition with one voter, as a multiple of a write, sync and round trip.
 pub const ONE_VOTER_RATIO_MAX: f64 = 1.6;
@@ -91,6 +93,14 @@ pub struct BenchController {
     pub start_ms: f64,
     /// The startup time divided by the snapshot's read time, pair by pair.
     pub start_ratio: f64,
+}
+
+/// The rounds behind the ratios of a [`BenchController`].
+#[derive(Debug, Default)]
+pub(crate) struct Ranges {
+    one_voter: Ratios,
+    three_voters: Ratios,
+    start: Ratios,
 }
 
 /// The comparison could not be made.
@@ -156,14 +166,23 @@ impl BenchController {
 /// # Errors
 /// [`BenchControllerError`].
 pub fn run(executable: &Path, directory: &Path, rounds: usize) -> Result<BenchController> {
+    run_with_ranges(executable, directory, rounds).map(|(found, _)| found)
+}
+
+pub(crate) fn run_with_ranges(
+    executable: &Path,
+    directory: &Path,
+    rounds: usize,
+) -> Result<(BenchController, Ranges)> {
     if rounds == 0 {
         return Err(BenchControllerError::NoRounds);
     }
     let scratch = Scratch::create(directory)?;
     let nodes = Nodes { executable, folder: scratch.path() };
-    let mut found = latencies(&nodes, rounds)?;
-    starts(&nodes, &mut found)?;
-    Ok(found)
+    let mut ranges = Ranges::default();
+    let mut found = latencies(&nodes, rounds, &mut ranges)?;
+    ranges.start = starts(&nodes, &mut found)?;
+    Ok((found, ranges))
 }
 
 struct Nodes<'a> {
@@ -171,7 +190,7 @@ struct Nodes<'a> {
     folder: &'a Path,
 }
 
-fn latencies(nodes: &Nodes<'_>, rounds: usize) -> Result<BenchController> {
+fn latencies(nodes: &Nodes<'_>, rounds: usize, ranges: &mut Ranges) -> Result<BenchController> {
     let mut alone = nodes.start("alone", 100, Vec::new())?;
     let address = alone.listening(TIMEOUT)?;
     let mut one = Workbench::prepare(address, CLUSTER_ID, BATCH_PARTITIONS)?;
@@ -182,20 +201,25 @@ fn latencies(nodes: &Nodes<'_>, rounds: usize) -> Result<BenchController> {
 
     let mut sides: [Vec<f64>; 4] = Default::default();
     for round in 0..WARM_UP_ROUNDS + rounds {
-        let taken = [
-            timed(TURN, || file.append())?,
-            timed(TURN, || loopback.exchange())?,
-            timed(TURN, || Ok(one.alter(1)?))?,
-            timed(TURN, || Ok(three.alter(1)?))?,
+        let turns: [&mut dyn FnMut() -> Result<()>; 4] = [
+            &mut || file.append(),
+            &mut || loopback.exchange(),
+            &mut || Ok(one.alter(1)?),
+            &mut || Ok(three.alter(1)?),
         ];
-        if round >= WARM_UP_ROUNDS {
-            sides.iter_mut().zip(taken).for_each(|(side, us)| side.push(us));
+        for side in in_turns(round, turns.len()) {
+            let took_us = timed(TURN, &mut *turns[side])?;
+            if round >= WARM_UP_ROUNDS {
+                sides[side].push(took_us);
+            }
         }
     }
     let changes_per_s = throughput(&mut one)?;
     let three_voters_changes_per_s = throughput(&mut three)?;
     let [write_sync, round_trip, one, three] = sides;
     let floor: Vec<f64> = write_sync.iter().zip(&round_trip).map(|(a, b)| a + b).collect();
+    ranges.one_voter = Ratios::of(&one, &floor);
+    ranges.three_voters = Ratios::of(&three, &floor);
     Ok(BenchController {
         rounds,
         one_voter_ratio: median_ratio(&one, &floor),
@@ -239,14 +263,17 @@ fn throughput(bench: &mut Workbench) -> Result<f64> {
     Ok(changes as f64 / started.elapsed().as_secs_f64())
 }
 
-fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<()> {
+fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<Ratios> {
     let data_dir = nodes.folder.join("seeded");
     fs::create_dir(&data_dir).map_err(floor("create a folder"))?;
     let snapshot = seed(&data_dir, CLUSTER_ID, BrokerId(100), SNAPSHOT_PARTITIONS)?;
     found.snapshot_bytes = fs::metadata(&snapshot).map_err(floor("look at the snapshot"))?.len();
     let (mut reads, mut starts) = (Vec::new(), Vec::new());
-    for _ in 0..STARTS {
-        reads.push(cold_read(&snapshot)?.as_secs_f64() * 1e3);
+    for side in (0..STARTS).flat_map(|round| in_turns(round, 2)) {
+        if side == 0 {
+            reads.push(cold_read(&snapshot)?.as_secs_f64() * 1e3);
+            continue;
+        }
         parts::drop_pages(&snapshot)?;
         let started = Instant::now();
         let mut controller = nodes.start("seeded", 100, Vec::new())?;
@@ -255,10 +282,11 @@ fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<()> {
         controller.ask_to_stop();
         controller.stopped(Instant::now() + TIMEOUT);
     }
+    let ratios = Ratios::of(&starts, &reads);
     found.start_ratio = median_ratio(&starts, &reads);
     found.read_ms = median_of_rounds(reads);
     found.start_ms = median_of_rounds(starts);
-    Ok(())
+    Ok(ratios)
 }
 
 impl Nodes<'_> {

@@ -1,16 +1,20 @@
 //! The comparison for a person, ending with the verdict.
 
 use super::{
-    BenchController, CHANGES_PER_S_MIN, ONE_VOTER_RATIO_MAX, SNAPSHOT_PARTITIONS, START_RATIO_MAX,
-    THREE_VOTERS_RATIO_MAX,
+    BenchController, CHANGES_PER_S_MIN, ONE_VOTER_RATIO_MAX, Ranges, SNAPSHOT_PARTITIONS,
+    START_RATIO_MAX, THREE_VOTERS_RATIO_MAX,
 };
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 
-const METHOD: &str =
-    "Controllers are child processes on one disk and these CPUs; ratios are medians over rounds.";
+const METHOD: &str = "Controllers are child processes on one disk and these CPUs; ratios are medians over rounds, \
+    and the last line judges the medians.";
 
 /// The figures, how they were taken, and `controller: PASS` or `controller: SHORT (...)` as last line.
 pub fn render(bench: &BenchController) -> String {
+    render_with_ranges(bench, &Ranges::default())
+}
+
+pub(crate) fn render_with_ranges(bench: &BenchController, ranges: &Ranges) -> String {
     let shortfalls = bench.shortfalls();
     let verdict = match shortfalls.is_empty() {
         true => "controller: PASS".to_owned(),
@@ -25,11 +29,24 @@ pub fn render(bench: &BenchController) -> String {
     ));
     trips.push(["write + fdatasync", &tenths(bench.write_sync_us)]);
     trips.push(["loopback round trip", &tenths(bench.loopback_us)]);
-    for (name, took_us, ratio, bar) in [
-        ("one voter", bench.one_voter_us, bench.one_voter_ratio, ONE_VOTER_RATIO_MAX),
-        ("three voters", bench.three_voters_us, bench.three_voters_ratio, THREE_VOTERS_RATIO_MAX),
+    for (name, took_us, ratio, rounds, bar) in [
+        (
+            "one voter",
+            bench.one_voter_us,
+            bench.one_voter_ratio,
+            &ranges.one_voter,
+            ONE_VOTER_RATIO_MAX,
+        ),
+        (
+            "three voters",
+            bench.three_voters_us,
+            bench.three_voters_ratio,
+            &ranges.three_voters,
+            THREE_VOTERS_RATIO_MAX,
+        ),
     ] {
-        trips.push([name, &tenths(took_us), &format!("{ratio:.2} x the sum of both (bar {bar})")]);
+        let ratio = rounds.around(ratio, |it| it <= bar);
+        trips.push([name, &tenths(took_us), &format!("over the sum of both (bar {bar}): {ratio}")]);
     }
 
     let mut batches = table(format!(
@@ -42,7 +59,8 @@ pub fn render(bench: &BenchController) -> String {
         "Start with {SNAPSHOT_PARTITIONS} partitions in a snapshot of {:.1} MiB, milliseconds, not in the page cache",
         bench.snapshot_bytes as f64 / f64::from(1 << 20)
     ));
-    let ratio = format!("{:.2} x the read (bar {START_RATIO_MAX})", bench.start_ratio);
+    let ratio = ranges.start.around(bench.start_ratio, |it| it <= START_RATIO_MAX);
+    let ratio = format!("over the read (bar {START_RATIO_MAX}): {ratio}");
     start.push(["read of the file", &tenths(bench.read_ms)]);
     start.push(["process start to first line", &tenths(bench.start_ms), &ratio]);
 

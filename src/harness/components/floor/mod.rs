@@ -19,6 +19,7 @@ mod writer;
 use std::path::Path;
 use std::time::Duration;
 
+use super::rounds::{Ratios, in_turns};
 use crate::analysis::statistics::median::median_of_rounds;
 use crate::cluster::storage::default_route;
 use crate::harness::machine::fio::{self, FioEnd, FioError, FioPattern};
@@ -30,6 +31,7 @@ use crate::harness::machine::{
 use crate::kafka::types::{CommitRoute, DurabilityMode, EngineKind, Preparation};
 
 pub use render::render;
+pub(crate) use render::render_with_ranges;
 pub use writer::WriterError;
 
 /// The lowest acceptable ratio to fio's IOPS.
@@ -84,6 +86,13 @@ pub struct BenchCell {
     pub p99_ratio: Option<f64>,
 }
 
+/// The rounds behind the ratios of a [`BenchCell`].
+#[derive(Debug, Default)]
+pub(crate) struct Ranges {
+    iops: Ratios,
+    p99: Ratios,
+}
+
 /// The results of the comparison with fio.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BenchFloor {
@@ -123,6 +132,13 @@ pub enum BenchFloorError {
 /// Compares all modes at both lengths in `directory`: some twenty seconds for each pair. All files lie
 /// in one folder there, which is removed afterwards, on error too.
 pub fn run(directory: &Path, pairs: usize) -> Result<BenchFloor, BenchFloorError> {
+    run_with_ranges(directory, pairs).map(|(found, _)| found)
+}
+
+pub(crate) fn run_with_ranges(
+    directory: &Path,
+    pairs: usize,
+) -> Result<(BenchFloor, Vec<Ranges>), BenchFloorError> {
     if pairs == 0 {
         return Err(BenchFloorError::NoPairs);
     }
@@ -138,7 +154,8 @@ pub fn run(directory: &Path, pairs: usize) -> Result<BenchFloor, BenchFloorError
         }
     }
     let contamination = HostSample::sample().since(&host);
-    Ok(BenchFloor { cells, pairs, fio_version, contamination })
+    let (cells, ranges) = cells.into_iter().unzip();
+    Ok((BenchFloor { cells, pairs, fio_version, contamination }, ranges))
 }
 
 impl BenchCell {
@@ -182,7 +199,7 @@ struct Cell<'a> {
 }
 
 impl Cell<'_> {
-    fn measure(&self, pairs: usize) -> Result<Vec<BenchCell>, BenchFloorError> {
+    fn measure(&self, pairs: usize) -> Result<Vec<(BenchCell, Ranges)>, BenchFloorError> {
         let job = self.fio_job();
         if ends_in_memory(self.mode) {
             // A run that does not count: the pages of the first file may be new to the machine,
@@ -193,10 +210,12 @@ impl Cell<'_> {
         let mut uring = vec![Vec::new(); routes.len()];
         let (mut fio, mut glommio) = (Vec::new(), Vec::new());
         for round in 0..pairs {
-            for (route, sides) in routes.iter().zip(&mut uring) {
-                sides.push(self.log_writer(EngineKind::Uring, *route)?);
+            for side in in_turns(round, routes.len() + 1) {
+                match routes.get(side) {
+                    Some(&route) => uring[side].push(self.log_writer(EngineKind::Uring, route)?),
+                    None => fio.push(run_fio(&job)?),
+                }
             }
-            fio.push(run_fio(&job)?);
             if round < GLOMMIO_ROUNDS {
                 glommio.push(self.log_writer(EngineKind::Glommio, routes[0])?);
             }
@@ -205,15 +224,17 @@ impl Cell<'_> {
             mode: self.mode,
             write_bytes: self.write_bytes,
             route: routes[index],
-            iops_ratio: median_of_rounds(
-                pairs_of(uring, &fio).map(|(our, their)| our.iops / their.iops),
-            ),
-            p99_ratio: p99_ratio(uring, &fio),
+            iops_ratio: median_of_rounds(iops_ratios(uring, &fio)),
+            p99_ratio: p99_ratios(uring, &fio).map(median_of_rounds),
             uring: medians(uring),
             fio: medians(&fio),
             glommio: (index == 0 && !glommio.is_empty()).then(|| medians(&glommio)),
         };
-        Ok(uring.iter().enumerate().map(cell).collect())
+        let ranges = uring.iter().map(|uring| Ranges {
+            iops: Ratios(iops_ratios(uring, &fio)),
+            p99: Ratios(p99_ratios(uring, &fio).unwrap_or_default()),
+        });
+        Ok(uring.iter().enumerate().map(cell).zip(ranges).collect())
     }
 
     fn log_writer(&self, engine: EngineKind, route: CommitRoute) -> Result<Side, WriterError> {
@@ -265,17 +286,13 @@ fn run_fio(job: &FioPattern) -> Result<Side, FioError> {
     })
 }
 
-fn pairs_of<'a>(
-    ours: &'a [Side],
-    theirs: &'a [Side],
-) -> impl Iterator<Item = (&'a Side, &'a Side)> {
-    ours.iter().zip(theirs)
+fn iops_ratios(ours: &[Side], theirs: &[Side]) -> Vec<f64> {
+    ours.iter().zip(theirs).map(|(our, their)| our.iops / their.iops).collect()
 }
 
-fn p99_ratio(ours: &[Side], theirs: &[Side]) -> Option<f64> {
+fn p99_ratios(ours: &[Side], theirs: &[Side]) -> Option<Vec<f64>> {
     let ratio = |(our, their): (&Side, &Side)| Some(our.p99_ns? as f64 / their.p99_ns? as f64);
-    let ratios: Option<Vec<f64>> = pairs_of(ours, theirs).map(ratio).collect();
-    ratios.map(median_of_rounds)
+    ours.iter().zip(theirs).map(ratio).collect()
 }
 
 fn medians(sides: &[Side]) -> Side {

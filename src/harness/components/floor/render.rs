@@ -1,20 +1,26 @@
 //! The comparison for a person, ending with the verdict.
 
-use super::{BenchCell, BenchFloor, GLOMMIO_ROUNDS, IOPS_RATIO_MIN, P99_RATIO_MAX, Side};
+use super::{BenchCell, BenchFloor, GLOMMIO_ROUNDS, IOPS_RATIO_MIN, P99_RATIO_MAX, Ranges, Side};
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 
 /// The table, what it was measured with, and `floor: PASS` or `floor: SHORT (...)` as last line.
 pub fn render(bench: &BenchFloor) -> String {
+    render_with_ranges(bench, &[])
+}
+
+pub(crate) fn render_with_ranges(bench: &BenchFloor, ranges: &[Ranges]) -> String {
     let mut table = Table::new(&["mode", "length", "route"])
         .numbers(&["uring IOPS", "p50", "p99"])
         .numbers(&["fio IOPS", "p50", "p99", "IOPS x fio", "p99 x fio"])
         .numbers(&["glommio IOPS", "p50", "p99", "IOPS x fio"]);
-    bench.cells.iter().for_each(|cell| table.push(row(cell)));
+    for (index, cell) in bench.cells.iter().enumerate() {
+        table.push(row(cell, ranges.get(index).unwrap_or(&Ranges::default())));
+    }
     let blocks = [table.into(), Block::Note(notes(bench)), Block::Headline(verdict(bench))];
     document::text(&blocks, UNLIMITED)
 }
 
-fn row(cell: &BenchCell) -> Vec<String> {
+fn row(cell: &BenchCell, ranges: &Ranges) -> Vec<String> {
     let mut row = vec![
         cell.mode.name().to_owned(),
         format!("{} KiB", cell.write_bytes >> 10),
@@ -22,11 +28,11 @@ fn row(cell: &BenchCell) -> Vec<String> {
     ];
     row.extend(figures(&cell.uring));
     row.extend(figures(&cell.fio));
-    let ratio = |ratio: Option<f64>| shown(ratio.map(|ratio| format!("{ratio:.2}")));
-    row.extend([Some(cell.iops_ratio), cell.p99_ratio].map(ratio));
+    row.push(ranges.iops.around(cell.iops_ratio, |it| it >= IOPS_RATIO_MIN));
+    row.push(shown(cell.p99_ratio.map(|p99| ranges.p99.around(p99, |it| it <= P99_RATIO_MAX))));
     if let Some(glommio) = &cell.glommio {
         row.extend(figures(glommio));
-        row.push(ratio(Some(glommio.iops / cell.fio.iops)));
+        row.push(format!("{:.2}", glommio.iops / cell.fio.iops));
     }
     row
 }
@@ -49,7 +55,7 @@ fn notes(bench: &BenchFloor) -> String {
     };
     format!(
         "One write at a time; microseconds; medians of {} interleaved rounds, glommio's of \
-         {}; ratios are medians over the pairs.\n\
+         {}; ratios are medians over the pairs, and the last line judges the medians.\n\
          Bar (uring, the better route of a mode): IOPS at least {IOPS_RATIO_MIN} of fio's, p99 at most \
          {P99_RATIO_MAX} times fio's. {}; its write and sync times are added as independent.\nCPU \
          time stolen by the hypervisor: {steal}",

@@ -2,9 +2,10 @@
 //! that only receive frames over loopback, verify their CRC-32C, forward them and store them.
 //!
 //! Each replica has a thread that receives and one that writes, so a commit group is whatever arrived
-//! during the previous write. Acknowledgements pass through memory, and a log is one file that never
-//! rolls. Both favour the reference. Synced and direct files are fallocated, and overwritten only
-//! with [`Load::lap_bytes`].
+//! during the previous write. Acknowledgements pass through memory, which favours the reference. A
+//! log is one file unless it has [`Load::rolls`]. Synced and direct files are fallocated.
+
+pub(crate) mod rolls;
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -20,6 +21,7 @@ use std::{iter, thread};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use serde::Serialize;
 
+use self::rolls::{Roller, Rolls};
 use super::relay::connection;
 use crate::harness::machine::probes::aligned_bytes::AlignedBytes;
 use crate::harness::machine::process::cpu_time;
@@ -54,6 +56,8 @@ pub(crate) struct Load {
     /// A log is written back as it grows, and overwritten once it has this length. A buffered log
     /// is synced first, since a page that is overwritten while dirty would reach the drive only once.
     pub(crate) lap_bytes: Option<u64>,
+    /// Excludes `lap_bytes`.
+    pub(crate) rolls: Option<Rolls>,
     pub(crate) warmup: Duration,
     pub(crate) duration: Duration,
 }
@@ -82,6 +86,7 @@ type Frame<'a> = Arc<&'a mut [u8]>;
 
 struct Replica {
     log: File,
+    roller: Option<Roller>,
     /// Holds a whole window, so that receiving never waits for a buffer.
     memory: AlignedBytes,
 }
@@ -89,7 +94,13 @@ struct Replica {
 impl Load {
     /// Runs it with unlinked logs in `directory`.
     pub(crate) fn run(&self, directory: &Path) -> io::Result<Figures> {
-        self.replicate(&mut self.create_replicas(directory)?)
+        let mut replicas = self.create_replicas(directory)?;
+        let figures = self.replicate(&mut replicas);
+        // A failed seal explains a failed roll, so its error comes first.
+        for roller in replicas.into_iter().filter_map(|replica| replica.roller) {
+            roller.finish()?;
+        }
+        figures
     }
 
     /// Only direct writes are aligned. A log's other appends end anywhere in a page, which the next
@@ -110,26 +121,16 @@ impl Load {
         let bytes = self.bytes_per_s.unwrap_or(UNPACED_BYTES_PER_S) * seconds;
         let allocated = (bytes as u64 / self.partitions as u64)
             .min(space.f_bavail * space.f_frsize / 2 / logs as u64);
-        let flags = match self.mode {
-            DurabilityMode::DirectDsync => libc::O_DIRECT | libc::O_DSYNC,
-            mode if mode.is_direct() => libc::O_DIRECT,
-            _ => 0,
-        };
+        let allocated = self.rolls.map_or(allocated, |rolls| rolls.segment_bytes);
         let create = |_| -> io::Result<Replica> {
-            let path = crate::harness::machine::scratch::trial_path(directory);
-            let log = File::options().write(true).create_new(true).custom_flags(flags).open(&path);
-            // An open that is refused for O_DIRECT leaves the file too.
-            let removed = fs::remove_file(&path);
-            let log = log?;
-            removed?;
-            if self.mode.is_synced() || self.mode.is_direct() {
-                fallocate(&log, FallocateFlags::empty(), 0, allocated.max(1))?;
-                log.sync_all()?;
-            }
+            let (directory, mode) = (directory.to_owned(), self.mode);
+            let new_file = move || create_file(&directory, mode, allocated);
+            let log = new_file()?;
+            let roller = self.rolls.map(|it| Roller::start(it, new_file)).transpose()?;
             let mut memory = AlignedBytes::zeroed(WINDOW_BYTES + READ_BYTES_MAX);
             // The page faults come before the load.
             memory.as_mut_slice().fill(1);
-            Ok(Replica { log, memory })
+            Ok(Replica { log, roller, memory })
         };
         (0..logs).map(create).collect()
     }
@@ -178,7 +179,7 @@ impl Load {
                 [(leader.1, vec![first.0, second.0]), (first.1, vec![]), (second.1, vec![])];
             for (index, (replica, (from, followers))) in replicas.iter_mut().zip(links).enumerate()
             {
-                let Replica { log, memory } = replica;
+                let Replica { log, roller, memory } = replica;
                 let (to_writer, frames) = channel();
                 let (of_receiver, of_writer) = (reports.clone(), reports.clone());
                 let free = memory.as_mut_slice().chunks_exact_mut(self.frame_bytes()).collect();
@@ -188,7 +189,7 @@ impl Load {
                     }
                 })?;
                 threads::start_in(scope, "bare writer", move || {
-                    if let Err(error) = self.store(index, log, &frames, &of_writer) {
+                    if let Err(error) = self.store(index, log, roller, &frames, &of_writer) {
                         let _ = of_writer.send(Err(error));
                     }
                 })?;
@@ -284,20 +285,22 @@ impl Load {
     fn store(
         &self,
         replica: usize,
-        mut log: &File,
+        log: &mut File,
+        roller: &mut Option<Roller>,
         received: &Receiver<Vec<Frame<'_>>>,
         commits: &Sender<io::Result<Commit>>,
     ) -> io::Result<()> {
         let mut position = 0;
         for first in received {
             let group = Vec::from_iter(iter::once(first).chain(received.try_iter()).flatten());
-            write_frames(log, &group)?;
+            write_frames(&*log, &group)?;
             if self.mode.is_synced() && self.mode != DurabilityMode::DirectDsync {
                 log.sync_data()?;
             }
+            let bytes = (group.len() * self.frame_bytes()) as u64;
             if let Some(lap_bytes) = self.lap_bytes {
                 let start = position;
-                position += (group.len() * self.frame_bytes()) as u64;
+                position += bytes;
                 if position >= lap_bytes {
                     if !self.mode.is_direct() {
                         log.sync_data()?;
@@ -312,9 +315,32 @@ impl Load {
             // The buffers must be free before the window moves.
             drop(group);
             commits.send(Ok(commit)).map_err(|_| io::ErrorKind::BrokenPipe)?;
+            if let Some(roller) = roller.as_mut() {
+                roller.appended(log, bytes)?;
+            }
         }
         Ok(())
     }
+}
+
+/// The file is unlinked, so closing it deletes it.
+fn create_file(directory: &Path, mode: DurabilityMode, allocated: u64) -> io::Result<File> {
+    let flags = match mode {
+        DurabilityMode::DirectDsync => libc::O_DIRECT | libc::O_DSYNC,
+        mode if mode.is_direct() => libc::O_DIRECT,
+        _ => 0,
+    };
+    let path = crate::harness::machine::scratch::trial_path(directory);
+    let file = File::options().write(true).create_new(true).custom_flags(flags).open(&path);
+    // An open that is refused for O_DIRECT leaves the file too.
+    let removed = fs::remove_file(&path);
+    let file = file?;
+    removed?;
+    if mode.is_synced() || mode.is_direct() {
+        fallocate(&file, FallocateFlags::empty(), 0, allocated.max(1))?;
+        file.sync_all()?;
+    }
+    Ok(file)
 }
 
 fn write_frames(mut to: impl Write, frames: &[Frame<'_>]) -> io::Result<()> {
@@ -339,6 +365,7 @@ mod tests {
         partitions: 1,
         bytes_per_s: Some(100e6),
         lap_bytes: None,
+        rolls: None,
         warmup: Duration::from_millis(3),
         duration: Duration::from_millis(100),
     };
@@ -367,6 +394,21 @@ mod tests {
         for Replica { log, .. } in replicas {
             assert!((1 << 20..9 << 20).contains(&log.metadata().unwrap().len()));
         }
+    }
+
+    #[test]
+    fn the_segments_of_a_rolling_log_hold_every_frame() {
+        let rolls = Rolls { segment_bytes: 1 << 20, expiry: rolls::Expiry::Never, is_paced: true };
+        let (folder, load) = (tempfile::tempdir().unwrap(), Load { rolls: Some(rolls), ..LOAD });
+        let mut replicas = load.create_replicas(folder.path()).unwrap();
+        assert_eq!(load.replicate(&mut replicas).unwrap().frames, 100);
+        for Replica { log, roller, .. } in replicas {
+            let sealed = roller.unwrap().finish().unwrap();
+            assert!(!sealed.is_empty());
+            let lengths = sealed.iter().chain([&log]).map(|it| it.metadata().unwrap().len());
+            assert_eq!(lengths.sum::<u64>(), 103 * 100_001);
+        }
+        assert_eq!(folder.path().read_dir().unwrap().count(), 0);
     }
 
     #[test]

@@ -1,0 +1,47 @@
+//! The order of a benchmark's sides in each round, and the range of a ratio over the rounds.
+
+/// The indexes of so many sides, in reverse in every other round.
+pub(crate) fn in_turns(round: usize, sides: usize) -> impl Iterator<Item = usize> {
+    (0..sides).map(move |side| if round % 2 == 1 { sides - 1 - side } else { side })
+}
+
+/// The ratio of each round. It is empty where only their median is known.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Ratios(pub(crate) Vec<f64>);
+
+impl Ratios {
+    pub(crate) fn of(ours: &[f64], reference: &[f64]) -> Ratios {
+        Ratios(ours.iter().zip(reference).map(|(ours, reference)| ours / reference).collect())
+    }
+
+    /// `1.26 (1.10-2.30, 3 rounds)`, and `undecided` if only some rounds meet the target.
+    pub(crate) fn around(&self, median: f64, meets: impl Fn(f64) -> bool) -> String {
+        let low = self.0.iter().copied().fold(f64::INFINITY, f64::min);
+        let high = self.0.iter().copied().fold(f64::NEG_INFINITY, f64::max);
+        let doubt = if meets(low) == meets(high) { "" } else { ", undecided" };
+        match self.0.len() {
+            0 => format!("{median:.2}"),
+            1 => format!("{median:.2} (1 round)"),
+            rounds => format!("{median:.2} ({low:.2}-{high:.2}, {rounds} rounds){doubt}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_that_spans_the_target_is_undecided() {
+        let ratios = Ratios::of(&[2.2, 2.3, 1.26], &[2.0, 1.0, 1.0]);
+        assert_eq!(ratios.around(1.26, |it| it <= 1.2), "1.26 (1.10-2.30, 3 rounds), undecided");
+        for target in [1.0, 2.3] {
+            assert_eq!(ratios.around(1.26, |it| it <= target), "1.26 (1.10-2.30, 3 rounds)");
+        }
+    }
+
+    #[test]
+    fn the_order_alternates() {
+        assert!((0..2).flat_map(|round| in_turns(round, 3)).eq([0, 1, 2, 2, 1, 0]));
+    }
+}

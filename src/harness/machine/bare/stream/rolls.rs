@@ -1,0 +1,131 @@
+//! Rolls a bare log as a broker rolls its own. One thread prepares the next segment, and another
+//! syncs each full segment and then expires the one before it.
+
+use std::fs::File;
+use std::io::{self, Seek};
+use std::sync::mpsc::{Receiver, Sender, channel, sync_channel};
+use std::thread::JoinHandle;
+use std::{mem, panic};
+
+use super::WRITE_BACK_BYTES;
+use crate::runtime::engine::helper::start_write_back;
+use crate::runtime::measure::threads;
+
+/// What becomes of a segment once the next one is full and synced.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Expiry {
+    Never,
+    Delete,
+    Recycle,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rolls {
+    /// A segment ends with the commit group that reaches this length.
+    pub(crate) segment_bytes: u64,
+    pub(crate) expiry: Expiry,
+    /// Whether write-back follows the appends instead of waiting for the roll.
+    pub(crate) is_paced: bool,
+}
+
+pub(super) struct Roller {
+    rolls: Rolls,
+    position: u64,
+    prepared: Receiver<io::Result<File>>,
+    recycled: Receiver<File>,
+    full: Sender<File>,
+    preparer: JoinHandle<()>,
+    sealer: JoinHandle<io::Result<Vec<File>>>,
+}
+
+impl Roller {
+    pub(super) fn start(
+        rolls: Rolls,
+        new_file: impl Fn() -> io::Result<File> + Send + 'static,
+    ) -> io::Result<Roller> {
+        let (offer, prepared) = sync_channel(0);
+        let ((full, unsealed), (recycle, recycled)) = (channel(), channel());
+        let preparer =
+            threads::start("bare preparer", move || while offer.send(new_file()).is_ok() {})?;
+        let sealer =
+            threads::start("bare sealer", move || seal(&unsealed, rolls.expiry, &recycle))?;
+        Ok(Roller { rolls, position: 0, prepared, recycled, full, preparer, sealer })
+    }
+
+    /// Replaces `active` if these bytes have filled it.
+    pub(super) fn appended(&mut self, active: &mut File, bytes: u64) -> io::Result<()> {
+        let (start, end) = (self.position, self.position + bytes);
+        self.position = end;
+        if end >= self.rolls.segment_bytes {
+            let next = match self.recycled.try_recv() {
+                Ok(file) => file,
+                Err(_) => self.prepared.recv().map_err(io::Error::other)??,
+            };
+            self.full.send(mem::replace(active, next)).map_err(io::Error::other)?;
+            self.position = 0;
+        } else if self.rolls.is_paced && start / WRITE_BACK_BYTES < end / WRITE_BACK_BYTES {
+            start_write_back(active, end - end % WRITE_BACK_BYTES);
+        }
+        Ok(())
+    }
+
+    /// Waits for the last seal, and returns the full segments that have not expired.
+    pub(super) fn finish(self) -> io::Result<Vec<File>> {
+        drop((self.prepared, self.full));
+        let sealed = self.preparer.join().and(self.sealer.join());
+        sealed.unwrap_or_else(|cause| panic::resume_unwind(cause))
+    }
+}
+
+fn seal(full: &Receiver<File>, expiry: Expiry, recycle: &Sender<File>) -> io::Result<Vec<File>> {
+    let mut kept: Vec<File> = Vec::new();
+    for segment in full {
+        segment.sync_data()?;
+        match expiry {
+            Expiry::Never => {}
+            Expiry::Delete => kept.clear(),
+            Expiry::Recycle => {
+                if let Some(mut expired) = kept.pop() {
+                    expired.rewind()?;
+                    recycle.send(expired).map_err(io::Error::other)?;
+                }
+            }
+        }
+        kept.push(segment);
+    }
+    Ok(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn a_segment_expires_once_the_next_is_sealed() {
+        for (expiry, kept, rewound) in
+            [(Expiry::Never, 3, 0), (Expiry::Delete, 1, 0), (Expiry::Recycle, 1, 2)]
+        {
+            let ((full, unsealed), (recycle, recycled)) = (channel(), channel::<File>());
+            for _ in 0..3 {
+                let mut segment = tempfile::tempfile().unwrap();
+                segment.write_all(b"full").unwrap();
+                full.send(segment).unwrap();
+            }
+            drop(full);
+            assert_eq!(seal(&unsealed, expiry, &recycle).unwrap().len(), kept);
+            let positions = recycled.try_iter().map(|mut it| it.stream_position().unwrap());
+            assert_eq!(Vec::from_iter(positions), vec![0_u64; rewound]);
+        }
+    }
+
+    #[test]
+    fn a_segment_that_cannot_be_made_fails_the_roll() {
+        let rolls = Rolls { segment_bytes: 2, expiry: Expiry::Never, is_paced: false };
+        let mut roller = Roller::start(rolls, || Err(io::ErrorKind::StorageFull.into())).unwrap();
+        let mut active = tempfile::tempfile().unwrap();
+        roller.appended(&mut active, 1).unwrap();
+        assert_eq!(roller.appended(&mut active, 1).unwrap_err().kind(), io::ErrorKind::StorageFull);
+    }
+}
