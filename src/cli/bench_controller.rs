@@ -22,11 +22,11 @@ pub struct BenchControllerArguments {
 
 /// `ackmark bench-controller`
 pub fn run(arguments: &BenchControllerArguments) -> Result<Exit, Failure> {
-    super::directories::remove_leftovers(&arguments.data);
+    let data = super::directories::prepare_data("--data", &arguments.data)?;
     let executable = std::env::current_exe()
         .map_err(|error| Failure::invalid(format!("cannot find this program: {error}")))?;
-    let bench = controller::run(&executable, &arguments.data, arguments.rounds)
+    let (bench, ranges) = controller::run_with_ranges(&executable, &data, arguments.rounds)
         .map_err(|error| Failure::usage(&error))?;
-    super::print(&controller::render(&bench))?;
+    super::print(&controller::render_with_ranges(&bench, &ranges))?;
     Ok(if bench.shortfalls().is_empty() { Exit::Done } else { Exit::Short })
 }

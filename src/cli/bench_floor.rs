@@ -22,9 +22,9 @@ pub struct BenchFloorArguments {
 
 /// `ackmark bench-floor`
 pub fn run(arguments: &BenchFloorArguments) -> Result<Exit, Failure> {
-    super::directories::remove_leftovers(&arguments.data);
-    let bench =
-        floor::run(&arguments.data, arguments.pairs).map_err(|error| Failure::usage(&error))?;
-    super::print(&floor::render(&bench))?;
+    let data = super::directories::prepare_data("--data", &arguments.data)?;
+    let (bench, ranges) =
+        floor::run_with_ranges(&data, arguments.pairs).map_err(|error| Failure::usage(&error))?;
+    super::print(&floor::render_with_ranges(&bench, &ranges))?;
     Ok(if bench.shortfalls().is_empty() { Exit::Done } else { Exit::Short })
 }

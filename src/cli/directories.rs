@@ -1,15 +1,65 @@
 //! Prepares the directories that a command writes to.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::exit::Failure;
 use super::say;
 use crate::analysis::report::numbers::megabytes;
 use crate::analysis::results::folder::{self, WriteError};
+use crate::config::log_dirs::{self, InLogDir};
 use crate::harness::machine::owned_folder::Leftover;
 use crate::harness::machine::scratch::require_writable;
 use crate::harness::machine::write_back;
 use crate::harness::runner::reason::with_sources;
+
+/// The directory for the temporary folders that `flag` asks for in `directory`. A Kafka log directory
+/// gives way to its parent.
+pub(super) fn for_data(flag: &str, directory: &Path) -> Result<PathBuf, Failure> {
+    // A directory that does not exist is refused where it is used.
+    match InLogDir::find(directory).filter(|_| directory.is_dir()) {
+        Some(found) => beside(flag, directory, &found, Path::to_owned),
+        None => Ok(directory.to_owned()),
+    }
+}
+
+/// As [`for_data`], and removes what killed runs left in either place.
+pub(super) fn prepare_data(flag: &str, directory: &Path) -> Result<PathBuf, Failure> {
+    remove_leftovers(directory);
+    let place = for_data(flag, directory)?;
+    if place != directory {
+        remove_leftovers(&place);
+    }
+    Ok(place)
+}
+
+/// The directory for results. What would be in the Kafka log directory `NAME` goes into
+/// `ackmark-NAME` beside it.
+pub(super) fn for_results(out: &Path) -> Result<PathBuf, Failure> {
+    let Some(found) = InLogDir::find(out) else { return Ok(out.to_owned()) };
+    let name = format!("ackmark-{}", found.log_dir.file_name().unwrap_or_default().display());
+    beside("--out", out, &found, |parent| parent.join(name).join(&found.below))
+}
+
+fn beside(
+    flag: &str,
+    path: &Path,
+    found: &InLogDir,
+    place_in: impl FnOnce(&Path) -> PathBuf,
+) -> Result<PathBuf, Failure> {
+    let problem = format!("{flag} {}: {found}", path.display());
+    let place = found.parent().map(place_in).map_err(|why| {
+        Failure::unusable(format!("{problem}; {why}: name a directory outside it"))
+    })?;
+    say(&format!("{problem}; using {} on the same file system", place.display()));
+    Ok(place)
+}
+
+/// Refuses a `path` in a Kafka log directory. The setting `key` has named it.
+pub(super) fn check_setting(key: &str, path: Option<impl AsRef<Path>>) -> Result<(), Failure> {
+    let Some(path) = path else { return Ok(()) };
+    log_dirs::require_outside(path.as_ref())
+        .map_err(|error| Failure::unusable(format!("{key} = {}: {error}", path.as_ref().display())))
+}
 
 /// Removes what killed runs left in `directory`, and says so.
 pub(super) fn remove_leftovers(directory: impl AsRef<Path>) {
@@ -34,7 +84,8 @@ pub(super) fn prepare_out(out: &Path, name: &str) -> Result<(), Failure> {
 pub(super) fn check_out(out: &Path, name: &str) -> Result<(), Failure> {
     let path = out.join(name);
     let existing = path.ancestors().find(|ancestor| ancestor.symlink_metadata().is_ok());
-    let permitted = require_writable(existing.unwrap_or(Path::new(".")));
+    let permitted = log_dirs::require_outside(&path)
+        .and_then(|()| require_writable(existing.unwrap_or(Path::new("."))));
     permitted.map_err(|source| unusable_out(&WriteError { operation: "write in", path, source }))
 }
 

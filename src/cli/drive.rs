@@ -121,7 +121,9 @@ fn check_resolvable(servers: &str) -> Result<(), Failure> {
 }
 
 /// `ackmark drive`
-pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
+pub fn run(mut arguments: DriveArguments) -> Result<Exit, Failure> {
+    arguments.out = super::directories::for_results(&arguments.out)?;
+    let arguments = &arguments;
     let topics = RunTopics::new(&arguments.topic_prefix);
     let abandoned = topics.clone();
     let stop = signals::stop_flag_with(move || {

@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use clap::Args;
 
+use crate::config::log_dirs;
 use crate::harness::deployment::kafka::Jars;
 use crate::kafka::types::cold::ColdSort;
 
@@ -56,7 +57,7 @@ fn fetch(folder: &Path, scratch: &Path) -> Result<(), Failure> {
         Failure::unusable(format!("--kafka {folder}: must be a writable directory: {error}"))
     };
     let _ = fs::remove_dir_all(scratch);
-    fs::create_dir_all(scratch).map_err(unusable)?;
+    log_dirs::create_all_outside(scratch).map_err(unusable)?;
     fs::write(scratch.join("pom.xml"), POM).map_err(unusable)?;
     super::say("downloading Apache Kafka with Maven");
     let status = Command::new("mvn")

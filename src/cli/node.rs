@@ -6,7 +6,9 @@ use clap::Args;
 
 use crate::cluster::node;
 use crate::config::node::{BrokerConfig, ControllerConfig};
+use crate::kafka::types::StorePlace;
 
+use super::directories::check_setting;
 use super::exit::{Exit, Failure};
 use super::link_delay::LinkDelays;
 
@@ -40,6 +42,7 @@ pub struct BrokerArguments {
 pub fn run_controller(arguments: &NodeArguments) -> Result<Exit, Failure> {
     let config =
         ControllerConfig::from_file(&arguments.config).map_err(|error| Failure::usage(&error))?;
+    check_setting(&format!("{}: data_dir", arguments.config.display()), Some(&config.data_dir))?;
     let _links = arguments.link_delays.install();
     node::controller::run(config, arguments.stop_with_stdin)
         .map_err(|error| Failure::failed(&error))?;
@@ -50,6 +53,15 @@ pub fn run_controller(arguments: &NodeArguments) -> Result<Exit, Failure> {
 pub fn run_broker(arguments: &BrokerArguments) -> Result<Exit, Failure> {
     let config =
         BrokerConfig::from_file(&arguments.config).map_err(|error| Failure::usage(&error))?;
+    let file = arguments.config.display();
+    check_setting(&format!("{file}: data_dir"), Some(&config.data_dir))?;
+    check_setting(
+        &format!("{file}: log.journal_directory"),
+        config.storage.journal_directory.as_ref(),
+    )?;
+    if let Some(StorePlace::Folder(folder)) = &config.buckets {
+        check_setting(&format!("{file}: remote_wal.buckets"), Some(folder))?;
+    }
     let _links = arguments.link_delays.install();
     node::broker::run(config, arguments.stop_with_stdin)
         .map_err(|error| Failure::failed(&error))?;

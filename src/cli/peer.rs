@@ -37,13 +37,13 @@ pub struct PeerArguments {
 
 /// `ackmark peer`
 pub fn run(arguments: &PeerArguments) -> Result<Exit, Failure> {
-    super::directories::remove_leftovers(&arguments.data);
+    let data = super::directories::prepare_data("--data", &arguments.data)?;
     let stop = signals::stop_flag()?;
     let workload =
         Workload::from_text(Path::new("peer"), SETTINGS).map_err(|error| Failure::usage(&error))?;
     let jars = super::fetch_kafka::jars(&arguments.kafka)?;
     let id = uuid::Uuid::new_v4().to_string();
-    let folder = RunFolder::create(&arguments.data, &id).map_err(|error| Failure::usage(&error))?;
+    let folder = RunFolder::create(&data, &id).map_err(|error| Failure::usage(&error))?;
     let mut cluster = Cluster::start(&Plan {
         kafka: Some(&jars),
         ..Plan::plain(&workload, Path::new(""), folder.path().join("kafka"))

@@ -24,9 +24,9 @@ pub struct ProbeArguments {
 
 /// `ackmark probe`
 pub fn run(arguments: &ProbeArguments) -> Result<Exit, Failure> {
-    super::directories::remove_leftovers(&arguments.directory);
-    let probe = machine::probe(&arguments.directory, arguments.with_fio)
-        .map_err(|error| Failure::usage(&error))?;
+    let directory = super::directories::prepare_data("DIR", &arguments.directory)?;
+    let probe =
+        machine::probe(&directory, arguments.with_fio).map_err(|error| Failure::usage(&error))?;
     let text = if arguments.json { format!("{:#}\n", probe.to_json()) } else { probe.to_text() };
     super::print(&text)?;
     Ok(Exit::Done)

@@ -91,8 +91,13 @@ fn ballast_limit(text: &str) -> Result<u64, String> {
 }
 
 /// `ackmark run`
-pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
+pub fn run(mut arguments: RunArguments) -> Result<Exit, Failure> {
     let stop = signals::stop_flag()?;
+    for directory in &mut arguments.data {
+        *directory = directories::prepare_data("--data", directory)?;
+    }
+    arguments.out = directories::for_results(&arguments.out)?;
+    let arguments = &arguments;
     let name = arguments.workload.as_deref();
     if name.is_some_and(|name| name == Path::new(EVENTS) && !name.is_file()) {
         return run_events(arguments, &stop);
@@ -167,11 +172,9 @@ fn measure(
         workload.cluster.set_zones(file.zones());
     }
     arguments.live.check(workload.cluster.brokers + workload.cluster.controllers)?;
-    arguments
-        .data
-        .iter()
-        .chain(&workload.cluster.journal_directory)
-        .for_each(directories::remove_leftovers);
+    let journals = workload.cluster.journal_directory.as_ref();
+    journals.into_iter().for_each(directories::remove_leftovers);
+    directories::check_setting("cluster.journal_directory", journals)?;
     directories::prepare_out(&arguments.out, &workload.name)?;
     if cfg!(debug_assertions) {
         super::say("ackmark: debug build: figures are not valid; use a release build");

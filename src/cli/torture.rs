@@ -108,10 +108,10 @@ impl TortureArguments {
 
 /// `ackmark torture`
 pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
-    super::directories::remove_leftovers(&arguments.data);
+    let data = super::directories::prepare_data("--data", &arguments.data)?;
     let stop = signals::stop_flag()?;
     let until = Instant::now() + Duration::from_secs(60 * arguments.minutes);
-    let page_cache_loss = loop_disk::try_in(&arguments.data);
+    let page_cache_loss = loop_disk::try_in(&data);
     let mut campaign = Campaign::default();
     if let Err(error) = &page_cache_loss {
         super::say(&format!("ackmark: no page-cache loss here: {}", with_sources(error)));
@@ -136,7 +136,7 @@ pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
         let settings = Settings {
             workload: workload.map_err(|error| Failure::usage(&error))?,
             subject: Subject::Embedded(LaunchOptions {
-                data_dir: arguments.data.clone(),
+                data_dir: data.clone(),
                 executable: super::run::executable()?,
                 floors: false,
                 hosts: None,

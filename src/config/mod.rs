@@ -11,6 +11,7 @@ pub(crate) mod files;
 pub(crate) mod host_limits;
 pub mod hosts;
 pub(crate) mod keys;
+pub(crate) mod log_dirs;
 pub mod member_file;
 pub mod node;
 pub mod node_file;
@@ -21,5 +22,6 @@ pub mod storage;
 mod typed;
 pub mod workload;
 
+pub(crate) use crate::config::keys::secrets;
 pub use crate::config::keys::units;
 pub use read::ConfigError;

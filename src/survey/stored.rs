@@ -25,6 +25,8 @@ use super::workloads::Part;
 use crate::analysis::results::folder::{self, LoadError, WriteError};
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::analysis::statistics::median::median;
+use crate::config::secrets;
+use crate::config::setup::brokers::PROPERTIES_KEY;
 use crate::config::workload::{PRESET, Preset};
 
 /// The folder of all surveys below `OUT`.
@@ -312,6 +314,24 @@ impl Survey {
     pub(crate) fn set_command(&mut self, words: impl Iterator<Item = String>) {
         if self.record.need.is_some() && self.record.profile().has_own_brokers {
             self.record.command = words.collect();
+        }
+    }
+
+    /// Hides the secrets that `--set` gave to Kafka's brokers, also in the texts of the `workloads`.
+    pub(crate) fn hide_secrets(&mut self, workloads: &mut [(&str, String)]) {
+        let words = self.record.command.iter_mut().filter(|word| word.contains(PROPERTIES_KEY));
+        for text in words.chain(self.record.settings.get_mut(PROPERTIES_KEY)) {
+            *text = secrets::masked(text);
+        }
+        let masked_line = |line: &str| {
+            let table = line.parse::<toml::Table>().ok()?;
+            let list = toml::Value::from(secrets::masked(table.get(PROPERTIES_KEY)?.as_str()?));
+            Some(format!("{PROPERTIES_KEY} = {list}\n"))
+        };
+        for (_, text) in workloads {
+            let lines = text.split_inclusive('\n');
+            *text =
+                lines.map(|line| masked_line(line).unwrap_or_else(|| line.to_owned())).collect();
         }
     }
 

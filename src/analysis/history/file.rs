@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use crate::analysis::results;
 use crate::kafka::types::cold::ColdSort;
 use crate::runtime::measure::machine;
 
@@ -162,7 +163,7 @@ pub fn append_with_machine(
 
 /// As [`append`]. Accepting a run that is there already repeats its line.
 pub(crate) fn append_run(folder: &Path, run: Run) -> Result<bool, HistoryError> {
-    fs::create_dir_all(folder).map_err(failed("create", folder))?;
+    results::folder::create(folder).map_err(failed("create", folder))?;
     let file = path(folder, &run.entry.workload);
     let (mut lines, _) = read(&file)?;
     let known = lines.iter().find(|known| known.entry.run_id == run.entry.run_id);

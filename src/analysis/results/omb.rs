@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 
 use super::curve;
-use super::folder::{WriteError, failed};
+use super::folder::{WriteError, create, failed};
 use super::periods::{Period, PeriodLatency, QUANTILES};
 use super::schema::{Cell, Latency, Repeat, RunResult};
 
@@ -35,7 +35,7 @@ const PERCENTILES: [(&str, f64, u64); 7] = [
 /// # Errors
 /// [`WriteError`]
 pub fn write(folder: &Path, result: &RunResult) -> Result<usize, WriteError> {
-    fs::create_dir_all(folder).map_err(failed("create", folder))?;
+    create(folder).map_err(failed("create", folder))?;
     for cell in &result.cells {
         let file = folder.join(format!("cell-{:03}-omb.json", cell.index));
         let of_cell = of_cell(result, cell)

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::runtime::measure::histogram::LatencyHistogram;
 
-use super::folder::{WriteError, failed};
+use super::folder::{WriteError, create, failed};
 use super::schema::{Cell, RunResult};
 
 /// Writes `cell-<index>-<kind>.hgrm` for every distribution that has samples; returns how many.
@@ -16,7 +16,7 @@ use super::schema::{Cell, RunResult};
 /// # Errors
 /// [`WriteError`]
 pub fn write(folder: &Path, result: &RunResult) -> Result<usize, WriteError> {
-    fs::create_dir_all(folder).map_err(failed("create", folder))?;
+    create(folder).map_err(failed("create", folder))?;
     let files = files(result);
     for (name, distribution) in &files {
         let file = folder.join(name);

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use saphyr::{LoadableYamlNode as _, MarkedYaml, Scalar, YamlData};
 
-use super::properties::{Setting, entries, verbatim_entries};
+use super::properties::{entries, is_of_connection, librdkafka_entries};
+use super::setting::Setting;
+use crate::config::secrets;
 use crate::config::setup::keys::{self, Role};
 use crate::config::workload::Client;
 use crate::config::workload::limits::check_yaml;
@@ -51,13 +53,34 @@ impl ClientFile {
         let text = &text.replace("\r\n", "\n").replace('\r', "\n");
         let is_yaml = is_yaml(file, text);
         let mut all =
-            if is_yaml { yaml_entries(file, text)? } else { verbatim_entries(file, text) };
-        let client =
-            named.or(Client::of_keys(&Vec::from_iter(all.iter().map(|(key, _)| plain(key).1))));
-        // Only Java reads escapes and continued lines. Its JAAS line needs them, whatever else the file has.
+            if is_yaml { yaml_entries(file, text)? } else { librdkafka_entries(file, text) };
+        let client = named.or_else(|| client_of(&all));
+        // A JAAS line needs Java's rules, whatever else the file has.
         if !is_yaml && (client != Some(Client::Librdkafka) || text.contains("sasl.jaas.config")) {
             all = entries(file, text)?;
         }
+        Ok(ClientFile::ranked(client, all))
+    }
+
+    /// Reads any file as Kafka's tools do: by Java's rules, and without prefixes for the connection.
+    pub(super) fn parse_plainly(
+        file: &str,
+        text: &str,
+        named: Option<Client>,
+    ) -> Result<ClientFile, String> {
+        let mut all = entries(file, text)?;
+        all.retain(|(key, _)| !matches!(plain(key), (1.., name) if is_of_connection(&name)));
+        Ok(ClientFile::ranked(named.or_else(|| client_of(&all)), all))
+    }
+
+    /// The values that decide where and how it connects.
+    pub(super) fn connection(&self) -> BTreeMap<String, String> {
+        let settings = self.settings.iter().filter(|(key, _)| is_of_connection(key));
+        settings.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
+    }
+
+    fn ranked(client: Option<Client>, all: Vec<(String, Setting)>) -> ClientFile {
+        let has_servers = all.iter().any(|(key, _)| key.eq_ignore_ascii_case("bootstrap.servers"));
         let mut ranked = BTreeMap::<String, (isize, Setting)>::new();
         for (key, mut setting) in all {
             // kcat takes a topic's keys under this prefix too.
@@ -69,7 +92,7 @@ impl ClientFile {
                 Some(known) if known.role == Role::Connection => {
                     if rank > 0 && setting.value.contains("${") {
                         name = key;
-                    } else if name == "metadata.broker.list" {
+                    } else if name == "metadata.broker.list" && !has_servers {
                         name = known.names[0].to_owned();
                     }
                     // The application's own login comes first, since its producers' may not create topics.
@@ -90,8 +113,17 @@ impl ClientFile {
             }
         }
         let settings = ranked.into_iter().map(|(name, (_, setting))| (name, setting)).collect();
-        Ok(ClientFile { client, settings })
+        ClientFile { client, settings }
     }
+}
+
+fn client_of(all: &[(String, Setting)]) -> Option<Client> {
+    Client::of_keys(&Vec::from_iter(all.iter().map(|(key, _)| plain(key).1)))
+}
+
+/// Whether a client has this key, with or without a framework's prefix.
+pub(super) fn is_known(key: &str) -> bool {
+    keys::find(&plain(key).1).is_some()
 }
 
 /// The rank of the prefix of `key`, and the client's own name for it.
@@ -175,8 +207,9 @@ fn flatten(file: &str, key: String, node: &MarkedYaml<'_>, all: &mut Vec<(String
         }
         _ => scalar(node),
     };
-    let origin = format!("{file}:{}: {key}", node.span.start.line());
-    all.extend(value.map(|value| (key, Setting { origin, value })));
+    let place = format!("{file}:{}", node.span.start.line());
+    let shown = Some(&*key).filter(|key| secrets::is_name(key));
+    all.extend(value.map(|value| (key.clone(), Setting::new(&place, shown, value))));
 }
 
 fn scalar(node: &MarkedYaml<'_>) -> Option<String> {

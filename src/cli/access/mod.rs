@@ -7,7 +7,9 @@ mod keystore;
 mod oauth;
 mod properties;
 mod providers;
+mod readings;
 mod sasl;
+mod setting;
 mod tls;
 
 #[cfg(test)]
@@ -19,8 +21,10 @@ use clap::Args;
 
 pub(super) use self::client_file::{ClientFile, dotted};
 use self::properties::Properties;
-pub(super) use self::properties::{Setting, read_client_file, read_properties, unused};
+pub(super) use self::properties::{read_client_file, read_properties, unused};
+use self::readings::Resolved;
 use self::sasl::SaslArguments;
+pub(super) use self::setting::Setting;
 use self::tls::TlsArguments;
 use crate::config::workload::Client;
 use crate::load::client::access::Access;
@@ -66,26 +70,30 @@ impl AccessArguments {
         client: Option<Client>,
         taken: &mut ClientFile,
     ) -> Result<(String, Access), String> {
-        let file = self
-            .command_config
-            .as_deref()
-            .map(|path| Properties::read(path, client))
-            .transpose()?;
-        let mut file = file.unwrap_or_default();
-        let listed = file.take("bootstrap.servers").map(|setting| setting.value);
-        let servers = servers(self.bootstrap.as_deref().or(listed.as_deref()).unwrap_or(""))?;
+        let Resolved { servers, access, rest: mut file } = match &self.command_config {
+            Some(path) => readings::resolve(path, client, |file| self.combine(file))?,
+            None => self.combine(Properties::default())?,
+        };
+        *taken = file.take_for_producers(is_wanted);
+        file.unused().iter().for_each(|note| super::say(note));
+        Ok((servers, access))
+    }
+
+    fn combine(&self, mut file: Properties) -> Result<Resolved, String> {
+        let servers = match (&self.bootstrap, file.take("bootstrap.servers")) {
+            (None, Some(setting)) => addresses(&setting)?,
+            (flag, _) => servers(flag.as_deref().unwrap_or(""))?.join(","),
+        };
         let protocol = file.take("security.protocol").map(|setting| setting.choice(&PROTOCOLS));
         let (uses_tls, uses_sasl) = protocol.transpose()?.unwrap_or_default();
         let tls = self.tls.resolve(&mut file, uses_tls)?;
         let login = self.sasl.resolve(&mut file, uses_sasl, tls.as_ref())?;
-        *taken = file.take_for_producers(is_wanted);
-        file.unused().iter().for_each(|note| super::say(note));
-        Ok((servers, Access { tls, login }))
+        Ok(Resolved { servers, access: Access { tls, login }, rest: file })
     }
 }
 
 /// Drops spaces, empty entries and listener names such as `SSL://`.
-fn servers(list: &str) -> Result<String, String> {
+fn servers(list: &str) -> Result<Vec<&str>, String> {
     let servers = list.split([',', ' ']).filter(|server| !server.is_empty());
     let servers: Vec<&str> = servers.filter_map(|server| server.rsplit("://").next()).collect();
     if servers.is_empty() {
@@ -93,5 +101,24 @@ fn servers(list: &str) -> Result<String, String> {
                     --command-config"
             .to_owned());
     }
-    Ok(servers.join(","))
+    Ok(servers)
+}
+
+/// The servers of a file. They are shown and stored, so an entry that is no address is left out: it may
+/// hold a login, or the next line.
+fn addresses(setting: &Setting) -> Result<String, String> {
+    let is_host = |host: &str| host.chars().all(|c| c.is_alphanumeric() || ".-_:[]%".contains(c));
+    let (good, bad): (Vec<&str>, Vec<&str>) =
+        servers(&setting.value)?.into_iter().partition(|server| {
+            server
+                .rsplit_once(':')
+                .is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok())
+        });
+    if good.is_empty() {
+        return Err(format!("{}: must be HOST:PORT, or several with commas", setting.quoted()));
+    }
+    if !bad.is_empty() {
+        super::say(&format!("{}: entries that are not HOST:PORT are not used", setting.origin));
+    }
+    Ok(good.join(","))
 }

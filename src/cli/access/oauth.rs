@@ -8,7 +8,8 @@ use std::time::Duration;
 use rustls::RootCertStore;
 use serde_json::Value;
 
-use super::properties::{JAAS, Properties, Setting};
+use super::properties::{JAAS, Properties};
+use super::setting::Setting;
 use super::tls::TlsArguments;
 use crate::load::client::oauth::{self, Endpoint, Source, Timing};
 use crate::load::client::sasl::Login;
@@ -36,7 +37,7 @@ const BUILT_IN: &str = "default oidc none client_credentials OAuthBearerLoginCal
 
 /// Fetches the first token.
 pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login, String> {
-    if let Some(Setting { origin, value }) = file.take("sasl.oauthbearer.config") {
+    if let Some(Setting { origin, value, .. }) = file.take("sasl.oauthbearer.config") {
         file.add_options(&origin, pairs(value.split_whitespace()));
     }
     let listed = file.take("sasl.oauthbearer.extensions").map(|it| it.value).unwrap_or_default();
@@ -51,7 +52,7 @@ pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login,
         let missing = || format!("{}: OAUTHBEARER needs {URL}; or {ALTERNATIVE}", file.name());
         return oauth::log_in(source.ok_or_else(missing)?, &extensions);
     };
-    let failed = |error: String| format!("{} = {}: {error}", url.origin, url.value);
+    let failed = |error: String| format!("{}: {error}", url.quoted());
     if let Some(path) = url.value.strip_prefix("file:") {
         let source = Source::File(path.strip_prefix("//").unwrap_or(path).into());
         return oauth::log_in(source, &extensions).map_err(failed);
@@ -212,9 +213,8 @@ fn unsecured(file: &mut Properties) -> Result<Option<Source>, String> {
     for (claim, setting) in file.take_options("unsecuredLoginStringClaim_") {
         claims.insert(claim, setting.value.into());
     }
-    for (claim, Setting { origin, value }) in file.take_options("unsecuredLoginNumberClaim_") {
-        let number: f64 =
-            value.parse().map_err(|_| format!("{origin} = {value}: must be a number"))?;
+    for (claim, Setting { origin, value, .. }) in file.take_options("unsecuredLoginNumberClaim_") {
+        let number: f64 = value.parse().map_err(|_| format!("{origin}: must be a number"))?;
         claims.insert(claim, number.into());
     }
     for (claim, Setting { value, .. }) in file.take_options("unsecuredLoginListClaim_") {

@@ -3,41 +3,21 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::client_file::ClientFile;
+use super::client_file::{ClientFile, is_known};
 use super::providers::Providers;
+use super::setting::Setting;
 use crate::config::files;
-use crate::config::units::{self, Scalar};
+use crate::config::secrets::{self, NO_KEY};
 use crate::config::workload::Client;
 
 /// Prefixes of the keys that can have an effect.
 const CONNECTION_KEYS: [&str; 5] = ["bootstrap.", "https.", "security.", "ssl.", "sasl."];
 
+/// Endings of the keys whose values may have any character.
+const CREDENTIALS: [&str; 5] = [".username", ".password", ".passphrase", ".client.id", ".secret"];
+
 /// Precedes the name of each option of `sasl.jaas.config` among the keys.
 pub(super) const JAAS: &str = "sasl.jaas.config ";
-
-/// One value. Not `Debug`: it may be a password.
-#[derive(Clone)]
-pub(in crate::cli) struct Setting {
-    /// File, line and key, for messages.
-    pub(in crate::cli) origin: String,
-    pub(in crate::cli) value: String,
-}
-
-impl Setting {
-    pub(super) fn choice<T: Copy>(&self, table: &[(&str, T)]) -> Result<T, String> {
-        units::choice(table)(&Scalar::Text(self.value.clone()))
-            .map_err(|allowed| format!("{} = {}: {allowed}", self.origin, self.value))
-    }
-
-    pub(super) fn flag(&self) -> Result<bool, String> {
-        self.choice(&[("true", true), ("false", false)])
-    }
-
-    pub(super) fn number(&self) -> Result<u32, String> {
-        let Setting { origin, value } = self;
-        value.parse().map_err(|_| format!("{origin} = {value}: must be a whole number"))
-    }
-}
 
 /// The settings of a file that have not been used yet.
 #[derive(Default)]
@@ -48,26 +28,16 @@ pub(super) struct Properties {
 }
 
 impl Properties {
-    pub(super) fn read(file: &Path, client: Option<Client>) -> Result<Properties, String> {
-        let text = text_of(file)
-            .map_err(|error| format!("--command-config {}: {error}", file.display()))?;
-        Properties::parse(&file.display().to_string(), &text, client)
-    }
-
     /// Placeholders are resolved. Outside the connection settings, one that cannot be stays as it is.
-    pub(super) fn parse(
-        file: &str,
-        text: &str,
-        client: Option<Client>,
-    ) -> Result<Properties, String> {
-        let ClientFile { client, settings } = ClientFile::parse(file, text, client)?;
+    pub(super) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
+        let ClientFile { client, settings } = read;
         let mut properties = Properties { file: file.to_owned(), client, settings };
         let providers = Providers::take(&mut properties);
-        for (key, Setting { origin, value }) in &mut properties.settings {
-            if CONNECTION_KEYS.iter().any(|prefix| key.starts_with(prefix)) {
-                *value = providers.resolve(value).map_err(|error| format!("{origin}: {error}"))?;
-            } else if let Ok(resolved) = providers.resolve(value) {
-                *value = resolved;
+        for (key, setting) in &mut properties.settings {
+            if let Err(error) = providers.fill(setting)
+                && is_of_connection(key)
+            {
+                return Err(format!("{}: {error}", setting.origin));
             }
         }
         Ok(properties)
@@ -112,10 +82,8 @@ impl Properties {
     /// Adds JAAS options that were found in the setting at `origin`.
     pub(super) fn add_options(&mut self, origin: &str, options: Vec<(String, String)>) {
         for (name, value) in options {
-            self.insert(
-                format!("{JAAS}{name}"),
-                Setting { origin: format!("{origin}: {name}"), value },
-            );
+            let key = Some(&*name).filter(|name| secrets::is_setting(name, &format!("={value}")));
+            self.insert(format!("{JAAS}{name}"), Setting::new(origin, key, value));
         }
     }
 
@@ -126,8 +94,12 @@ impl Properties {
 
     /// A note that names the keys that were not taken.
     pub(super) fn unused(&self) -> Option<String> {
-        unused(&self.file, self.settings.keys())
+        unused(&self.file, self.settings.iter())
     }
+}
+
+pub(super) fn is_of_connection(key: &str) -> bool {
+    CONNECTION_KEYS.iter().any(|prefix| key.starts_with(prefix))
 }
 
 /// The settings of the file that `flag` named, by their keys as written. A placeholder that cannot be
@@ -160,22 +132,22 @@ fn resolve_placeholders(name: String, settings: &mut BTreeMap<String, Setting>) 
     let lowered = settings.iter().map(|(key, setting)| (key.to_ascii_lowercase(), setting.clone()));
     let providers =
         Providers::take(&mut Properties { file: name, client: None, settings: lowered.collect() });
-    for Setting { value, .. } in settings.values_mut() {
-        if let Ok(resolved) = providers.resolve(value) {
-            *value = resolved;
-        }
+    for setting in settings.values_mut() {
+        // Whoever uses the setting reports a placeholder that remains.
+        let _ = providers.fill(setting);
     }
 }
 
-/// A note that names the `keys` of `file` that have no effect.
+/// A note that names the `settings` of `file` that have no effect.
 pub(in crate::cli) fn unused<'a>(
     file: &str,
-    keys: impl Iterator<Item = &'a String>,
+    settings: impl Iterator<Item = (&'a String, &'a Setting)>,
 ) -> Option<String> {
     // A stray line of a multi-line secret parses as a key, and must not be printed.
-    let is_key = |key: &str| key.contains('.') || ["acks", "listeners", "retries"].contains(&key);
-    let mut keys =
-        Vec::from_iter(keys.map(|key| if is_key(key) { key.as_str() } else { "(other)" }));
+    let mut keys = Vec::from_iter(settings.map(|(key, setting)| {
+        let is_key = key.contains('.') || ["acks", "listeners", "retries"].contains(&key.as_str());
+        if is_key && setting.shown_key().is_some() { key.as_str() } else { NO_KEY }
+    }));
     keys.sort_unstable();
     keys.dedup();
     (!keys.is_empty()).then(|| format!("{file}: not used: {}", keys.join(", ")))
@@ -187,43 +159,63 @@ pub(super) fn text_of(file: &Path) -> std::io::Result<String> {
         .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect()))
 }
 
-/// Keys and values in the order of the file.
+/// Keys and values in the order of the file, as Java reads them.
 pub(super) fn entries(file: &str, text: &str) -> Result<Vec<(String, Setting)>, String> {
+    let unescaped = |(key, mut setting): (String, Setting)| {
+        setting.value = unescape(&setting.value).ok_or_else(|| {
+            format!("{}: \\u must be followed by four hex digits", setting.origin)
+        })?;
+        Ok((key, setting))
+    };
+    joined_entries(file, text, |_, _| true).into_iter().map(unescaped).collect()
+}
+
+/// The same for librdkafka, whose tools know no escapes. A backslash stands for itself in a credential,
+/// and wherever Java's reading would fail or swallow a setting.
+pub(super) fn librdkafka_entries(file: &str, text: &str) -> Vec<(String, Setting)> {
+    let is_credential =
+        |key: &str| CREDENTIALS.iter().any(|ending| key.to_ascii_lowercase().ends_with(ending));
+    let mut all = joined_entries(file, text, |key, next| !is_credential(key) && !is_known(next));
+    for (_, setting) in all.iter_mut().filter(|(key, _)| !is_credential(key)) {
+        if let Some(value) = unescape(&setting.value) {
+            setting.value = value;
+        }
+    }
+    all
+}
+
+/// A line that ends in a backslash takes the next one in, if `continues` says so of their keys.
+fn joined_entries(
+    file: &str,
+    text: &str,
+    continues: impl Fn(&str, &str) -> bool,
+) -> Vec<(String, Setting)> {
     let mut entries = Vec::new();
     let text = text.replace("\r\n", "\n");
-    let mut lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
-    while let Some((line, number)) = lines.next() {
-        if is_comment(line) {
+    let mut lines = text.split(['\n', '\r']).map(str::trim).zip(1..).peekable();
+    while let Some((first, number)) = lines.next() {
+        if first.is_empty() || first.starts_with(['#', '!']) {
             continue;
         }
-        let mut line = line.to_owned();
-        while line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {
+        let mut line = first.to_owned();
+        while line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
+            && continues(key_of(first), lines.peek().map_or("", |(next, _)| key_of(next)))
+        {
             line.pop();
             line.push_str(lines.next().map_or("", |(next, _)| next));
         }
-        let (key, Setting { origin, value }) = entry(file, number, &line);
-        let value = unescape(&value)
-            .ok_or_else(|| format!("{origin}: \\u must be followed by four hex digits"))?;
-        entries.push((key, Setting { origin, value }));
+        let (key, rest) = line.split_at(key_of(&line).len());
+        let is_key = is_known(key) || (key == key_of(first) && secrets::is_setting(key, rest));
+        let rest = rest.trim_start();
+        let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim().to_owned();
+        let setting = Setting::new(&format!("{file}:{number}"), is_key.then_some(key), value);
+        entries.push((key.to_owned(), Setting { is_assembled: line != first, ..setting }));
     }
-    Ok(entries)
+    entries
 }
 
-/// The same without escapes and continued lines, as librdkafka's tools read a file.
-pub(super) fn verbatim_entries(file: &str, text: &str) -> Vec<(String, Setting)> {
-    let lines = text.lines().map(str::trim).zip(1..).filter(|(line, _)| !is_comment(line));
-    lines.map(|(line, number)| entry(file, number, line)).collect()
-}
-
-fn is_comment(line: &str) -> bool {
-    line.is_empty() || line.starts_with(['#', '!'])
-}
-
-fn entry(file: &str, number: usize, line: &str) -> (String, Setting) {
-    let (key, rest) = line.split_at(line.find(['=', ':', ' ', '\t']).unwrap_or(line.len()));
-    let rest = rest.trim_start();
-    let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim().to_owned();
-    (key.to_owned(), Setting { origin: format!("{file}:{number}: {key}"), value })
+fn key_of(line: &str) -> &str {
+    line.split(['=', ':', ' ', '\t']).next().unwrap_or_default()
 }
 
 fn unescape(text: &str) -> Option<String> {

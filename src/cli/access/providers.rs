@@ -5,23 +5,32 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::properties::{self, Properties};
+use super::setting::Setting;
 
 /// The class of each provider, by name.
-pub(super) struct Providers(BTreeMap<String, String>);
+pub(super) struct Providers(BTreeMap<String, Setting>);
 
 impl Providers {
     pub(super) fn take(file: &mut Properties) -> Providers {
         let names = file.take("config.providers").map(|it| it.value).unwrap_or_default();
         let provider = |name: &str| {
             let key = format!("config.providers.{name}.class").to_ascii_lowercase();
-            Some((name.to_owned(), file.take(&key)?.value))
+            Some((name.to_owned(), file.take(&key)?))
         };
         Providers(names.split(',').map(str::trim).filter_map(provider).collect())
     }
 
+    /// Replaces the placeholders of `setting`. After an error it is unchanged.
+    pub(super) fn fill(&self, setting: &mut Setting) -> Result<(), String> {
+        let resolved = self.resolve(&setting.value)?;
+        setting.is_assembled |= resolved != setting.value;
+        setting.value = resolved;
+        Ok(())
+    }
+
     /// `text` with every placeholder replaced. Replacements are not searched again. The result is
     /// trimmed, as in Kafka's Java client.
-    pub(super) fn resolve(&self, original: &str) -> Result<String, String> {
+    fn resolve(&self, original: &str) -> Result<String, String> {
         let (mut resolved, mut text) = (String::new(), original);
         while let Some((before, rest)) = text.split_once("${")
             && let Some((inside, after)) = rest.split_once('}')
@@ -48,7 +57,7 @@ impl Providers {
              config.providers and set config.providers.NAME.class, or use --password-file",
         )?;
         let (path, key) = reference.split_once(':').unwrap_or(("", reference));
-        let value = match class.rsplit('.').next() {
+        let value = match class.value.rsplit('.').next() {
             Some("FileConfigProvider") => from_file(path, key),
             Some("DirectoryConfigProvider") => {
                 properties::text_of(&Path::new(path).join(key)).map_err(|error| error.to_string())
@@ -57,11 +66,13 @@ impl Providers {
                 std::env::var(key).map_err(|_| "the environment variable is not set".to_owned())
             }
             _ => Err(format!(
-                "{class} is not supported: use FileConfigProvider, DirectoryConfigProvider, \
-                 EnvVarConfigProvider or --password-file"
+                "{} is not supported: use FileConfigProvider, DirectoryConfigProvider, \
+                 EnvVarConfigProvider or --password-file",
+                class.shown_value().unwrap_or("its class")
             )),
         };
-        value.map_err(|error| format!("cannot resolve ${{{name}:{reference}}}: {error}"))
+        // The reference may end in a default, as in `${env:PASSWORD:-secret}`.
+        value.map_err(|error| format!("cannot resolve ${{{name}:...}}: {error}"))
     }
 }
 

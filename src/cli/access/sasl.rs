@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-use super::properties::{Properties, Setting};
+use super::properties::Properties;
+use super::setting::Setting;
 use crate::config::files;
 use crate::load::client::sasl::{Login, Mechanism};
 use crate::runtime::engine::tls::Tls;
@@ -48,7 +49,7 @@ impl SaslArguments {
             };
         }
         let named = file.take("sasl.mechanism").or_else(|| file.take("sasl.mechanisms"));
-        if let Some(Setting { origin, value }) = file.take("sasl.jaas.config") {
+        if let Some(Setting { origin, value, .. }) = file.take("sasl.jaas.config") {
             let form = r#"LoginModule required username="NAME" password="SECRET";"#;
             let options = jaas_options(&value)
                 .ok_or_else(|| format!("{origin}: must have the form {form}"))?;
@@ -82,7 +83,12 @@ impl SaslArguments {
             Some(file) => first_line(file)
                 .map_err(|error| format!("--password-file {}: {error}", file.display()))?,
             None => password.or_else(|| std::env::var(PASSWORD).ok()).ok_or_else(|| {
-                format!("--user {user} needs a password: in --password-file FILE or in {PASSWORD}")
+                // A malformed line may have joined the password to the name in the file.
+                let who = match &self.user {
+                    Some(user) => format!("--user {user}"),
+                    None => format!("{}: the user", file.name()),
+                };
+                format!("{who} needs a password: in --password-file FILE or in {PASSWORD}")
             })?,
         };
         Ok(Some(Login { mechanism, user, password: password.into() }))

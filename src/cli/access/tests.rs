@@ -69,9 +69,10 @@ fn errors_and_unused_keys_are_named_without_secrets() {
         assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
     }
     let escaped = "security.protocol=SASL_PLAINTEXT\nsasl.password=hunter2\\u1";
-    let error = Properties::parse("f", escaped, Some(Client::Java)).err().unwrap();
+    let error = ClientFile::parse("f", escaped, Some(Client::Java)).err().unwrap();
     assert!(error.contains(":2: sasl.password: \\u must") && !error.contains("hunter2"), "{error}");
-    let file = Properties::parse("f", "linger.ms=5\nacks=all\nhunter2", None).unwrap();
+    let file = ClientFile::parse("f", "linger.ms=5\nacks=all\nhunter2", None).unwrap();
+    let file = Properties::of("f", file).unwrap();
     assert_eq!(file.unused().unwrap(), "f: not used: (other), acks, linger.ms");
 }
 
@@ -113,6 +114,21 @@ fn pem_may_be_on_one_line() {
         let store = open(pem.replace('\n', separator).as_bytes(), "").unwrap();
         assert_eq!(store.certificates, [made.cert.der().clone()]);
         assert_eq!(store.key.unwrap().secret_der(), made.signing_key.serialize_der());
+    }
+}
+
+#[test]
+fn a_file_for_librdkafka_may_have_escapes_and_continued_lines() {
+    let made = rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap();
+    for joint in [" \\\n  ", "\\\r\n", "\\n", "\\n\\\n", "\\r\\n", "\\u000a"] {
+        let [certificate, key] = [made.cert.pem(), made.signing_key.serialize_pem()]
+            .map(|pem| pem.trim().replace('\n', joint).replace('=', "\\="));
+        let text = format!(
+            "bootstrap.servers=a\\:1,\\\n b:2\nmetadata.broker.list=c:3\nsecurity.protocol=SSL\n\
+             ssl.ca.pem={certificate}\nssl.certificate.pem={certificate}\nssl.key.pem={key}\n"
+        );
+        let (servers, access) = resolve("--command-config", text).unwrap();
+        assert_eq!((servers.as_str(), access.tls.is_some()), ("a:1,b:2", true));
     }
 }
 

@@ -122,7 +122,7 @@ fn load(
             None => return Ok(None),
             Some((key, setting)) if key.ends_with("location") => {
                 let bytes = files::read_text(&files::expand_home(&setting.value));
-                (format!("{} = {}", setting.origin, setting.value), bytes)
+                (setting.quoted(), bytes)
             }
             Some((_, setting)) => (setting.origin, Ok(setting.value.into_bytes())),
         }

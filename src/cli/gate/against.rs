@@ -17,13 +17,14 @@ use signal_hook::consts::SIGTERM;
 use crate::analysis::compare::gate::Judgement;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{folder, time};
+use crate::config::log_dirs;
 use crate::harness::deployment::child::end_with_parent;
 use crate::kafka::types::Engine;
 use crate::kafka::types::cold::ColdSort;
 
 use super::super::exit::{Exit, Failure};
 use super::super::workloads::Overrides;
-use super::super::{run, say, share};
+use super::super::{directories, run, say, share};
 
 /// How often a running child is polled.
 const POLL: Duration = Duration::from_millis(50);
@@ -120,8 +121,15 @@ impl Arguments {
         Ok(session)
     }
 
+    /// The other program may be a release that would make its folders in a Kafka log directory.
+    pub(super) fn choose_directories(&mut self) -> Result<(), Failure> {
+        self.data = directories::for_data("--data", &self.data)?;
+        self.out = directories::for_results(&self.out)?;
+        Ok(())
+    }
+
     fn folder(&self) -> Result<PathBuf, Failure> {
-        fs::create_dir_all(&self.out).map_err(unusable("create", &self.out))?;
+        log_dirs::create_all_outside(&self.out).map_err(unusable("create", &self.out))?;
         let name = format!("gate-{}", time::folder_name(SystemTime::now()));
         folder::claim(&self.out, &name).map_err(|error| Failure::usage(&error))
     }
@@ -130,6 +138,8 @@ impl Arguments {
     fn workload(&self, file: Option<&Path>, folder: &Path) -> Result<PathBuf, Failure> {
         let (workload, text) = self.overrides.read_or(file, "gate")?;
         workload.notes.iter().for_each(|note| say(note));
+        let journals = workload.cluster.journal_directory.as_ref();
+        directories::check_setting("cluster.journal_directory", journals)?;
         let copy = folder.join("workload.toml");
         fs::write(&copy, text).map_err(unusable("write", &copy))?;
         Ok(copy)

@@ -85,7 +85,11 @@ fn percentile_parser() -> impl TypedValueParser<Value = &'static Percentile> {
 }
 
 /// `ackmark gate`
-pub fn run(arguments: &GateArguments) -> Result<Exit, Failure> {
+pub fn run(mut arguments: GateArguments) -> Result<Exit, Failure> {
+    if arguments.against.is_some() {
+        arguments.rounds.choose_directories()?;
+    }
+    let arguments = &arguments;
     if let (Some(folder), Some(new)) = (&arguments.history, &arguments.input) {
         return history::run(arguments, folder, new);
     }

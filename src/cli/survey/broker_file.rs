@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::broker_keys::BrokerKeys;
+use super::producer_file::read_codec;
 use crate::cli::access::{self, Setting};
+use crate::config::secrets;
 use crate::config::setup::brokers::{DAY_MS, Flushing, PROPERTIES_KEY, SHARED, fit_control};
 use crate::kafka::types::DurabilityMode::Fsync;
 use crate::survey::need::Need;
@@ -42,7 +44,7 @@ const NAMED_MAX: usize = 3;
 #[derive(Default)]
 pub(super) struct BrokerFile {
     tuning: BTreeMap<String, String>,
-    /// The keys that were meant to tune the brokers, but are misspelt or have no value.
+    /// The keys that were meant to tune the brokers, but are unknown or have no value.
     faulty: Vec<String>,
     notes: Vec<String>,
 }
@@ -54,11 +56,17 @@ impl BrokerFile {
         all: BTreeMap<String, Setting>,
         known: &BrokerKeys,
     ) -> Result<BrokerFile, String> {
-        let (mut file, mut unused) = (BrokerFile::default(), Vec::new());
-        for (key, Setting { origin, value }) in all {
-            let is_plain = !value.is_empty()
-                && value.chars().all(|c| c.is_ascii_graphic() && !",\\".contains(c));
-            if known.lacks(&key)
+        let (mut file, mut unused) = (BrokerFile::default(), BTreeMap::new());
+        for (key, mut setting) in all {
+            let is_public =
+                known.is_public(&key) || (!known.lacks(&key) && is_harmless(&key, &setting.value));
+            if is_public {
+                setting.confirm_key(&key);
+            }
+            let Setting { origin, value, .. } = &setting;
+            if setting.shown_key().is_none() {
+                unused.insert(key, setting);
+            } else if known.lacks(&key)
                 && let Some(meant) = known.nearest(&key)
             {
                 file.notes.push(format!("{origin}: unknown to this Kafka: did you mean {meant}?"));
@@ -67,18 +75,20 @@ impl BrokerFile {
                 file.notes.push(format!("{origin}: not used: its ${{…}} is unresolved"));
                 file.faulty.extend(is_tuning(&key).then_some(key));
             } else if !is_tuning(&key) || value.is_empty() {
-                unused.push(key);
-            } else if let Some(allowed) = known.refusal(&key, &value) {
-                return Err(format!("{origin} = {}: {allowed}", value.escape_debug()));
-            } else if is_plain {
-                if known.lacks(&key) {
-                    file.notes.push(format!(
-                        "{origin}: unknown to this Kafka's manual, so it may have no effect"
-                    ));
-                }
-                file.tuning.insert(key, value);
+                unused.insert(key, setting);
+            } else if !is_public {
+                // What is applied is stored, and a plug-in's key may hold a secret.
+                file.notes.push(format!(
+                    "{origin}: not used: unknown to this Kafka's manual; \
+                     --set {PROPERTIES_KEY}=KEY=VALUE applies it"
+                ));
+                file.faulty.push(key);
+            } else if let Some(allowed) = known.refusal(&key, value) {
+                return Err(format!("{}: {allowed}", setting.quoted()));
+            } else if value.is_ascii() && secrets::is_word(value) && !value.contains(',') {
+                file.tuning.insert(key, setting.value);
             } else {
-                unused.push(key);
+                unused.insert(key, setting);
             }
         }
         file.notes.extend(access::unused(name, unused.iter()));
@@ -130,7 +140,8 @@ impl BrokerFile {
             [("Kafka and its control", &Vec::from_iter(followed)), ("Kafka", &pairs)]
         {
             if !list.is_empty() {
-                self.notes.push(format!("Applied to {whom}: {}", list.join(", ")));
+                self.notes
+                    .push(format!("Applied to {whom}: {}", secrets::masked(&list.join(", "))));
             }
         }
         settings.extend((!pairs.is_empty()).then(|| (PROPERTIES_KEY.to_owned(), pairs.join(","))));
@@ -178,6 +189,14 @@ impl BrokerFile {
             need.setup.flushing = Some(flushing);
         }
     }
+}
+
+/// Whether a setting may be stored although Kafka did not list its keys.
+fn is_harmless(key: &str, value: &str) -> bool {
+    let pair = format!("{key}={value}");
+    let is_typed =
+        value.parse::<f64>().is_ok() || value.parse::<bool>().is_ok() || read_codec(value).is_ok();
+    is_typed && is_tuning(key) && secrets::masked(&pair) == pair
 }
 
 fn is_tuning(key: &str) -> bool {

@@ -22,7 +22,8 @@ impl BrokerKeys {
         let keys = BrokerKeys::parse(&String::from_utf8_lossy(&page));
         if keys.0.is_empty() {
             say(&format!(
-                "Kafka {} did not list its properties, so their spelling is not checked.",
+                "Kafka {} did not list its properties, so their spelling is not checked, and only \
+                 numbers, flags and codecs are applied.",
                 jars.version()
             ));
         }
@@ -40,6 +41,11 @@ impl BrokerKeys {
             Some((key.to_owned(), (cell("Type")?, cell("Valid Values")?)))
         };
         BrokerKeys(page.split("<h4>").filter_map(entry).collect())
+    }
+
+    /// Whether Kafka lists `key`, and not as a password.
+    pub(super) fn is_public(&self, key: &str) -> bool {
+        self.0.get(key).is_some_and(|(kind, _)| kind != "password")
     }
 
     pub(super) fn lacks(&self, key: &str) -> bool {

@@ -76,21 +76,22 @@ pub(super) fn budget(text: &str) -> Result<Duration, String> {
 }
 
 /// `ackmark survey`
-pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
+pub fn run(mut arguments: SurveyArguments) -> Result<Exit, Failure> {
     let interrupt = signals::stop_flag()?;
-    let request = request(arguments)?;
+    let mut request = request(&arguments)?;
+    let place = if arguments.dry_run { directories::for_data } else { directories::prepare_data };
+    for directory in &mut request.directories {
+        *directory = place("DIR", directory)?;
+    }
+    arguments.out = directories::for_results(&arguments.out)?;
+    let journals = request.options.settings.get("journal_directory");
+    directories::check_setting("journal_directory", journals)?;
     if arguments.dry_run {
         directories::check_out(&arguments.out, stored::NAME)?;
         print(&survey::run::preview::preview(&request).map_err(failure)?)?;
         return Ok(Exit::Done);
     }
-    request.directories.iter().for_each(directories::remove_leftovers);
-    request
-        .options
-        .settings
-        .get("journal_directory")
-        .into_iter()
-        .for_each(directories::remove_leftovers);
+    journals.into_iter().for_each(directories::remove_leftovers);
     directories::prepare_out(&arguments.out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());
     let measured = survey::run::run(&request, &interrupt, &say).map_err(failure)?;
@@ -105,11 +106,12 @@ pub(super) fn conclude(
     budget: Duration,
     is_interrupted: bool,
 ) -> Result<Exit, Failure> {
-    let SurveyRun { mut survey, workloads, error } = measured;
+    let SurveyRun { mut survey, mut workloads, error } = measured;
     if survey.is_empty() {
         return Err(error.map_or_else(|| nothing_measured(budget, is_interrupted), failure));
     }
     survey.set_command(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
+    survey.hide_secrets(&mut workloads);
     let summary = questions::answer(&survey);
     say("");
     let printed = print(&screen::render(&survey, &summary));

@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::cli::access::{Setting, dotted};
+use crate::config::secrets::NO_KEY;
 use crate::config::setup::keys::{self, Role};
 use crate::config::setup::producers::{
     IN_FLIGHT_MAX, JAVA_IN_FLIGHT, JAVA_LINGER, LIBRDKAFKA_BATCH_BYTES, Producers,
@@ -153,10 +154,7 @@ impl ProducerFile {
             let is_its_file = signs.iter().any(|sign| self.settings.contains_key(*sign));
             for (key, value) in defaults.iter().filter(|_| is_its_file) {
                 if let Entry::Vacant(entry) = self.settings.entry((*key).to_owned()) {
-                    entry.insert(Setting {
-                        origin: format!("{framework}: {key}"),
-                        value: (*value).to_owned(),
-                    });
+                    entry.insert(Setting::new(framework, Some(key), (*value).to_owned()));
                     self.notes.push(format!(
                         "This is a file of {framework}, whose producers default to {key}={value}."
                     ));
@@ -276,14 +274,19 @@ impl ProducerFile {
         wish.is_some()
     }
 
+    /// The value is repeated only if a table has the key, since any other may hold a secret.
     fn refuse(&mut self, name: &str, reason: &str) {
-        let Some(Setting { origin, value }) = self.settings.get(name) else { return };
-        let written = origin.rsplit(": ").next().unwrap_or(name).escape_debug().to_string();
-        let shown = value.escape_debug().to_string();
-        let note = format!("{origin} = {shown}: not used: {reason}");
-        let is_name = name.ends_with(".id") || shown.is_empty() || shown.len() > SHOWN_MAX;
-        self.unapplied.push(if is_name { written } else { format!("{written}={shown}") });
-        self.notes.push(note);
+        let Some(setting) = self.settings.get(name) else { return };
+        let is_public = keys::find(name).is_some_and(|key| key.role != Role::Connection)
+            || GUARANTEES.iter().any(|(key, _)| *key == name);
+        let subject = if is_public { setting.quoted() } else { setting.origin.clone() };
+        self.notes.push(format!("{subject}: not used: {reason}"));
+        let written = setting.shown_key().unwrap_or(NO_KEY).escape_debug();
+        let shown = setting.shown_value().filter(|_| is_public && !name.ends_with(".id"));
+        self.unapplied.push(match shown {
+            Some(value) if (1..=SHOWN_MAX).contains(&value.len()) => format!("{written}={value}"),
+            _ => written.to_string(),
+        });
     }
 }
 
@@ -313,7 +316,7 @@ pub(super) mod tests {
                     .filter(|known| known.role == Role::Applied)
                     .map_or(key, |known| known.names[0])
                     .to_owned(),
-                Setting { origin: format!("f:{line}: {key}"), value: value.to_owned() },
+                Setting::new(&format!("f:{line}"), Some(key), value.to_owned()),
             )
         };
         text.split(' ').zip(1..).map(entry).collect()
@@ -395,12 +398,12 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_key_that_only_resembles_a_producers_is_named() {
+    fn a_key_that_only_resembles_a_producers_is_named_without_its_value() {
         let text = "batch.num.messages=5 kafka_linger_ms=9 linger.sm=9 processing.guarantee=exactly_once_v2";
         let (wishes, file) = read(&format!("{text} application.id=a"), Wishes::default());
         assert_eq!(
             (file.unapplied.join(" ").as_str(), wishes.linger),
-            (text, Some(Duration::from_millis(100)))
+            (text.replace("=9", "").as_str(), Some(Duration::from_millis(100)))
         );
         assert!(!bears_on_load("consumer.send.buffer.bytes") && !bears_on_load("group.id"));
     }

@@ -108,7 +108,7 @@ impl ProducerFlags {
         let mut file = ProducerFile { settings, ..ProducerFile::default() };
         if let Some(path) = &self.producer_config {
             let own = access::read_client_file("--producer-config", path, self.client)?;
-            let others = own.settings.keys().filter(|key| !producer_file::bears_on_load(key));
+            let others = own.settings.iter().filter(|(key, _)| !producer_file::bears_on_load(key));
             file.notes.extend(access::unused(&path.display().to_string(), others));
             // The login may be that of another tool than the producers.
             client = own.client;

@@ -14,6 +14,7 @@ pub mod hosts;
 pub mod rebalance;
 pub mod reference;
 pub mod replication;
+pub(crate) mod secrets;
 pub mod table;
 pub mod units;
 pub mod values;

@@ -15,9 +15,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::files;
 use super::units::Scalar;
+use super::{files, secrets};
 use crate::config::keys;
+
+/// An error does not repeat the values of these keys.
+pub(super) const MAY_HOLD_LOGINS: [&str; 2] = ["buckets", "kafka_properties"];
 
 /// A key that may be left out.
 pub(super) type Field = Option<Spanned<Scalar>>;
@@ -203,12 +206,13 @@ impl<'a> Source<'a> {
         problem: impl Into<String>,
     ) -> ConfigError {
         let (line, column) = self.place(span.start);
+        let may_hold_login = MAY_HOLD_LOGINS.iter().any(|name| key.ends_with(name));
         ConfigError::Value {
             file: self.file.display().to_string(),
             line,
             column,
             key: key.to_owned(),
-            value: value.to_string(),
+            value: if may_hold_login { secrets::HIDDEN.to_owned() } else { value.to_string() },
             problem: problem.into(),
         }
     }

@@ -9,6 +9,8 @@ use super::{Matrix, PRESET};
 use crate::config::keys;
 use crate::config::keys::rebalance::varied::Varied;
 use crate::config::keys::table::Table as _;
+use crate::config::read::MAY_HOLD_LOGINS;
+use crate::config::secrets;
 
 /// Arrays of tables, whose entries are addressed by a number from 1.
 const REPEATED: [&str; 2] = ["fault", "group_event"];
@@ -32,7 +34,9 @@ impl FromStr for Override {
 
 impl fmt::Display for Override {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "--set {}={}", self.key, self.value)
+        let may_hold_login = MAY_HOLD_LOGINS.iter().any(|name| self.key.ends_with(name));
+        let value = if may_hold_login { secrets::HIDDEN } else { &self.value };
+        write!(f, "--set {}", secrets::masked(&format!("{}={value}", self.key)))
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::cluster::storage::{PartitionLog, Preparer, ShardStorage, StorageError, StorageOptions};
+use crate::config::log_dirs;
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::kafka::record::BatchBuilder;
@@ -39,7 +40,7 @@ pub(crate) fn run(
     concurrency: u64,
     duration: Duration,
 ) -> Result<f64, Box<dyn Error>> {
-    std::fs::create_dir(directory)?;
+    log_dirs::create_outside(directory)?;
     let measured = measure(directory, concurrency, duration);
     std::fs::remove_dir_all(directory)?;
     measured

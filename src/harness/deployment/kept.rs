@@ -17,6 +17,7 @@ use uuid::Uuid;
 
 use crate::config::ConfigError;
 use crate::config::defaults::CONTROLLER_NODE_ID;
+use crate::config::log_dirs;
 use crate::config::node::{BrokerConfig, ControllerConfig};
 use crate::config::node_file::NewNode;
 use crate::kafka::types::{BrokerId, DurabilityMode};
@@ -147,7 +148,7 @@ impl LocalCluster {
     pub fn start(plan: &Plan) -> Result<LocalCluster, LocalClusterError> {
         let files =
             |path: &Path, source| LocalClusterError::Files { path: path.to_owned(), source };
-        fs::create_dir_all(&plan.folder).map_err(|source| files(&plan.folder, source))?;
+        log_dirs::create_all_outside(&plan.folder).map_err(|source| files(&plan.folder, source))?;
         if node_files(&plan.folder, "controller").map_err(|e| files(&plan.folder, e))?.is_empty() {
             for (name, text) in new_files(plan)? {
                 let file = plan.folder.join(name);

@@ -15,6 +15,7 @@ use super::filesystem::{StorageClass, kind_of};
 use super::host_facts::kernel_id;
 use super::system_calls;
 pub(crate) use crate::cluster::storage::remove_tree;
+use crate::config::log_dirs;
 
 const PREFIX: &str = "ackmark-";
 const MARKER: &str = ".ackmark-owner";
@@ -31,7 +32,7 @@ pub(crate) struct OwnedFolder {
 
 impl OwnedFolder {
     pub(crate) fn create(path: PathBuf) -> io::Result<OwnedFolder> {
-        fs::create_dir(&path)?;
+        log_dirs::create_outside(&path)?;
         Ok(OwnedFolder { marker: mark(&path).ok(), path })
     }
 

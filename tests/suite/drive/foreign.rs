@@ -49,6 +49,8 @@ pub(super) struct Proxy {
     connections_max: Option<usize>,
     pub(super) connections: AtomicUsize,
     requires_sasl: bool,
+    /// If set, any other password is refused.
+    password: Option<&'static str>,
     refuses_deletion: bool,
     pub(super) produced: AtomicUsize,
     renewals: AtomicUsize,
@@ -142,6 +144,14 @@ impl Proxy {
             Request::SaslHandshake(_) => Response::SaslHandshake(
                 SaslHandshakeResponse::default().with_mechanisms(vec!["PLAIN".into()]),
             ),
+            Request::SaslAuthenticate(login)
+                if self.password.is_some_and(|it| !login.auth_bytes.ends_with(it.as_bytes())) =>
+            {
+                let code = ErrorCode::SaslAuthenticationFailed.code();
+                Response::SaslAuthenticate(
+                    SaslAuthenticateResponse::default().with_error_code(code),
+                )
+            }
             Request::SaslAuthenticate(_) => Response::SaslAuthenticate(
                 SaslAuthenticateResponse::default().with_session_lifetime_ms(1_400),
             ),
@@ -300,4 +310,35 @@ fn sasl_sessions_are_renewed_under_load_and_a_missing_user_is_explained() {
 
     let said = ends_with(3, foreign.drive("1s", &[]));
     assert!(said.contains("requires SASL (PLAIN): pass --user"), "{said}");
+}
+
+#[test]
+fn a_file_that_connects_only_as_plain_properties_is_read_so() {
+    let password = Some(r"a\b #c");
+    let foreign = Foreign::start(Proxy { requires_sasl: true, password, ..Proxy::default() });
+    let head = format!(
+        "bootstrap.servers={}\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanisms=PLAIN\n\
+         sasl.username=me\nsasl.password=",
+        foreign.bootstrap
+    );
+    let escaped = format!(r"{head}a\\b #c");
+    let yaml = escaped.replace('=', ": ");
+    for (text, status, is_plain) in [
+        (format!(r"{head}a\b #c"), 0, false),
+        (format!(r"{head}a\\b #d"), 3, false),
+        (format!("{head}a\\\\\\\n  b #c"), 0, true),
+        (format!("#\0\n{escaped}"), 0, true),
+        (format!("kafka:\n {}", yaml.replace('\n', "\n ")), 0, true),
+        (format!("name: a\n---\n{yaml}"), 2, false),
+        (escaped, 0, true),
+        (yaml, 0, true),
+    ] {
+        let file = foreign.folder.path().join("client.yaml");
+        fs::write(&file, &text).unwrap();
+        let words = ["topics", "--describe", "--command-config", file.to_str().unwrap()];
+        let output = crate::client::ackmark(&words);
+        let said = String::from_utf8_lossy(&output.stderr);
+        let found = (output.status.code(), said.contains("read as plain Java properties"));
+        assert_eq!(found, (Some(status), is_plain), "{text}\n{said}");
+    }
 }

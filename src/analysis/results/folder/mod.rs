@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use crate::config::log_dirs;
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 
 use super::schema::{Cell, Latency, RunResult, SCHEMA_VERSION};
@@ -102,7 +103,7 @@ pub enum LoadError {
 /// [`WriteError`]
 pub fn prepare(out: &Path, name: &str) -> Result<(), WriteError> {
     let parent = out.join(name);
-    fs::create_dir_all(&parent).map_err(failed("create", &parent))?;
+    create(&parent).map_err(failed("create", &parent))?;
     let trial = parent.join(format!(".trial-{}", uuid::Uuid::new_v4()));
     File::create(&trial).map_err(failed("write in", &parent))?;
     fs::remove_file(&trial).map_err(failed("remove", &trial))
@@ -116,7 +117,7 @@ pub fn prepare(out: &Path, name: &str) -> Result<(), WriteError> {
 /// [`WriteError`]; then no folder of that name is left behind.
 pub fn write(out: &Path, folder_name: &str, result: &RunResult) -> Result<PathBuf, WriteError> {
     let parent = out.join(&result.workload.name);
-    fs::create_dir_all(&parent).map_err(failed("create", &parent))?;
+    create(&parent).map_err(failed("create", &parent))?;
     let hidden = parent.join(format!(".{folder_name}.{}", result.run_id));
     fs::create_dir(&hidden).map_err(failed("create", &hidden))?;
     let outcome = fill(&hidden, result).and_then(|()| publish(&hidden, &parent, folder_name));
@@ -254,7 +255,7 @@ pub fn claim(parent: &Path, folder_name: &str) -> Result<PathBuf, WriteError> {
             later => format!("{folder_name}-{later}"),
         };
         let folder = parent.join(name);
-        match fs::create_dir(&folder) {
+        match log_dirs::create_outside(&folder) {
             Ok(()) => return Ok(folder),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(failed("create", &folder)(error)),
@@ -262,6 +263,11 @@ pub fn claim(parent: &Path, folder_name: &str) -> Result<PathBuf, WriteError> {
     }
     let taken = parent.join(folder_name);
     Err(failed("create", &taken)(io::Error::from(io::ErrorKind::AlreadyExists)))
+}
+
+/// Makes `folder` and its parents, unless it lies in a Kafka log directory.
+pub(crate) fn create(folder: &Path) -> io::Result<()> {
+    log_dirs::create_all_outside(folder)
 }
 
 pub(super) fn sync_folder(folder: &Path) -> Result<(), WriteError> {

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::config::keys::secrets;
 use crate::config::keys::units::{self, Scalar};
 use crate::config::keys::values::Values;
 
@@ -26,8 +27,11 @@ impl Values for Properties {
     }
 
     fn write(&self, value: &Self::Value) -> Scalar {
-        let pairs = value.iter().map(|(name, value)| format!("{name}={value}"));
-        Scalar::Text(Vec::from_iter(pairs).join(","))
+        Scalar::Text(listed(value))
+    }
+
+    fn described(&self, value: &Self::Value) -> Value {
+        secrets::masked(&listed(value)).into()
     }
 
     fn schema(&self) -> Value {
@@ -37,4 +41,8 @@ impl Values for Properties {
     fn allowed(&self) -> String {
         "name=value pairs separated by commas".to_owned()
     }
+}
+
+fn listed(properties: &[(String, String)]) -> String {
+    Vec::from_iter(properties.iter().map(|(name, value)| format!("{name}={value}"))).join(",")
 }

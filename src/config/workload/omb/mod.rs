@@ -117,7 +117,8 @@ struct Translation<'a> {
 
 impl Translation<'_> {
     fn note(&mut self, key: &str, what: &str) {
-        let written = self.yaml.get(key).map_or(String::new(), |value| format!(" = {value}"));
+        let known = self.yaml.get(key).filter(|_| KEYS.contains(&key));
+        let written = known.map_or(String::new(), |value| format!(" = {}", yaml::shown(value)));
         self.notes.push(format!("OpenMessaging Benchmark: {key}{written}: {what}"));
     }
 

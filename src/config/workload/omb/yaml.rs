@@ -8,8 +8,13 @@ use saphyr::{LoadableYamlNode as _, MarkedYaml, Marker, Scalar as Plain, YamlDat
 
 use crate::config::files;
 use crate::config::read::ConfigError;
+use crate::config::secrets;
+use crate::config::setup::keys;
 use crate::config::units::{self, Scalar};
 use crate::config::workload::limits::check_yaml;
+
+/// The properties of a driver file that are read beside the producers'.
+const TOPIC_KEYS: [&str; 3] = ["min.insync.replicas", "flush.messages", "flush.ms"];
 
 pub(super) struct Yaml<'a> {
     file: &'a Path,
@@ -70,8 +75,11 @@ impl<'a> Yaml<'a> {
             let Some((_, place)) = self.values.get(*block) else { continue };
             let text = self.value(block, None, units::text)?.replace("\\\n", "");
             let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', '!']));
-            for (key, value) in lines.filter_map(|line| line.split_once(['=', ':', ' '])) {
-                let value = Scalar::Text(value.trim_start_matches(['=', ':', ' ']).to_owned());
+            for (key, rest) in lines.filter_map(|it| Some(it.split_at(it.find(['=', ':', ' '])?))) {
+                let is_known = keys::find(key).is_some() || TOPIC_KEYS.contains(&key);
+                let key =
+                    if is_known || secrets::is_setting(key, rest) { key } else { secrets::NO_KEY };
+                let value = Scalar::Text(rest.trim_start_matches(['=', ':', ' ']).to_owned());
                 values.insert(key.to_owned(), (Some(value), *place));
             }
         }
@@ -82,10 +90,12 @@ impl<'a> Yaml<'a> {
         self.values.get(key)?.0.as_ref()
     }
 
-    /// Escaped for a terminal.
+    /// A key that is no name may be a malformed line with a secret, and is not repeated.
     pub(super) fn keys_except(&self, known: &[&str]) -> Vec<String> {
         let others = self.values.keys().filter(|key| !known.contains(&key.as_str()));
-        others.map(|key| key.escape_debug().to_string()).collect()
+        others
+            .map(|key| if secrets::is_name(key) { key } else { secrets::NO_KEY }.to_owned())
+            .collect()
     }
 
     /// The key is needed if it has no default.
@@ -121,10 +131,18 @@ impl<'a> Yaml<'a> {
                 line: place.line(),
                 column: place.col() + 1,
                 key,
-                value: value.as_ref().map_or("[…]".to_owned(), Scalar::to_string),
+                value: value.as_ref().map_or("[…]".to_owned(), shown),
                 problem,
             },
             None => ConfigError::Absent { file, line: 1, column: 1, key, problem },
         }
+    }
+}
+
+/// The value of a known key for a message. A wrong indentation joins the next line to it.
+pub(super) fn shown(value: &Scalar) -> String {
+    match value {
+        Scalar::Text(text) if !secrets::is_word(text) => secrets::HIDDEN.to_owned(),
+        _ => value.to_string(),
     }
 }

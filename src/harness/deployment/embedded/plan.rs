@@ -1,12 +1,12 @@
 //! A cluster's launch parameters and its nodes' addresses.
 
-use std::fs;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use super::ClusterError;
 use crate::config::cells::ClusterVariant;
+use crate::config::log_dirs;
 use crate::config::workload::{Cluster as Settings, GroupExperiment, Workload};
 use crate::harness::deployment::child::reserve_addresses;
 use crate::harness::deployment::hosts::Hosts;
@@ -75,11 +75,12 @@ impl<'a> Plan<'a> {
 
     /// Makes the cluster's folder in every data directory. Returns the brokers' data directories.
     pub(super) fn create_folders(&self) -> Result<Box<[PathBuf]>, ClusterError> {
-        fs::create_dir(&self.folder)
+        log_dirs::create_outside(&self.folder)
             .map_err(|source| ClusterError::Files { path: self.folder.clone(), source })?;
         for directory in &self.settings.more_data_dirs {
             let path = layout::mirrored(&self.folder, directory);
-            fs::create_dir_all(&path).map_err(|source| ClusterError::Files { path, source })?;
+            log_dirs::create_all_outside(&path)
+                .map_err(|source| ClusterError::Files { path, source })?;
         }
         Ok((1..=self.settings.brokers).map(|id| self.data_dir(&format!("broker-{id}"))).collect())
     }

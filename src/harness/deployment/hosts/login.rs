@@ -11,6 +11,7 @@ use std::process::{Command, Output, Stdio};
 
 use super::HostError;
 use crate::config::hosts::Host;
+use crate::config::log_dirs;
 use crate::harness::deployment::child::keep::NODES;
 use crate::harness::deployment::child::{Launch, banner, end_with_parent};
 
@@ -73,8 +74,11 @@ impl Login {
         let bytes = file.metadata().map_err(failed)?.len();
         let (folders, nodes, copy) = (self.in_each(""), self.in_each(NODES), self.program());
         let removal = removal(&folders, MOUNTS);
+        let directories = Vec::from_iter(self.host.directories().iter().map(|it| quoted(it)));
+        let outside = log_dirs::script_requiring_outside(&directories.join(" "));
         let script = format!(
-            "umask 077; for d in {folders} {nodes}; do test -d \"$d\" || mkdir \"$d\" || exit; done; \
+            "{outside}; umask 077; \
+             for d in {folders} {nodes}; do test -d \"$d\" || mkdir \"$d\" || exit; done; \
              test -e {copy} || {{ cat > {copy}.part && test $(wc -c < {copy}.part) -eq {bytes} && \
              chmod 700 {copy}.part && mv {copy}.part {copy} || {{ {removal}; exit 1; }}; }}; \
              echo {COPIED}$(uname -m) $(getconf GNU_LIBC_VERSION 2>/dev/null) >&2; {copy} --version"

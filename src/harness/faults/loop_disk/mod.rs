@@ -21,6 +21,7 @@ use std::process::{Command, Output};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::config::log_dirs;
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::measure::{clock, threads};
 
@@ -122,6 +123,11 @@ impl LoopDisk {
             let path = path.to_owned();
             move |source| LoopDiskError::File { path, source }
         };
+        // The mount point itself may be the log directory of a Kafka that the run starts.
+        mount_point
+            .parent()
+            .map_or(Ok(()), log_dirs::require_outside)
+            .map_err(failed(mount_point))?;
         let file = File::create_new(image).map_err(failed(image))?;
         file.set_len(size_bytes).map_err(failed(image))?;
         fs::create_dir_all(mount_point).map_err(failed(mount_point))?;
