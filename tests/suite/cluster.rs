@@ -26,7 +26,8 @@ use ackmark::record;
 use ackmark::storage::default_route;
 use ackmark::system::child::free_addresses;
 use ackmark::types::{
-    Acks, BrokerId, DurabilityMode, EngineKind, Offset, PartitionId, Replication, StorePlace,
+    Acks, BrokerId, CommitRoute, DurabilityMode, EngineKind, LogLayout, Offset, PartitionId,
+    Replication, StorePlace,
 };
 use ackmark::wire::{Request, Response};
 use kafka_protocol::messages::MetadataRequest;
@@ -42,6 +43,8 @@ const CONTROLLER_ID: i32 = 100;
 pub struct Shape {
     pub engine: EngineKind,
     pub durability: DurabilityMode,
+    /// The commit route and the layout, if not the defaults.
+    pub write_path: Option<(CommitRoute, LogLayout)>,
     pub shards: usize,
     pub session_timeout: Duration,
     /// 1 or 3.
@@ -70,6 +73,7 @@ impl Shape {
         Shape {
             engine: EngineKind::Uring,
             durability,
+            write_path: None,
             shards: 1,
             // Long enough for a loaded machine's hiccups, short enough to wait for in a test.
             session_timeout: Duration::from_secs(2),
@@ -553,6 +557,11 @@ fn broker_config(cluster: &Cluster, id: i32) -> BrokerConfig {
         memory_bytes: 1 << 20,
         ..config.log
     };
+    if let Some((route, layout)) = shape.write_path {
+        (config.log.commit_route, config.storage.layout) = (route, layout);
+        // Many such clusters run side by side.
+        (config.storage.journal_bytes, config.memory_bytes_max) = (4 << 20, 4 << 20);
+    }
     config
 }
 

@@ -221,6 +221,72 @@ fn a_broker_that_missed_a_rebuild_yields_all_logs_but_those_that_only_it_has() {
     assert!(StoredBatches::open(&strays[0].path()).unwrap().next().unwrap().is_ok());
 }
 
+/// A cluster that was rebuilt without brokers 1 and 2, which have the topic `t` and are still down.
+/// Broker 1 alone has the record `late`.
+fn rebuilt_without_the_replicas() -> Cluster {
+    let mut cluster = Cluster::start(Shape { shards: 2, ..Shape::plain(DurabilityMode::Fsync) });
+    let early = [3, cluster.add_broker(), cluster.add_broker()];
+    administer(&cluster, "topics --create --topic others --replica-assignment 3,4,5");
+    administer(
+        &cluster,
+        "topics --create --topic t --replica-assignment 1:2 --config min.insync.replicas=1",
+    );
+    append(&cluster, "t", "early");
+    early.into_iter().for_each(|id| cluster.stop_broker(id));
+    administer(&cluster, "topics --create --topic later --replica-assignment 2");
+    append(&cluster, "later", "late");
+    cluster.stop_broker(2);
+    append(&cluster, "t", "late");
+    cluster.stop_broker(1);
+    cluster.kill_controllers();
+    early.into_iter().for_each(|id| cluster.restart_broker(id));
+    assert_eq!(rebuild_from(&mut cluster, 5), None);
+    cluster
+}
+
+#[test]
+fn replicas_that_all_missed_a_rebuild_keep_their_logs_until_the_longest_leads() {
+    let mut cluster = rebuilt_without_the_replicas();
+    let [first, second] = [1, 2].map(|id| cluster.data_dir(id).join("t-0/superseded"));
+    cluster.restart_broker(2);
+    wait("the mark", || second.exists());
+    assert!(cluster.partitions(2, "t")[0]["leader"].is_null());
+    cluster.stop_broker(2);
+    (1..=2).for_each(|id| cluster.restart_broker(id));
+    wait("the ISR", || cluster.partitions(2, "t")[0]["isr"].as_array().unwrap().len() == 2);
+    assert_serves(&cluster, "t", &["early", "late"]);
+    assert!(!first.exists() && !second.exists());
+    assert!(cluster.said_by_broker(2).contains("t-0: moved to"));
+}
+
+#[test]
+fn a_log_from_stray_is_served_again_once_it_is_the_only_one_of_its_partition() {
+    let mut cluster = rebuilt_without_the_replicas();
+    // The operator does not wait for broker 1, which then yields the longer log.
+    cluster.restart_broker(2);
+    let elect = "elect-leaders --election-type longest-log-proactive --topic t --partition 0";
+    administer(&cluster, elect);
+    assert_serves(&cluster, "t", &["early"]);
+    cluster.restart_broker(1);
+    wait("the ISR", || cluster.partitions(2, "t")[0]["isr"].as_array().unwrap().len() == 2);
+    for id in 1..=2 {
+        cluster.stop_broker(id);
+        fs::remove_dir_all(cluster.data_dir(id).join("t-0")).unwrap();
+    }
+    let stray = fs::read_dir(cluster.data_dir(1).join("stray")).unwrap().next().unwrap().unwrap();
+    fs::rename(stray.path(), cluster.data_dir(1).join("t-0")).unwrap();
+    (1..=2).for_each(|id| cluster.restart_broker(id));
+    assert_serves(&cluster, "t", &["early", "late"]);
+}
+
+#[test]
+fn a_late_replica_does_not_yield_to_one_with_an_empty_disk() {
+    let mut cluster = rebuilt_without_the_replicas();
+    fs::remove_dir_all(cluster.data_dir(2)).unwrap();
+    (1..=2).for_each(|id| cluster.restart_broker(id));
+    assert_serves(&cluster, "t", &["early", "late"]);
+}
+
 #[test]
 fn a_flipped_bit_in_a_leader_epoch_is_one_damaged_log_and_no_restore() {
     let mut cluster = Cluster::start(Shape::plain(DurabilityMode::Fsync));

@@ -3,12 +3,14 @@
 //! [`crate::cluster::shard::ShardEnv`] with it.
 //!
 //! `log` adapts a partition log to the host, `stored_logs` keeps those that are not open,
-//! `metadata_copy` the metadata that they belong to, and `capacity` counts open files.
+//! `metadata_copy` the metadata that they belong to, `superseded` marks those whose metadata is lost,
+//! and `capacity` counts open files.
 
 mod capacity;
 mod log;
 mod metadata_copy;
 mod stored_logs;
+mod superseded;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -92,6 +94,10 @@ impl LogManager {
         let began = io.now();
         if self.retry_at.is_some_and(|at| began < at) && self.unserved.contains(&id) {
             return Ok(Opened::NotServed);
+        }
+        if self.is_superseded(id) {
+            // The metadata does not know all its epochs, so a later one is no sign of damage.
+            self.expected_epoch = LeaderEpoch(i32::MAX);
         }
         // Opening blocks, and responses must not wait for it.
         io.submit_now();
@@ -278,6 +284,7 @@ impl LogManager {
         log: &mut Log,
         io: &mut dyn Io,
     ) -> Result<(), StorageError> {
+        self.stored.retire_if_superseded(id)?;
         self.storage.delete_log(id, &mut log.log, io)
     }
 
@@ -293,6 +300,7 @@ impl LogManager {
         if self.stored.is_postponed(id) {
             return Ok(());
         }
+        self.stored.retire_if_superseded(id)?;
         self.storage.forget_log(id);
         self.stored.delete(id)
     }
@@ -328,6 +336,14 @@ impl LogManager {
         self.stored.yield_all(keeps)
     }
 
+    pub(crate) fn is_superseded(&self, id: TopicPartition) -> bool {
+        self.stored.superseded.contains(id)
+    }
+
+    pub(crate) fn adopt_log(&mut self, id: TopicPartition) -> Result<(), StorageError> {
+        self.stored.superseded.take(id).map_or(Ok(()), |directory| superseded::unmark(&directory))
+    }
+
     pub(crate) fn close_logs(
         &mut self,
         mut logs: Vec<(TopicPartition, Log)>,
@@ -345,6 +361,12 @@ impl LogManager {
             })
         });
         let mut vouched: Vec<_> = vouched.collect();
+        // A start on a full disk has not replayed the journal unless a log was opened since. The next
+        // process would replay it, without knowing which logs this one has deleted.
+        match self.finish_start(io.now()) {
+            Err(error) if capacity::remedy(&error).is_some() => self.open.add_unserved(),
+            started => vouched.extend(started.err().map(Err)),
+        }
         // After any failure the journal keeps its entries for the next start.
         if vouched.iter().all(Result::is_ok) {
             vouched.extend(self.storage.close(io).err().map(Err));

@@ -8,6 +8,7 @@ use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 use std::path::{Path, PathBuf};
 
 use super::Warn;
+use super::superseded::{self, SupersededLogs};
 use crate::cluster::shard::HostError;
 use crate::cluster::storage::{self, StorageError};
 use crate::kafka::types::{Offset, PartitionId, TopicPartition};
@@ -25,6 +26,7 @@ pub(super) struct StoredLogs {
     /// Directories of unknown replicas that a full disk kept from being set aside.
     postponed: BTreeMap<PathBuf, TopicPartition>,
     has_strays: bool,
+    pub(super) superseded: SupersededLogs,
     /// Replicas that are being added and not open yet, with the metadata offset that says so.
     adding: BTreeMap<TopicPartition, Offset>,
     /// See [`ADDED_PREFIX`].
@@ -39,6 +41,7 @@ impl StoredLogs {
             directories: BTreeMap::new(),
             postponed: BTreeMap::new(),
             has_strays: data_dir.join(STRAY_DIRECTORY).is_dir(),
+            superseded: SupersededLogs::default(),
             adding: BTreeMap::new(),
             // Read before another shard can raise it.
             last_added_at: addition_marks(data_dir).max().unwrap_or(Offset::ZERO),
@@ -60,15 +63,27 @@ impl StoredLogs {
         &mut self,
         is_own: &dyn Fn(&str, TopicPartition) -> bool,
     ) -> Result<Vec<TopicPartition>, HostError> {
+        self.directories = self.list(is_own)?;
+        for (&id, directory) in &self.directories {
+            self.superseded.add_if_marked(id, directory);
+        }
+        Ok(self.directories.keys().copied().collect())
+    }
+
+    fn list(
+        &self,
+        is_own: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<BTreeMap<TopicPartition, PathBuf>, HostError> {
+        let mut directories = BTreeMap::new();
         for entry in fs::read_dir(&self.data_dir).map_err(failed("list", &self.data_dir))? {
             let directory = entry.map_err(failed("list", &self.data_dir))?.path();
             if let Some((name, id)) = identify(&directory)
                 && is_own(name, id)
             {
-                self.directories.insert(id, directory);
+                directories.insert(id, directory);
             }
         }
-        Ok(self.directories.keys().copied().collect())
+        Ok(directories)
     }
 
     /// The log is about to be opened in `directory`. One that was set aside is moved back there,
@@ -131,15 +146,23 @@ impl StoredLogs {
         names.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists.into())
     }
 
-    /// Retires the logs of all shards, except those that it `keeps`. Also forgets the reassignments,
-    /// whose offsets are those of another metadata log.
+    /// Retires the logs of all shards, but only marks those that it `keeps`. Also forgets the
+    /// reassignments, whose offsets are those of another metadata log.
     pub(super) fn yield_all(
         &mut self,
         keeps: &dyn Fn(TopicPartition) -> bool,
     ) -> Result<(), HostError> {
-        self.scan(&|_, id| !keeps(id))?;
-        for (id, directory) in std::mem::take(&mut self.directories) {
-            self.retire(id, &directory).map_err(failed("set aside", &directory))?;
+        for (id, directory) in self.list(&|_, _| true)? {
+            if keeps(id) {
+                superseded::mark(&directory)?;
+                (self.warn)(format_args!(
+                    "{}: kept until its partition has a leader, for which all its replicas may \
+                     have to run",
+                    directory.display()
+                ));
+            } else {
+                self.retire(id, &directory).map_err(failed("set aside", &directory))?;
+            }
         }
         for offset in addition_marks(&self.data_dir) {
             let mark = self.data_dir.join(format!("{ADDED_PREFIX}{offset}"));
@@ -149,10 +172,18 @@ impl StoredLogs {
         Ok(storage::sync_directory(&self.data_dir)?)
     }
 
+    /// Sets the log aside for good if it is marked as superseded. It may be open, but is not written.
+    pub(super) fn retire_if_superseded(&mut self, id: TopicPartition) -> Result<(), StorageError> {
+        let Some(directory) = self.superseded.take(id) else { return Ok(()) };
+        self.directories.remove(&id);
+        self.retire(id, &directory).map_err(not_set_aside(&directory))
+    }
+
     fn retire(&self, id: TopicPartition, directory: &Path) -> io::Result<()> {
         fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY))?;
         let retired = self.retired_path(id)?;
         storage::move_log(directory, &retired)?;
+        storage::release_reservations(&retired);
         (self.warn)(format_args!(
             "{}: moved to {}, which may hold the only copy of a record",
             directory.display(),
@@ -217,6 +248,10 @@ impl StoredLogs {
     }
 
     fn move_aside(&mut self, id: TopicPartition, directory: &Path) -> io::Result<()> {
+        if self.superseded.contains(id) && directory.exists() {
+            self.retire(id, directory)?;
+        }
+        self.superseded.take(id);
         let stray = self.stray_path(id);
         // An operator may have removed it.
         if !directory.exists() {
@@ -226,6 +261,7 @@ impl StoredLogs {
         fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY))?;
         self.retire_stray(id)?;
         storage::move_log(directory, &stray)?;
+        storage::release_reservations(&stray);
         self.directories.remove(&id);
         (self.warn)(format_args!(
             "{}: the controllers do not know this replica of topic {}; moved to {}, which can be \

@@ -90,11 +90,29 @@ pub trait ShardEnv {
     fn set_metadata_outdated(&mut self) {}
 
     /// On shard 0, before any shard lists its logs: sets those of all shards aside for good, except
-    /// the ones that it `keeps`.
+    /// the ones that it `keeps`. Those are marked as superseded.
     #[doc(hidden)]
     fn yield_logs(&mut self, _keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
         let what = "set the logs aside".to_owned();
         Err(HostError::Place { what, source: io::ErrorKind::Unsupported.into() })
+    }
+
+    /// Whether the log of `id` is marked as superseded. Deleting such a log only sets it aside.
+    #[doc(hidden)]
+    fn is_superseded(&self, _id: TopicPartition) -> bool {
+        false
+    }
+
+    /// Durably removes that mark.
+    #[doc(hidden)]
+    fn adopt_log(&mut self, _id: TopicPartition) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// On shard 0: whether the drive has stopped completing writes and syncs.
+    #[doc(hidden)]
+    fn is_drive_hung(&self) -> bool {
+        false
     }
 
     /// On shard 0: the heartbeat that was just sent to a controller; `None` once that connection ends.

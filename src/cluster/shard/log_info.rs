@@ -7,6 +7,7 @@ use super::message::PartitionRequest;
 use super::replicas::Replica;
 use super::scatter::{PartialResponse, ResponseIndex, SplitRequest};
 use super::state::Shard;
+use crate::kafka::protocol::broker::SupersededLog;
 use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::{ErrorCode, Offset, PartitionId, TopicPartition};
 use crate::kafka::wire::{ReplicaLogInfo, ReplicaLogInfoRequest, ReplicaLogInfoResponse, Response};
@@ -82,6 +83,15 @@ fn error_entry(partition: PartitionId, error: ErrorCode) -> ReplicaLogInfo {
         current_leader_epoch: None,
         log_end_offset: Offset(-1),
         error,
+    }
+}
+
+/// Applies [`SupersededLog::ranked_epoch`] to the entry of such a log.
+pub(super) fn rank_superseded(shard: &Shard, id: TopicPartition, info: &mut ReplicaLogInfo) {
+    if let Some(partition) = shard.metadata.partition(id)
+        && let Some(written) = &mut info.last_written_leader_epoch
+    {
+        *written = SupersededLog::ranked_epoch(partition, shard.config.node_id, *written);
     }
 }
 

@@ -153,11 +153,22 @@ impl ShardEnv for SimEnv {
     }
 
     fn copy_metadata(&mut self, metadata: &ClusterMetadata, added: Option<&[(Offset, Record)]>) {
-        self.stored.iter_mut().for_each(|stored| stored.logs.copy_metadata(metadata, added));
+        if let Some(stored) = &mut self.stored {
+            stored.yield_early_if_defective(metadata, self.config.node_id);
+            stored.logs.copy_metadata(metadata, added);
+        }
     }
 
     fn yield_logs(&mut self, keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
         self.stored.iter_mut().try_for_each(|stored| stored.yield_logs(keeps))
+    }
+
+    fn is_superseded(&self, id: TopicPartition) -> bool {
+        self.stored.as_ref().is_some_and(|stored| stored.logs.is_superseded(id))
+    }
+
+    fn adopt_log(&mut self, id: TopicPartition) -> Result<(), StorageError> {
+        self.stored.iter_mut().try_for_each(|stored| stored.adopt_log(id))
     }
 
     fn set_metadata_outdated(&mut self) {

@@ -43,6 +43,12 @@ fn a_scenario_that_enough_seeds_never_reach_is_named() {
     assert!(stats.unreached(Profile::Kip966, 299).is_empty());
 }
 
+/// In this run a broker starts on a full disk, loses its replicas and so never opens a log.
+#[test]
+fn a_clean_stop_leaves_no_journal_that_would_bring_a_deleted_log_back() {
+    assert_eq!(run(77_104_202, Simulation::STORAGE, None, &mut Trace::default()).err(), None);
+}
+
 /// The first failure with `defect`. The same seed must pass without it.
 fn first_failure(defect: stored::Defect) -> Failure {
     let defective = Simulation { defect: Some(defect), ..Simulation::STORAGE };
@@ -106,4 +112,10 @@ fn defect_of_a_handover_to_a_silent_or_full_follower_is_found() {
         let failure = failures.next().unwrap_or_else(|| panic!("no seed breaks {missing:?}"));
         missing.retain(|invariant| failure.invariant != *invariant);
     }
+}
+
+#[test]
+fn defect_of_a_log_that_is_set_aside_before_another_leads_is_found() {
+    let failure = first_failure(stored::Defect::EarlyYield);
+    assert_eq!(failure.invariant, "yields_only_to_leader", "{}", failure.what);
 }

@@ -7,6 +7,7 @@ use crate::kafka::types::{Preparation, StoredFile};
 use crate::runtime::engine::Io;
 use crate::runtime::measure::threads;
 
+use super::disk::allocation::release_reservation;
 use super::disk::{device, substitute};
 use super::format::{checkpoint, producer_state};
 use super::recovery::stored_files;
@@ -82,6 +83,9 @@ impl PartitionLog {
             if !is_active || (is_closing && segments.spec.preparation != Preparation::ZeroFill) {
                 let trimmed = segments.spec.trim(&file, segment.end_position);
                 trimmed.map_err(StorageError::io("trim the segment", path))?;
+            } else if !is_closing {
+                // No allowance of this process counts what a killed one has reserved.
+                release_reservation(&file).map_err(StorageError::io("trim the segment", path))?;
             }
             let refusal = segments.faults().and_then(DiskFaults::sync_refusal);
             let synced = refusal.map_or_else(|| device::sync_data(&file), Err);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 
+use super::disk::allocation::release_reservation;
 use super::disk::{device, space};
 use super::format::checkpoint::TEMPORARY_SUFFIX;
 use super::segment::{list_names, list_segments, remove_if_there, remove_segment, segment_path};
@@ -35,6 +36,16 @@ pub(crate) fn remove_log(directory: &Path) -> Result<(), StorageError> {
     let renamed = rename_deleted(directory)?;
     device::sync_parent(directory)?;
     remove_directory(&renamed)
+}
+
+/// Frees what a killed process has reserved for a log that will not be opened. A failure only wastes
+/// that space.
+pub(crate) fn release_reservations(directory: &Path) {
+    for segment in list_segments(directory).unwrap_or_default() {
+        if let Ok(file) = device::open_segment(&segment_path(directory, segment), false, false) {
+            let _ = release_reservation(&file);
+        }
+    }
 }
 
 /// Renames the directory of a log that is not open, durably.

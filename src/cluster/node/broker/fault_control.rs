@@ -1,8 +1,8 @@
 //! Injects disk and bucket faults on command, if `fault_control` is set. The harness writes a
 //! command to standard input, and the broker echoes it to standard output once it has applied it.
 //!
-//! The commands are `disk none`, `disk full`, `disk write-error`, `disk sync-error`, `disk
-//! slow-sync MICROS`, `bucket none`, `bucket down`, `bucket errors` and `bucket slow MICROS`. A
+//! The commands are `disk none`, `disk full`, `disk write-error`, `disk sync-error`, `disk hung`,
+//! `disk slow-sync MICROS`, `bucket none`, `bucket down`, `bucket errors` and `bucket slow MICROS`. A
 //! bucket command ends with the bucket's zone, if it has one.
 
 use std::io::{self, Write as _};
@@ -40,7 +40,9 @@ fn apply_command(line: &str, switches: &Switches) -> Option<()> {
         ["disk", "none"] => {
             disk.set(DiskFault::None);
             disk.slow_down(Duration::ZERO);
+            disk.set_hung(false);
         }
+        ["disk", "hung"] => disk.set_hung(true),
         ["disk", "full"] => disk.set(DiskFault::Full),
         ["disk", "write-error"] => disk.set(DiskFault::WriteError),
         ["disk", "sync-error"] => disk.set(DiskFault::SyncError),

@@ -1,8 +1,9 @@
-//! Repeats the broker's last heartbeat while a write blocks the event loop that sends them.
+//! Keeps a broker's session alive while its drive is slow, and lets it expire while the drive is hung.
 //!
 //! Kafka sends heartbeats from a thread of their own, so a wait for write-back delays its records
-//! but does not get it fenced. A broker whose drive stays hung must still give up its partitions,
-//! so the repeats end at the limit on replica lag.
+//! but does not get it fenced. Here a thread repeats the last heartbeat while a write blocks the event
+//! loop that sends them. It also watches the drive. While that is hung, neither sends a heartbeat, so
+//! the broker is fenced and gives up its partitions.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -14,6 +15,9 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::CONTROLLER_SILENCE_MAX;
+use super::drive_watch::DriveWatch;
+use crate::cluster::node::logging;
+use crate::cluster::storage::activity::DriveActivity;
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::measure::{clock, threads};
 
@@ -26,28 +30,38 @@ struct Heartbeat {
 
 pub(super) struct HeartbeatRepeater {
     interval: Duration,
-    age_max: Duration,
     last: Mutex<Option<Heartbeat>>,
     is_writing: AtomicBool,
+    is_drive_hung: AtomicBool,
 }
 
 impl HeartbeatRepeater {
-    pub(super) fn new(interval: Duration, age_max: Duration) -> HeartbeatRepeater {
+    pub(super) fn new(interval: Duration) -> HeartbeatRepeater {
         HeartbeatRepeater {
             interval,
-            age_max,
             last: Mutex::new(None),
             is_writing: AtomicBool::new(false),
+            is_drive_hung: AtomicBool::new(false),
         }
     }
 
     /// Starts the thread, which ends once the result is dropped.
-    pub(super) fn start(self) -> io::Result<Arc<HeartbeatRepeater>> {
+    pub(super) fn start(
+        self,
+        activity: Arc<DriveActivity>,
+        mut watch: DriveWatch,
+    ) -> io::Result<Arc<HeartbeatRepeater>> {
         let repeater = Arc::new(self);
         let shared = Arc::downgrade(&repeater);
         threads::start("heartbeats", move || {
             while let Some(repeater) = shared.upgrade() {
-                if let Some(heartbeat) = repeater.overdue(clock::now()) {
+                let overdue = repeater.overdue(clock::now());
+                let mut reading = activity.read();
+                // The event loop may also be blocked in a call that is not counted, such as mkdir.
+                reading.has_outstanding |= overdue.is_some();
+                let is_hung = watch.is_hung(reading, repeater.interval);
+                repeater.set_drive_hung(is_hung, watch.limit());
+                if let Some(heartbeat) = overdue.filter(|_| !is_hung) {
                     // The event loop deals with a controller that has failed.
                     let _ = heartbeat.send();
                 }
@@ -65,6 +79,22 @@ impl HeartbeatRepeater {
         self.is_writing.store(is_writing, Ordering::Relaxed);
     }
 
+    pub(super) fn is_drive_hung(&self) -> bool {
+        self.is_drive_hung.load(Ordering::Relaxed)
+    }
+
+    /// The state changes before it is logged, since the log may be on the hung drive.
+    fn set_drive_hung(&self, is_hung: bool, limit: Duration) {
+        match (self.is_drive_hung.swap(is_hung, Ordering::Relaxed), is_hung) {
+            (false, true) => logging::warn(format_args!(
+                "drive: hung: no write or sync has finished for {limit:?}; the broker sends no \
+                 heartbeats until one does, so that other replicas take over"
+            )),
+            (true, false) => logging::info(format_args!("drive: writes finish again")),
+            _ => {}
+        }
+    }
+
     fn last(&self) -> MutexGuard<'_, Option<Heartbeat>> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -73,8 +103,7 @@ impl HeartbeatRepeater {
         if !self.is_writing.load(Ordering::Relaxed) {
             return None;
         }
-        let ages = self.interval..self.age_max;
-        self.last().clone().filter(|last| ages.contains(&now.since(last.sent)))
+        self.last().clone().filter(|last| now.since(last.sent) >= self.interval)
     }
 }
 
@@ -96,8 +125,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_blocked_loop_has_its_heartbeat_repeated_and_not_for_ever() {
-        let repeater = HeartbeatRepeater::new(Duration::from_secs(2), Duration::from_secs(30));
+    fn only_a_blocked_loop_has_its_heartbeat_repeated() {
+        let repeater = HeartbeatRepeater::new(Duration::from_secs(2));
         let is_overdue = |seconds| {
             repeater.overdue(MonotonicTime::ZERO.plus(Duration::from_secs(seconds))).is_some()
         };
@@ -105,7 +134,7 @@ mod tests {
             .set_last(Some(("127.0.0.1:1".parse().unwrap(), Bytes::new())), MonotonicTime::ZERO);
         assert!(!is_overdue(5));
         repeater.set_writing(true);
-        assert_eq!([1, 5, 29, 31].map(is_overdue), [false, true, true, false]);
+        assert_eq!([1, 5].map(is_overdue), [false, true]);
         repeater.set_last(None, MonotonicTime::ZERO);
         assert!(!is_overdue(5));
     }
@@ -113,8 +142,9 @@ mod tests {
     #[test]
     fn the_controller_gets_the_same_frame_again_and_again() {
         let controller = TcpListener::bind("127.0.0.1:0").unwrap();
-        let repeater =
-            HeartbeatRepeater::new(Duration::from_millis(1), Duration::MAX).start().unwrap();
+        let repeater = HeartbeatRepeater::new(Duration::from_millis(1))
+            .start(Arc::default(), DriveWatch::new(Duration::MAX))
+            .unwrap();
         repeater
             .set_last(Some((controller.local_addr().unwrap(), Bytes::from("beat"))), clock::now());
         repeater.set_writing(true);

@@ -6,6 +6,7 @@
 //! (injected faults), `heartbeats` (while a write blocks).
 
 pub(crate) mod bench;
+mod drive_watch;
 mod events;
 mod fault_control;
 mod gauges;
@@ -28,6 +29,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use uuid::Uuid;
 
+use self::drive_watch::DriveWatch;
 use self::events::{EventSink, EventWriter};
 use self::fault_control::Switches;
 use self::gauges::{Exchanged, Gauges, Publisher};
@@ -199,13 +201,15 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             .with_events(sink);
         process.storage.is_unverified = earlier_run == EarlierRun::Unknown;
         if id == ShardId::FIRST {
-            process.heartbeats = Some(repeat_heartbeats(&config)?);
+            process.heartbeats = Some(repeat_heartbeats(&config, &preparer)?);
         }
         let mailbox = mailboxes[index].clone();
         let publisher = config.metrics_listen.map(|_| Publisher::new(gauges[index].clone()));
         let (disk_faults, ended) = (disk_faults.clone(), ended.clone());
         let cpu = cpus.get(index).copied();
+        let activity = preparer.activity();
         let run = move || {
+            activity.attach();
             let host = Host::new(id, config.clone(), clock::clock_id(), process, link);
             let mut shard = Shard::new(host, mailbox, inbox);
             shard.peers = peers;
@@ -254,9 +258,12 @@ fn check_bucket(buckets: &Buckets) -> io::Result<()> {
     threads::start("bucket check", check).map(drop)
 }
 
-fn repeat_heartbeats(config: &BrokerConfig) -> Result<Arc<HeartbeatRepeater>, BrokerError> {
-    HeartbeatRepeater::new(config.heartbeat_interval, config.replica_lag_time_max)
-        .start()
+fn repeat_heartbeats(
+    config: &BrokerConfig,
+    preparer: &Preparer,
+) -> Result<Arc<HeartbeatRepeater>, BrokerError> {
+    HeartbeatRepeater::new(config.heartbeat_interval)
+        .start(preparer.activity(), DriveWatch::new(config.replica_lag_time_max))
         .map_err(|source| BrokerError::System { operation: "start the heartbeat thread", source })
 }
 

@@ -194,6 +194,18 @@ impl ShardEnv for Process {
         self.storage.yield_logs(keeps)
     }
 
+    fn is_superseded(&self, id: TopicPartition) -> bool {
+        self.storage.is_superseded(id)
+    }
+
+    fn adopt_log(&mut self, id: TopicPartition) -> Result<(), StorageError> {
+        self.storage.adopt_log(id)
+    }
+
+    fn is_drive_hung(&self) -> bool {
+        self.heartbeats.as_ref().is_some_and(|repeater| repeater.is_drive_hung())
+    }
+
     fn set_last_heartbeat(&mut self, heartbeat: Option<(SocketAddr, Bytes)>) {
         if let Some(repeater) = &self.heartbeats {
             repeater.set_last(heartbeat, clock::now());

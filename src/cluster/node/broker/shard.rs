@@ -9,7 +9,7 @@ use super::mailbox::Mailbox;
 use super::process::Process;
 use super::slow_disk::{Completion, SlowDisk};
 use crate::cluster::shard::{Host, HostError, Message};
-use crate::cluster::storage::ShardStorage;
+use crate::cluster::storage::{ShardStorage, activity};
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::engine::{App, ConnectionId, Event, FramePlacer, Io};
 use crate::runtime::measure::storage::StorageCounters;
@@ -60,6 +60,7 @@ impl Shard {
 
     fn write_done(&mut self, io: &mut dyn Io, completion: Completion) {
         let Completion { operation, result, completed } = completion;
+        activity::finish();
         if ShardStorage::owns(operation) {
             return self.host.place_mut().storage.written(operation, result);
         }

@@ -1,4 +1,4 @@
-//! Emulates slow syncs by delaying write completions.
+//! Emulates slow syncs and a hung drive by delaying write completions.
 
 use std::collections::VecDeque;
 use std::io;
@@ -29,7 +29,7 @@ impl SlowDisk {
     /// Queues a completion, or returns it if it needs no delay. Completions keep their order.
     pub(super) fn hold(&mut self, completion: Completion) -> Option<Completion> {
         match self.faults.sync_delay() {
-            None if self.held.is_empty() => Some(completion),
+            None if self.held.is_empty() && !self.faults.is_hung() => Some(completion),
             delay => {
                 let at = completion.completed.plus(delay.unwrap_or_default());
                 let at = self.held.back().map_or(at, |last| at.max(last.completed));
@@ -46,8 +46,12 @@ impl SlowDisk {
 
     /// Removes the next completion if it is due.
     pub(super) fn due(&mut self, now: MonotonicTime) -> Option<Completion> {
-        let is_due = self.held.front().is_some_and(|completion| completion.completed <= now);
-        is_due.then(|| self.held.pop_front()).flatten()
+        let next = self.held.front_mut().filter(|completion| completion.completed <= now)?;
+        if self.faults.is_hung() {
+            next.completed = now.plus(DiskFaults::HUNG_POLL);
+            return None;
+        }
+        self.held.pop_front()
     }
 }
 

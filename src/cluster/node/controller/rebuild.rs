@@ -103,8 +103,8 @@ impl<'a> Rebuild<'a> {
         warn_of(&check.missing(), "rebuilding without having heard from these brokers");
         warn_of(
             &check.diverged(),
-            "these brokers followed other controllers, and will move their logs to stray/. Keep their \
-             data directories, and restart those that ask for it",
+            "these brokers followed other controllers, and will yield their logs to other leaders. Keep \
+             their data directories, and restart those that ask for it",
         );
         Ok(())
     }

@@ -34,6 +34,12 @@ impl ControllerLink {
                 let request = Request::BrokerRegistration(to_registration(&registration));
                 self.send(cx, Pending::Registration, &request);
             }
+            // The heartbeat counts as lost, so the next is due after the usual interval.
+            LifecycleOutput::Heartbeat(heartbeat)
+                if cx.env.is_drive_hung() && !heartbeat.want_shut_down =>
+            {
+                self.step_lifecycle(cx, LifecycleInput::Disconnected);
+            }
             LifecycleOutput::Heartbeat(heartbeat) => {
                 let mut request = to_heartbeat(&heartbeat);
                 if let Some(resources) = cx.env.resources() {

@@ -5,7 +5,7 @@
 //! broker treats both as unreachable, and keeps trying.
 //!
 //! A rebuild is different, since it is the cluster's history once it is accepted. A broker that has
-//! missed it registers as after a crash, and yields its logs before it takes any role.
+//! missed it registers as after a crash, and yields each log once another replica leads.
 
 use bytes::Bytes;
 
@@ -16,6 +16,7 @@ use crate::cluster::shard::metadata_copy;
 use crate::cluster::shard::roles::{RESTORE_MANUAL, halt};
 use crate::cluster::shard::state::{Context, Shard};
 use crate::kafka::protocol::broker::{EarlierRun, Lifecycle};
+use crate::kafka::protocol::controller::Registration;
 use crate::kafka::protocol::metadata::Lineage;
 use crate::runtime::engine::ConnectionId;
 
@@ -80,11 +81,12 @@ impl ControllerLink {
         }
         cx.env.log(format_args!(
             "controllers: they were rebuilt without this broker's last changes of the metadata, so \
-             it moves its logs to stray/ and copies them again; {RESTORE_MANUAL}"
+             it moves each log to stray/ once another replica leads, and copies it again; \
+             {RESTORE_MANUAL}"
         ));
         self.has_diverged = false;
         self.to_resend = None;
-        self.registration.previous_epoch = None;
+        self.registration.previous_epoch = Registration::SUPERSEDED;
         let registration = self.registration.clone();
         self.lifecycle = Some(Lifecycle::new(registration, self.heartbeat_interval, cx.io.now()));
     }

@@ -82,7 +82,11 @@ impl<L: Log> Replicas<L> {
             }
             PartitionRequest::LogInfo(id) => {
                 let absent = || log_info::absent(&cx.shard.metadata, id);
-                PartitionResponse::LogInfo(self.find(id).map_or_else(absent, log_info::present))
+                let mut info = self.find(id).map_or_else(absent, log_info::present);
+                if cx.env.is_superseded(id) {
+                    log_info::rank_superseded(cx.shard, id, &mut info);
+                }
+                PartitionResponse::LogInfo(info)
             }
             PartitionRequest::StoredBytes(id) => {
                 PartitionResponse::StoredBytes(self.find(id).map(|it| it.log.stored_bytes()))

@@ -6,11 +6,12 @@
 
 use std::fmt;
 
-use crate::cluster::shard::env::ShardEnv;
+use crate::cluster::shard::env::{Log, ShardEnv};
 use crate::cluster::shard::message::Message;
 use crate::cluster::shard::state::{Context, Shard};
 use crate::cluster::shard::{Host, cx, metadata_copy};
-use crate::kafka::types::BrokerEpoch;
+use crate::kafka::protocol::broker::may_take_roles;
+use crate::kafka::types::{BrokerEpoch, TopicPartition};
 use crate::runtime::engine::{ConnectionId, Io};
 
 /// In [`Message::Registered`], this epoch halts a shard.
@@ -38,6 +39,20 @@ pub(in crate::cluster::shard) fn halt_outdated<P: ShardEnv>(
         cx.shard.config.data_dir.join(metadata_copy::OUTDATED_FILE).display(),
     ));
     halt(cx.shard);
+}
+
+/// Halts if `log` has a later leader epoch than its partition.
+pub(super) fn halt_if_ahead<P: ShardEnv>(
+    cx: &mut Context<'_, P>,
+    id: TopicPartition,
+    log: &P::Log,
+) {
+    if let Some(&(written, _)) = log.contents().epochs.last()
+        && cx.shard.metadata.partition(id).is_some_and(|it| written > it.leader_epoch)
+        && may_take_roles(&cx.shard.metadata, cx.shard.config.node_id, cx.shard.epoch)
+    {
+        halt_outdated(cx, format_args!("leader epoch {written} in {} shows that", log.name()));
+    }
 }
 
 impl<P: ShardEnv> Host<P> {

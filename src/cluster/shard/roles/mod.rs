@@ -2,10 +2,12 @@
 
 mod damage;
 mod halting;
+mod superseded;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::halting::halt_if_ahead;
 pub(super) use self::halting::{NO_EPOCH, RESTORE_MANUAL, halt, halt_outdated};
 use self::waiting::HeldRequests;
 use super::env::{Log, Opened, ShardEnv};
@@ -81,11 +83,11 @@ impl Roles {
         }
         let begins = !self.has_roles && may_take_roles(&cx.shard.metadata, own, cx.shard.epoch);
         // Until the copy is replaced, the next start yields whatever a crash has left.
-        if begins && cx.shard.yields_logs {
-            let keeps = |id| cx.shard.metadata.partition(id).is_some_and(|it| it.relies_on(own));
-            if let Err(error) = cx.env.yield_logs(&keeps) {
-                return cx.shard.fail(error);
-            }
+        if begins
+            && cx.shard.yields_logs
+            && let Err(error) = superseded::mark_logs(cx)
+        {
+            return cx.shard.fail(error);
         }
         // The other shards get these records only after this call.
         if cx.shard.is_first() && (begins || self.has_roles) {
@@ -149,7 +151,9 @@ impl Roles {
     ) {
         let mut removed = std::mem::take(&mut touched.removed);
         removed.extend(touched.partitions.iter().filter_map(|&id| {
-            unassigned(cx.shard, id).or_else(|| damage::to_rebuild(cx, replicas, id))
+            unassigned(cx.shard, id)
+                .or_else(|| superseded::to_yield(cx, id))
+                .or_else(|| damage::to_rebuild(cx, replicas, id))
         }));
         for (id, last) in removed {
             self.unserved.remove(&id);
@@ -172,6 +176,7 @@ impl Roles {
                 self.postponed.insert(id);
             } else {
                 hosted.extend(self.open_if_hosted(cx, replicas, id));
+                superseded::adopt_if_elected(cx, replicas, id);
             }
         }
         if cx.shard.is_halted {
@@ -305,11 +310,8 @@ fn open<P: ShardEnv>(
     cx.env.expect_epoch(current);
     let opened = cx.env.open_log(id, name, cx.io);
     let Opened::Log(log) = check(cx.shard, opened)? else { return None };
-    if let Some(&(written, _)) = log.contents().epochs.last()
-        && written > current
-        && may_take_roles(&cx.shard.metadata, cx.shard.config.node_id, Some(epoch))
-    {
-        halt_outdated(cx, format_args!("leader epoch {written} in {} shows that", log.name()));
+    if !cx.env.is_superseded(id) {
+        halt_if_ahead(cx, id, &log);
     }
     let state = LogState {
         log_start_offset: log.log_start_offset(),

@@ -324,7 +324,10 @@ impl Controllers {
                     i32::from(Notice::of(proposal) == Some(Notice::Handover));
             }
         }
-        if let Request::RegisterBroker(registration) = &body {
+        if let Request::RegisterBroker(registration) = &mut body {
+            if self.defect == Some(Defect::EarlyYield) && registration.is_superseded() {
+                registration.previous_epoch = None;
+            }
             let known = self.metadata().broker(registration.broker).map(|known| known.epoch);
             if known.is_none() || registration.previous_epoch != known {
                 out.cause = Cause::UncleanRegistration;

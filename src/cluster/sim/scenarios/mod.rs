@@ -49,8 +49,12 @@ pub(super) const FULL_BESIDE_FULL: &str = "full leaders of full followers";
 pub(super) const FULL_BESIDE_SILENT: &str = "full leaders of silent followers";
 pub(super) const CONTROLLERS_RESTORED: &str = "controllers restored from a backup";
 pub(super) const REBUILD_MISSED: &str = "brokers that return after missing a rebuild";
+pub(super) const SUPERSEDED_LOG_ELECTED: &str = "superseded logs that were elected";
+pub(super) const YIELDED_AFTER_ELECTION: &str = "superseded logs that waited for another leader";
 
-pub(super) const OF_STORAGE: [&str; 26] = [
+pub(super) const OF_STORAGE: [&str; 28] = [
+    SUPERSEDED_LOG_ELECTED,
+    YIELDED_AFTER_ELECTION,
     REBUILD_MISSED,
     FULL_BESIDE_FULL,
     FULL_BESIDE_SILENT,

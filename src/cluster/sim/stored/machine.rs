@@ -151,6 +151,7 @@ impl Machine {
             files: files.clone(),
             shared: Rc::clone(&self.shared),
             unserved: BTreeSet::new(),
+            is_yielding: false,
         };
         Ok(storages.into_iter().zip(&self.loops).map(place).collect())
     }

@@ -37,6 +37,8 @@ pub(crate) enum Defect {
     BlindHandover,
     /// A follower fetches only once its restart is stored.
     FetchAfterRestart,
+    /// A broker that has missed a rebuild sets a log aside if another replica seems eligible.
+    EarlyYield,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -109,7 +111,6 @@ impl StorageRun {
         options.clients.produce_pause_max = random.between(MS(10), MS(40));
         options.clients.payloads =
             Some(Payloads { bytes_max: 1200, forged_per_mille: random.pick(&[0, 500, 1000]) });
-        options.broker_count = options.broker_count.min(4);
         options.partition_count = options.partition_count.min(2);
         options.duration = random.between(MS(2_000), MS(4_000));
 

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::StoredLog;
 use super::machine::Shared;
+use super::{Defect, StoredLog};
 use crate::cluster::log_manager::LogManager;
 use crate::cluster::shard::{HostError, Log, Opened};
 use crate::cluster::sim::clients::TOPIC_NAME;
@@ -16,7 +16,8 @@ use crate::cluster::sim::disk::Disk;
 use crate::cluster::sim::scenarios;
 use crate::cluster::storage::simulated::{Drive, OpenFiles, must};
 use crate::cluster::storage::{self, StorageError};
-use crate::kafka::types::{Offset, PartitionId, TopicId, TopicPartition};
+use crate::kafka::protocol::metadata::ClusterMetadata;
+use crate::kafka::types::{BrokerId, Offset, PartitionId, TopicId, TopicPartition};
 use crate::runtime::engine::{Io, Waker};
 
 /// What an event loop needs for real logs. Clones share it.
@@ -44,6 +45,8 @@ pub(crate) struct StoredPlace {
     pub(super) shared: Rc<Shared>,
     /// Logs that a full disk has kept from being opened.
     pub(super) unserved: BTreeSet<TopicPartition>,
+    /// Set from the marking of superseded logs until the copy of the metadata is replaced.
+    pub(super) is_yielding: bool,
 }
 
 impl StoredPlace {
@@ -85,6 +88,7 @@ impl StoredPlace {
         io: &mut dyn Io,
     ) -> Result<(), StorageError> {
         self.shared.count(scenarios::DELETED_IN_FLIGHT, log.log.in_flight() > 0);
+        self.shared.count(scenarios::YIELDED_AFTER_ELECTION, self.logs.is_superseded(log.id));
         self.shared.supersede(log.id, log.disk.clone());
         self.logs.begin_delete(log.id, &mut log.log, io)
     }
@@ -96,7 +100,23 @@ impl StoredPlace {
         let yielded = identified_logs(self.shared.drive.path()).filter(|&id| !keeps(id));
         self.shared.yielded.borrow_mut().extend(yielded);
         self.shared.count(scenarios::REBUILD_MISSED, true);
+        self.is_yielding = true;
         self.logs.yield_logs(keeps)
+    }
+
+    /// See [`Defect::EarlyYield`].
+    pub(crate) fn yield_early_if_defective(&mut self, metadata: &ClusterMetadata, own: BrokerId) {
+        if self.is_yielding && self.shared.defect == Some(Defect::EarlyYield) {
+            let is_sole_candidate =
+                |id| metadata.partition(id).is_some_and(|it| it.candidates().all(|it| it == own));
+            self.yield_logs(&is_sole_candidate).expect("the drive has space");
+        }
+        self.is_yielding = false;
+    }
+
+    pub(crate) fn adopt_log(&mut self, id: TopicPartition) -> Result<(), StorageError> {
+        self.shared.count(scenarios::SUPERSEDED_LOG_ELECTED, true);
+        self.logs.adopt_log(id)
     }
 
     pub(crate) fn give_up_yielded(&self, disks: &mut BTreeMap<TopicPartition, Disk>) {

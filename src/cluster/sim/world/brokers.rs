@@ -113,7 +113,7 @@ impl World<'_> {
 
     pub(super) fn start_broker(&mut self, id: BrokerId) -> Outcome {
         let Some(index) = self.cluster.index_of(id) else { return Ok(()) };
-        if self.cluster.brokers[index].is_up() {
+        if self.cluster.brokers[index].is_up() || self.held_down.contains(&id) {
             return Ok(());
         }
         self.trace.event(self.agenda.now(), || format!("broker {id} starts"));

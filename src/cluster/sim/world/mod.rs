@@ -9,6 +9,7 @@ mod brokers;
 mod connections;
 mod controller;
 mod disks;
+mod late_brokers;
 mod liveness;
 mod outages;
 mod rebuilds;
@@ -61,6 +62,8 @@ pub(super) struct World<'t> {
     lasting: Option<(liveness::Lasting, BrokerId)>,
     /// While the controllers run on a backup: what the replicas must keep.
     restored: Option<Vec<restore::Committed>>,
+    /// Brokers that the operator has not started again yet.
+    held_down: Vec<BrokerId>,
     stats: Stats,
     trace: &'t mut Trace,
 }
@@ -103,6 +106,7 @@ impl<'t> World<'t> {
             has_reassigned: false,
             lasting: None,
             restored: None,
+            held_down: Vec::new(),
             storage,
             stats: Stats::default(),
             trace,
@@ -170,7 +174,11 @@ impl<'t> World<'t> {
         }
         self.heal()?;
         self.write_everywhere()?;
-        if self.random.faults.chance(500) {
+        // Two late brokers leave a majority only among five.
+        let is_large = self.cluster.brokers.len() >= 5;
+        if self.elects_cleanly() && (is_large || self.random.faults.chance(200)) {
+            self.survive_late_brokers()?;
+        } else if self.random.faults.chance(500) {
             self.survive_two_faults()?;
         } else if self.random.faults.chance(500) {
             self.survive_rebuilds()?;

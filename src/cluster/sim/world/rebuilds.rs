@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use super::{Address, Outcome, World, broken, expect, operator, restore};
+use super::{Address, Outcome, Violation, World, broken, expect, operator, restore};
 use crate::cluster::sim::options::VOTERS;
 use crate::cluster::sim::stored::End;
 use crate::kafka::protocol::controller::{CopyCheck, CopyVerdict};
@@ -38,7 +38,7 @@ impl World<'_> {
             self.spread_metadata()?;
             committed.extend(self.committed());
             if self.random.faults.chance(500) {
-                self.rebuild(None)?;
+                self.rebuild(&[])?;
             }
             self.gather_brokers()?;
             self.heal()?;
@@ -49,7 +49,7 @@ impl World<'_> {
     }
 
     /// Healing does not wait for a broker without replicas, but a rebuild's majority may need it.
-    fn gather_brokers(&mut self) -> Outcome {
+    pub(super) fn gather_brokers(&mut self) -> Outcome {
         self.start_brokers();
         self.run_until("brokers_rejoin", REJOIN_WITHIN, |world| {
             let metadata = world.cluster.metadata();
@@ -82,28 +82,40 @@ impl World<'_> {
         })?;
         self.end_process(absent, End::Killed);
         self.note_unclean_end(id);
-        self.rebuild(Some(id))?;
+        self.rebuild(&[id])?;
         self.agenda.mend(&mut self.random.network, links);
         Ok(())
     }
 
-    /// The operator begins with any broker's copy, and follows a refusal.
-    fn rebuild(&mut self, silent: Option<BrokerId>) -> Outcome {
-        let heard = self.cluster.brokers.iter().filter(|broker| Some(broker.id()) != silent);
+    fn rebuild(&mut self, silent: &[BrokerId]) -> Outcome {
+        expect(self.rebuilds_without(silent)?, "rebuild_keeps_history", || {
+            format!("the controllers wait for {silent:?}")
+        })
+    }
+
+    /// The operator begins with any broker's copy, and follows a refusal. Returns false if the
+    /// controllers need more brokers.
+    pub(super) fn rebuilds_without(&mut self, silent: &[BrokerId]) -> Result<bool, Violation> {
+        let heard = self.cluster.brokers.iter().filter(|broker| !silent.contains(&broker.id()));
         let copies =
             Vec::from_iter(heard.filter_map(|broker| {
                 Some((broker.id(), broker.machine.as_ref()?.metadata_copy()?))
             }));
+        if copies.is_empty() {
+            return Ok(false);
+        }
         let mut chosen = &copies[self.random.faults.below(copies.len())];
         if let CopyVerdict::Refused(better) = verdict(&chosen.1, &copies) {
             chosen = copies.iter().find(|(id, _)| *id == better).unwrap_or(chosen);
         }
         let (id, copy) = chosen;
-        if verdict(copy, &copies) != CopyVerdict::Accepted {
-            return broken(
-                "rebuild_keeps_history",
-                format!("the copy of broker {id} is not accepted"),
-            );
+        match verdict(copy, &copies) {
+            CopyVerdict::Accepted => {}
+            CopyVerdict::TooFew => return Ok(false),
+            CopyVerdict::Pending | CopyVerdict::Refused(_) => {
+                let what = format!("the copy of broker {id} is not accepted");
+                return broken("rebuild_keeps_history", what);
+            }
         }
         let is_history = self.cluster.metadata().divergence(copy.lineage().mark()).is_none();
         expect(is_history, "rebuild_keeps_history", || {
@@ -112,7 +124,8 @@ impl World<'_> {
         self.trace
             .event(self.agenda.now(), || format!("the controllers are rebuilt from broker {id}"));
         self.cluster.controllers.rebuild(copy.clone());
-        self.restart_all_controllers()
+        self.restart_all_controllers()?;
+        Ok(true)
     }
 }
 

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::{Address, Cluster, Outcome, World, expect, operator};
+use super::{Address, Broker, Cluster, Outcome, World, expect, operator};
 use crate::cluster::shard::Host;
 use crate::cluster::sim::options::VOTERS;
 use crate::cluster::sim::scenarios;
@@ -20,17 +20,22 @@ const RESTORED_FOR: Duration = Duration::from_millis(1_500);
 
 /// The committed part of a replica.
 pub(super) struct Committed {
-    broker: usize,
-    id: TopicPartition,
+    pub(super) broker: usize,
+    pub(super) id: TopicPartition,
     end: Offset,
     digest: Option<u64>,
 }
 
+impl Committed {
+    pub(super) fn is_held_by(&self, broker: &Broker) -> bool {
+        broker.disk(self.id).and_then(|disk| disk.digest_at(self.end)) == self.digest
+    }
+}
+
 pub(super) fn check(committed: &[Committed], cluster: &Cluster) -> Outcome {
-    for Committed { broker, id, end, digest } in committed {
+    for part @ Committed { broker, id, end, .. } in committed {
         let broker = &cluster.brokers[*broker];
-        let kept = broker.disk(*id).and_then(|disk| disk.digest_at(*end));
-        expect(kept == *digest, "restore_destroys_nothing", || {
+        expect(part.is_held_by(broker), "restore_destroys_nothing", || {
             format!(
                 "broker {} lacks records below {end} of partition {}",
                 broker.id(),

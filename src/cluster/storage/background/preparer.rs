@@ -16,6 +16,7 @@ use crossbeam::channel::{Receiver, Sender, unbounded};
 use super::queue::{Executor, Job, Notifier, Queue, lock};
 use super::reclaim::Reclaimer;
 use crate::cluster::storage::StorageError;
+use crate::cluster::storage::disk::activity::{self, DriveActivity};
 use crate::cluster::storage::disk::allocation::{PIECE_BYTES, SegmentSpec};
 use crate::cluster::storage::disk::faults::DiskFaults;
 use crate::cluster::storage::disk::{device, space};
@@ -169,6 +170,7 @@ pub struct Preparer {
     tasks: Sender<Arc<dyn Job>>,
     urgent: Arc<AtomicUsize>,
     faults: Option<Arc<DiskFaults>>,
+    activity: Arc<DriveActivity>,
     pub(in crate::cluster::storage) reclaimer: Reclaimer,
 }
 
@@ -182,22 +184,29 @@ impl Preparer {
         self.faults.as_deref()
     }
 
+    /// The counts to which the background threads are attached.
+    pub(crate) fn activity(&self) -> Arc<DriveActivity> {
+        Arc::clone(&self.activity)
+    }
+
     /// Starts the threads.
     ///
     /// Errors: [`StorageError::Io`] if a thread cannot be started.
     pub fn start() -> Result<Preparer, StorageError> {
-        let orders = start_threads("log-preparer", 1)?;
-        let tasks = start_threads("log-files", TASK_THREADS)?;
+        let activity = Arc::default();
+        let orders = start_threads("log-preparer", 1, &activity)?;
+        let tasks = start_threads("log-files", TASK_THREADS, &activity)?;
         let reclaimer = Reclaimer::start()
             .map_err(StorageError::io("start the thread", Path::new("log-reclaimer")))?;
-        Ok(Preparer { orders, tasks, reclaimer, urgent: Arc::default(), faults: None })
+        Ok(Preparer { orders, tasks, reclaimer, urgent: Arc::default(), faults: None, activity })
     }
 
     /// Without threads: the caller runs the jobs, in the order it likes.
     pub(in crate::cluster::storage) fn manual() -> (Preparer, Receiver<Arc<dyn Job>>) {
         let (tasks, jobs) = unbounded();
         let (orders, reclaimer) = (tasks.clone(), Reclaimer::default());
-        (Preparer { orders, tasks, reclaimer, urgent: Arc::default(), faults: None }, jobs)
+        let (urgent, activity) = Default::default();
+        (Preparer { orders, tasks, reclaimer, urgent, faults: None, activity }, jobs)
     }
 
     pub(in crate::cluster::storage) fn queue<E: Executor>(
@@ -230,12 +239,20 @@ impl Preparer {
     }
 }
 
-fn start_threads(name: &str, count: usize) -> Result<Sender<Arc<dyn Job>>, StorageError> {
+fn start_threads(
+    name: &str,
+    count: usize,
+    counts: &Arc<DriveActivity>,
+) -> Result<Sender<Arc<dyn Job>>, StorageError> {
     let (sender, jobs): (_, Receiver<Arc<dyn Job>>) = unbounded();
     for jobs in std::iter::repeat_n(jobs, count) {
+        let counts = Arc::clone(counts);
         threads::start(name, move || {
+            counts.attach();
             crate::runtime::engine::affinity::spread_if_isolated();
-            jobs.into_iter().for_each(|job| StorageCounters::global().time_flush(|| job.run()));
+            for job in jobs {
+                activity::count(|| StorageCounters::global().time_flush(|| job.run()));
+            }
         })
         .map_err(StorageError::io("start the preparer thread", Path::new(name)))?;
     }

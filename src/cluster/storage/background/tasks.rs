@@ -1,6 +1,7 @@
 //! The blocking file operations of an open log. They run in order on a background thread, and each
 //! is arranged so that a crash at any point leaves a directory that recovery can open.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -14,7 +15,7 @@ use super::reclaim::Reclaimer;
 use super::recycle::{SPARES_MAX, Spare};
 use super::small_files::SmallFiles;
 use crate::cluster::storage::StorageError;
-use crate::cluster::storage::disk::allocation::SegmentSpec;
+use crate::cluster::storage::disk::allocation::{SegmentSpec, release_reservation};
 use crate::cluster::storage::disk::device;
 use crate::cluster::storage::disk::space::Allowance;
 use crate::cluster::storage::format::checkpoint::{self, RECOVERY_POINT_FILE};
@@ -157,8 +158,8 @@ pub(in crate::cluster::storage) struct LogFiles {
     /// Each until it is named as a segment.
     spares: Vec<Spare>,
     small_files: SmallFiles,
-    /// For the segment that was extended last.
-    allowance: Option<Allowance>,
+    /// One for each segment that is reserved in one piece, until it is trimmed or removed.
+    allowances: BTreeMap<Offset, Allowance>,
     /// As stored.
     pub(in crate::cluster::storage) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
@@ -200,7 +201,7 @@ impl Executor for LogFiles {
             }
             Task::Allocate { segment, bytes, capacity_bytes } => {
                 let path = self.path(segment);
-                let allocated = self.allocate(&open(&path)?, bytes, capacity_bytes);
+                let allocated = self.allocate(segment, &open(&path)?, bytes, capacity_bytes);
                 allocated.map_err(StorageError::io("reserve the segment", &path))?;
                 Ok(Done::Nothing)
             }
@@ -242,6 +243,7 @@ impl Executor for LogFiles {
                     Trailers::store_from(&self.directory, at)?;
                 }
                 self.deferred.clear();
+                self.allowances.clear();
                 self.sync_names()?;
                 self.lacks_first_segment = true;
                 Ok(Done::Restarted)
@@ -268,7 +270,7 @@ impl LogFiles {
             spares: Vec::new(),
             small_files: SmallFiles::new(spec.recycles()),
             recovery_point,
-            allowance: None,
+            allowances: BTreeMap::new(),
             writing: None,
             deferred: Vec::new(),
             unsynced_start: None,
@@ -278,11 +280,17 @@ impl LogFiles {
         }
     }
 
-    fn allocate(&mut self, file: &File, bytes: u64, capacity_bytes: u64) -> io::Result<()> {
+    fn allocate(
+        &mut self,
+        segment: Offset,
+        file: &File,
+        bytes: u64,
+        capacity_bytes: u64,
+    ) -> io::Result<()> {
         let spec = SegmentSpec { capacity_bytes, ..self.spec };
-        // The previous allowance must not count against its own renewal.
-        self.allowance = None;
-        self.allowance = spec.reserve_extent(file)?;
+        if !self.allowances.contains_key(&segment) {
+            self.allowances.extend(spec.reserve_extent(file)?.map(|it| (segment, it)));
+        }
         spec.allocate(file, bytes)
     }
 
@@ -383,10 +391,14 @@ impl LogFiles {
             && !spec.defers_syncs
             && spec.zero_rest(&path, spec.group_end(seal.end_position))?;
         let file = open(&path)?;
-        if !is_zeroed {
-            let trimmed = spec.trim(&file, seal.end_position);
-            trimmed.map_err(StorageError::io("trim the segment", &path))?;
-        }
+        let allowance = self.allowances.remove(&seal.segment);
+        let trimmed = match (is_zeroed, &allowance) {
+            (false, _) => spec.trim(&file, seal.end_position),
+            // The topic's segments may have been larger when this one was reserved.
+            (true, Some(_)) => release_reservation(&file),
+            (true, None) => Ok(()),
+        };
+        trimmed.map_err(StorageError::io("trim the segment", &path))?;
         sync(&file, &path)?;
         self.writing.take_if(|(open, _)| *open == seal.segment);
         let Seal { end_offset, end_position, largest_timestamp_ms, .. } = *seal;
@@ -426,6 +438,7 @@ impl LogFiles {
         self.store_recovery_point(self.recovery_point.min(segment))?;
         for &later in removed.iter().rev() {
             remove_segment(&self.path(later))?;
+            self.allowances.remove(&later);
         }
         remove_if_there(&index_path(&path))?;
         self.sync_names()?;
@@ -442,6 +455,7 @@ impl LogFiles {
         if written_end > 0 {
             let erased = self.spec.erase(&open(&path)?, kept.end_position, written_end);
             erased.map_err(StorageError::io("cut the segment", &path))?;
+            self.allowances.remove(&segment);
         }
         self.writing = None;
         if is_position_known {
@@ -488,6 +502,7 @@ impl LogFiles {
         let known = self.spares.len();
         for &segment in expired {
             self.retire(&self.path(segment))?;
+            self.allowances.remove(&segment);
             StorageCounters::global().mark(Counter::Deletions);
         }
         // Under its old name, recovery would remove a file with the appends that it gets next.

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
-use super::device;
 use super::space::{self, Allowance};
+use super::{activity, device};
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::format::trailer::{Key, TRAILER_BYTES};
 use crate::cluster::storage::memory::aligned::Chunk;
@@ -147,7 +147,7 @@ impl SegmentSpec {
                 pause()?;
             }
             let length = (bytes - at).min(PIECE_BYTES as u64);
-            file.write_all_at(&zeros[..length as usize], at)?;
+            activity::count(|| file.write_all_at(&zeros[..length as usize], at))?;
             if !self.direct {
                 // One sync at the end would send all of it to the device at once.
                 device::sync_data(file)?;
@@ -217,6 +217,11 @@ impl SegmentSpec {
     ) -> io::Result<()> {
         file.set_len(self.group_end(end_position))
     }
+}
+
+/// Frees the blocks that are reserved beyond the end of `file`.
+pub(in crate::cluster::storage) fn release_reservation(file: &File) -> io::Result<()> {
+    file.set_len(file.metadata()?.len())
 }
 
 /// Zeros in memory that is aligned for O_DIRECT.

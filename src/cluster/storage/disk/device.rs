@@ -13,6 +13,7 @@ use rustix::fs::{Advice, AtFlags, OFlags, SeekFrom, StatxAttributes, StatxFlags}
 use crate::kafka::types::DurabilityMode;
 use crate::runtime::engine::passes_page_cache;
 
+use super::activity;
 use super::{space, substitute};
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::memory::aligned::MEMORY_ALIGNMENT_BYTES;
@@ -146,7 +147,7 @@ fn sync(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {
     if crate::cluster::storage::tests::power::intercept_sync(file) {
         return Ok(());
     }
-    substitute::current().map_or_else(|| call(file), |disk| disk.sync(file))
+    substitute::current().map_or_else(|| activity::count(|| call(file)), |disk| disk.sync(file))
 }
 
 /// Starts write-back of a range that was just written, so that the next sync has little left to

@@ -2,9 +2,9 @@
 //! going to the device, switched while the process runs. Absent unless asked for: then a commit
 //! group costs one look at a pointer that is not there.
 
-use std::io;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
+use std::{io, thread};
 
 use crate::kafka::types::Sync;
 use crate::runtime::engine::Write;
@@ -30,9 +30,13 @@ const FAULTS: [DiskFault; 4] =
 pub struct DiskFaults {
     fault: AtomicU8,
     sync_delay_us: AtomicU64,
+    is_hung: AtomicBool,
 }
 
 impl DiskFaults {
+    /// How often a hung write looks whether it may complete.
+    pub(crate) const HUNG_POLL: Duration = Duration::from_millis(10);
+
     /// From now on this goes wrong.
     pub fn set(&self, fault: DiskFault) {
         let index = FAULTS.iter().position(|known| *known == fault).unwrap_or(0);
@@ -49,6 +53,25 @@ impl DiskFaults {
     pub fn sync_delay(&self) -> Option<Duration> {
         let us = self.sync_delay_us.load(Ordering::Relaxed);
         (us > 0).then(|| Duration::from_micros(us))
+    }
+
+    /// While this is set, no commit completes.
+    pub(crate) fn set_hung(&self, is_hung: bool) {
+        self.is_hung.store(is_hung, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_hung(&self) -> bool {
+        self.is_hung.load(Ordering::Relaxed)
+    }
+
+    /// Blocks for as long as the faults delay an inline write.
+    pub(in crate::cluster::storage) fn block(&self, is_synced: bool) {
+        if let Some(delay) = self.sync_delay().filter(|_| is_synced) {
+            thread::sleep(delay);
+        }
+        while self.is_hung() {
+            thread::sleep(DiskFaults::HUNG_POLL);
+        }
     }
 
     /// What the device would say to a sync of a whole file, if not what it says.

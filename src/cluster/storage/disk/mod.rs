@@ -1,5 +1,6 @@
 //! The file system and device below a log: alignment, space and injected faults.
 
+pub(crate) mod activity;
 pub(super) mod allocation;
 pub(super) mod device;
 pub(super) mod faults;

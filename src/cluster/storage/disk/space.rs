@@ -20,8 +20,8 @@ const RACING_LOGS: u64 = 8;
 const HEADROOM_BYTES: u64 = 64 << 20;
 /// A disk with this much free space is not running out, however much it had.
 const AMPLE_BYTES: u64 = 64 << 30;
-/// A process's allowances take at most one part in so many of the free space. Those of three brokers
-/// then fit into the tenth that a run's space check leaves spare.
+/// A process's allowances share 1/32 of the free space. Those of three brokers then fit into the
+/// tenth that a run's space check leaves spare.
 const ALLOWANCE_DIVISOR: u64 = 32;
 
 static ALLOWED_BYTES: AtomicU64 = AtomicU64::new(0);

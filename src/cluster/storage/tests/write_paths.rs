@@ -142,6 +142,30 @@ fn a_busy_synced_log_reserves_its_whole_first_segment_if_space_is_ample() {
 }
 
 #[test]
+fn the_start_after_a_kill_frees_what_was_reserved() {
+    with_disk(|disk| {
+        disk.free_gib.set(Some(9_999));
+        let root = directory(DurabilityMode::Fsync).unwrap();
+        let mut settings = one_log(DurabilityMode::Fsync);
+        settings.log.segment_bytes = 8 << 20;
+        settings.storage.preparation = Some(Preparation::Fallocate);
+        let mut rig = Rig::start(root.path(), &settings);
+        let mut written = fill(&mut rig, 1);
+        while written.len() < 900 << 10 {
+            written.extend(rig.append(0, EPOCH, LARGE));
+            rig.turn([0]);
+            rig.settle();
+        }
+        let path = rig.replicas[0].log.segments.active().path.clone();
+        let allocated_mib = || (path.metadata().unwrap().blocks() * 512) >> 20;
+        drop(rig);
+        assert_eq!(allocated_mib(), 8);
+        assert!(Rig::start(root.path(), &settings).read(0).unwrap() == written);
+        assert_eq!(allocated_mib(), 2);
+    });
+}
+
+#[test]
 fn a_page_cache_append_on_a_helper_counts_once_it_is_written() {
     let root = directory(DurabilityMode::PageCache).unwrap();
     let mut settings = one_log(DurabilityMode::PageCache);

@@ -1,13 +1,12 @@
 //! Operations of a log, numbered, on their way to the event loop.
 
-use std::thread;
-
 use bytes::Bytes;
 
 use crate::kafka::types::Sync;
 use crate::runtime::engine::{Io, OperationId, Write};
 
 use crate::cluster::storage::StorageError;
+use crate::cluster::storage::disk::activity;
 use crate::cluster::storage::disk::faults::DiskFaults;
 use crate::cluster::storage::segments::Segments;
 
@@ -48,11 +47,13 @@ pub(in crate::cluster::storage) fn submit(
     if let Some(refusal) = faults.and_then(|faults| faults.refusal(&write)) {
         return Err(refusal);
     }
+    // Whoever takes the completion of an operation finishes it.
+    activity::begin();
     let Some(result) = io.submit_vectored(write, more) else { return Ok(Some(operation)) };
-    result?;
     // On this route a slow device keeps the shard; on the others the shard holds the completion back.
-    if let Some(delay) = faults.and_then(DiskFaults::sync_delay).filter(|_| is_synced) {
-        thread::sleep(delay);
+    if let Some(faults) = faults.filter(|_| result.is_ok()) {
+        faults.block(is_synced);
     }
-    Ok(None)
+    activity::finish();
+    result.map(|()| None)
 }

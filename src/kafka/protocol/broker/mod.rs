@@ -10,6 +10,7 @@ mod earlier_run;
 mod handovers;
 mod isr_proposals;
 mod lifecycle;
+mod superseded_logs;
 mod unwritable_logs;
 
 #[cfg(test)]
@@ -24,4 +25,5 @@ pub(crate) use earlier_run::{EarlierRun, is_damaged_epoch, lacks_earlier_run};
 pub(crate) use handovers::{FollowerReport, Handovers, Unable};
 pub use isr_proposals::{IsrProposals, IsrProposalsInput, IsrProposalsOutput, PartitionAnswer};
 pub use lifecycle::{Lifecycle, LifecycleInput, LifecycleOutput, LifecycleState, may_take_roles};
+pub(crate) use superseded_logs::SupersededLog;
 pub(crate) use unwritable_logs::UnwritableLogs;

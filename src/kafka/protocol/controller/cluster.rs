@@ -55,7 +55,9 @@ impl Changes {
             }
             Record::RemoveTopic { .. } => self.has_removed = true,
             Record::FeatureLevel { .. } | Record::ClearElr { .. } => self.all = true,
-            // A new partition has a leader.
+            Record::Partition(id, partition) if partition.leader.is_none() => {
+                self.partitions.insert(*id);
+            }
             Record::Topic { .. } | Record::Partition(..) | Record::ProducerIds { .. } => {}
         }
     }
@@ -243,6 +245,9 @@ impl Cluster {
     /// the registration, so a crash in between only repeats it.
     pub(super) fn end_previous_life(&mut self, registration: &Registration) {
         let broker = registration.broker;
+        if registration.is_superseded() {
+            self.distrust_partitions_of(broker);
+        }
         let known = self.metadata.broker(broker);
         let clean = known.is_some_and(|known| registration.previous_epoch == Some(known.epoch));
         // The clean shutdown marker is stored with the logs, so with it only the directory id can
@@ -327,7 +332,7 @@ impl Cluster {
         Some(targets)
     }
 
-    fn partitions_where(
+    pub(super) fn partitions_where(
         &self,
         holds: impl Fn(&PartitionRegistration) -> bool,
     ) -> Vec<TopicPartition> {

@@ -40,9 +40,7 @@ impl<'a> CopyCheck<'a> {
         let unfenced = copy.brokers().filter(|broker| !broker.fenced);
         let mut needed: BTreeSet<BrokerId> = unfenced.map(|broker| broker.id).collect();
         for (_, partition) in copy.partitions() {
-            needed.extend(
-                partition.isr.iter().chain(&partition.elr).chain(&partition.last_known_elr),
-            );
+            needed.extend(partition.candidates());
         }
         let (lineage, reports) = (copy.lineage(), BTreeMap::new());
         CopyCheck { copy, lineage, needed, reports, last_news: now, patience }

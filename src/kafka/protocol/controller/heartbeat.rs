@@ -98,11 +98,25 @@ pub(super) struct Sessions {
     timeout: Duration,
     next_check: MonotonicTime,
     by_broker: BTreeMap<BrokerId, Session>,
+    /// Whether this is the first active controller since a rebuild.
+    follows_rebuild: bool,
+}
+
+/// What the active controller knows of the process that has a session. Sessions that expire together
+/// are fenced in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Contact {
+    /// It has been silent since a rebuild, and its broker's next process wants to register.
+    Restarted,
+    /// It has been silent since the takeover.
+    Silent,
+    Heard,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Session {
     heard: MonotonicTime,
+    contact: Contact,
     metadata_end: Offset,
     controlled_shutdown_offset: Option<Offset>,
     /// The resources that the broker last reported.
@@ -116,10 +130,14 @@ impl Sessions {
         timeout: Duration,
         now: MonotonicTime,
     ) -> Sessions {
-        let mut sessions =
-            Sessions { timeout, next_check: now.plus(timeout / 8), by_broker: BTreeMap::new() };
+        let mut sessions = Sessions {
+            timeout,
+            next_check: now.plus(timeout / 8),
+            by_broker: BTreeMap::new(),
+            follows_rebuild: metadata.lineage().ends_in_rebuild(),
+        };
         for broker in metadata.brokers().filter(|broker| !broker.fenced) {
-            sessions.touch(broker.id, now);
+            sessions.touch(broker.id, now).contact = Contact::Silent;
         }
         sessions
     }
@@ -131,6 +149,22 @@ impl Sessions {
     /// Whether the broker has an unexpired session. Fencing and shutdown end it.
     pub(super) fn is_live(&self, broker: BrokerId, now: MonotonicTime) -> bool {
         self.by_broker.get(&broker).is_some_and(|session| !self.is_expired(session, now))
+    }
+
+    /// Whether no session rests on the metadata alone.
+    pub(super) fn are_all_heard(&self) -> bool {
+        self.by_broker.values().all(|session| session.contact == Contact::Heard)
+    }
+
+    /// After a rebuild, a broker that is back leaves the ISRs before those that are still absent. They
+    /// may have outlived it and committed more, so they are the ones to stay eligible.
+    pub(super) fn note_restart(&mut self, broker: BrokerId) {
+        if let Some(session) = self.by_broker.get_mut(&broker)
+            && self.follows_rebuild
+            && session.contact == Contact::Silent
+        {
+            session.contact = Contact::Restarted;
+        }
     }
 
     /// Starts a session for a new incarnation, discarding what the previous one reported.
@@ -150,12 +184,14 @@ impl Sessions {
     fn touch(&mut self, broker: BrokerId, now: MonotonicTime) -> &mut Session {
         let new = Session {
             heard: now,
+            contact: Contact::Heard,
             metadata_end: Offset::ZERO,
             controlled_shutdown_offset: None,
             resources: None,
         };
         let session = self.by_broker.entry(broker).or_insert(new);
         session.heard = session.heard.max(now);
+        session.contact = Contact::Heard;
         session
     }
 
@@ -172,9 +208,9 @@ impl Sessions {
         let unfenced = metadata.brokers().filter(|broker| !broker.fenced);
         let expired = unfenced.filter_map(|broker| {
             let session = self.by_broker.get(&broker.id)?;
-            self.is_expired(session, now).then_some((session.heard, broker.id))
+            self.is_expired(session, now).then_some((session.heard, session.contact, broker.id))
         });
-        expired.min().map(|(_, broker)| broker)
+        expired.min().map(|(.., broker)| broker)
     }
 
     fn lowest_active_end(&self, metadata: &ClusterMetadata) -> Option<Offset> {

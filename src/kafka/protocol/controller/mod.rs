@@ -24,6 +24,7 @@ mod registration;
 mod reissue;
 mod request;
 mod settings;
+mod superseded;
 mod topic_rules;
 mod topics;
 

@@ -68,7 +68,7 @@ impl Controller {
     }
 
     fn check_registration(
-        &self,
+        &mut self,
         now: MonotonicTime,
         registration: &Registration,
     ) -> Result<(), ErrorCode> {
@@ -79,6 +79,13 @@ impl Controller {
         let other_process =
             known.is_some_and(|known| known.incarnation != registration.incarnation);
         if other_process && self.sessions.is_live(registration.broker, now) {
+            if !registration.is_superseded() {
+                self.sessions.note_restart(registration.broker);
+            }
+            return Err(ErrorCode::DuplicateBrokerRegistration);
+        }
+        if registration.is_superseded() && !self.sessions.are_all_heard() {
+            // A broker retries after this error, and silent brokers are fenced within a session.
             return Err(ErrorCode::DuplicateBrokerRegistration);
         }
         check_log_dirs(&self.cluster.metadata, registration)?;

@@ -52,8 +52,8 @@ impl TopicRules {
         }
     }
 
-    /// The rules for electing a leader of `partition`. A rebuild from outdated metadata has emptied
-    /// its ISR although no replica has failed, so no setting may elect before all logs are compared.
+    /// The rules for electing a leader of `partition`. If a rebuild has emptied its ISR although no
+    /// replica has failed, no setting may elect before all logs are compared.
     pub(super) fn electing(mut self, partition: &PartitionRegistration) -> TopicRules {
         if partition.is_distrusted() {
             if !self.recovery_manager || self.config.unclean_recovery != UncleanRecovery::Manual {

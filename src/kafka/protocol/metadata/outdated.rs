@@ -18,19 +18,22 @@ impl ClusterMetadata {
         self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_STEP);
         self.brokers.clear();
         for topic in self.topics.values_mut() {
-            for partition in Arc::make_mut(topic).partitions.values_mut() {
-                (partition.leader, partition.recovering) = (None, false);
-                (partition.isr, partition.elr) = (Vec::new(), Vec::new());
-                partition.last_known_elr.clone_from(&partition.replicas);
-                let steps = partition.leader_epoch.0 / STEP + 2;
-                partition.leader_epoch.0 = steps.saturating_mul(STEP);
-            }
+            Arc::make_mut(topic).partitions.values_mut().for_each(PartitionRegistration::distrust);
         }
     }
 }
 
 impl PartitionRegistration {
-    /// Whether it has had no leader since [`ClusterMetadata::distrust`]. The leader epoch shows that
+    /// Leaves no replica eligible, so that an unclean recovery compares the logs of all.
+    pub(crate) fn distrust(&mut self) {
+        (self.leader, self.recovering) = (None, false);
+        (self.isr, self.elr) = (Vec::new(), Vec::new());
+        self.last_known_elr.clone_from(&self.replicas);
+        let steps = self.leader_epoch.0 / STEP + 2;
+        self.leader_epoch.0 = steps.saturating_mul(STEP);
+    }
+
+    /// Whether it has had no leader since [`Self::distrust`]. The leader epoch shows that
     /// to every later controller: it is a multiple of the step until the first election.
     pub(crate) fn is_distrusted(&self) -> bool {
         let epoch = self.leader_epoch.0;

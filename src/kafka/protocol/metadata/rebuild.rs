@@ -1,15 +1,14 @@
 //! What a rebuild of the controllers adds to the copy that it begins with.
 //!
-//! An absent broker may have acted on later changes, whose leader epochs and producer ids are given
-//! out again. So it yields its logs when it returns, except those that their partitions rely on.
-//! For the sake of these, the rebuild skips some epochs and ids.
+//! An absent broker may have acted on later changes, which the rebuild supersedes. Its logs may yet
+//! lead, so the rebuild skips the leader epochs and producer ids that those changes can have used.
 
 use super::lineage::REBUILD_MS;
 use super::{ClusterMetadata, MetadataMark, PartitionRegistration, Record, Timeline};
 use crate::kafka::types::crc::crc32c;
 use crate::kafka::types::{BrokerEpoch, BrokerId};
 
-/// Derived: a sole replica uses two epochs for each restart, so this covers 5,000 of them.
+/// Derived: a replica uses two epochs for each restart, so this covers 5,000 of them.
 const SKIPPED_EPOCHS: i32 = 10_000;
 /// Producer ids are handed out a thousand at a time.
 const SKIPPED_PRODUCER_IDS: i64 = 1000 * SKIPPED_EPOCHS as i64;
@@ -30,12 +29,10 @@ impl ClusterMetadata {
             },
         ];
         for (id, partition) in self.partitions().filter(|(_, it)| !it.is_distrusted()) {
-            if partition.replicas.iter().any(|&broker| partition.relies_on(broker)) {
-                let mut later = partition.clone();
-                later.leader_epoch.0 = later.leader_epoch.0.saturating_add(SKIPPED_EPOCHS);
-                later.partition_epoch.0 += 1;
-                records.push(Record::Partition(id, later));
-            }
+            let mut later = partition.clone();
+            later.leader_epoch.0 = later.leader_epoch.0.saturating_add(SKIPPED_EPOCHS);
+            later.partition_epoch.0 += 1;
+            records.push(Record::Partition(id, later));
         }
         for record in &records {
             self.apply(self.end_offset(), record)
@@ -46,9 +43,8 @@ impl ClusterMetadata {
 }
 
 impl PartitionRegistration {
-    /// Whether `broker` has a replica, and no other can be expected to have the committed records.
-    pub(crate) fn relies_on(&self, broker: BrokerId) -> bool {
-        let mut candidates = self.isr.iter().chain(&self.elr).chain(&self.last_known_elr);
-        self.replicas.contains(&broker) && candidates.all(|candidate| *candidate == broker)
+    /// The replicas that are expected to have the committed records.
+    pub(crate) fn candidates(&self) -> impl Iterator<Item = BrokerId> {
+        self.isr.iter().chain(&self.elr).chain(&self.last_known_elr).copied()
     }
 }

@@ -1,0 +1,45 @@
+//! Marks the logs that were written under metadata which a rebuild has superseded. A mark outlasts
+//! the process, since the election that decides on the log may take as long.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::cluster::storage::{self, StorageError};
+use crate::kafka::types::TopicPartition;
+
+/// An empty file in the log's directory.
+const MARK_FILE: &str = "superseded";
+
+/// The directories of one shard's marked logs, open or not.
+#[derive(Default)]
+pub(super) struct SupersededLogs(BTreeMap<TopicPartition, PathBuf>);
+
+impl SupersededLogs {
+    pub(super) fn add_if_marked(&mut self, id: TopicPartition, directory: &Path) {
+        if directory.join(MARK_FILE).exists() {
+            self.0.insert(id, directory.to_owned());
+        }
+    }
+
+    pub(super) fn contains(&self, id: TopicPartition) -> bool {
+        self.0.contains_key(&id)
+    }
+
+    /// Forgets a log, and returns its directory if it is marked.
+    pub(super) fn take(&mut self, id: TopicPartition) -> Option<PathBuf> {
+        self.0.remove(&id)
+    }
+}
+
+pub(super) fn mark(directory: &Path) -> Result<(), StorageError> {
+    let (action, path) = ("mark the log as superseded", directory.join(MARK_FILE));
+    fs::File::create(&path).map_err(|source| StorageError::Io { action, path, source })?;
+    storage::sync_directory(directory)
+}
+
+pub(super) fn unmark(directory: &Path) -> Result<(), StorageError> {
+    let (action, path) = ("remove the mark", directory.join(MARK_FILE));
+    fs::remove_file(&path).map_err(|source| StorageError::Io { action, path, source })?;
+    storage::sync_directory(directory)
+}

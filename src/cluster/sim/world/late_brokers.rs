@@ -1,0 +1,158 @@
+//! The brokers of a cluster with fewer replicas than brokers stop one after another under load, and
+//! the controllers are lost. The operator follows the manual, but any set of brokers starts late.
+//!
+//! | property | what must hold under clean elections |
+//! |---|---|
+//! | `yields_only_to_leader` | a replica gives up committed records only while another leads with them |
+//! | `rebuild_ends_waits` | once all brokers run, the manual's steps make every partition whole |
+//! | `restore_destroys_nothing` | every replica then has all that was committed |
+
+use std::time::Duration;
+
+use super::liveness::TICK;
+use super::restore::{self, Committed};
+use super::{Broker, Outcome, World, expect, not_in_time, operator};
+use crate::cluster::sim::stored::End;
+use crate::kafka::protocol::controller::ElectionKind;
+use crate::kafka::types::{Acks, BrokerId, UncleanRecovery};
+
+/// Derived: three session timeouts, so that a step may come before or after the fencing of a broker.
+const PAUSE_MAX: Duration = Duration::from_millis(1_500);
+/// Derived: the first tick may only connect.
+const TICKS_BETWEEN_STOPS: usize = 4;
+
+impl World<'_> {
+    /// Whether no setting trades records for availability. Feature level 0 tolerates no unclean
+    /// shutdown.
+    pub(super) fn elects_cleanly(&self) -> bool {
+        self.options.faults.level_min > 0
+            && self.cluster.brokers.len() >= 3
+            && !self.options.unclean_election
+            && self.options.unclean_recovery != Some(UncleanRecovery::Proactive)
+    }
+
+    pub(super) fn survive_late_brokers(&mut self) -> Outcome {
+        self.gather_brokers()?;
+        self.restored = Some(Vec::new());
+        let order = self.shuffled_brokers();
+        self.move_to_fewer_replicas(&order)?;
+        let mut committed = self.committed();
+        for &id in &order {
+            self.write_for_a_while()?;
+            committed.extend(self.committed());
+            self.hold_down(id)?;
+        }
+        // The brokers that stop last have the copies that a rebuild supersedes.
+        let mut late = if self.random.faults.chance(700) { order } else { self.shuffled_brokers() };
+        late.drain(..self.random.faults.below(late.len() - 1));
+        while !self.rebuilds_without(&late)? {
+            late.remove(0);
+        }
+        self.trace.event(self.agenda.now(), || format!("brokers {late:?} are late"));
+        self.held_down = late;
+        let mut kept = Vec::from_iter(&committed);
+        self.start_and_watch(&mut kept)?;
+        while !self.held_down.is_empty() {
+            let id = self.held_down.swap_remove(self.random.faults.below(self.held_down.len()));
+            self.start_and_watch(&mut kept)?;
+            if self.random.faults.chance(300) {
+                self.hold_down(id)?;
+                self.held_down.pop();
+                self.start_and_watch(&mut kept)?;
+            }
+        }
+        self.elect_as_the_manual_says()?;
+        restore::check(&committed, &self.cluster)?;
+        self.write_everywhere()
+    }
+
+    fn shuffled_brokers(&mut self) -> Vec<BrokerId> {
+        let mut ids = Vec::from_iter(self.cluster.brokers.iter().map(Broker::id));
+        for last in (1..ids.len()).rev() {
+            ids.swap(last, self.random.faults.below(last + 1));
+        }
+        ids
+    }
+
+    /// Half of the partitions go to the brokers at the end of `order`.
+    fn move_to_fewer_replicas(&mut self, order: &[BrokerId]) -> Outcome {
+        for id in self.witness.partitions() {
+            let count = self.random.faults.pick(&[1, 2, 2, 2, 3]).min(order.len() - 1);
+            let mut target = self.shuffled_brokers();
+            if self.random.faults.chance(500) {
+                target.retain(|broker| order[order.len() - count..].contains(broker));
+            }
+            target.truncate(count);
+            self.administer(operator::reassign(id.partition, Some(target)))?;
+        }
+        self.heal()?;
+        self.gather_brokers()
+    }
+
+    fn write_for_a_while(&mut self) -> Outcome {
+        for _ in 0..TICKS_BETWEEN_STOPS {
+            for id in self.witness.partitions() {
+                if let Some(leader) = self.cluster.metadata().partition(id).and_then(|it| it.leader)
+                {
+                    self.with_clients(|clients, io, _, _| {
+                        clients.write(io, id, (Acks::All, 1), leader)
+                    });
+                }
+            }
+            self.reaches_within(TICK, |_| false)?;
+        }
+        Ok(())
+    }
+
+    /// Stops or kills a broker, which stays down.
+    fn hold_down(&mut self, id: BrokerId) -> Outcome {
+        self.held_down.push(id);
+        let Some(index) = self.cluster.index_of(id) else { return Ok(()) };
+        if self.random.faults.chance(750) {
+            return self.stop_cleanly(index);
+        }
+        self.trace.event(self.agenda.now(), || format!("broker {id} is killed"));
+        self.end_process(index, End::Killed);
+        self.note_unclean_end(id);
+        let pause = self.random.faults.between(Duration::ZERO, PAUSE_MAX);
+        self.reaches_within(pause, |_| false).map(drop)
+    }
+
+    /// Starts the brokers that are not held down, and runs for a while. Removes from `kept` what a
+    /// replica has given up to its leader.
+    fn start_and_watch(&mut self, kept: &mut Vec<&Committed>) -> Outcome {
+        self.start_brokers();
+        let end = self.agenda.now().plus(self.random.faults.between(TICK, PAUSE_MAX));
+        while self.agenda.now() < end {
+            self.next_event()?;
+            let brokers = &self.cluster.brokers;
+            for part in kept.extract_if(.., |part| !part.is_held_by(&brokers[part.broker])) {
+                // The replica acts on the metadata that it has read, which may be a moment old.
+                let views = brokers[part.broker].shards().map(|host| host.metadata());
+                let is_led = views
+                    .filter_map(|metadata| {
+                        self.cluster.index_of(metadata.partition(part.id)?.leader?)
+                    })
+                    .any(|leader| part.is_held_by(&brokers[leader]));
+                expect(is_led, "yields_only_to_leader", || {
+                    let (broker, partition) = (brokers[part.broker].id(), part.id.partition);
+                    format!("broker {broker}, partition {partition}: {}", self.cluster.describe())
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Some settings leave the election to the operator. Without the recovery manager, the controller
+    /// refuses to compare logs.
+    fn elect_as_the_manual_says(&mut self) -> Outcome {
+        let mut elections = [ElectionKind::LongestLogBalanced, ElectionKind::Unclean].into_iter();
+        while !self.heals()? {
+            match elections.next().filter(|_| !self.options.promises_recovery()) {
+                Some(kind) => self.administer(operator::elect(kind))?,
+                None => return not_in_time("rebuild_ends_waits", &self.cluster),
+            }
+        }
+        Ok(())
+    }
+}
