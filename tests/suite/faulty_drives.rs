@@ -72,7 +72,7 @@ fn cross_with_faults(mode: DurabilityMode, route: CommitRoute, layout: LogLayout
     let mut cluster = start(mode, route, layout);
     let mut running = vec![1, 2, 3];
     for (fault, afterwards) in FAULTS {
-        println!("{mode}, {route:?}, {layout:?}, {fault}: {afterwards:?}");
+        eprintln!("{mode}, {route:?}, {layout:?}, {fault}: {afterwards:?}");
         let leader = leader_among(&cluster, &running);
         let others = Vec::from_iter(running.iter().copied().filter(|id| *id != leader));
         cluster.order_broker(leader, &format!("disk {fault}"));

@@ -155,6 +155,8 @@ impl StoredLogs {
         for (id, directory) in self.list(&|_, _| true)? {
             if keeps(id) {
                 superseded::mark(&directory)?;
+                // The disk may be full by the time that the log has to move.
+                let _ = fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY));
                 (self.warn)(format_args!(
                     "{}: kept until its partition has a leader, for which all its replicas may \
                      have to run",

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use super::CONTROLLER_SILENCE_MAX;
 use super::drive_watch::DriveWatch;
 use crate::cluster::node::logging;
-use crate::cluster::storage::activity::DriveActivity;
+use crate::cluster::storage::activity::{DriveActivity, Reading};
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::measure::{clock, threads};
 
@@ -33,6 +33,8 @@ pub(super) struct HeartbeatRepeater {
     last: Mutex<Option<Heartbeat>>,
     is_writing: AtomicBool,
     is_drive_hung: AtomicBool,
+    /// Counts the operations of that event loop alone.
+    pub(super) loop_activity: Arc<DriveActivity>,
 }
 
 impl HeartbeatRepeater {
@@ -42,6 +44,7 @@ impl HeartbeatRepeater {
             last: Mutex::new(None),
             is_writing: AtomicBool::new(false),
             is_drive_hung: AtomicBool::new(false),
+            loop_activity: Arc::default(),
         }
     }
 
@@ -53,13 +56,15 @@ impl HeartbeatRepeater {
     ) -> io::Result<Arc<HeartbeatRepeater>> {
         let repeater = Arc::new(self);
         let shared = Arc::downgrade(&repeater);
+        let mut loop_watch = DriveWatch::new(watch.limit());
         threads::start("heartbeats", move || {
             while let Some(repeater) = shared.upgrade() {
                 let overdue = repeater.overdue(clock::now());
-                let mut reading = activity.read();
-                // The event loop may also be blocked in a call that is not counted, such as mkdir.
-                reading.has_outstanding |= overdue.is_some();
-                let is_hung = watch.is_hung(reading, repeater.interval);
+                // The loop may be stuck in any call, such as mkdir, while other threads still write.
+                let of_loop =
+                    Reading { has_outstanding: overdue.is_some(), ..repeater.loop_activity.read() };
+                let is_stuck = loop_watch.is_hung(of_loop, repeater.interval);
+                let is_hung = watch.is_hung(activity.read(), repeater.interval) || is_stuck;
                 repeater.set_drive_hung(is_hung, watch.limit());
                 if let Some(heartbeat) = overdue.filter(|_| !is_hung) {
                     // The event loop deals with a controller that has failed.

@@ -210,6 +210,9 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         let activity = preparer.activity();
         let run = move || {
             activity.attach();
+            if let Some(repeater) = &process.heartbeats {
+                Arc::clone(&repeater.loop_activity).attach();
+            }
             let host = Host::new(id, config.clone(), clock::clock_id(), process, link);
             let mut shard = Shard::new(host, mailbox, inbox);
             shard.peers = peers;

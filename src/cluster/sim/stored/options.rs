@@ -75,6 +75,7 @@ impl StorageRun {
         // A tenth of the runs each is steered towards a scenario that few plain draws reach.
         let focus = random.below(10);
         let (has_stale_values, has_empty_replica) = (focus == 0, focus == 1);
+        let has_late_brokers = focus == 2;
         let durability = if has_stale_values { Direct } else { random.pick(&modes) };
         let block_bytes = random.pick(&[512, 512, 512, 4096]);
         let broker = &mut options.broker;
@@ -111,13 +112,15 @@ impl StorageRun {
         options.clients.produce_pause_max = random.between(MS(10), MS(40));
         options.clients.payloads =
             Some(Payloads { bytes_max: 1200, forged_per_mille: random.pick(&[0, 500, 1000]) });
+        // Two brokers can miss a rebuild of the controllers only among five.
+        options.broker_count = if has_late_brokers { 5 } else { options.broker_count.min(4) };
         options.partition_count = options.partition_count.min(2);
         options.duration = random.between(MS(2_000), MS(4_000));
 
         let faults = &mut options.faults;
         faults.weigh(&[Fault::MetadataSnapshot], random.pick(&[0, 0, 3]));
         faults.weigh(&[Fault::TopicRecreation], random.pick(&[0, 0, 1, 3]));
-        if has_stale_values || has_empty_replica {
+        if has_stale_values || has_empty_replica || has_late_brokers {
             faults.level_min = faults.level_min.max(1);
         }
         // Feature level 0 tolerates no unclean shutdown, and a full disk causes one.

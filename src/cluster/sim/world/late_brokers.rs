@@ -12,6 +12,7 @@ use std::time::Duration;
 use super::liveness::TICK;
 use super::restore::{self, Committed};
 use super::{Broker, Outcome, World, expect, not_in_time, operator};
+use crate::cluster::sim::clients::TOPIC_NAME;
 use crate::cluster::sim::stored::End;
 use crate::kafka::protocol::controller::ElectionKind;
 use crate::kafka::types::{Acks, BrokerId, UncleanRecovery};
@@ -34,6 +35,10 @@ impl World<'_> {
     pub(super) fn survive_late_brokers(&mut self) -> Outcome {
         self.gather_brokers()?;
         self.restored = Some(Vec::new());
+        if self.random.faults.chance(300) {
+            // A late broker can then have committed records by itself.
+            self.administer(operator::change_min_isr(1))?;
+        }
         let order = self.shuffled_brokers();
         self.move_to_fewer_replicas(&order)?;
         let mut committed = self.committed();
@@ -43,7 +48,7 @@ impl World<'_> {
             self.hold_down(id)?;
         }
         // The brokers that stop last have the copies that a rebuild supersedes.
-        let mut late = if self.random.faults.chance(700) { order } else { self.shuffled_brokers() };
+        let mut late = if self.random.faults.chance(800) { order } else { self.shuffled_brokers() };
         late.drain(..self.random.faults.below(late.len() - 1));
         while !self.rebuilds_without(&late)? {
             late.remove(0);
@@ -74,12 +79,18 @@ impl World<'_> {
         ids
     }
 
-    /// Half of the partitions go to the brokers at the end of `order`.
+    /// Most partitions go to the brokers at the end of `order`.
     fn move_to_fewer_replicas(&mut self, order: &[BrokerId]) -> Outcome {
+        // Shipped Kafka leaves removed replicas in the ELR of a partition that ends under min ISR.
+        let least = match self.options.controller.quirks.removed_replica_stays_in_elr {
+            true => self.cluster.metadata().topic_config(TOPIC_NAME).min_isr.min(order.len()),
+            false => 1,
+        };
         for id in self.witness.partitions() {
-            let count = self.random.faults.pick(&[1, 2, 2, 2, 3]).min(order.len() - 1);
+            let count =
+                self.random.faults.pick(&[1, 2, 2, 2, 2, 2, 3]).min(order.len() - 1).max(least);
             let mut target = self.shuffled_brokers();
-            if self.random.faults.chance(500) {
+            if self.random.faults.chance(800) {
                 target.retain(|broker| order[order.len() - count..].contains(broker));
             }
             target.truncate(count);

@@ -174,7 +174,6 @@ impl<'t> World<'t> {
         }
         self.heal()?;
         self.write_everywhere()?;
-        // Two late brokers leave a majority only among five.
         let is_large = self.cluster.brokers.len() >= 5;
         if self.elects_cleanly() && (is_large || self.random.faults.chance(200)) {
             self.survive_late_brokers()?;

@@ -1,12 +1,12 @@
 //! Counts the writes and syncs that a broker's threads begin and finish, so that another thread can
 //! tell a hung drive from an idle or a slow one. A thread counts once it is attached.
 
-use std::cell::OnceCell;
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 thread_local! {
-    static ATTACHED: OnceCell<Arc<DriveActivity>> = const { OnceCell::new() };
+    static ATTACHED: RefCell<Vec<Arc<DriveActivity>>> = const { RefCell::new(Vec::new()) };
 }
 
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ pub(crate) struct Reading {
 impl DriveActivity {
     /// Counts the calling thread's operations from now on.
     pub(crate) fn attach(self: Arc<Self>) {
-        ATTACHED.with(|attached| _ = attached.set(self));
+        ATTACHED.with_borrow_mut(|attached| attached.push(self));
     }
 
     pub(crate) fn read(&self) -> Reading {
@@ -35,12 +35,20 @@ impl DriveActivity {
 }
 
 pub(in crate::cluster::storage) fn begin() {
-    ATTACHED.with(|attached| attached.get().map(|it| it.begun.fetch_add(1, Ordering::Relaxed)));
+    increment(|counts| &counts.begun);
 }
 
 /// An operation has ended, with or without an error.
 pub(crate) fn finish() {
-    ATTACHED.with(|attached| attached.get().map(|it| it.finished.fetch_add(1, Ordering::Relaxed)));
+    increment(|counts| &counts.finished);
+}
+
+fn increment(counter: impl Fn(&DriveActivity) -> &AtomicU64) {
+    ATTACHED.with_borrow(|attached| {
+        for counts in attached {
+            counter(counts).fetch_add(1, Ordering::Relaxed);
+        }
+    });
 }
 
 /// Counts a blocking operation. It may contain others, whose ends then show its progress.

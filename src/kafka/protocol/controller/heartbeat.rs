@@ -156,6 +156,12 @@ impl Sessions {
         self.by_broker.values().all(|session| session.contact == Contact::Heard)
     }
 
+    fn absent_since_rebuild(&self) -> Vec<BrokerId> {
+        let silent =
+            self.by_broker.iter().filter(|(_, session)| session.contact == Contact::Silent);
+        silent.filter(|_| self.follows_rebuild).map(|(&broker, _)| broker).collect()
+    }
+
     /// After a rebuild, a broker that is back leaves the ISRs before those that are still absent. They
     /// may have outlived it and committed more, so they are the ones to stay eligible.
     pub(super) fn note_restart(&mut self, broker: BrokerId) {
@@ -270,7 +276,13 @@ impl Controller {
             return;
         }
         match self.sessions.longest_silent(&self.cluster.metadata, now) {
-            Some(broker) => self.fence(broker),
+            Some(broker) => {
+                let absent = self.sessions.absent_since_rebuild();
+                if absent.contains(&broker) {
+                    self.cluster.distrust_partitions_on(&absent);
+                }
+                self.fence(broker);
+            }
             None => self.sessions.next_check = now.plus(self.sessions.timeout / 8),
         }
     }

@@ -7,7 +7,8 @@
 //! 1. The broker registers only once every unfenced broker has been heard. Until then a leader may be
 //!    just a name in the copy that the rebuild began with.
 //! 2. A partition that has waited for the broker elects the best of all its logs. The lost changes may
-//!    have moved its ISR, so its lists do not say who has the committed records.
+//!    have moved its ISR, so its lists do not say who has the committed records. The same goes
+//!    for a partition whose whole ISR is absent, if the ELR cannot hold all its members.
 
 use super::Registration;
 use super::cluster::Cluster;
@@ -34,7 +35,24 @@ impl Cluster {
                 && !partition.is_distrusted()
                 && partition.candidates().any(|candidate| candidate == broker)
         });
-        for id in waiting {
+        self.distrust(waiting);
+    }
+
+    /// The same for the partitions whose ISR has only `absent` brokers, and more than min ISR. Fencing
+    /// them in turn would leave an arbitrary part eligible, although another may have run for longer.
+    pub(super) fn distrust_partitions_on(&mut self, absent: &[BrokerId]) {
+        let mut abandoned = self.partitions_where(|partition| {
+            partition.isr.iter().all(|member| absent.contains(member))
+        });
+        abandoned.retain(|&id| {
+            let known = self.metadata.partition(id).zip(self.topic_rules(id.topic));
+            known.is_some_and(|(partition, rules)| partition.isr.len() > rules.config.min_isr)
+        });
+        self.distrust(abandoned);
+    }
+
+    fn distrust(&mut self, partitions: Vec<TopicPartition>) {
+        for id in partitions {
             if self.prefers_availability(id) {
                 continue;
             }
