@@ -5,17 +5,18 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
+use regex_lite::{Captures, Regex};
 
 /// This stands for a value that is not repeated.
 pub(crate) const HIDDEN: &str = "(hidden)";
 /// This stands for text in the place of a key that is not repeated.
 pub(crate) const NO_KEY: &str = "(other)";
 
-/// It matches the end of a secret's name and the value, up to the next comma.
+/// It matches a word that names a secret, the rest of its key, and the value up to the next comma.
 static SECRET_PAIR: LazyLock<Regex> = LazyLock::new(|| {
-    let ends = r"pass(word|wd|phrase)?|pwd|secret|token|credentials?|key|jaas\.config|user\.info";
-    Regex::new(&format!(r"(?i)(({ends})\s*=)[^,]*")).expect("a valid pattern")
+    let words = r"pass(word|wd|phrase)?|pwd|secret|token|credentials?|key|jaas\.config|user\.info";
+    let pair = format!(r"(?i)(?<key>({words})(?<rest>(\.[\w-]+)*?)\s*=)(?<value>[^,]*)");
+    Regex::new(&pair).expect("a valid pattern")
 });
 
 /// Whether `value` is a single number, name, path or URL. Anything else may include another setting,
@@ -41,7 +42,23 @@ pub(crate) fn is_setting(key: &str, rest: &str) -> bool {
 
 /// Hides the secrets among `name=value` pairs that no table describes, going by their names.
 pub(crate) fn masked(pairs: &str) -> String {
-    SECRET_PAIR.replace_all(pairs, format!("${{1}}{HIDDEN}")).into_owned()
+    let mask = |pair: &Captures<'_>| {
+        // Such a key as `token.lifetime.ms` is only about a secret.
+        let value = pair["value"].trim();
+        let is_typed = value.parse::<f64>().is_ok() || value.parse::<bool>().is_ok();
+        let is_about_secret = !pair["rest"].is_empty()
+            && !SECRET_PAIR.is_match(&format!("{}=", last_word(&pair["rest"])));
+        if is_typed && is_about_secret {
+            pair[0].to_owned()
+        } else {
+            format!("{}{HIDDEN}", &pair["key"])
+        }
+    };
+    SECRET_PAIR.replace_all(pairs, mask).into_owned()
+}
+
+fn last_word(key: &str) -> &str {
+    key.rsplit('.').next().unwrap_or(key)
 }
 
 #[cfg(test)]
@@ -53,6 +70,10 @@ mod tests {
         assert_eq!(
             masked("a.token.ms=1,ssl.key.password = x=y,b.apiKey=z,c.keys=true"),
             "a.token.ms=1,ssl.key.password =(hidden),b.apiKey=(hidden),c.keys=true"
+        );
+        assert_eq!(
+            masked("a.password.retries=x,b.key.password=12"),
+            "a.password.retries=(hidden),b.key.password=(hidden)"
         );
     }
 }

@@ -174,6 +174,10 @@ pub fn parse(file: &Path, bytes: Vec<u8>) -> Result<RunResult, LoadError> {
         check_histograms(&file, index, cell)?;
     }
     migration::complete_factors(&mut result);
+    // Earlier releases stored these in full, and their results must match those of today.
+    if let Some(Value::String(pairs)) = result.workload.cluster.get_mut("kafka_properties") {
+        *pairs = crate::config::secrets::masked(pairs);
+    }
     Ok(result)
 }
 
