@@ -6,7 +6,7 @@ use super::figure::Figure;
 use super::findings::{Findings, stalls};
 use super::need::Need;
 use super::page::pictures;
-use super::questions::{answer, capacity, drive, rate_text, system, verdict};
+use super::questions::{answer, capacity, drive, loaded_linger, rate_text, system, verdict};
 use super::screen::DETAILS_WIDTH;
 use super::segments;
 use super::stored::Survey;
@@ -113,6 +113,14 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
                 .to_owned(),
         );
     }
+    if let [Some(base), Some(new)] = [base, new].map(loaded_linger)
+        && base != new
+    {
+        cautions.push(format!(
+            "above light load the batches linger for {base} in base and {new} in new, which is \
+             part of every latency"
+        ));
+    }
     if let [Some(base), Some(new)] = [base, new].map(engines)
         && base != new
     {
@@ -207,7 +215,9 @@ fn rates(surveys: [&Survey; 2], part: Part) -> Option<([Option<u64>; 2], bool)> 
     let [base, new] = [base?, new?].map(|factors| {
         (factors.rate_per_s, (factors.record_bytes, factors.partitions, &factors.acks))
     });
-    Some(([base.0, new.0], base.1 == new.1))
+    let has_same_linger =
+        !part.is_loaded() || loaded_linger(surveys[0]) == loaded_linger(surveys[1]);
+    Some(([base.0, new.0], base.1 == new.1 && has_same_linger))
 }
 
 /// Whether the figures of `column` come from slices in only one of the surveys.

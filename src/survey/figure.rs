@@ -5,6 +5,9 @@ use serde::Serialize;
 use super::estimate::Estimate;
 use super::summary::number;
 
+/// A reader ranks two figures that differ by this factor. The value is a convention.
+const RANKED_FROM: f64 = 1.25;
+
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Figure {
     #[serde(flatten)]
@@ -78,6 +81,22 @@ impl Figure {
         format!("{doubt}{}", number(self.value()))
     }
 
+    /// As [`Figure::in_words`], but the range of a tail that few stalls decide, if its value would rank
+    /// it against one of `others` whose range overlaps.
+    pub(super) fn among(self, others: &[Option<Figure>]) -> String {
+        let is_by_chance = self.few_stalls == Some(true) && !self.lower_bound;
+        let Some((low, high)) = self.estimate.range.filter(|_| is_by_chance) else {
+            return self.in_words();
+        };
+        let misleads = others.iter().flatten().any(|other| {
+            let ratio = other.value() / self.value();
+            let (other_low, other_high) =
+                other.estimate.range.unwrap_or((other.value(), other.value()));
+            ratio.max(1.0 / ratio) >= RANKED_FROM && other_low <= high && low <= other_high
+        });
+        if misleads { format!("{}-{}", number(low), number(high)) } else { self.in_words() }
+    }
+
     /// Explains the marks of doubt that any of `figures` has.
     pub(super) fn legend(figures: &[Figure]) -> impl Iterator<Item = &'static str> {
         // A no-break space keeps each mark on the line of its meaning.
@@ -99,5 +118,26 @@ impl Figure {
     pub(super) fn quantity(self, unit: &str) -> String {
         let mark = if self.marked { "*" } else { "" };
         format!("{}{unit}{mark} {}", number(self.value()), self.range_text())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tail(value: f64, range: (f64, f64), has_few_stalls: bool) -> Figure {
+        let figure = Figure::from(Estimate { value, range: Some(range), rounds: 9 });
+        Figure { few_stalls: Some(has_few_stalls), ..figure }
+    }
+
+    #[test]
+    fn a_tail_shows_its_range_only_where_a_rare_stall_would_rank_it() {
+        let steady = tail(26.0, (22.0, 30.0), false);
+        let stalled_once = tail(632.0, (16.0, 670.0), true);
+        assert_eq!(stalled_once.among(&[Some(steady), Some(stalled_once), None]), "16-670");
+        assert_eq!(steady.among(&[Some(stalled_once)]), "26");
+        assert_eq!(tail(632.0, (16.0, 670.0), false).among(&[Some(steady)]), "632");
+        assert_eq!(tail(632.0, (90.0, 670.0), true).among(&[Some(steady)]), "roughly 632");
+        assert_eq!(stalled_once.among(&[Some(tail(600.0, (20.0, 650.0), true))]), "roughly 632");
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::budget::Budget;
+use super::workloads::LINGER;
 
 pub(super) const REPLICAS: u32 = 3;
 /// The heavy load is three quarters of the throughput.
@@ -38,6 +39,12 @@ const LIGHT_PER_S: u32 = 2_000;
 /// A record that three replicas sync can cost 0.7 ms of CPU time. At a higher rate requests queue
 /// for a CPU, and the load is no longer light. Fitted on two virtual CPUs.
 const LIGHT_PER_CPU_S: f64 = 500.0;
+/// From so many CPUs on, batches above light load linger for [`LINGER`]; with fewer, for so much longer.
+/// Derived: a shard's three partitions then get half of [`LIGHT_PER_CPU_S`] in batches, which leaves
+/// CPU time for their bytes.
+const SHORT_LINGER_CPUS: f64 = REPLICAS as f64 / LINGER.as_secs_f64() / (LIGHT_PER_CPU_S / 2.0);
+/// Twice the default of Kafka's producer.
+const LINGER_MAX: Duration = Duration::from_millis(10);
 /// The brokers' default.
 pub(super) const DEFAULT_SEGMENT_MIB: u16 = 64;
 /// Slices differ from each other far more than their halves do, so many short ones say most.
@@ -97,6 +104,13 @@ pub(crate) struct Plan {
     pub(super) light_per_s_max: u32,
     /// Half the throughput of the slowest mode, once that is measured.
     pub(super) half_per_s: Option<u32>,
+    /// The linger of half and heavy load, unless the user has set one.
+    #[serde(default = "shortest_linger_us")]
+    pub(super) linger_us: u32,
+}
+
+fn shortest_linger_us() -> u32 {
+    LINGER.as_micros() as u32
 }
 
 fn slice_ms_min() -> u16 {
@@ -123,6 +137,11 @@ impl Host {
         let usual = (LIGHT_PER_CPU_S * self.cpus.max(1.0)).min(LIGHT_PER_S.into());
         let halvings = (usual / (LIGHT_SYNC_SHARE * self.syncs_per_s)).log2().ceil();
         two_digits(if usual <= self.syncs_per_s { usual } else { usual / halvings.exp2() })
+    }
+
+    /// It does not depend on the drive, so that two drives in one machine get the same batches.
+    fn linger(&self) -> Duration {
+        (LINGER * (SHORT_LINGER_CPUS / self.cpus.max(1.0)).ceil() as u32).clamp(LINGER, LINGER_MAX)
     }
 
     /// A guess at a mode's throughput in bytes per second, before it is measured.
@@ -165,7 +184,16 @@ impl Plan {
                 .then(|| two_digits(bearable / RECORD_BYTES)),
             light_per_s_max: host.light_per_s(),
             half_per_s: None,
+            linger_us: host.linger().as_micros() as u32,
         }
+    }
+
+    pub(super) fn linger(&self) -> Duration {
+        Duration::from_micros(self.linger_us.into())
+    }
+
+    pub(super) fn with_linger(self, linger: Duration) -> Plan {
+        Plan { linger_us: linger.as_micros().try_into().unwrap_or(u32::MAX), ..self }
     }
 
     /// Takes the loads of an `earlier` survey, whose drive this one exceeds by the factor `speedup`.

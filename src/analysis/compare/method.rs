@@ -1,12 +1,14 @@
 //! Changes of the way in which logs are stored, records are batched or a survey measures. They
 //! move figures without being regressions.
 
+use crate::analysis::results::method::SIZED_LINGER;
 use crate::analysis::results::schema::{Cell, RunResult};
 
 use super::comparable::{Kind, Obstacle};
 
 pub(super) const BROKER_LINGER: &str = "linger per broker";
 pub(super) const PRODUCERS: &str = "independent producers";
+pub(super) const LINGER: &str = ", linger of ";
 pub(super) const CLIENT: &str = ", client ";
 
 /// Layout, preparation and batching of `cell`; `None` if they are not known or [`original`].
@@ -25,10 +27,16 @@ pub(crate) fn of(cell: &Cell) -> Option<String> {
     (method != original(&cell.name)).then_some(method)
 }
 
-/// How a survey measured `cell`, and with how many independent producers.
+/// How a survey measured `cell`, with how many independent producers, and with what linger of its own.
 fn measured_by(cell: &Cell) -> Option<String> {
     let producers = cell.observation("producers").map(|it| format!(", {PRODUCERS}: {}", it.asked));
-    Some(format!("{}{}", cell.method()?, producers.unwrap_or_default()))
+    let linger = cell.observation(SIZED_LINGER).map(|it| format!("{LINGER}{}", it.asked));
+    Some(format!(
+        "{}{}{}",
+        cell.method()?,
+        producers.unwrap_or_default(),
+        linger.unwrap_or_default()
+    ))
 }
 
 /// Only cells that depend on `linger_scope` record it. Releases without it lingered per partition.
@@ -89,6 +97,7 @@ mod tests {
 
     use super::*;
     use crate::analysis::compare::comparable::obstacles;
+    use crate::analysis::compare::upgrade;
     use crate::analysis::results::folder;
 
     #[test]
@@ -106,6 +115,20 @@ mod tests {
         shrunken.cells[0].set_method(crate::analysis::results::method::SHRUNKEN_RUN);
         assert_eq!(obstacles(&shrunken, &new), obstacles(&base, &base));
         assert_eq!(changes(&shrunken, &new).len(), 1);
+    }
+
+    #[test]
+    fn a_linger_that_the_survey_chose_is_comparable_marked_and_excused() {
+        let mut base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        base.cells[0].set_method(crate::analysis::results::method::STANDING_TOPIC);
+        let mut new = base.clone();
+        new.workload.load.insert("linger".to_owned(), json!("6ms"));
+        assert_ne!(obstacles(&base, &new), obstacles(&base, &base));
+        new.continue_linger_series_of(&base.workload, std::time::Duration::from_millis(6));
+        assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
+        assert!(changes(&base, &new)[0].what.ends_with("linger of 6ms"));
+        let moved = |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
+        assert_eq!([&base, &new].map(moved), [Some(upgrade::Moved::Latencies), None]);
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::method::{self, BROKER_LINGER, CLIENT, PRODUCERS};
+use super::method::{self, BROKER_LINGER, CLIENT, LINGER, PRODUCERS};
 use crate::analysis::results::method::PAYLOAD_DIGEST;
 use crate::analysis::results::schema::{Cell, RunResult};
 
@@ -50,7 +50,7 @@ pub(crate) fn moved(before: &str, after: &str, knew_linger_scope: bool) -> Optio
     // A change of layout is the user's, and is judged even together with an upgrade.
     if before.starts_with("journal") != after.starts_with("journal") {
         None
-    } else if has_gained(PRODUCERS) || has_gained(CLIENT) {
+    } else if has_gained(PRODUCERS) || has_gained(CLIENT) || has_gained(LINGER) {
         Some(Moved::Latencies)
     } else {
         (has_gained(BROKER_LINGER) && !knew_linger_scope).then_some(Moved::All)

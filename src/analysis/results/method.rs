@@ -1,12 +1,17 @@
 //! How a cell was measured, where its workload does not say: a survey reuses topics and runs
 //! through retention. It is stored as the observation `method`.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use super::observed::{Observation, Verdict};
 use super::schema::{Cell, RunResult, Workload};
+use crate::config::units::show_duration;
 
 const FACTOR: &str = "method";
+/// The observation of a cell whose linger a survey has sized to the CPUs.
+pub(crate) const SIZED_LINGER: &str = "sized_linger";
 
 /// Slices on one topic whose logs existed before the first.
 pub(crate) const STANDING_TOPIC: &str = "standing topic";
@@ -49,6 +54,25 @@ impl RunResult {
         self.match_by(usual, &LENGTHS);
         if self.match_by(usual, &REPLICATION) {
             self.cells.iter_mut().for_each(|cell| cell.set_method(REPLICATED_RUN));
+        }
+    }
+
+    /// Keeps a result with a `linger` that the survey chose in the series of `short`, which has the
+    /// linger of a large machine. A difference is a change of method.
+    pub(crate) fn continue_linger_series_of(&mut self, short: &Workload, linger: Duration) {
+        if !self.match_by(short, &["linger"]) {
+            return;
+        }
+        self.match_by(short, &LOG_SIZES);
+        for cell in &mut self.cells {
+            cell.observed.push(Observation {
+                factor: SIZED_LINGER.to_owned(),
+                asked: show_duration(linger),
+                observed: Some(show_duration(linger)),
+                observed_ns: None,
+                verdict: Verdict::Confirmed,
+                detail: "the survey sized the batches to the CPUs".to_owned(),
+            });
         }
     }
 

@@ -7,6 +7,8 @@
 //! The modules at the top read facts. `probes` load the machine, `samplers` watch a run, and `bare`
 //! holds the reference programs that the brokers are compared with.
 
+pub(crate) mod aftermath;
+mod balloon;
 pub(crate) mod bare;
 pub mod cpu;
 pub mod device;
@@ -114,6 +116,7 @@ impl Environment {
     pub fn to_json(&self) -> Value {
         let mut facts = self.facts_json();
         facts["topology"] = cpu::topology::Topology::capture().to_json();
+        facts["free_page_reporting"] = balloon::reports_free_pages().into();
         facts["fingerprint"] = self.fingerprint().into();
         facts
     }

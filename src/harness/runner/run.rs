@@ -15,6 +15,7 @@ use crate::config::workload::Workload;
 use crate::harness::deployment::embedded::ClusterError;
 use crate::harness::deployment::external::External;
 use crate::harness::deployment::hosts::{HostError, Hosts};
+use crate::harness::machine::aftermath;
 use crate::harness::machine::{Environment, FloorError, owned_folder};
 use crate::load::client::blocking::ClientError;
 use crate::load::client::run_topics::RunTopics;
@@ -30,6 +31,7 @@ use super::deploy::remote;
 pub use super::deprecated::preflight;
 use super::load::Run;
 use super::load::member_hosts::MemberHostError;
+use super::load::resting::rest_max;
 use super::load::slices::{Method, Slices};
 use super::observe::devices;
 use super::observe::floors::RunFloors;
@@ -270,8 +272,14 @@ fn run_in_folder(
     let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
     let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, measurements);
     let mut leftovers = objects.map(|mut objects| objects.clear()).unwrap_or_default();
+    let deleted_bytes = aftermath::file_bytes(folder.path());
     if let Err(error) = owned_folder::clear(folder.path()) {
         leftovers.push(format!("clean-up failed, {} remains: {error}", folder.path().display()));
+    }
+    aftermath::note(deleted_bytes);
+    if outcome.is_ok() && hosts.is_none() {
+        // The next command may measure this drive at once.
+        aftermath::rest_after_deletion(&launch.data_dirs(workload), rest_max(workload), stop);
     }
     // Show the warnings now, since a failed run has no result to carry them.
     leftovers.iter().for_each(|warning| progress.note(warning));
@@ -305,6 +313,7 @@ fn in_folder(
         return Ok((environment, before));
     }
     progress.note("measuring the floor again");
+    Run::new(settings, deployment, stop, progress, measurements).settle();
     let floors =
         match RunFloors::measure_observed(workload, &measurements.repeats, folder.path(), stop) {
             Ok(after) => before.merged(after),

@@ -14,9 +14,9 @@ use crate::config::workload::Workload;
 use crate::harness::deployment::embedded::ClusterError;
 use crate::harness::deployment::hosts::Hosts;
 pub(crate) use crate::harness::deployment::kafka::Jars;
-use crate::harness::machine::Environment;
 use crate::harness::machine::owned_folder::remove_tree;
 use crate::harness::machine::samplers::interference::WriteMeter;
+use crate::harness::machine::{Environment, aftermath};
 use crate::runtime::measure::clock::BothClocks;
 
 use super::deploy::deployment::Deployment;
@@ -25,6 +25,7 @@ use super::load::Run;
 pub(crate) use super::load::overload::Overload;
 #[cfg(test)]
 pub(crate) use super::load::overload::Reading;
+use super::load::resting::Rests;
 use super::load::slices::Slices;
 #[cfg(test)]
 pub(crate) use super::load::slices::WRITTEN_BACK_DRAIN;
@@ -44,6 +45,9 @@ pub(crate) trait Repeats {
     /// discarded, unless it found wrong data or the method keeps it. Do not call it again
     /// after a stop or an error. `say` hears of long waits.
     fn repeat(&mut self, stop: &AtomicBool, say: &dyn Fn(&str)) -> Result<(), RunError>;
+
+    /// Lets each cell of the next repeat rest for so long on average, where the drive is still disturbed.
+    fn allow_rest(&mut self, _time: Duration) {}
 
     /// Forgets what was measured, and gives the clusters that stand another load.
     fn renew(&mut self, workload: Workload, method: Method);
@@ -250,6 +254,10 @@ impl Repeats for Session {
         outcome
     }
 
+    fn allow_rest(&mut self, time: Duration) {
+        self.slices.rests = Rests::new(time, self.settings.workload.cells().len() as u32);
+    }
+
     fn renew(&mut self, mut workload: Workload, method: Method) {
         engines::resolve(&mut workload, self.hosts.as_ref(), None);
         let earlier = std::mem::replace(&mut self.measurements, Measurements::new(&workload));
@@ -263,9 +271,13 @@ impl Repeats for Session {
 
     fn stop_clusters(&mut self) {
         let standing = std::mem::take(&mut self.slices.standing);
+        let settings = &self.settings.workload.cluster;
+        let memory_bytes =
+            standing.len() * settings.brokers * settings.shards * settings.memory_bytes_max;
         self.with_run(&AtomicBool::new(false), &|_| {}, |run| {
             standing.into_iter().for_each(|cluster| run.stop_cluster(cluster));
         });
+        aftermath::note(memory_bytes as u64);
     }
 
     fn death(&self) -> Option<&str> {

@@ -44,12 +44,20 @@ pub(crate) fn missing_journal(environment: &Value) -> Option<String> {
         .then(|| format!("this {kind} has no journal, which changes what fsync costs"))
 }
 
+pub(crate) fn free_page_reporting(environment: &Value) -> Option<String> {
+    (environment["free_page_reporting"] == true)
+        .then(|| "the hypervisor's free page reporting slows buffered writes".to_owned())
+}
+
 /// The warnings that a result gets for them.
 pub(crate) fn warnings(environment: &Value) -> impl Iterator<Item = String> + use<> {
     let write_back = unusual_write_back(environment).map(|list| {
         format!("unusual write-back settings change what the page cache costs: {list}")
     });
-    missing_journal(environment).into_iter().chain(write_back)
+    missing_journal(environment)
+        .into_iter()
+        .chain(write_back)
+        .chain(free_page_reporting(environment))
 }
 
 /// Whether a data directory is on an overlay that returns from every sync without writing.

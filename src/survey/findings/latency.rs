@@ -8,6 +8,7 @@ use crate::config::workload::Preset;
 use crate::kafka::types::{Acks, DurabilityMode};
 use crate::runtime::measure::stage::Stage;
 use crate::survey::figure::Figure;
+use crate::survey::judge::usage;
 use crate::survey::pool::Pool;
 use crate::survey::rolls::Rolls;
 use crate::survey::slices::{Slice, undisturbed};
@@ -45,6 +46,8 @@ pub(in crate::survey) struct Latency {
     pub(in crate::survey) ratio: Option<Figure>,
     /// The share of the p50 that was spent waiting for the followers' syncs.
     pub(in crate::survey) sync_share: Option<f64>,
+    /// The share of a typical slice in which some thread was queued for a CPU.
+    pub(in crate::survey) queued_share: Option<f64>,
     pub(in crate::survey) tail: TailLatency,
 }
 
@@ -152,9 +155,16 @@ impl Latency {
             p50: p50.map(|p50| p50.widened(drift)),
             ratio: p50.zip(cached).map(|(own, cached)| own.over(cached)),
             sync_share: writer.cell(survey, load.slices(), mode).and_then(sync_share),
+            queued_share: writer.cell(survey, load.slices(), mode).and_then(queued_share),
             tail: tail.unwrap_or_default(),
         }
     }
+}
+
+fn queued_share(cell: &Cell) -> Option<f64> {
+    let shares: Rounds =
+        cell.repeats.iter().map(|slice| usage::queued_share(cell, slice)).collect();
+    Figure::of(&shares).map(Figure::value)
 }
 
 fn sync_share(cell: &Cell) -> Option<f64> {

@@ -159,8 +159,12 @@ pub(in crate::survey) fn to_hold(
     trials: Trials,
 ) -> Vec<(Change, Effect)> {
     let remedy = remedy(record, evidence, limit);
-    let mut advice =
-        Vec::from_iter(remedy.map(|words| (Change::Remedy(words), without(evidence, cause))));
+    // More CPUs or a faster drive shorten every wait, and not only the stalls that `cause` names.
+    let effect = match without(evidence, cause) {
+        effect if effect.falls_short() && !matches!(limit, Resource::Stalls(_)) => Effect::Untested,
+        effect => effect,
+    };
+    let mut advice = Vec::from_iter(remedy.map(|words| (Change::Remedy(words), effect)));
     if evidence.system.profile().has_own_brokers && !record.is_fast() && cause.is_eased_by_fast() {
         advice.push((Change::Fast, trials.fast.unwrap_or(Effect::Untested)));
     }

@@ -21,6 +21,9 @@ pub(in crate::survey) struct Usage {
     /// With hosts, it is the busiest broker's share of its own host.
     pub(in crate::survey) brokers: Option<f64>,
     pub(in crate::survey) load_generator: Option<f64>,
+    /// Whether the brokers ran on the load generator's machine.
+    #[serde(skip)]
+    pub(in crate::survey) is_beside_load_generator: bool,
     pub(in crate::survey) other_processes: f64,
     pub(in crate::survey) stolen: f64,
     /// It includes those above, and the kernel's own threads.
@@ -38,6 +41,12 @@ pub(in crate::survey) struct Usage {
     pub(in crate::survey) drive_bytes_per_s_max: Option<f64>,
     /// The batches that the producers sent.
     pub(in crate::survey) sent_bytes_per_s: f64,
+}
+
+/// The share of `repeat` in which some thread was on a run queue, if the kernel counts that.
+pub(in crate::survey) fn queued_share(cell: &Cell, repeat: &Repeat) -> Option<f64> {
+    let load_s = repeat.measured_s + cell.warmup_s().unwrap_or(0.0);
+    Some((repeat.contamination["cpu_pressure_us"].as_f64()? / 1e6 / load_s).min(1.0))
 }
 
 impl Usage {
@@ -86,10 +95,11 @@ impl Usage {
             cpus,
             brokers,
             load_generator,
+            is_beside_load_generator: !is_on_hosts && record.cluster.is_none(),
             other_processes,
             stolen,
             busy,
-            waiting: seen["cpu_pressure_us"].as_f64().map(|us| (us / 1e6 / load_s).min(1.0)),
+            waiting: queued_share(cell, repeat),
             throttled: (THROTTLED.amount(seen) / 1e6 / cpus / load_s).min(1.0),
             broker_thread: each("broker", "busiest_thread_runnable").reduce(f64::max),
             drive_bytes_per_s: drive.map(|it| it.written_bytes as f64 / it.measured_s),

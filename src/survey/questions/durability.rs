@@ -23,8 +23,8 @@ const METHOD: &str = "Latency runs from the time a record was due to its acknowl
     waits for the leader, acks=all for every in-sync replica. The page cache does not survive a \
     power loss; fsync and O_DIRECT (mode direct-dsync) wait for the device. Light load runs on one \
     shard, a request for each record, at a rate at which requests do not queue for a CPU. Half and heavy load are a half and three quarters of what the \
-    slowest mode carried when the rates were chosen; their batches linger for 1 ms, which is part \
-    of every latency. The bare writer is a thread for each replica and shard that appends and syncs \
+    slowest mode carried when the rates were chosen; their batches linger for 1 ms, or up to 10 \
+    on few CPUs, which is part of every latency. The bare writer is a thread for each replica and shard that appends and syncs \
     whatever is due, at the same pace and linger, with no broker or network; a record counts once \
     all three replicas have it. A p50 is a robust mean of the slices' medians. The higher percentiles come from one \
     unbroken run of each cell, with retention and segments of full size. \

@@ -134,10 +134,7 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
             "the drive's sync latency: {} ms when idle, and more under this load",
             number(evidence.sync_ms)
         ),
-        Resource::Cpus if evidence.usage.are_cpus_saturated() => "the CPUs".to_owned(),
-        Resource::Cpus => {
-            "the CPUs: threads had to queue for one, despite some idle time".to_owned()
-        }
+        Resource::Cpus => cpus(evidence),
         Resource::BrokerThread => {
             let busy = evidence
                 .usage
@@ -219,6 +216,17 @@ fn words(record: &Record, evidence: &Evidence, decision: &Decision, limit: Resou
             format!("{}{}", stalls(cause), worst.or(still).unwrap_or_default())
         }
         Resource::Unknown => unknown(record, &evidence.usage),
+    }
+}
+
+fn cpus(evidence: &Evidence) -> String {
+    let shared = match evidence.usage.is_beside_load_generator {
+        true => ", which three brokers and the load generator share",
+        false => "",
+    };
+    match evidence.usage.are_cpus_saturated() {
+        true => format!("the CPUs{shared}"),
+        false => format!("the CPUs{shared}: threads had to queue for one, despite some idle time"),
     }
 }
 
@@ -306,8 +314,10 @@ fn unknown(record: &Record, usage: &Usage) -> String {
 
 /// What the same writes showed without brokers. A control that may have missed rare stalls is left out.
 fn control(evidence: &Evidence, limit: Resource) -> Option<String> {
-    let control = evidence.control?;
     let limit_ms = evidence.lateness.as_ref()?.limit_ms;
+    let Some(control) = evidence.control else {
+        return (limit == Resource::Cpus).then(|| ". The drive alone was not tested".to_owned());
+    };
     let writes = format!("the same writes and syncs (for {} s)", control.seconds);
     if control.p99_ms > limit_ms {
         let lead = if evidence.is_drive_at_fault() { "Even without" } else { "Without" };

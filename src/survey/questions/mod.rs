@@ -22,6 +22,7 @@ use super::summary::{Section, Summary, number};
 use super::workloads::Part;
 use crate::analysis::report::origin;
 use crate::analysis::results::schema::Cell;
+use crate::config::units::duration_from_str;
 use crate::config::units::show_size;
 
 pub(crate) fn answer(survey: &Survey) -> Summary {
@@ -159,4 +160,11 @@ pub(super) fn mode_label(mode: &str) -> &str {
 
 pub(super) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// `6 ms`, if half or heavy load was measured with a linger.
+pub(super) fn loaded_linger(survey: &Survey) -> Option<String> {
+    let result = survey.result(Part::Half).or(survey.result(Part::Heavy))?;
+    let linger = duration_from_str(result.workload.load.get("linger")?.as_str()?).ok()?;
+    (!linger.is_zero()).then(|| format!("{} ms", linger.as_micros() as f64 / 1e3))
 }

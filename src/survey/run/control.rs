@@ -1,6 +1,7 @@
 //! After a missed p99, writes the same bytes with the same syncs without brokers. That tells the
 //! drive's part from theirs.
 
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use super::steps::Steps;
@@ -26,11 +27,15 @@ impl Steps<'_> {
     pub(super) fn run_control(
         &mut self,
         left: Cost,
+        stop: &AtomicBool,
         announce: &dyn Fn(&str),
     ) -> Result<(), SurveyError> {
         let Some(load) = self.control_load(left) else { return Ok(()) };
         announce("the same writes and syncs without brokers");
         self.sessions.stop_clusters();
+        // The control takes at most the other part of the time that is left.
+        let spare = Duration::from_secs_f64((1.0 - LEFT_SHARE) * left.seconds);
+        self.machine.rest(spare.min(load.duration), stop);
         let slice = self.machine.write_bare(&load, self.planner.record.plan.pin)?;
         self.other_bytes += cost::bare_bytes_per_s(&load) * (WARMUP + load.duration).as_secs_f64();
         self.planner.record.control_writes =

@@ -47,6 +47,13 @@ pub(in crate::survey) trait Machine {
     /// Empties `folders`, the probe's and the hosts', and waits for the file systems.
     fn delete(&self, folders: Vec<PathBuf>) -> Result<()>;
 
+    /// Waits for at most `allowed` until what the survey has freed no longer disturbs the drives.
+    fn rest(&self, _allowed: Duration, _stop: &AtomicBool) {}
+    /// The shortest time that such a rest takes.
+    fn quiet_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Checks that so many io_uring rings can be set up here.
     fn check_rings(&self, rings: usize) -> Result<()>;
     /// Checks that `workload` can run, without starting anything.

@@ -9,6 +9,7 @@ mod planner;
 pub(crate) mod preview;
 mod probes;
 mod real;
+mod rests;
 mod room;
 mod searching;
 mod sessions;
@@ -37,7 +38,7 @@ use super::schedule::{Cost, Schedule, Step};
 use super::stored::{Record, Survey};
 use super::summary::number;
 use super::warning::ENDED_EARLY;
-use super::workloads::{ALL_MODES, MODES, Site};
+use super::workloads::{ALL_MODES, LINGER, MODES, Site};
 use crate::analysis::results::time;
 use crate::config::ConfigError;
 use crate::config::hosts::HostFile;
@@ -185,6 +186,7 @@ pub(super) fn run_on(
     }
     let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
+    runner.steps.rest(interrupt);
     // The signal that interrupts a survey may have reached its nodes too.
     let death = if interrupt.load(Ordering::Relaxed) {
         None
@@ -250,6 +252,15 @@ fn plan<'a>(
         // The sizes of slices would not suit unbroken runs.
         let speeds = record.drive.bytes_per_s().zip(earlier.drive.bytes_per_s());
         record.plan = record.plan.with_loads_of(loads, speeds.map(|(own, other)| own / other));
+    }
+    if let Some(earlier) = earlier.filter(|it| it.need.is_none() && options.need.is_none())
+        && let Some(linger) = earlier.settings.get("linger")
+    {
+        record.settings.entry("linger".to_owned()).or_insert_with(|| linger.clone());
+    }
+    if record.settings.contains_key("linger") {
+        // The user's linger applies, and the logs keep the sizes that its earlier results had.
+        record.plan = record.plan.with_linger(LINGER);
     }
     let site = Site {
         modes,
@@ -412,7 +423,10 @@ impl Runner<'_> {
     }
 
     fn reserved(&self, steps: &[Step]) -> Cost {
-        let cost = |step| self.steps.planner.guess(step).plus(self.steps.planner.probe_cost());
+        let cost = |step| {
+            let rests = Cost { seconds: self.steps.reserved_rest_s(step), bytes: 0.0 };
+            self.steps.planner.guess(step).plus(self.steps.planner.probe_cost()).plus(rests)
+        };
         self.planned(steps).into_iter().map(cost).fold(Cost::default(), Cost::plus)
     }
 
@@ -428,7 +442,8 @@ impl Runner<'_> {
         if !self.is_interrupted() {
             let time = self.left(self.request.budget);
             let left = Cost { seconds: time.as_secs_f64(), bytes: self.steps.bytes_left() };
-            self.steps.run_control(left, &|what| (self.say)(&progress(time, what)))?;
+            self.steps
+                .run_control(left, self.interrupt, &|what| (self.say)(&progress(time, what)))?;
         }
         self.try_advice()?;
         self.run_once(&[Step::OtherModes])?;
@@ -537,6 +552,12 @@ impl Runner<'_> {
                 || (turn.is_some_and(has_ended) && self.left(end) > DELETION_REST)
             {
                 self.steps.delete()?;
+                self.steps.rest(self.interrupt);
+                // That took time, so the step may no longer fit.
+                if schedule.unit(step).seconds > self.left(end).as_secs_f64() {
+                    turn = None;
+                    continue;
+                }
             }
             let started = self.elapsed();
             let written = self.steps.written_bytes();

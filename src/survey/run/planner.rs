@@ -15,7 +15,7 @@ use crate::kafka::types::Acks;
 use crate::survey::budget::{Budget, RUN_OVERHEAD_S, warm_up_s};
 use crate::survey::capacity::search::SHORT_S_MIN;
 use crate::survey::need::Need;
-use crate::survey::plan::REPLICAS;
+use crate::survey::plan::{Plan, REPLICAS};
 use crate::survey::schedule::{Cost, Step};
 use crate::survey::stored::Record;
 use crate::survey::workloads::{PRESET_SLICES, Part, Site};
@@ -96,7 +96,16 @@ impl<'a> Planner<'a> {
 
     /// With guessed rates until they are measured.
     pub(super) fn workload(&self, part: Part, site: &Site) -> Result<Rc<Workload>, SurveyError> {
-        let mut record = Record::new(String::new(), self.record.budget_s, self.record.plan);
+        self.workload_under(self.record.plan, part, site)
+    }
+
+    pub(super) fn workload_under(
+        &self,
+        plan: Plan,
+        part: Part,
+        site: &Site,
+    ) -> Result<Rc<Workload>, SurveyError> {
+        let mut record = Record::new(String::new(), self.record.budget_s, plan);
         record.plan.calibrate(self.guessed_peak);
         record.need = self.record.need.clone();
         record.outage = self.record.outage;

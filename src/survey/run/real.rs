@@ -21,7 +21,7 @@ use crate::harness::machine::samplers::interference::WriteMeter;
 use crate::harness::machine::samplers::monitor::Directory;
 use crate::harness::machine::scratch::Scratch;
 use crate::harness::machine::{UringUnavailable, uring_available};
-use crate::harness::machine::{direct_io, drop_cached, owned_folder, write_back};
+use crate::harness::machine::{aftermath, direct_io, drop_cached, owned_folder, write_back};
 use crate::harness::runner::interference::Interference;
 use crate::harness::runner::remote::SharedHosts;
 use crate::harness::runner::run::RunError;
@@ -244,12 +244,26 @@ impl Machine for RealMachine {
     }
 
     fn delete(&self, folders: Vec<PathBuf>) -> Result<()> {
+        // The size of what other hosts delete is not known.
+        let mut deleted_bytes = if self.hosts.is_some() { u64::MAX } else { 0 };
         let own = self.scratch.iter().map(|scratch| scratch.path().to_owned());
         for folder in folders.into_iter().chain(own) {
+            deleted_bytes = deleted_bytes.saturating_add(aftermath::file_bytes(&folder));
             owned_folder::clear(&folder).map_err(|error| SurveyError::Delete(folder, error))?;
         }
         self.hosts.as_ref().map_or(Ok(()), SharedHosts::delete)?;
-        self.write_back()
+        self.write_back()?;
+        aftermath::note(deleted_bytes);
+        Ok(())
+    }
+
+    fn rest(&self, allowed: Duration, stop: &AtomicBool) {
+        let local = self.paths.iter().map(PathBuf::as_path).filter(|_| self.hosts.is_none());
+        aftermath::rest(&Vec::from_iter(local), allowed, stop);
+    }
+
+    fn quiet_time(&self) -> Duration {
+        aftermath::quiet_time(self.hosts.is_some())
     }
 
     fn check_rings(&self, rings: usize) -> Result<()> {

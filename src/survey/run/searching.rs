@@ -179,7 +179,7 @@ impl Steps<'_> {
         let request = self.planner.request;
         if repeated.is_ok() && request.options.goal.is_some() && !stop.load(Ordering::Relaxed) {
             let seconds = request.budget.saturating_sub(self.machine.elapsed()).as_secs_f64();
-            repeated = own.run_control(Cost { seconds, bytes: own.bytes_left() }, &|_| {});
+            repeated = own.run_control(Cost { seconds, bytes: own.bytes_left() }, stop, &|_| {});
         }
         let measured = own.so_far();
         let ended = repeated.and(own.sessions.check_nodes());

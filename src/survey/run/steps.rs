@@ -22,7 +22,7 @@ use crate::survey::need::{Need, Outcome};
 use crate::survey::producers;
 use crate::survey::schedule::Step;
 use crate::survey::stored::{Record, Survey};
-use crate::survey::workloads::{Part, Site};
+use crate::survey::workloads::{LINGER, Part, Site};
 
 /// Until a deletion has been timed: how long it takes, as a share of the time spent writing. Fitted
 /// on a virtual disk.
@@ -201,6 +201,7 @@ impl<'a> Steps<'a> {
         if !self.make_room(step)? {
             return Ok(false);
         }
+        let rest = self.rest_per_run(step);
         for part in self
             .planner
             .parts(step, &self.planner.site)
@@ -216,6 +217,7 @@ impl<'a> Steps<'a> {
             }
             let written_before = self.written_bytes();
             let Some(open) = self.open(step, part)? else { return Ok(false) };
+            open.session.allow_rest(rest);
             let repeat = open.session.cells().first().map_or(0, |(_, done)| done.len());
             for _ in (0..part.slices()).take_while(|_| !stop.load(Ordering::Relaxed)) {
                 open.session.repeat(stop, say)?;
@@ -380,6 +382,13 @@ impl<'a> Steps<'a> {
             }
             if let (Part::PeakCached, Some(warmed)) = (part, &warmed) {
                 result.continue_warmed_series_of(&described::workload(warmed));
+            }
+            if part.is_loaded()
+                && let Ok(short) =
+                    self.planner.workload_under(record.plan.with_linger(LINGER), *part, site)
+            {
+                result
+                    .continue_linger_series_of(&described::workload(&short), record.plan.linger());
             }
             let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
             Some((result, (part.name_in(&record), part.toml(&record, site, repeats))))

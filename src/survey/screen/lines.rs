@@ -17,6 +17,7 @@ use crate::survey::questions::{counted, drive, mode_label, system};
 use crate::survey::stored::Survey;
 use crate::survey::summary::number;
 use crate::survey::workloads::Part;
+use crate::survey::workloads::mode_named;
 
 /// A smaller share of the CPUs is not worth its words.
 const SHARE_SHOWN: f64 = 0.02;
@@ -239,7 +240,10 @@ pub(super) fn unusual(survey: &Survey, modes: &[String]) -> Line {
     };
     let journal = storage_facts::missing_journal(facts).filter(|_| has_mode(false));
     let write_back = storage_facts::unusual_write_back(facts).filter(|_| has_mode(true));
-    ("Unusual", stacked(journal.into_iter().chain(write_back)))
+    let is_buffered = survey.record.profile().shows_machine
+        && modes.iter().any(|name| mode_named(name).is_some_and(|mode| !mode.is_direct()));
+    let reporting = storage_facts::free_page_reporting(facts).filter(|_| is_buffered);
+    ("Unusual", stacked(journal.into_iter().chain(write_back).chain(reporting)))
 }
 
 pub(super) fn burst(survey: &Survey, sustained: Option<f64>) -> Line {

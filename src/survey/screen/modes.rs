@@ -21,12 +21,13 @@ pub(super) fn tail_load(survey: &Survey) -> Load {
     if survey.cells(Load::Half.slices()).is_empty() { Load::Light } else { Load::Half }
 }
 
-/// Has only the columns and rows that were measured. Returns its figures too.
+/// Has only the columns and rows that were measured. Returns its figures too. `text` also gets the
+/// figures of all modes with which one is compared.
 pub(super) fn table(
     survey: &Survey,
     findings: &Findings,
     wanted: &[Column],
-    text: fn(Figure) -> String,
+    text: fn(Figure, &[Option<Figure>]) -> String,
 ) -> (Table, Vec<Figure>) {
     let rows = [Acks::All, Acks::Leader].map(|acks| MODES.map(|mode| (acks, mode))).concat();
     let mut table = Table::new(&["", ""]);
@@ -56,7 +57,10 @@ pub(super) fn table(
             } else {
                 format!("acks={acks}")
             };
-            let figures = columns.iter().map(|column| column[at].map(text).unwrap_or_default());
+            let first = at - at % MODES.len();
+            let figures = columns.iter().map(|column| {
+                column[at].map(|it| text(it, &column[first..][..MODES.len()])).unwrap_or_default()
+            });
             table.push([group, mode_label(mode.name()).to_owned()].into_iter().chain(figures));
         }
     }

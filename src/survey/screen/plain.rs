@@ -10,17 +10,26 @@ use crate::survey::findings::Findings;
 use crate::survey::findings::latency::{Load, Writer};
 use crate::survey::judge::usage::Usage;
 use crate::survey::limit::Limit;
-use crate::survey::questions::{drive, rate_text};
+use crate::survey::questions::{drive, loaded_linger, rate_text};
 use crate::survey::stored::Survey;
 use crate::survey::summary::number;
 use crate::survey::workloads::Part;
 
+const NEXT: [&str; 2] = [
+    "test your own load: repeat with --need RATE --p99 TIME",
+    "compare another drive at these loads: add --rates-from THIS_SURVEY",
+];
+
 pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<Line>) {
-    let (table, _) = modes::table(survey, findings, &[modes::P50, modes::P99], Figure::in_words);
+    let (table, _) = modes::table(survey, findings, &[modes::P50, modes::P99], Figure::among);
     let usage = usage_at_peak(survey);
     let mut tested = vec![lines::brokers(survey)];
     if survey.record.modes.iter().any(|mode| mode == DirectDsync.name()) {
         tested.push("O_DIRECT is with O_DSYNC, and so as durable as fsync".to_owned());
+    }
+    if let Some(linger) = loaded_linger(survey).filter(|_| survey.result(Part::Half).is_some()) {
+        let rate = rate_text(survey, Part::Half);
+        tested.push(format!("at {rate}, the times include up to {linger} of linger"));
     }
     let mut lines = vec![("Tested", stacked(tested)), ("Limit", limit(findings, usage.as_ref()))];
     match usage {
@@ -33,7 +42,7 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
         lines::unusual(survey, &survey.record.modes),
         ("Min ISR", outage(survey, findings)),
         ("Long run", long_run(findings)),
-        ("Next", Some("test your own load: repeat with --need RATE --p99 TIME".to_owned())),
+        ("Next", stacked(NEXT.map(str::to_owned))),
     ]);
     (vec![Block::group(cost(survey, findings)), table.into()], lines)
 }
@@ -55,8 +64,10 @@ pub(super) fn added_by_fsync(findings: &Findings, load: Load, writer: Writer) ->
 fn cost(survey: &Survey, findings: &Findings) -> Vec<Block> {
     let at_each_load = |writer: Writer| {
         let each = Load::MAIN.into_iter().filter_map(|load| {
+            let is_queued = writer != Writer::Bare && findings.is_fsync_waiting_for_cpus(load);
+            let caveat = if is_queued { " (mostly waiting for a CPU)" } else { "" };
             Some(format!(
-                "{} at {}",
+                "{} at {}{caveat}",
                 added_by_fsync(findings, load, writer)?,
                 rate_text(survey, load.slices())
             ))

@@ -144,6 +144,19 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
 }
 
 #[test]
+fn the_loaded_rows_linger_by_the_cpus_alone_or_as_an_earlier_survey_did() {
+    for disk_bytes_per_s in [1e7, 3e9] {
+        let linger_ms = |cores| plan(&host(cores, disk_bytes_per_s), BUDGET).linger().as_millis();
+        assert_eq!([1, 2, 4, 8, 12, 64].map(linger_ms), [10, 6, 3, 2, 1, 1]);
+    }
+    let own = plan(&host(2, 2e8), BUDGET);
+    let mut released = serde_json::to_value(own).unwrap();
+    released.as_object_mut().unwrap().remove("linger_us");
+    let kept = own.with_loads_of(serde_json::from_value(released).unwrap(), None);
+    assert_eq!(kept.linger(), Duration::from_millis(1));
+}
+
+#[test]
 fn light_load_leaves_a_drive_with_slow_syncs_mostly_idle() {
     for syncs_per_s in [60.0, 200.0, 900.0] {
         let plan = plan(&Host { syncs_per_s, ..host(8, 2e8) }, BUDGET);

@@ -7,8 +7,7 @@ use serde::Serialize;
 use toml::{Table, Value};
 
 use super::{
-    BATCH_BYTES, BLOCK_BYTES, LINGER, MANY_PARTITIONS, OUTAGE_MODES, PRESET_SLICES, Part, Site,
-    ZONE_RTT_MS,
+    BATCH_BYTES, BLOCK_BYTES, MANY_PARTITIONS, OUTAGE_MODES, PRESET_SLICES, Part, Site, ZONE_RTT_MS,
 };
 use crate::config::setup::brokers::{DAY_MS, Flushing, fit_control};
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT};
@@ -341,14 +340,14 @@ impl<'a> File<'a> {
     }
 
     fn loaded(&mut self, plan: &Plan, modes: &[DurabilityMode], rate: u32, acks: &[&str]) {
-        self.paced(modes, rate.into(), acks, LINGER);
+        self.paced(modes, rate.into(), acks, plan.linger());
         self.lasts(plan.slice_ms * 2 / 5, plan.slice_ms);
     }
 
     /// Only medians are taken from it, so its segments may shrink until the logs recycle them.
     fn presets(&mut self, record: &Record, site: &Site, modes: &[DurabilityMode]) {
         let plan = &record.plan;
-        self.paced(modes, plan.half_rate().into(), &["all"], LINGER);
+        self.paced(modes, plan.half_rate().into(), &["all"], plan.linger());
         self.vary("preset", ["default", "fast"]);
         let slice_s = site.run_s / PRESET_SLICES as f64;
         let slice_ms = (1e3 * slice_s) as u16;

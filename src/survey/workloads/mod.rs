@@ -26,7 +26,7 @@ pub(super) const BLOCK_BYTES: f64 = 4096.0;
 pub(super) const MANY_PARTITIONS: u32 = 300;
 /// The round trip between zones where distance is emulated.
 pub(super) const ZONE_RTT_MS: u8 = 1;
-/// Above light load. Without it, requests of one record would use up the CPUs.
+/// The shortest above light load. Without it, requests of one record would use up the CPUs.
 pub(super) const LINGER: Duration = Duration::from_millis(1);
 /// The batch size of a paced load on ackmark's brokers.
 pub(super) const BATCH_BYTES: u64 = 512 << 10;
@@ -126,6 +126,11 @@ impl Part {
     /// Whether it is an unbroken run that the judge looks at.
     pub(super) fn is_judged(self) -> bool {
         matches!(self, Part::Need | Part::Control | Part::Fast | Part::Lowered | Part::OtherModes)
+    }
+
+    /// Whether its batches have the plan's linger.
+    pub(super) fn is_loaded(self) -> bool {
+        matches!(self, Part::Half | Part::HalfTails | Part::Heavy | Part::Preset)
     }
 
     /// How often one repeat of its step measures each cell.

@@ -15,6 +15,7 @@ use crate::harness::deployment::embedded::{Cluster, Plan};
 use crate::harness::deployment::hosts::{Hosts, prefix};
 use crate::harness::deployment::layout::mirrored;
 use crate::harness::deployment::monitor::agent::HostRequest;
+use crate::harness::machine::aftermath;
 use crate::harness::machine::filesystem::evict;
 use crate::harness::machine::owned_folder::remove_tree;
 use crate::harness::runner::load::{BlockRun, Run, slices};
@@ -94,8 +95,6 @@ impl<'a> Run<'a> {
             (system, _) => self.stop_cluster(RunningCluster { system, ..standing }),
         }
         let is_kept = !self.abandons_logs(block.durability);
-        // Free the page cache so that the next block reuses the same memory: a virtual machine is
-        // slow to touch new pages.
         if let Some(hosts) = plan.hosts {
             let prefix = prefix(&folder);
             hosts.each::<()>(&match outcome {
@@ -104,8 +103,12 @@ impl<'a> Run<'a> {
             });
         }
         if outcome.is_ok() && is_kept {
-            for folder in on_each_device(&plan, &folder) {
-                let _ = evict(&folder);
+            let folders = on_each_device(&plan, &folder);
+            if self.slices.as_ref().is_some_and(|it| it.method.keeps_clusters) {
+                // A slice frees little, and the next one takes that memory at once.
+                folders.iter().for_each(|folder| _ = evict(folder));
+            } else if !block.durability.is_direct() {
+                aftermath::release_cache(&folders);
             }
         }
         self.retire(&plan, &folder);
@@ -238,6 +241,7 @@ impl<'a> Run<'a> {
                 let _ = remove_tree(folder);
             }
             self.measurements.devices.write_back();
+            aftermath::note(bytes.max(deleted_bytes));
             thread::sleep(PAUSE_AFTER_DELETION);
         }
         Ok(space::require((launch, hosts), workload, bytes)?)

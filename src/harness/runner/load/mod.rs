@@ -6,6 +6,7 @@ pub(super) mod group_run;
 mod idle;
 pub mod member_hosts;
 pub(super) mod overload;
+pub(super) mod resting;
 mod saturation;
 pub(super) mod slices;
 pub(super) mod steady;
@@ -32,8 +33,8 @@ use crate::harness::deployment::hosts::prefix;
 use crate::harness::deployment::member::Member;
 use crate::harness::deployment::monitor::agent::HostRequest;
 use crate::harness::deployment::rest::Rest;
+use crate::harness::machine::aftermath;
 use crate::harness::machine::cpu::topology::Affinities;
-use crate::harness::machine::filesystem::evict;
 use crate::harness::machine::{DeviceCounters, ProcessUse};
 use crate::kafka::types::{DurabilityMode, SystemKind};
 use crate::load::checker::history::History;
@@ -188,7 +189,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
                 // The probe's throughput is unknown, so reserve space for an unpaced load.
                 let most = workload.planned_cell_bytes(&Cell { pacing: Pacing::Max, ..*planned });
                 self.run.make_room(most)?;
-                self.settle();
+                self.run.settle();
                 let probed = self.drive_probe(&spec);
                 self.delete_finished_topic(&spec.topic);
                 match probed {
@@ -218,15 +219,6 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             self.run.measurements.failures[planned.index] = failure;
         }
         Ok(may_run)
-    }
-
-    /// Flushes earlier writes so that their write-back does not disturb the next cell. The hosts'
-    /// monitors hear of a failure too, and report it after that cell.
-    fn settle(&self) {
-        match self.run.deployment.hosts() {
-            Some(hosts) => drop(hosts.each::<()>(&HostRequest::WriteBack)),
-            None => self.run.measurements.devices.write_back(),
-        }
     }
 
     /// Adapts `spec` to this cluster's credentials, topic prefix and supported settings.
@@ -260,7 +252,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let name = described::cell_name(workload, planned);
         self.run.progress.cell_begins(&name, repeat);
         self.run.progress.watch_partitions(self.system.bootstrap(), &spec);
-        self.settle();
+        self.run.settle();
         let storage = self.sample_storage(planned, None);
         let sample =
             |deployment: &Deployment<'_>| deployment.data_dir().and_then(DeviceCounters::sample);
@@ -404,6 +396,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let name = described::cell_name(&self.run.settings.workload, planned);
         let p50 = measured.acknowledged.percentile_ns(&PERCENTILES[0]).map(Duration::from_nanos);
         self.run.progress.cell_is_over(&name, self.repeat, p50);
+        self.note_freed(planned, &measured);
         self.delete_finished_topic(&spec.topic);
         // The driver only sees connections close, so report the node's exit as the cause.
         let running = self.system.check_running();
@@ -459,10 +452,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             self.run.measurements.warnings.push(words);
         }
         if cluster.system() == SystemKind::Kafka && !self.run.is_stopped() {
-            // As after a cluster of ackmark, the next load finds the page cache free.
-            for directory in &self.run.deleted_logs.data_dirs {
-                let _ = evict(directory);
-            }
+            aftermath::release_cache(&self.run.deleted_logs.data_dirs);
         }
     }
 }

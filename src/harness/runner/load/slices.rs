@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::overload::Overload;
+use super::resting::Rests;
 use super::{BlockRun, Run};
 use crate::analysis::results::clocks::Link;
 use crate::analysis::results::measured::Measured;
@@ -136,6 +137,7 @@ pub(crate) fn standing_topic(cell: &Cell) -> String {
 pub(crate) struct Slices {
     pub(crate) method: Method,
     pub(crate) standing: Vec<RunningCluster>,
+    pub(crate) rests: Rests,
     /// Each cell's topic, by cell index.
     pub(crate) topics: BTreeMap<usize, Arc<StandingTopic>>,
     /// For each long page-cache run, the time from the end of its load until its data was on disk.

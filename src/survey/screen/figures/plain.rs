@@ -31,7 +31,7 @@ pub(super) fn findings(survey: &Survey, findings: &Findings) -> Vec<Block> {
         .into_iter()
         .chain(untested(survey))
         .reduce(|first, second| format!("{first}; {second}"));
-    let (table, shown) = modes::table(survey, findings, &modes::ALL_COLUMNS, Figure::text);
+    let (table, shown) = modes::table(survey, findings, &modes::ALL_COLUMNS, |it, _| it.text());
     vec![
         Block::group(headlines.into_iter().flatten().map(Block::Paragraph).collect()),
         table.with_note(legend(findings, load, &shown)).into(),

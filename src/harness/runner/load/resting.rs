@@ -1,0 +1,99 @@
+//! Gives each cell a drive that earlier cells no longer disturb. A cell's own deletions, during its
+//! load, remain part of what it measures.
+
+use std::time::Duration;
+
+use super::{BlockRun, Run};
+use crate::analysis::results::measured::Measured;
+use crate::config::cells::Cell;
+use crate::config::workload::Workload;
+use crate::harness::deployment::monitor::agent::HostRequest;
+use crate::harness::machine::aftermath;
+use crate::harness::runner::deploy::deployment::Deployment;
+
+/// A run has no budget, so a rest may take so many times as long as a cell. Short runs stay short.
+const REST_PER_LOAD: u32 = 2;
+
+pub(crate) fn rest_max(workload: &Workload) -> Duration {
+    (workload.load.warmup + workload.load.duration) * REST_PER_LOAD
+}
+
+/// The time that the remaining cells of a session's repeat may rest.
+#[derive(Default)]
+pub(crate) struct Rests {
+    left: Duration,
+    cells: u32,
+}
+
+impl Rests {
+    pub(crate) fn new(for_each: Duration, cells: u32) -> Rests {
+        Rests { left: for_each * cells, cells }
+    }
+
+    /// The next cell leaves one `quiet` time for each later one, as far as it gets one itself.
+    fn allowed(&self, quiet: Duration) -> Duration {
+        let for_later = quiet * self.cells.saturating_sub(1);
+        self.left.saturating_sub(for_later).max(quiet).min(self.left)
+    }
+
+    fn spend(&mut self, rested: Duration) {
+        self.left = self.left.saturating_sub(rested);
+        self.cells = self.cells.saturating_sub(1);
+    }
+}
+
+impl Run<'_> {
+    /// Flushes earlier writes, and rests if much was freed. The hosts' monitors hear of a failed flush
+    /// too, and report it after the next cell.
+    pub(crate) fn settle(&mut self) {
+        let Deployment::Managed { launch, hosts, .. } = self.deployment else { return };
+        let workload = &self.settings.workload;
+        let directories = match hosts {
+            Some(hosts) => {
+                hosts.each::<()>(&HostRequest::WriteBack);
+                Vec::new()
+            }
+            None => {
+                self.measurements.devices.write_back();
+                launch.data_dirs(workload)
+            }
+        };
+        let quiet = aftermath::quiet_time(hosts.is_some());
+        let allowed = self.slices.as_ref().map_or(rest_max(workload), |it| it.rests.allowed(quiet));
+        let rested = aftermath::rest(&directories, allowed, self.stop);
+        if let Some(slices) = &mut self.slices {
+            slices.rests.spend(rested.min(allowed));
+        }
+    }
+}
+
+impl BlockRun<'_, '_> {
+    /// Notes what retention may have deleted at the end of a load. Other hosts drop all of it from
+    /// their page caches.
+    pub(super) fn note_freed(&self, cell: &Cell, measured: &Measured) {
+        let cluster = &self.run.settings.workload.cluster;
+        let of_each_log = measured.counts.sent_batch_bytes / u64::from(cell.partitions.max(1));
+        let is_expired = cluster
+            .retention_bytes
+            .is_some_and(|retained| of_each_log > retained.max(cluster.segment_bytes));
+        if is_expired || self.run.deployment.hosts().is_some() {
+            aftermath::note(measured.counts.sent_batch_bytes * cluster.replication_factor as u64);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_first_rest_leaves_a_quiet_time_for_every_later_cell() {
+        let mut rests = Rests::new(Duration::from_secs(4), 3);
+        let longest = [(); 3].map(|()| {
+            let allowed = rests.allowed(Duration::from_secs(2));
+            rests.spend(allowed);
+            allowed.as_secs()
+        });
+        assert_eq!(longest, [8, 2, 2]);
+    }
+}
