@@ -20,20 +20,23 @@ use tempfile::TempDir;
 use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_for};
 use crate::runs::Run;
 
-const RELEASES: [&str; 7] =
-    ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28", "f01d27b8"];
+const RELEASES: [&str; 8] =
+    ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28", "f01d27b8", "656da782"];
 /// Those with journals and retention, and the log end offset of their `retained-*` topics.
-const WITH_STORAGE: [(&str, i64); 5] = [
+const WITH_STORAGE: [(&str, i64); 6] = [
     ("ce0d03a", 905),
     ("be93aa37", 1805),
     ("5c88aec4", 1805),
     ("e33e8d28", 1805),
     ("f01d27b8", 1805),
+    ("656da782", 1805),
 ];
 /// Those with the preset `fast` and with verdicts from unbroken runs.
-const WITH_FAST: [&str; 3] = ["5c88aec4", "e33e8d28", "f01d27b8"];
+const WITH_FAST: [&str; 4] = ["5c88aec4", "e33e8d28", "f01d27b8", "656da782"];
 /// Those with verdicts on Apache Kafka.
-const WITH_KAFKA: [&str; 2] = ["e33e8d28", "f01d27b8"];
+const WITH_KAFKA: [&str; 3] = ["e33e8d28", "f01d27b8", "656da782"];
+/// Those with capacities and with verdicts that read a producer's file.
+const WITH_CAPACITIES: [&str; 2] = ["f01d27b8", "656da782"];
 /// Record counts, as in `scripts/compat/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
@@ -267,8 +270,11 @@ fn released_surveys_and_verdicts_are_reported_and_compared() {
 
 #[test]
 fn a_released_capacity_and_a_verdict_with_a_producers_file_are_reported_compared_and_followed() {
-    for (name, words) in [("capacities", "holds at least 2 MB/s"), ("producer-verdicts", "lz4")] {
-        let survey = fixture("f01d27b8", name).join("survey/stored");
+    let kinds = [("capacities", "holds at least 2 MB/s"), ("producer-verdicts", "lz4")];
+    for (release, (name, words)) in
+        WITH_CAPACITIES.into_iter().flat_map(|it| kinds.map(|kind| (it, kind)))
+    {
+        let survey = fixture(release, name).join("survey/stored");
         let history = TempDir::new().unwrap();
         let [survey, folder] = [&survey, history.path()].map(|path| path.to_str().unwrap());
         let report = ackmark(&["report", survey]);
