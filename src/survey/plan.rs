@@ -45,6 +45,8 @@ const LIGHT_PER_CPU_S: f64 = 500.0;
 const SHORT_LINGER_CPUS: f64 = REPLICAS as f64 / LINGER.as_secs_f64() / (LIGHT_PER_CPU_S / 2.0);
 /// Twice the default of Kafka's producer.
 const LINGER_MAX: Duration = Duration::from_millis(10);
+/// Derived: a p99 needs 1,000 batches, and a stall merges some.
+const TAIL_BATCHES_MIN: f64 = 1_200.0;
 /// The brokers' default.
 pub(super) const DEFAULT_SEGMENT_MIB: u16 = 64;
 /// Slices differ from each other far more than their halves do, so many short ones say most.
@@ -190,6 +192,11 @@ impl Plan {
 
     pub(super) fn linger(&self) -> Duration {
         Duration::from_micros(self.linger_us.into())
+    }
+
+    /// The shortest run at half load that has the batches for a p99.
+    pub(super) fn loaded_tail_s_min(&self) -> f64 {
+        (TAIL_BATCHES_MIN * self.linger().as_secs_f64() / f64::from(self.partitions())).ceil()
     }
 
     pub(super) fn with_linger(self, linger: Duration) -> Plan {

@@ -165,6 +165,10 @@ impl<'a> Planner<'a> {
         self.budget
             .run_s(step, runs, bytes_per_s, self.fixed_bytes(step))
             .filter(|seconds| step != Step::Preset || *seconds >= least_s / 2.0)
+            .map(|seconds| match step {
+                Step::HalfTails => seconds.max(self.record.plan.loaded_tail_s_min()),
+                _ => seconds,
+            })
     }
 
     pub(super) fn site_of(&self, step: Step) -> Site {

@@ -17,14 +17,16 @@ const RESERVED_SHARE: f64 = RUN_SHARE / 2.0;
 /// Derived: a stall comes halfway through the quiet time on average, and starts it over.
 const QUIET_TIMES_PER_REST: f64 = 1.5;
 /// A rest before anything else takes at most this share of the budget. The value is a convention.
-const BUDGET_SHARE: f64 = 0.04;
+const BUDGET_SHARE: f64 = 0.03;
 
 impl Steps<'_> {
     /// The seconds that the rounds leave for the rests of `step`.
     pub(super) fn reserved_rest_s(&self, step: Step) -> f64 {
         let (runs, _) = self.planner.size(step);
-        let usual_s = QUIET_TIMES_PER_REST * self.machine.quiet_time().as_secs_f64();
-        runs as f64 * usual_s.min(RESERVED_SHARE * self.unbroken_s(step))
+        let quiet_s = self.machine.quiet_time().as_secs_f64();
+        let each_s = (QUIET_TIMES_PER_REST * quiet_s).min(RESERVED_SHARE * self.unbroken_s(step));
+        // Shorter runs free too little to disturb each other, so only the first of them rests.
+        if each_s < quiet_s { quiet_s.min(runs as f64 * each_s) } else { runs as f64 * each_s }
     }
 
     /// How long one repeat of `step` may rest before each of its runs, on average.

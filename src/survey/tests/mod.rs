@@ -150,6 +150,7 @@ fn the_loaded_rows_linger_by_the_cpus_alone_or_as_an_earlier_survey_did() {
         assert_eq!([1, 2, 4, 8, 12, 64].map(linger_ms), [10, 6, 3, 2, 1, 1]);
     }
     let own = plan(&host(2, 2e8), BUDGET);
+    assert_eq!(own.loaded_tail_s_min(), 3.0);
     let mut released = serde_json::to_value(own).unwrap();
     released.as_object_mut().unwrap().remove("linger_us");
     let kept = own.with_loads_of(serde_json::from_value(released).unwrap(), None);

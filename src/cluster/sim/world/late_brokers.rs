@@ -1,4 +1,4 @@
-//! The brokers of a cluster with fewer replicas than brokers stop one after another under load, and
+//! The brokers of a cluster with fewer replicas than brokers stop or fail under load, and
 //! the controllers are lost. The operator follows the manual, but any set of brokers starts late.
 //!
 //! | property | what must hold under clean elections |
@@ -42,7 +42,11 @@ impl World<'_> {
         let order = self.shuffled_brokers();
         self.move_to_fewer_replicas(&order)?;
         let mut committed = self.committed();
-        for &id in &order {
+        // A majority that fails at once is unfenced in its own copies, so it suffices for a rebuild.
+        let together = if self.random.faults.chance(700) { order.len() / 2 + 1 } else { 0 };
+        order[..together].iter().for_each(|&id| self.kill_and_hold(id));
+        self.pause()?;
+        for &id in &order[together..] {
             self.write_for_a_while()?;
             committed.extend(self.committed());
             self.hold_down(id)?;
@@ -117,14 +121,25 @@ impl World<'_> {
 
     /// Stops or kills a broker, which stays down.
     fn hold_down(&mut self, id: BrokerId) -> Outcome {
-        self.held_down.push(id);
-        let Some(index) = self.cluster.index_of(id) else { return Ok(()) };
-        if self.random.faults.chance(750) {
+        if let Some(index) = self.cluster.index_of(id)
+            && self.random.faults.chance(750)
+        {
+            self.held_down.push(id);
             return self.stop_cleanly(index);
         }
+        self.kill_and_hold(id);
+        self.pause()
+    }
+
+    fn kill_and_hold(&mut self, id: BrokerId) {
+        let Some(index) = self.cluster.index_of(id) else { return };
         self.trace.event(self.agenda.now(), || format!("broker {id} is killed"));
+        self.held_down.push(id);
         self.end_process(index, End::Killed);
         self.note_unclean_end(id);
+    }
+
+    fn pause(&mut self) -> Outcome {
         let pause = self.random.faults.between(Duration::ZERO, PAUSE_MAX);
         self.reaches_within(pause, |_| false).map(drop)
     }
