@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::liveness::TICK;
 use super::restore::{self, Committed};
-use super::{Broker, Outcome, World, expect, not_in_time, operator};
+use super::{Broker, Outcome, Violation, World, expect, not_in_time, operator};
 use crate::cluster::sim::clients::TOPIC_NAME;
 use crate::cluster::sim::stored::End;
 use crate::kafka::protocol::controller::ElectionKind;
@@ -70,7 +70,11 @@ impl World<'_> {
                 self.start_and_watch(&mut kept)?;
             }
         }
-        self.elect_as_the_manual_says()?;
+        let was_clean = self.elect_as_the_manual_says()?;
+        if !was_clean && !self.options.controller.unclean_recovery_manager {
+            // That election takes any replica, and so promises nothing.
+            return Ok(());
+        }
         restore::check(&committed, &self.cluster)?;
         self.write_everywhere()
     }
@@ -170,15 +174,15 @@ impl World<'_> {
     }
 
     /// Some settings leave the election to the operator. Without the recovery manager, the controller
-    /// refuses to compare logs.
-    fn elect_as_the_manual_says(&mut self) -> Outcome {
+    /// refuses to compare logs. Returns whether no unclean election was needed.
+    fn elect_as_the_manual_says(&mut self) -> Result<bool, Violation> {
         let mut elections = [ElectionKind::LongestLogBalanced, ElectionKind::Unclean].into_iter();
         while !self.heals()? {
             match elections.next().filter(|_| !self.options.promises_recovery()) {
                 Some(kind) => self.administer(operator::elect(kind))?,
-                None => return not_in_time("rebuild_ends_waits", &self.cluster),
+                None => return not_in_time("rebuild_ends_waits", &self.cluster).map(|()| false),
             }
         }
-        Ok(())
+        Ok(elections.next().is_some())
     }
 }
