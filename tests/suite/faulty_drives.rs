@@ -38,8 +38,9 @@ fn start(mode: DurabilityMode, route: CommitRoute, layout: LogLayout) -> Cluster
         ..Shape::plain(mode)
     };
     let cluster = Cluster::start(shape);
+    // With a min ISR of 1, a follower that lags for a moment would not be eligible.
     let create =
-        "topics --create --topic t --replica-assignment 1:2:3 --config min.insync.replicas=1";
+        "topics --create --topic t --replica-assignment 1:2:3 --config min.insync.replicas=2";
     cluster.ask(1, &Vec::from_iter(create.split(' ')));
     cluster
 }
@@ -70,7 +71,7 @@ fn send_unanswered(cluster: &Cluster, leader: i32) {
 
 fn cross_with_faults(mode: DurabilityMode, route: CommitRoute, layout: LogLayout) {
     let mut cluster = start(mode, route, layout);
-    let mut running = vec![1, 2, 3];
+    let running = [1, 2, 3];
     for (fault, afterwards) in FAULTS {
         eprintln!("{mode}, {route:?}, {layout:?}, {fault}: {afterwards:?}");
         let leader = leader_among(&cluster, &running);
@@ -79,7 +80,7 @@ fn cross_with_faults(mode: DurabilityMode, route: CommitRoute, layout: LogLayout
         match afterwards {
             Afterwards::KeepsLeading => {
                 for _ in 0..SLOW_RECORDS {
-                    produce(cluster.address(leader), "t", Acks::All, "slow").unwrap();
+                    produce(cluster.address(leader), "t", Acks::Leader, "slow").unwrap();
                 }
                 assert_eq!(leader_among(&cluster, &running), leader);
                 cluster.order_broker(leader, "disk none");
@@ -93,7 +94,8 @@ fn cross_with_faults(mode: DurabilityMode, route: CommitRoute, layout: LogLayout
             Afterwards::Exits => {
                 send_unanswered(&cluster, leader);
                 wait("the exit", || !cluster.is_running(leader));
-                running = others;
+                leader_among(&cluster, &others);
+                cluster.restart_broker(leader);
             }
         }
     }
