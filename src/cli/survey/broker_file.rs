@@ -7,6 +7,7 @@ use super::producer_file::read_codec;
 use crate::cli::access::{self, Setting};
 use crate::config::secrets;
 use crate::config::setup::brokers::{DAY_MS, Flushing, PROPERTIES_KEY, SHARED, fit_control};
+use crate::harness::deployment::kafka::UnstoredProperties;
 use crate::kafka::types::DurabilityMode::Fsync;
 use crate::survey::need::Need;
 
@@ -38,13 +39,27 @@ const NOT_TUNING: [&str; 8] = [
 const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
 const FLUSH_INTERVAL: &str = "log.flush.interval.ms";
 const FLUSH_SCHEDULER: &str = "log.flush.scheduler.interval.ms";
+/// A number under a key with such an ending is a quantity, and no secret.
+const QUANTITIES: [&str; 9] = [
+    ".bytes",
+    ".count",
+    ".fetchers",
+    ".messages",
+    ".ms",
+    ".seconds",
+    ".size",
+    ".threads",
+    ".version",
+];
 /// The screen names so many faulty keys, and counts the rest.
 const NAMED_MAX: usize = 3;
 
 #[derive(Default)]
 pub(super) struct BrokerFile {
     tuning: BTreeMap<String, String>,
-    /// The keys that were meant to tune the brokers, but are unknown or have no value.
+    /// Tuning that may hold a secret, as a plug-in's key can.
+    unstored: BTreeMap<String, Setting>,
+    /// The keys that were meant to tune the brokers, but are misspelt or have no value.
     faulty: Vec<String>,
     notes: Vec<String>,
 }
@@ -58,13 +73,17 @@ impl BrokerFile {
     ) -> Result<BrokerFile, String> {
         let (mut file, mut unused) = (BrokerFile::default(), BTreeMap::new());
         for (key, mut setting) in all {
-            let is_public =
-                known.is_public(&key) || (!known.lacks(&key) && is_harmless(&key, &setting.value));
+            let is_public = known.is_public(&key) || is_harmless(&key, &setting.value, known);
             if is_public {
                 setting.confirm_key(&key);
             }
             let Setting { origin, value, .. } = &setting;
-            if setting.shown_key().is_none() {
+            let is_plain = !value.is_empty()
+                && value.chars().all(|c| c.is_ascii_graphic() && !",\\".contains(c));
+            let can_apply = is_tuning(&key) && is_plain && !value.contains("${");
+            if setting.shown_key().is_none() && can_apply {
+                file.unstored.insert(key, setting);
+            } else if setting.shown_key().is_none() {
                 unused.insert(key, setting);
             } else if known.lacks(&key)
                 && let Some(meant) = known.nearest(&key)
@@ -76,23 +95,40 @@ impl BrokerFile {
                 file.faulty.extend(is_tuning(&key).then_some(key));
             } else if !is_tuning(&key) || value.is_empty() {
                 unused.insert(key, setting);
-            } else if !is_public {
-                // What is applied is stored, and a plug-in's key may hold a secret.
-                file.notes.push(format!(
-                    "{origin}: not used: unknown to this Kafka's manual; \
-                     --set {PROPERTIES_KEY}=KEY=VALUE applies it"
-                ));
-                file.faulty.push(key);
             } else if let Some(allowed) = known.refusal(&key, value) {
                 return Err(format!("{}: {allowed}", setting.quoted()));
-            } else if value.is_ascii() && secrets::is_word(value) && !value.contains(',') {
-                file.tuning.insert(key, setting.value);
+            } else if can_apply {
+                if known.lacks(&key) {
+                    file.notes.push(format!(
+                        "{origin}: unknown to this Kafka's manual, so it may have no effect"
+                    ));
+                }
+                if is_public && secrets::is_word(value) {
+                    file.tuning.insert(key, setting.value);
+                } else {
+                    file.unstored.insert(key, setting);
+                }
             } else {
                 unused.insert(key, setting);
             }
         }
         file.notes.extend(access::unused(name, unused.iter()));
         Ok(file)
+    }
+
+    /// Takes the properties that Kafka gets and no result may hold, except those that `settings` override.
+    pub(super) fn take_unstored(
+        &mut self,
+        settings: &BTreeMap<String, String>,
+    ) -> UnstoredProperties {
+        let mut all = std::mem::take(&mut self.unstored);
+        for pair in settings.get(PROPERTIES_KEY).into_iter().flat_map(|list| list.split(',')) {
+            all.remove(pair.split('=').next().unwrap_or(pair).trim());
+        }
+        self.notes.extend(all.values().map(|Setting { origin, .. }| {
+            format!("{origin}: applied to Kafka, but not stored, since it may hold a secret")
+        }));
+        UnstoredProperties(all.into_iter().map(|(key, setting)| (key, setting.value)).collect())
     }
 
     /// Adds the properties to `settings`, whose own values override them, and their flushing to `need`.
@@ -191,11 +227,16 @@ impl BrokerFile {
     }
 }
 
-/// Whether a setting may be stored although Kafka did not list its keys.
-fn is_harmless(key: &str, value: &str) -> bool {
+/// Whether a setting may be stored although Kafka does not list its key.
+fn is_harmless(key: &str, value: &str, known: &BrokerKeys) -> bool {
     let pair = format!("{key}={value}");
-    let is_typed =
-        value.parse::<f64>().is_ok() || value.parse::<bool>().is_ok() || read_codec(value).is_ok();
+    let is_quantity = |number: f64| {
+        let is_usual = number.abs() <= f64::from(i32::MAX) || number == i64::MAX as f64;
+        is_usual && QUANTITIES.iter().any(|ending| key.ends_with(ending))
+    };
+    let is_typed = value.parse().is_ok_and(|number| !known.lacks(key) || is_quantity(number))
+        || value.parse::<bool>().is_ok()
+        || read_codec(value).is_ok();
     is_typed && is_tuning(key) && secrets::masked(&pair) == pair
 }
 
@@ -241,6 +282,25 @@ mod tests {
             "Applied to Kafka: num.io.threads=16, num.replica.fetchers=2",
         ];
         assert_eq!(notes, expected);
+    }
+
+    #[test]
+    fn undocumented_tuning_is_applied_and_stored_only_if_it_is_no_secret() {
+        let known = BrokerKeys::parse(
+            "<h4><a>k</a></h4><th>Type:</th><td>int</td><th>Valid Values:</th><td></td>",
+        );
+        let text =
+            "log.own.ms=5 log.own.enable=true log.own.pin=4711 log.own.url=u:4711@h log.own.mode=a";
+        let mut file = BrokerFile::read("f", settings(text), &known).unwrap();
+        let mut set = BTreeMap::from([(PROPERTIES_KEY.to_owned(), "log.own.mode=b".to_owned())]);
+        let unstored = file.take_unstored(&set);
+        assert_eq!(Vec::from_iter(unstored.0.iter().map(|(_, value)| value)), ["4711", "u:4711@h"]);
+        let mut need = need();
+        let notes = file.apply(&mut set, &mut need, false);
+        assert_eq!(set[PROPERTIES_KEY], "log.own.enable=true,log.own.mode=b,log.own.ms=5");
+        assert!(
+            need.setup.unapplied.is_empty() && !format!("{notes:?}{unstored:?}").contains("4711")
+        );
     }
 
     #[test]

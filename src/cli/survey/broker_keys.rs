@@ -23,7 +23,7 @@ impl BrokerKeys {
         if keys.0.is_empty() {
             say(&format!(
                 "Kafka {} did not list its properties, so their spelling is not checked, and only \
-                 numbers, flags and codecs are applied.",
+                 numbers, flags and codecs are stored.",
                 jars.version()
             ));
         }

@@ -56,6 +56,7 @@ impl KafkaFlags {
             file = BrokerFile::read(&path.display().to_string(), all, &BrokerKeys::of(jars))
                 .map_err(Failure::unusable)?;
         }
+        jars.unstored = file.take_unstored(settings);
         if let Some(need) = &mut options.need {
             file.apply(settings, need, has_modes).iter().for_each(|note| say(note));
         }

@@ -72,6 +72,18 @@ logger.server.appenderRef.ready.ref = ready
 pub struct Jars {
     folder: PathBuf,
     version: String,
+    /// What the brokers that are started from these jars get beside their workload's properties.
+    pub(crate) unstored: UnstoredProperties,
+}
+
+/// Broker properties that may hold a secret. No workload has them, so no result can.
+#[derive(Clone, Default)]
+pub(crate) struct UnstoredProperties(pub(crate) Vec<(String, String)>);
+
+impl std::fmt::Debug for UnstoredProperties {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} properties", self.0.len())
+    }
 }
 
 impl Jars {
@@ -89,7 +101,11 @@ impl Jars {
             jars().any(|jar| jar.strip_prefix("kafka-clients-") == Some(version.as_str()))
         });
         let missing = || ClusterError::NoKafka { folder: folder.to_owned() };
-        Ok(Jars { folder: folder.to_owned(), version: version.ok_or_else(missing)? })
+        Ok(Jars {
+            folder: folder.to_owned(),
+            version: version.ok_or_else(missing)?,
+            unstored: UnstoredProperties::default(),
+        })
     }
 
     /// Of Kafka, such as `4.1.2`.
@@ -161,9 +177,8 @@ impl Nodes<'_> {
             ]),
         }
         own.extend(self.settings.zones.of(id).map(|zone| ("broker.rack", zone.to_owned())));
-        own.extend(
-            self.settings.kafka_properties.iter().map(|(key, value)| (&**key, value.clone())),
-        );
+        let properties = self.settings.kafka_properties.iter().chain(&self.jars.unstored.0);
+        own.extend(properties.map(|(key, value)| (&**key, value.clone())));
         let name = format!("broker-{id}");
         let file = self.write_properties(&name, id, &own)?;
         // All that formatting gives a broker; a Java process for each takes seconds.
@@ -330,7 +345,8 @@ mod tests {
         let text = "name = \"n\"\n[cluster]\nsession_timeout = \"2s\"\nheartbeat_interval = \"200ms\"\nzones = \"a\"\n\
                     kafka_heap_bytes = '2GiB'\nkafka_properties = 'num.io.threads=4, a = b'";
         let workload = Workload::from_text(Path::new("n.toml"), text).expect("a good one");
-        let jars = Jars { folder: PathBuf::from("jars"), version: String::new() };
+        let unstored = UnstoredProperties(vec![("log.plugin.pin".to_owned(), "x".to_owned())]);
+        let jars = Jars { folder: PathBuf::from("jars"), version: String::new(), unstored };
         let nodes = Nodes {
             jars: &jars,
             folder: folder.path(),
@@ -350,6 +366,7 @@ mod tests {
         let lines: Vec<&str> = told.lines().collect();
         for line in [
             "node.id=1",
+            "log.plugin.pin=x",
             "listeners=PLAINTEXT://127.0.0.101:9092",
             "controller.quorum.bootstrap.servers=127.0.0.100:9093",
             "broker.session.timeout.ms=2000",
