@@ -10,8 +10,6 @@ use serde::de::IgnoredAny;
 use super::Samples;
 use crate::config::files;
 
-/// Only so much of the samples is used.
-const BYTES_MAX: usize = 64 << 20;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 const CONTAINERS: [(&[u8], &str); 7] = [
     (b"Obj\x01", "an Avro container"),
@@ -22,17 +20,19 @@ const CONTAINERS: [(&[u8], &str); 7] = [
     (b"\xfd7zXZ", "compressed with xz"),
     (b"BZh91AY", "compressed with bzip2"),
 ];
+/// The endings of files that hold no single record as it is sent.
+const PACKED: [&str; 6] = ["bz2", "lz4", "tgz", "xz", "zip", "zst"];
 const ALLOWED: &str = "must be lines of text or JSON documents, plain or in gzip, or a directory with a file for each record";
 
 pub(super) fn read(path: &Path) -> Result<Samples, String> {
-    let unreadable = |error: io::Error| format!("cannot be read: {error}");
     if path.is_dir() {
-        return Samples::of(
-            "file",
-            &mut read_directory(path).map_err(unreadable)?.iter().map(Vec::as_slice),
-        );
+        return Samples::of("file", &mut read_directory(path)?.iter().map(Vec::as_slice));
     }
-    parse(File::open(path).and_then(unpacked).map_err(unreadable)?)
+    parse(File::open(path).and_then(|file| unpacked(file, Samples::BYTES_MAX)).map_err(unreadable)?)
+}
+
+fn unreadable(error: io::Error) -> String {
+    format!("cannot be read: {error}")
 }
 
 fn at_most(reader: impl Read, limit: usize) -> io::Result<Vec<u8>> {
@@ -41,33 +41,28 @@ fn at_most(reader: impl Read, limit: usize) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn unpacked(mut file: File) -> io::Result<Vec<u8>> {
+fn unpacked(mut file: File, limit: usize) -> io::Result<Vec<u8>> {
     let head = at_most(&mut file, GZIP_MAGIC.len())?;
     let whole = head.chain(file);
     if head == GZIP_MAGIC {
-        at_most(MultiGzDecoder::new(whole), BYTES_MAX)
+        at_most(MultiGzDecoder::new(whole), limit)
     } else {
-        at_most(whole, BYTES_MAX)
+        at_most(whole, limit)
     }
 }
 
 /// Hidden files are left out.
-fn read_directory(directory: &Path) -> io::Result<Vec<Vec<u8>>> {
-    let mut entries = fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()?;
+fn read_directory(directory: &Path) -> Result<Vec<Vec<u8>>, String> {
+    let mut entries: Vec<_> =
+        fs::read_dir(directory).and_then(Iterator::collect).map_err(unreadable)?;
     entries.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
     entries.sort_by_key(fs::DirEntry::file_name);
     let mut values = Vec::new();
     let mut total_bytes = 0;
     for path in entries.iter().map(fs::DirEntry::path) {
-        if !path.is_file() {
-            return Err(io::Error::other(format!(
-                "{} must be a file with one record",
-                path.display()
-            )));
-        }
-        let value = at_most(File::open(path)?, BYTES_MAX)?;
+        let value = read_record(&path).map_err(|why| format!("{} {why}", path.display()))?;
         total_bytes += value.len();
-        if total_bytes > BYTES_MAX {
+        if total_bytes > Samples::BYTES_MAX {
             break;
         }
         values.push(value);
@@ -75,8 +70,38 @@ fn read_directory(directory: &Path) -> io::Result<Vec<Vec<u8>>> {
     Ok(values)
 }
 
+/// Only its name tells a packed file from a record that its application has compressed.
+fn read_record(path: &Path) -> Result<Vec<u8>, String> {
+    let has_ending =
+        |ending: &str| path.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending));
+    if !path.is_file() {
+        return Err("must be a file with one record".to_owned());
+    }
+    if PACKED.into_iter().any(has_ending) {
+        return Err(
+            "must be plain or in gzip; rename it if it is a record as it is sent".to_owned()
+        );
+    }
+    let is_gzip = has_ending("gz") || has_ending("gzip");
+    let read = if is_gzip { unpacked } else { at_most };
+
+    let value = File::open(path)
+        .and_then(|file| read(file, Samples::VALUE_BYTES_MAX + 1))
+        .map_err(unreadable)?;
+    let is_document = |line: &&[u8]| line.starts_with(b"{") && value_bytes(line).is_ok();
+    if is_gzip && value.split(|byte| *byte == b'\n').take(2).filter(is_document).count() == 2 {
+        return Err(
+            "must hold one record; join such files with `cat`, and give the result".to_owned()
+        );
+    }
+    if value.len() > Samples::VALUE_BYTES_MAX {
+        return Err("is too large for a record: must be at most 1MiB".to_owned());
+    }
+    Ok(value)
+}
+
 fn parse(bytes: Vec<u8>) -> Result<Samples, String> {
-    let is_truncated = bytes.len() == BYTES_MAX;
+    let is_truncated = bytes.len() == Samples::BYTES_MAX;
     let mut text = files::decoded(bytes);
     if let Some(kind) = unreadable_kind(&text) {
         return Err(format!("is {kind}: {ALLOWED}"));
@@ -107,6 +132,9 @@ fn unreadable_kind(text: &[u8]) -> Option<&'static str> {
     if text.contains(&0) || controls > 3 || (controls > 0 && str::from_utf8(text).is_err()) {
         return Some("binary, or UTF-16 without a byte order mark");
     }
+    if text.split(is_line_end).next().is_some_and(|line| line.trim_ascii().ends_with(b"\t{")) {
+        return Some("a dump of keys with indented values");
+    }
     let is_nested =
         |line: &[u8]| !line.starts_with(b"<") && line.trim_ascii_start().starts_with(b"<");
     (text.starts_with(b"<") && text.split(is_line_end).any(is_nested)).then_some("indented XML")
@@ -124,28 +152,42 @@ fn is_json(text: &[u8]) -> bool {
     let text = text.trim_ascii();
     let lines = || text.split(is_line_end).map(<[u8]>::trim_ascii);
     let Some(first @ [b'{' | b'[', ..]) = lines().next() else { return false };
+    let has_one_line = first.len() == text.len();
+    if has_one_line && items(text).is_some() && !first.contains(&b'\t') {
+        return true;
+    }
     match value_bytes(first) {
         Err(error) => error.is_eof(),
         Ok(length) if length == text.len() => first[0] == b'[',
         Ok(length) => {
-            let rest = first[length..].strip_prefix(b",").unwrap_or(&first[length..]);
-            (first[0] == b'{' && rest.trim_ascii().starts_with(b"{"))
+            let rest = &first[length..];
+            let next = rest.strip_prefix(b",").unwrap_or(rest).trim_ascii();
+            // The console consumer prints a key, a tab or another separator, and the value.
+            let is_pair = next.len() < rest.len() && value_bytes(next).ok() == Some(next.len());
+            let has_key = rest.starts_with(b"\t") || (is_pair && !has_one_line);
+            (first[0] == b'{' && next.starts_with(b"{") && !has_key)
                 || lines().any(|line| line == b"{")
         }
     }
 }
 
+/// What follows the bracket, if `text` begins as an array of objects, strings or arrays.
+fn items(text: &[u8]) -> Option<&[u8]> {
+    text.strip_prefix(b"[")
+        .filter(|inner| matches!(inner.trim_ascii().first(), Some(b'{' | b'"' | b'[')))
+}
+
 /// A file that is one array of objects or strings has them as its records.
 fn documents(text: &[u8], is_truncated: bool) -> Result<Vec<Vec<u8>>, String> {
     let mut rest = text.trim_ascii();
-    if let Some(inner) = rest.strip_prefix(b"[")
-        && matches!(inner.trim_ascii().first(), Some(b'{' | b'"' | b'['))
+    rest = rest.strip_suffix(b",").unwrap_or(rest).trim_ascii();
+    if let Some(inner) = items(rest)
         && value_bytes(rest).ok().is_none_or(|length| length == rest.len())
     {
         rest = inner.strip_suffix(b"]").unwrap_or(inner);
     }
     let mut all = Vec::new();
-    while !rest.trim_ascii().is_empty() {
+    while !rest.trim_ascii_start().is_empty() && all.len() < Samples::COUNT_MAX {
         let length = match value_bytes(rest) {
             Ok(length) => length,
             Err(error) if is_truncated && error.is_eof() => break,
@@ -200,6 +242,8 @@ mod tests {
             indented.join("\n"),
             indented.join(",\n").replace('\n', "\r"),
             json!(orders).to_string(),
+            format!("[{},]", lines.join(",")),
+            format!("{},", json!(orders)),
             format!("{:#}", json!(orders)),
         ];
         let directory = tempfile::tempdir().unwrap();
@@ -222,10 +266,38 @@ mod tests {
     }
 
     #[test]
+    fn a_line_with_a_key_is_one_record() {
+        for separator in ["\t", " ", ",", ", ", "|", ":"] {
+            let line =
+                format!("{}{separator}{}", json!({"id": 1}), json!({"after": "x".repeat(99)}));
+            let samples = parse(format!("{line}\n").repeat(3).into_bytes()).unwrap();
+            assert_eq!((samples.count(), samples.value(0)), (3, line.as_bytes()));
+        }
+    }
+
+    #[test]
+    fn each_file_of_a_directory_is_unpacked_or_refused_by_name() {
+        let directory = tempfile::tempdir().unwrap();
+        let create = |name: &str| File::create(directory.path().join(name)).unwrap();
+        let mut gzip = flate2::write::GzEncoder::new(create("a.gz"), flate2::Compression::fast());
+        gzip.write_all(&[7; 999]).unwrap();
+        gzip.finish().unwrap();
+        assert_eq!(read(directory.path()).unwrap().value(0), [7; 999]);
+        for (name, bytes, words) in
+            [("c", 65 << 20, "/c is too large"), ("b.zst", 99, "/b.zst must")]
+        {
+            create(name).set_len(bytes).unwrap();
+            assert!(read(directory.path()).unwrap_err().contains(words), "{words}");
+        }
+    }
+
+    #[test]
     fn what_line_feeds_would_cut_into_fragments_is_refused() {
         for (bytes, words) in [
             (&b"Obj\x01\n"[..], "Avro"),
             (b"a\0b\n", "binary"),
+            (b"[{},,{}]", "document 2 is invalid"),
+            (b"key\t{\n}", "indented values"),
             (b"<a>\n  <b/>\n</a>", "XML"),
             (b"{\n}\n{\n \"a\": oops\n}", "document 2 is invalid"),
         ] {

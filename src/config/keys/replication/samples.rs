@@ -6,9 +6,6 @@ use ring::digest::{SHA256, digest};
 
 use super::matrix::RECORD_BYTES_MIN;
 
-/// The largest value that a verdict sends.
-const VALUE_BYTES_MAX: usize = 512 << 10;
-
 /// At least one value.
 #[derive(PartialEq, Eq)]
 pub struct Samples {
@@ -22,6 +19,13 @@ pub struct Samples {
 }
 
 impl Samples {
+    /// The largest value that a verdict sends.
+    pub(crate) const VALUE_BYTES_MAX: usize = 1 << 20;
+    /// Only so much of a file is used.
+    pub(crate) const BYTES_MAX: usize = 64 << 20;
+    /// So many values within that size are too short on average, so no further ones need memory.
+    pub(crate) const COUNT_MAX: usize = 2 * Samples::BYTES_MAX / RECORD_BYTES_MIN as usize;
+
     /// One value on each line, as `kafka-producer-perf-test` reads them.
     pub(crate) fn of_lines(text: &[u8]) -> Result<Samples, String> {
         let lines =
@@ -36,34 +40,38 @@ impl Samples {
     ) -> Result<Samples, String> {
         let mut joined = Vec::new();
         let mut bounds = vec![0];
-        let mut hashes = Vec::new();
-        for (value, number) in values.zip(1..).filter(|(value, _)| !value.is_empty()) {
-            if value.len() > VALUE_BYTES_MAX {
-                return Err(format!(
-                    "{unit} {number} has {} B: must be at most 512KiB",
-                    value.len()
-                ));
+        let values = values.zip(1..).filter(|(value, _)| !value.is_empty());
+        for (value, number) in values.take(Samples::COUNT_MAX) {
+            if value.len() > Samples::VALUE_BYTES_MAX {
+                return Err(format!("{unit} {number} has {} B: must be at most 1MiB", value.len()));
             }
             joined.extend_from_slice(value);
             bounds.push(joined.len());
-            let hash = digest(&SHA256, value)
-                .as_ref()
-                .first_chunk()
-                .map_or(0, |bytes| u64::from_be_bytes(*bytes));
-            hashes.push((hash, value.len()));
         }
-        let digest = hashes.iter().fold(0_u64, |sum, (hash, _)| sum.wrapping_add(*hash));
-        hashes.sort_unstable();
-        hashes.dedup();
-        let distinct_bytes = hashes.iter().map(|(_, bytes)| bytes).sum();
-        let samples = Samples { joined, bounds, unit, digest, distinct_bytes };
+        let samples = Samples { joined, bounds, unit, digest: 0, distinct_bytes: 0 };
         match samples.mean_bytes() as u64 {
             0 => Err(format!("must have a record's value on each {unit}, but is empty")),
             mean @ 1..RECORD_BYTES_MIN => {
                 Err(format!("its {unit}s average {mean} B: must be at least {RECORD_BYTES_MIN} B"))
             }
-            _ => Ok(samples),
+            _ => Ok(samples.hashed()),
         }
+    }
+
+    fn hashed(mut self) -> Samples {
+        let mut hashes = Vec::from_iter((0..self.count()).map(|index| {
+            let value = self.value(index);
+            let hash = digest(&SHA256, value)
+                .as_ref()
+                .first_chunk()
+                .map_or(0, |bytes| u64::from_be_bytes(*bytes));
+            (hash, value.len())
+        }));
+        self.digest = hashes.iter().fold(0_u64, |sum, (hash, _)| sum.wrapping_add(*hash));
+        hashes.sort_unstable();
+        hashes.dedup();
+        self.distinct_bytes = hashes.iter().map(|(_, bytes)| bytes).sum();
+        self
     }
 
     /// It is the same for the same values, in whatever order and format.
@@ -106,11 +114,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn tiny_values_are_refused_before_their_end() {
+        let error = Samples::of("line", &mut std::iter::repeat(&b"1"[..])).unwrap_err();
+        assert!(error.contains("average 1 B"), "{error}");
+    }
+
+    #[test]
     fn each_line_is_a_value_whatever_ends_it() {
         let text = format!("a\r\n\n{}", "b".repeat(99));
         let samples = Samples::of_lines(text.as_bytes()).unwrap();
         assert_eq!((samples.count(), samples.mean_bytes(), samples.value(0)), (2, 50, &b"a"[..]));
-        let long = format!("a\n{}", "b".repeat(VALUE_BYTES_MAX + 1));
+        let long = format!("a\n{}", "b".repeat(Samples::VALUE_BYTES_MAX + 1));
         for (text, words) in [("\n", "is empty"), ("abc", "average 3 B"), (&long, "line 2")] {
             assert!(Samples::of_lines(text.as_bytes()).unwrap_err().contains(words), "{words}");
         }
