@@ -9,8 +9,8 @@ use super::summary::number;
 use crate::analysis::results::schema::{Cell, RunResult, Workload};
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT, JAVA_LINGER, Producers};
 use crate::config::units::show_size;
-use crate::config::workload::JAVA_SEND_BUFFER_BYTES;
 use crate::config::workload::producers::QUEUES_MAX;
+use crate::config::workload::{Client, JAVA_SEND_BUFFER_BYTES};
 
 /// The slowest commit that is planned for. Derived: replicas 100 ms apart need two round trips, and
 /// connections that are half busy keep their queues short.
@@ -76,6 +76,9 @@ pub(super) fn continue_series(record: &Record, result: &mut RunResult) {
     if record.need.as_ref().is_some_and(|need| need.setup.producers.has_file) {
         result.mark_producer_file();
     }
+    if record.need.as_ref().is_some_and(|need| need.setup.producers.are_of_application) {
+        result.mark_application_settings();
+    }
     if let Some(producers) = record.need.as_ref().map(|need| &need.setup.producers)
         && (producers.count.is_none() || producers.is_one_per_thread)
         && result.workload.load.get("producers").is_some_and(|count| *count != 0)
@@ -121,7 +124,11 @@ fn enough_for(producers: &Producers, demand: Demand) -> u32 {
         0 => f64::MAX,
         bytes => bytes as f64 / producers.batch_bytes.unwrap_or(JAVA_BATCH_BYTES) as f64,
     };
-    let window = f64::from(producers.in_flight.unwrap_or(JAVA_IN_FLIGHT)).min(buffered);
+    let mut window = f64::from(producers.in_flight.unwrap_or(JAVA_IN_FLIGHT)).min(buffered);
+    if producers.client == Client::Librdkafka && producers.idempotent == Some(true) {
+        // It has one full batch of each partition in flight.
+        window = window.min(f64::from((demand.partitions / demand.brokers.max(1)).max(1)));
+    }
     let request_s = demand.client_trip_s / window + 2.0 * demand.replica_trip_s;
     // Twice the least, as a power of two so that the noise of a measured round trip seldom changes it.
     let for_distance =

@@ -1,6 +1,7 @@
 //! Changes of the way in which logs are stored, records are batched or a survey measures. They
 //! move figures without being regressions.
 
+use crate::analysis::results::client_marks::{APPLICATION_SETTINGS, RECORD_WINDOW};
 use crate::analysis::results::method::SIZED_LINGER;
 use crate::analysis::results::schema::{Cell, RunResult};
 
@@ -10,6 +11,8 @@ pub(super) const BROKER_LINGER: &str = "linger per broker";
 pub(super) const PRODUCERS: &str = "independent producers";
 pub(super) const LINGER: &str = ", linger of ";
 pub(super) const CLIENT: &str = ", client ";
+pub(super) const RECORDS: &str = ", window in records";
+pub(super) const APPLICATION: &str = ", the application's settings";
 
 /// Layout, preparation and batching of `cell`; `None` if they are not known or [`original`].
 pub(crate) fn of(cell: &Cell) -> Option<String> {
@@ -24,6 +27,8 @@ pub(crate) fn of(cell: &Cell) -> Option<String> {
         method = format!("{method}, {measured_by}");
     }
     method.extend(cell.observation("client").map(|client| format!("{CLIENT}{}", client.asked)));
+    method.extend(cell.observation(RECORD_WINDOW).map(|_| RECORDS));
+    method.extend(cell.observation(APPLICATION_SETTINGS).map(|_| APPLICATION));
     (method != original(&cell.name)).then_some(method)
 }
 
@@ -129,6 +134,29 @@ mod tests {
         assert!(changes(&base, &new)[0].what.ends_with("linger of 6ms"));
         let moved = |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
         assert_eq!([&base, &new].map(moved), [Some(upgrade::Moved::Latencies), None]);
+    }
+
+    #[test]
+    fn the_corrected_loads_of_librdkafka_and_of_applications_are_excused_once() {
+        let mut base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        base.workload.load.insert("client".to_owned(), json!("java"));
+        base.mark_producer_file();
+        let (mut windowed, mut reread) = (base.clone(), base.clone());
+        let window =
+            json!({ "factor": RECORD_WINDOW, "asked": "5", "verdict": "unobserved", "detail": "" });
+        windowed.cells[0].observed.push(serde_json::from_value(window).unwrap());
+        reread.workload.load.insert("in_flight_max".to_owned(), json!(1));
+        assert_ne!(obstacles(&upgrade::aligned(&base, &reread), &reread), obstacles(&base, &base));
+        reread.mark_application_settings();
+        for new in [&windowed, &reread] {
+            assert_eq!(obstacles(&upgrade::aligned(&base, new), new), obstacles(&base, &base));
+            let moved =
+                |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
+            assert_eq!([&base, new].map(moved), [Some(upgrade::Moved::All), None]);
+        }
+        reread.workload = base.workload.clone();
+        let same = upgrade::aligned(&base, &reread);
+        assert_eq!(upgrade::moved_since(&same, &same.cells[0], &reread.cells[0]), None);
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::method::{self, BROKER_LINGER, CLIENT, LINGER, PRODUCERS};
+use super::method::{self, APPLICATION, BROKER_LINGER, CLIENT, LINGER, PRODUCERS, RECORDS};
 use crate::analysis::results::method::PAYLOAD_DIGEST;
 use crate::analysis::results::schema::{Cell, RunResult};
 
@@ -50,6 +50,9 @@ pub(crate) fn moved(before: &str, after: &str, knew_linger_scope: bool) -> Optio
     // A change of layout is the user's, and is judged even together with an upgrade.
     if before.starts_with("journal") != after.starts_with("journal") {
         None
+    } else if has_gained(RECORDS) {
+        // A smaller window may no longer carry the rate.
+        Some(Moved::All)
     } else if has_gained(PRODUCERS) || has_gained(CLIENT) || has_gained(LINGER) {
         Some(Moved::Latencies)
     } else {
@@ -60,12 +63,13 @@ pub(crate) fn moved(before: &str, after: &str, knew_linger_scope: bool) -> Optio
 /// The same for a cell of `base` and its twin.
 pub(crate) fn moved_since(base: &RunResult, before: &Cell, after: &Cell) -> Option<Moved> {
     let [before, after] = [before, after].map(|cell| method::of(cell).unwrap_or_default());
-    moved(&before, &after, base.workload.load.contains_key("linger_scope"))
+    let moved = moved(&before, &after, base.workload.load.contains_key("linger_scope"));
+    moved.or(reads_application_anew([Some(before), Some(after)]).then_some(Moved::All))
 }
 
 /// The part of `method` that names the client, which is all that a capacity's loads have in common.
 pub(crate) fn client_mark(method: &str) -> Option<String> {
-    Some(format!("search{}", &method[method.find(CLIENT)?..]))
+    Some(format!("search{}", &method[method.find(CLIENT).or(method.find(APPLICATION))?..]))
 }
 
 /// The settings of `result` that an earlier release may have derived differently from the same files.
@@ -76,6 +80,12 @@ pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
     let of_payload = OF_PAYLOAD.iter().filter(|_| load.contains_key(PAYLOAD_DIGEST));
     load.contains_key("client")
         .then(|| of_file.chain(of_payload).map(|key| (*key).to_owned()).collect())
+}
+
+/// Whether only the later of two methods reads a framework's file by the rules of that framework.
+pub(crate) fn reads_application_anew([before, after]: [Option<String>; 2]) -> bool {
+    let has_mark = |method: Option<String>| method.is_some_and(|it| it.contains(APPLICATION));
+    !has_mark(before) && has_mark(after)
 }
 
 /// Whether two runs agree in all the settings that both have, except those that were `reread`.
@@ -94,7 +104,9 @@ pub(crate) fn agree_beside(
 
 /// The settings in which `base` may differ from `new` for its earlier release alone.
 pub(crate) fn excused_settings(base: &RunResult, new: &RunResult) -> Vec<String> {
-    reread_settings(new).filter(|_| reread_settings(base).is_none()).unwrap_or_default()
+    let methods = [base, new].map(|result| method::of(result.cells.first()?));
+    let is_reread = reread_settings(base).is_none() || reads_application_anew(methods);
+    reread_settings(new).filter(|_| is_reread).unwrap_or_default()
 }
 
 /// `base` with those settings taken from `new`, so that their cells are matched.
@@ -113,6 +125,11 @@ pub(crate) fn aligned(base: &RunResult, new: &RunResult) -> RunResult {
                 own.factors.idempotent = other.factors.idempotent;
             }
         }
+    }
+    // A file that gave the same load before excuses nothing.
+    let methods = [base, new].map(|result| method::of(result.cells.first()?));
+    if reads_application_anew(methods) && aligned.workload.load == base.workload.load {
+        aligned.mark_application_settings();
     }
     aligned
 }

@@ -117,7 +117,10 @@ impl Run {
 
     /// Whether `earlier` is the same job under a release that read its files differently.
     pub(super) fn continues(&self, earlier: &Run) -> bool {
-        let reread = self.reread_settings.as_deref().filter(|_| earlier.reread_settings.is_none());
+        let methods = [earlier, self].map(|run| run.entry.cells.first()?.method.clone());
+        let is_reread =
+            earlier.reread_settings.is_none() || upgrade::reads_application_anew(methods);
+        let reread = self.reread_settings.as_deref().filter(|_| is_reread);
         upgrade::agree_beside(
             reread.unwrap_or_default(),
             &earlier.workload_settings,
@@ -136,7 +139,10 @@ impl Run {
         let is_reread = before.settings != cell.settings && self.continues(earlier);
         let moved =
             upgrade::moved(old, new, earlier.workload_settings.contains_key("load.linger_scope"));
-        match moved.or(is_reread.then_some(Moved::Latencies)) {
+        let is_of_application =
+            upgrade::reads_application_anew([before, cell].map(|it| it.method.clone()));
+        let by_reading = if is_of_application { Moved::All } else { Moved::Latencies };
+        match moved.or(is_reread.then_some(by_reading)) {
             Some(Moved::Latencies) => {
                 !figure.bigger_is_better || self.entry.workload == CAPACITY_WORKLOAD
             }

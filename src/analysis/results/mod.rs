@@ -11,6 +11,7 @@
 
 pub(crate) mod added_settings;
 pub(crate) mod capacity;
+pub(crate) mod client_marks;
 pub(crate) mod client_view;
 pub mod clocks;
 pub(crate) mod culprit;

@@ -15,6 +15,9 @@ pub(crate) const JAVA_IN_FLIGHT: u32 = 5;
 
 /// The default of librdkafka's `batch.size` and `message.max.bytes`. Its linger is Java's.
 pub(crate) const LIBRDKAFKA_BATCH_BYTES: u64 = 1_000_000;
+/// With idempotence, librdkafka sends a partition's next batch only while fewer records than this are
+/// unanswered.
+pub(crate) const LIBRDKAFKA_UNANSWERED_MAX: u64 = 5;
 /// The largest window. It stands for librdkafka's default of a million.
 pub(crate) const IN_FLIGHT_MAX: u32 = 65_536;
 /// Threads that divide the partitions shrink their requests to bound a larger window's memory.
@@ -30,6 +33,9 @@ pub(crate) struct Producers {
     pub(crate) client: Client,
     /// Whether a file described them.
     pub(crate) has_file: bool,
+    /// Whether that was a log, or a file of Spring Boot or Kafka Connect.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) are_of_application: bool,
     pub(crate) count: Option<u32>,
     /// Whether `count` came from `--driver-threads`.
     pub(crate) is_one_per_thread: bool,

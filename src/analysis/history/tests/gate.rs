@@ -288,6 +288,27 @@ fn an_upgrade_that_changes_the_load_begins_a_level_from_which_a_slowdown_is_caug
 }
 
 #[test]
+fn a_corrected_client_begins_a_new_level_only_if_its_load_changed() {
+    let window = |count: &str| [("load.in_flight_max".to_owned(), count.to_owned())].into();
+    let of_release = |run: Run, count, mark: &str| {
+        let reread_settings = Some(vec!["in_flight_max".to_owned()]);
+        let mut run = Run { workload_settings: window(count), reread_settings, ..run };
+        run.entry.cells[0].settings = String::from(count);
+        run.entry.cells[0].method = Some(format!("segments, client any{mark}"));
+        run
+    };
+    let history = Vec::from_iter(steady(10).into_iter().map(|run| of_release(run, "5", "")));
+    for (count, mark, passes) in [
+        ("5", ", window in records", true),
+        ("1", ", the application's settings", true),
+        ("5", ", the application's settings", false),
+    ] {
+        let decision = judged(&history, &of_release(run(10, 500.0), count, mark)).decision;
+        assert_eq!(decision == Outcome::Judged(Pass), passes, "{count}{mark}");
+    }
+}
+
+#[test]
 fn a_file_that_an_upgrade_reads_differently_keeps_its_history() {
     let settings = |batch: &str, rate: &str| {
         [("load.batch_bytes", batch), ("matrix.rate", rate)]

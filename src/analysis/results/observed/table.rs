@@ -1,10 +1,12 @@
 //! For every factor, how it is observed or why it is not.
 
 use super::{Context, Observation, Verdict, cluster, distance, load};
+use crate::analysis::results::client_marks::RECORD_WINDOW;
 use crate::analysis::results::schema::Factors;
 use crate::config::keys;
+use crate::config::setup::producers::LIBRDKAFKA_UNANSWERED_MAX;
 use crate::config::units::show_duration;
-use crate::config::workload::{Codec, LaterLoad, LingerScope, PRESET, Preset, Workload};
+use crate::config::workload::{Client, Codec, LaterLoad, LingerScope, PRESET, Preset, Workload};
 
 #[derive(Clone, Copy)]
 pub(super) enum Source {
@@ -91,6 +93,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule("threads", Source::Measured(load::threads), Needs::Nothing),
     Rule("producers", Source::Reason("`connections` counts their sockets"), Needs::Nothing),
     Rule("client", Source::Reason("the driver follows its rules"), Needs::Nothing),
+    Rule(RECORD_WINDOW, Source::Reason("a rule of librdkafka with idempotence"), Needs::Nothing),
     Rule("compression", Source::Reason("`sent_batch_bytes` shows its effect"), Needs::Nothing),
     Rule("linger", Source::Measured(load::linger), Needs::Nothing),
     Rule("linger_scope", Source::Reason("a rule of the run's own producer"), Needs::Nothing),
@@ -133,6 +136,7 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
     ];
     let scope = linger_scope(workload, factors).map(|name| ("linger_scope", name.to_owned()));
     let LaterLoad { producers, client, compression, .. } = *workload.later_load();
+    let counts_records = client == Client::Librdkafka && factors.idempotent;
     let controller_rtt = cluster.later_settings().controller_rtt;
     let distant =
         (!controller_rtt.is_zero()).then(|| ("controller_rtt", show_duration(controller_rtt)));
@@ -143,6 +147,7 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         .chain((producers > 0).then(|| ("producers", producers.to_string())))
         .chain((compression != Codec::None).then(|| ("compression", compression.name().to_owned())))
         .chain((producers > 0).then(|| ("client", client.name().to_owned())))
+        .chain(counts_records.then(|| (RECORD_WINDOW, LIBRDKAFKA_UNANSWERED_MAX.to_string())))
         .chain(distant)
         .chain(fetch_depth(workload, factors).map(|depth| ("fetch_depth", depth.to_string())))
         .collect()

@@ -23,6 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 
+use crate::config::setup::producers::LIBRDKAFKA_UNANSWERED_MAX;
 use crate::config::workload::{Client, LingerScope};
 use crate::kafka::types::{Acks, BrokerId, MonotonicTime, PartitionId, Spares};
 use crate::kafka::wire::{self, ProduceParams, ProduceResults};
@@ -90,6 +91,9 @@ struct Partition {
     /// The number of batches in flight.
     in_flight: usize,
     in_flight_max: usize,
+    /// The records of those batches, and the number from which no further batch is sent.
+    unanswered_records: u64,
+    unanswered_records_max: u64,
 }
 
 #[derive(Debug)]
@@ -194,6 +198,9 @@ impl Producer {
     pub(super) fn new(spec: &CellSpec, role: &Role, number: usize) -> Producer {
         let partitions = if role.produces { spec.partitions } else { 0 };
         let batch_bytes = spec.batch_bytes.max(spec.record_bytes);
+        let recipe = role.shared.recipe.as_deref();
+        let is_librdkafka = recipe.is_some_and(|it| it.client == Client::Librdkafka);
+        let counts_records = is_librdkafka && spec.idempotent;
         let partition = |_| Partition {
             resend: VecDeque::new(),
             resend_at: MonotonicTime::ZERO,
@@ -204,14 +211,18 @@ impl Producer {
             spare: VecDeque::new(),
             in_flight: 0,
             in_flight_max: usize::MAX,
+            unanswered_records: 0,
+            unanswered_records_max: if counts_records {
+                LIBRDKAFKA_UNANSWERED_MAX
+            } else {
+                u64::MAX
+            },
         };
         let window_total = match spec.load {
             LoadMode::ClosedLoop { in_flight } => Some(role.part_of(in_flight)),
             LoadMode::OpenLoop { .. } | LoadMode::MaxThroughput => None,
         };
         let linger_scope = role.shared.partitioning.linger_scope;
-        let recipe = role.shared.recipe.as_deref();
-        let is_librdkafka = recipe.is_some_and(|it| it.client == Client::Librdkafka);
         let window_bytes =
             if is_librdkafka { 1 } else { spec.in_flight_max.saturating_mul(spec.batch_bytes) };
         let lingers = matches!(spec.load, LoadMode::OpenLoop { .. }) && !spec.linger.is_zero();
@@ -477,6 +488,14 @@ impl Producer {
 
 impl Partition {
     fn has_room(&self) -> bool {
+        self.has_room_for_batches() && !self.awaits_records()
+    }
+
+    fn awaits_records(&self) -> bool {
+        self.unanswered_records >= self.unanswered_records_max
+    }
+
+    fn has_room_for_batches(&self) -> bool {
         self.in_flight < self.in_flight_max && self.sequence.as_ref().is_none_or(Sequence::has_room)
     }
 }

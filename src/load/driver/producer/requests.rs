@@ -3,7 +3,8 @@
 //! As in Kafka's `RecordAccumulator`, a request is sent when its connection has room and one batch is
 //! ready: full, or past its linger. Under [`LingerScope::Broker`] it then carries the oldest batch of
 //! every partition on that connection, ready or not, up to `max.request.size`. librdkafka sends each
-//! batch in a request of its own, once the socket has taken the one before.
+//! batch in a request of its own, once the socket has taken the one before. With idempotence, it also
+//! waits until fewer than five of the partition's records are unanswered.
 
 use bytes::Bytes;
 
@@ -199,7 +200,9 @@ impl Producer {
         if expects_response {
             self.in_flight += batches.len();
             for out in &batches {
-                self.partitions[index_of(out.facts.partition)].in_flight += 1;
+                let partition = &mut self.partitions[index_of(out.facts.partition)];
+                partition.in_flight += 1;
+                partition.unanswered_records += u64::from(out.facts.dues.records());
             }
             channel.in_flight.push_back(Request { correlation_id, sent, ready, batches });
         } else {
@@ -217,7 +220,7 @@ impl Producer {
         self.channels[index].was_used = true;
         let partition = &self.partitions[partition];
         let next = &self.channels[partition.channel.unwrap_or(index)];
-        let has_room = self.has_window(next) && partition.has_room();
+        let has_room = self.has_window(next) && partition.has_room_for_batches();
         let evidence = &mut self.evidence;
         evidence.requests += 1;
         evidence.window_full += u64::from(!has_room);

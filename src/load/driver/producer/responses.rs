@@ -162,6 +162,7 @@ impl Producer {
             self.fail(round, out, Failure::Malformed, received);
             return;
         };
+        self.release_records(round.recorder, facts, received);
         if let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence {
             sequence.ended(Some(ErrorCode::None));
             self.reschedule(index_of(facts.partition));
@@ -172,6 +173,19 @@ impl Producer {
         round.recorder_for(facts, ready).acknowledged(facts, base_offset, result.stamps, received);
         let end = base_offset.plus(i64::from(facts.dues.records()));
         round.trackers.announce(index_of(facts.partition), Produced::Acknowledged { end });
+    }
+
+    /// Takes the records of `batch` out of its partition's window. Most batches fill such a window alone,
+    /// so it counts as full only if the next one had to wait.
+    fn release_records(&mut self, recorder: &Recorder, batch: &BatchFacts, at: MonotonicTime) {
+        let (index, now_ns) = (index_of(batch.partition), self.elapsed_ns(at));
+        let partition = &mut self.partitions[index];
+        let was_full = partition.awaits_records();
+        partition.unanswered_records -= u64::from(batch.dues.records());
+        if was_full && !partition.awaits_records() && recorder.is_measured(at) {
+            let has_waited = self.source.ready_ns(index, now_ns).is_some_and(|ns| ns < now_ns);
+            self.evidence.window_full += u64::from(has_waited);
+        }
     }
 
     /// `received`, plus any injected slowdown.
@@ -253,6 +267,7 @@ impl Producer {
     }
 
     fn fail(&mut self, round: &mut Round<'_>, out: InFlight, failure: Failure, at: MonotonicTime) {
+        self.release_records(round.recorder, &out.facts, at);
         let index = index_of(out.facts.partition);
         let partition = &mut self.partitions[index];
         let error = match failure {

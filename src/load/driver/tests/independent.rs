@@ -211,3 +211,38 @@ fn only_the_client_and_its_limit_decide_how_many_batches_a_request_takes() {
     assert!(per_request(Client::Java, 5, 30_000) < 5.0);
     assert!(per_request(Client::Librdkafka, 60_000, 1 << 20) < 1.2);
 }
+
+#[test]
+fn idempotent_librdkafka_waits_while_five_records_of_a_partition_are_unanswered() {
+    // A linger of 45 ms gathers one record at 20 a second, and five at 100.
+    for (client, idempotent, rate, answer_ms, waits) in [
+        (Client::Librdkafka, true, 100.0, 120, true),
+        (Client::Librdkafka, true, 100.0, 10, false),
+        (Client::Librdkafka, true, 20.0, 120, false),
+        (Client::Librdkafka, false, 100.0, 120, false),
+        (Client::Java, true, 100.0, 120, false),
+    ] {
+        let (mut fake, mut options) = (Fake::new(1), sticky(1));
+        fake.answer_ns = answer_ms * MS;
+        options.later.client = client;
+        let spec = CellSpec { idempotent, partitions: 1, ..java(rate, 45) };
+        let part = run_with(&mut fake, &spec, &options).unwrap();
+        let slowest_ns = part.outcome.acknowledged_latency.response.max_ns().unwrap();
+        assert_eq!(part.outcome.counts.records_acknowledged, rate as u64);
+        assert_eq!(
+            [slowest_ns > (answer_ms + 50) * MS, part.evidence.producer.window_full > 0],
+            [waits; 2],
+            "{client:?}, {idempotent}, {rate}/s, {answer_ms} ms"
+        );
+    }
+}
+
+#[test]
+fn a_record_beyond_the_batch_size_travels_alone() {
+    for (_, client) in Client::ALL {
+        let mut options = sticky(1);
+        options.later.client = client;
+        let spec = CellSpec { record_bytes: 1_040_000, ..java(4.0, 5) };
+        assert_eq!(carry(&mut Fake::new(1), &spec, &options).counts.batches_sent, 4);
+    }
+}

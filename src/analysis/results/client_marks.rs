@@ -1,0 +1,24 @@
+//! Observations that mark which rules a cell's producers followed, where releases differ in them.
+
+use super::observed::{Observation, Verdict};
+use super::schema::RunResult;
+
+/// The observation of a cell whose producers limit the unanswered records of a partition.
+pub(crate) const RECORD_WINDOW: &str = "record_window";
+/// The observation of a cell whose producers' settings were read by the rules of their application.
+pub(crate) const APPLICATION_SETTINGS: &str = "producer_settings";
+
+impl RunResult {
+    pub(crate) fn mark_application_settings(&mut self) {
+        for cell in &mut self.cells {
+            cell.observed.push(Observation {
+                factor: APPLICATION_SETTINGS.to_owned(),
+                asked: "the application's".to_owned(),
+                observed: Some("the application's".to_owned()),
+                observed_ns: None,
+                verdict: Verdict::Confirmed,
+                detail: "they were read from its log, or by the rules of its framework".to_owned(),
+            });
+        }
+    }
+}
