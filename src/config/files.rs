@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 /// The largest configuration file.
-const FILE_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// `path` with a leading `~/` replaced by the home directory.
 pub(crate) fn expand_home(path: impl AsRef<Path>) -> PathBuf {

@@ -19,7 +19,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-pub(super) use self::client_file::{ClientFile, dotted};
+pub(super) use self::client_file::{Application, ClientFile, SEE_LOG, dotted};
 use self::properties::Properties;
 pub(super) use self::properties::{read_client_file, read_properties, unused};
 use self::readings::Resolved;
@@ -75,19 +75,36 @@ impl AccessArguments {
             None => self.combine(Properties::default())?,
         };
         *taken = file.take_for_producers(is_wanted);
+        if let Some(application) = &mut taken.application {
+            application.source_notes.drain(..).for_each(|note| super::say(&note));
+        }
         file.unused().iter().for_each(|note| super::say(note));
         Ok((servers, access))
     }
 
     fn combine(&self, mut file: Properties) -> Result<Resolved, String> {
+        if let (None, Some(doubt)) = (&self.bootstrap, file.doubts.remove("bootstrap.servers")) {
+            return Err(format!(
+                "{doubt}; pass --bootstrap HOST:PORT, as under `ProducerConfig values:` in the application's log"
+            ));
+        }
+        file.doubts.values().for_each(|doubt| super::say(doubt));
         let servers = match (&self.bootstrap, file.take("bootstrap.servers")) {
-            (None, Some(setting)) => addresses(&setting)?,
+            (None, Some(setting)) => {
+                if !setting.origin.starts_with(file.name()) {
+                    super::say(&format!("The cluster is that of {}.", setting.origin));
+                }
+                addresses(&setting)?
+            }
             (flag, _) => servers(flag.as_deref().unwrap_or(""))?.join(","),
         };
         let protocol = file.take("security.protocol").map(|setting| setting.choice(&PROTOCOLS));
         let (uses_tls, uses_sasl) = protocol.transpose()?.unwrap_or_default();
         let tls = self.tls.resolve(&mut file, uses_tls)?;
         let login = self.sasl.resolve(&mut file, uses_sasl, tls.as_ref())?;
+        if let (Some(doubt), Some(_), None) = (file.doubts.get("security.protocol"), &login, &tls) {
+            return Err(format!("{doubt}; pass --tls, or give the login in a file of its own"));
+        }
         Ok(Resolved { servers, access: Access { tls, login }, rest: file })
     }
 }

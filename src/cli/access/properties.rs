@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::client_file::{ClientFile, is_known};
+use super::client_file::{Application, ClientFile, is_known, text_or_log};
 use super::providers::Providers;
 use super::setting::Setting;
 use crate::config::files;
@@ -16,6 +16,11 @@ const CONNECTION_KEYS: [&str; 5] = ["bootstrap.", "https.", "security.", "ssl.",
 /// Endings of the keys whose values may have any character.
 const CREDENTIALS: [&str; 5] = [".username", ".password", ".passphrase", ".client.id", ".secret"];
 
+/// In YAML, a key includes those above it.
+const KEY_BYTES_MAX: usize = 16 << 10;
+/// A note names so many unused keys, and counts the rest.
+const UNUSED_SHOWN: usize = 60;
+
 /// Precedes the name of each option of `sasl.jaas.config` among the keys.
 pub(super) const JAAS: &str = "sasl.jaas.config ";
 
@@ -25,13 +30,24 @@ pub(super) struct Properties {
     file: String,
     client: Option<Client>,
     settings: BTreeMap<String, Setting>,
+    /// A message for each setting of the connection that is in doubt, and therefore left out.
+    pub(super) doubts: BTreeMap<String, String>,
+    application: Option<Application>,
+    is_log: bool,
 }
 
 impl Properties {
     /// Placeholders are resolved. Outside the connection settings, one that cannot be stays as it is.
     pub(super) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
-        let ClientFile { client, settings } = read;
-        let mut properties = Properties { file: file.to_owned(), client, settings };
+        let is_log = read.is_log();
+        let ClientFile { client, mut settings, application } = read;
+        let doubts = BTreeMap::from_iter(settings.iter().filter_map(|(key, setting)| {
+            let doubt = setting.doubt.as_ref().filter(|_| is_of_connection(key))?;
+            Some((key.clone(), format!("{}: not used: {doubt}", setting.origin)))
+        }));
+        settings.retain(|key, _| !doubts.contains_key(key));
+        let mut properties =
+            Properties { file: file.to_owned(), client, settings, doubts, application, is_log };
         let providers = Providers::take(&mut properties);
         for (key, setting) in &mut properties.settings {
             if let Err(error) = providers.fill(setting)
@@ -48,7 +64,7 @@ impl Properties {
         let (settings, rest) =
             std::mem::take(&mut self.settings).into_iter().partition(|(key, _)| is_wanted(key));
         self.settings = rest;
-        ClientFile { client: self.client, settings }
+        ClientFile { client: self.client, settings, application: self.application.take() }
     }
 
     pub(super) fn name(&self) -> &str {
@@ -92,9 +108,9 @@ impl Properties {
         self.settings.iter().map(|(key, setting)| (key.as_str(), setting))
     }
 
-    /// A note that names the keys that were not taken.
+    /// A note that names the keys that were not taken. Nobody wrote those of a log.
     pub(super) fn unused(&self) -> Option<String> {
-        unused(&self.file, self.settings.iter())
+        unused(&self.file, self.settings.iter()).filter(|_| !self.is_log)
     }
 }
 
@@ -122,7 +138,7 @@ pub(in crate::cli) fn read_client_file(
     client: Option<Client>,
 ) -> Result<ClientFile, String> {
     let name = file.display().to_string();
-    let text = text_of(file).map_err(|error| format!("{flag} {name}: {error}"))?;
+    let text = text_or_log(file).map_err(|error| format!("{flag} {name}: {error}"))?;
     let mut read = ClientFile::parse(&name, &text, client)?;
     resolve_placeholders(name, &mut read.settings);
     Ok(read)
@@ -130,8 +146,11 @@ pub(in crate::cli) fn read_client_file(
 
 fn resolve_placeholders(name: String, settings: &mut BTreeMap<String, Setting>) {
     let lowered = settings.iter().map(|(key, setting)| (key.to_ascii_lowercase(), setting.clone()));
-    let providers =
-        Providers::take(&mut Properties { file: name, client: None, settings: lowered.collect() });
+    let providers = Providers::take(&mut Properties {
+        file: name,
+        settings: lowered.collect(),
+        ..Properties::default()
+    });
     for setting in settings.values_mut() {
         // Whoever uses the setting reports a placeholder that remains.
         let _ = providers.fill(setting);
@@ -143,6 +162,7 @@ pub(in crate::cli) fn unused<'a>(
     file: &str,
     settings: impl Iterator<Item = (&'a String, &'a Setting)>,
 ) -> Option<String> {
+    let settings = settings.filter(|(_, setting)| !setting.is_default());
     // A stray line of a multi-line secret parses as a key, and must not be printed.
     let mut keys = Vec::from_iter(settings.map(|(key, setting)| {
         let is_key = key.contains('.') || ["acks", "listeners", "retries"].contains(&key.as_str());
@@ -150,68 +170,104 @@ pub(in crate::cli) fn unused<'a>(
     }));
     keys.sort_unstable();
     keys.dedup();
+    let more = format!("and {} more", keys.len().saturating_sub(UNUSED_SHOWN));
+    if keys.len() > UNUSED_SHOWN {
+        keys.truncate(UNUSED_SHOWN);
+        keys.push(&more);
+    }
     (!keys.is_empty()).then(|| format!("{file}: not used: {}", keys.join(", ")))
 }
 
 pub(super) fn text_of(file: &Path) -> std::io::Result<String> {
+    files::read_text(file).map(as_text)
+}
+
+pub(super) fn as_text(bytes: Vec<u8>) -> String {
     // Java's own encoding for these files is Latin-1.
-    Ok(String::from_utf8(files::read_text(file)?)
-        .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect()))
+    String::from_utf8(bytes)
+        .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect())
+}
+
+pub(super) fn check_key(place: &str, key: &str) -> Result<(), String> {
+    match key.len() {
+        ..=KEY_BYTES_MAX => Ok(()),
+        bytes => Err(format!(
+            "{place}: a key has {bytes} B: must be at most {} KiB",
+            KEY_BYTES_MAX >> 10
+        )),
+    }
 }
 
 /// Keys and values in the order of the file, as Java reads them.
 pub(super) fn entries(file: &str, text: &str) -> Result<Vec<(String, Setting)>, String> {
+    entries_from(file, text, 1)
+}
+
+/// The same for the part of a file that begins at `first_line`.
+pub(super) fn entries_from(
+    file: &str,
+    text: &str,
+    first_line: usize,
+) -> Result<Vec<(String, Setting)>, String> {
     let unescaped = |(key, mut setting): (String, Setting)| {
         setting.value = unescape(&setting.value).ok_or_else(|| {
             format!("{}: \\u must be followed by four hex digits", setting.origin)
         })?;
         Ok((key, setting))
     };
-    joined_entries(file, text, |_, _| true).into_iter().map(unescaped).collect()
+    joined_entries(file, text, first_line, |_, _| true)?.into_iter().map(unescaped).collect()
 }
 
 /// The same for librdkafka, whose tools know no escapes. A backslash stands for itself in a credential,
 /// and wherever Java's reading would fail or swallow a setting.
-pub(super) fn librdkafka_entries(file: &str, text: &str) -> Vec<(String, Setting)> {
-    let is_credential =
-        |key: &str| CREDENTIALS.iter().any(|ending| key.to_ascii_lowercase().ends_with(ending));
-    let mut all = joined_entries(file, text, |key, next| !is_credential(key) && !is_known(next));
+pub(super) fn librdkafka_entries(file: &str, text: &str) -> Result<Vec<(String, Setting)>, String> {
+    let is_credential = |key: &str| {
+        let end = |bytes: usize| &key.as_bytes()[key.len().saturating_sub(bytes)..];
+        CREDENTIALS.iter().any(|ending| end(ending.len()).eq_ignore_ascii_case(ending.as_bytes()))
+    };
+    let mut all =
+        joined_entries(file, text, 1, |key, next| !is_credential(key) && !is_known(next))?;
     for (_, setting) in all.iter_mut().filter(|(key, _)| !is_credential(key)) {
         if let Some(value) = unescape(&setting.value) {
             setting.value = value;
         }
     }
-    all
+    Ok(all)
 }
 
 /// A line that ends in a backslash takes the next one in, if `continues` says so of their keys.
 fn joined_entries(
     file: &str,
     text: &str,
+    first_line: usize,
     continues: impl Fn(&str, &str) -> bool,
-) -> Vec<(String, Setting)> {
+) -> Result<Vec<(String, Setting)>, String> {
     let mut entries = Vec::new();
     let text = text.replace("\r\n", "\n");
-    let mut lines = text.split(['\n', '\r']).map(str::trim).zip(1..).peekable();
+    let mut lines = text.split(['\n', '\r']).map(str::trim).zip(first_line..).peekable();
     while let Some((first, number)) = lines.next() {
         if first.is_empty() || first.starts_with(['#', '!']) {
             continue;
         }
         let mut line = first.to_owned();
-        while line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
-            && continues(key_of(first), lines.peek().map_or("", |(next, _)| key_of(next)))
+        let (first_key, mut last) = (key_of(first), first);
+        while last.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
+            && continues(first_key, lines.peek().map_or("", |(next, _)| key_of(next)))
         {
             line.pop();
-            line.push_str(lines.next().map_or("", |(next, _)| next));
+            last = lines.next().map_or("", |(next, _)| next);
+            line.push_str(last);
         }
         let (key, rest) = line.split_at(key_of(&line).len());
-        let is_key = is_known(key) || (key == key_of(first) && secrets::is_setting(key, rest));
+        let place = format!("{file}:{number}");
+        check_key(&place, key)?;
+        let is_key = is_known(key) || (key == first_key && secrets::is_setting(key, rest));
         let rest = rest.trim_start();
         let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim().to_owned();
-        let setting = Setting::new(&format!("{file}:{number}"), is_key.then_some(key), value);
+        let setting = Setting::new(&place, is_key.then_some(key), value);
         entries.push((key.to_owned(), Setting { is_assembled: line != first, ..setting }));
     }
-    entries
+    Ok(entries)
 }
 
 fn key_of(line: &str) -> &str {

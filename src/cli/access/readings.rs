@@ -6,8 +6,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::client_file::ClientFile;
-use super::properties::{Properties, text_of};
+use super::client_file::{ClientFile, text_or_log};
+use super::properties::Properties;
 use crate::cli::say;
 use crate::config::workload::Client;
 use crate::load::client::access::Access;
@@ -39,17 +39,18 @@ pub(super) fn resolve(
     combine: impl Fn(Properties) -> Result<Resolved, String>,
 ) -> Result<Resolved, String> {
     let name = path.display().to_string();
-    let text = text_of(path).map_err(|error| format!("--command-config {name}: {error}"))?;
+    let text = text_or_log(path).map_err(|error| format!("--command-config {name}: {error}"))?;
     let resolve = |read| combine(Properties::of(&name, read)?);
     let own = ClientFile::parse(&name, &text, client);
     let wanted = own.as_ref().map(ClientFile::connection).unwrap_or_default();
+    let is_in_doubt = own.as_ref().is_ok_and(ClientFile::has_connection_in_doubt);
     let own = own.and_then(resolve);
 
-    let plain = ClientFile::parse_plainly(&name, &text, client).ok().filter(|plain| {
+    let plain = ClientFile::parse_plainly(&name, &text, client).filter(|plain| {
         let found = plain.connection();
         let servers = [&wanted, &found].map(|it| it.get("bootstrap.servers"));
         let is_other_cluster = matches!(servers, [Some(one), Some(other)] if one != other);
-        !found.is_empty() && found != wanted && !is_other_cluster && !has_profiles(&text)
+        !found.is_empty() && found != wanted && !is_other_cluster && !is_in_doubt
     });
     let Some(plain) = plain else { return own };
     let Err(problem) = own.as_ref().map_err(String::clone).and_then(Resolved::try_out) else {
@@ -67,11 +68,4 @@ pub(super) fn resolve(
         }
         _ => own,
     }
-}
-
-/// Whether YAML has a second document, whose cluster the plain reading would take.
-fn has_profiles(text: &str) -> bool {
-    let lines =
-        text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.skip(1).any(|line| line.split(' ').next() == Some("---"))
 }

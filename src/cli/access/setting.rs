@@ -11,6 +11,10 @@ pub(in crate::cli) struct Setting {
     pub(in crate::cli) value: String,
     /// Whether further lines or a provider gave a part of the value. Either may have added a secret.
     pub(super) is_assembled: bool,
+    /// Why the application may have another value. Such a setting is never applied.
+    pub(in crate::cli) doubt: Option<String>,
+    /// The framework that gives this value where the file has none.
+    pub(in crate::cli) default_of: Option<&'static str>,
 }
 
 impl Setting {
@@ -20,7 +24,13 @@ impl Setting {
             origin: format!("{place}: {}", key.unwrap_or(NO_KEY)),
             value,
             is_assembled: false,
+            doubt: None,
+            default_of: None,
         }
+    }
+
+    pub(in crate::cli) fn is_default(&self) -> bool {
+        self.default_of.is_some()
     }
 
     /// The key as it was written, if a message may repeat it.

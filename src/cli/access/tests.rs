@@ -267,3 +267,15 @@ fn a_setting_that_affects_the_token_request_is_read_or_refused_by_name() {
         assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
     }
 }
+
+#[test]
+fn a_connection_in_doubt_gets_no_cluster_and_no_login_in_clear_text() {
+    let text = "spring.kafka.bootstrap-servers=${ACKMARK_NOT_SET}\n\
+                spring.kafka.security.protocol=${ACKMARK_NOT_SET}\nsasl.password=p";
+    for (flags, words) in
+        [("--user me", "pass --bootstrap"), ("--user me --bootstrap a:1", "pass --tls")]
+    {
+        let error = resolve(&format!("{flags} --command-config"), text).unwrap_err();
+        assert!(error.contains("${ACKMARK_NOT_SET}") && error.contains(words), "{error}");
+    }
+}

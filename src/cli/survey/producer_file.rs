@@ -1,14 +1,13 @@
 //! A producer's properties file, by the names of the Java client or of librdkafka.
 //!
-//! No value in it is an error, since the file may be given only for its login. One that cannot be
-//! applied is named instead.
+//! A value that cannot be applied is named, and is no error, since the file may be given only for its
+//! login. Only an application's file that does not tell a value is refused.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::cli::access::{Setting, dotted};
+use crate::cli::access::{Application, ClientFile, SEE_LOG, Setting, dotted};
 use crate::config::secrets::NO_KEY;
 use crate::config::setup::keys::{self, Role};
 use crate::config::setup::producers::{
@@ -26,28 +25,23 @@ const SHOWN_MAX: usize = 24;
 const HARMLESS_TIMEOUT_MS: u64 = 30_000;
 const INT_MAX: u64 = i32::MAX as u64;
 
+const NOT_PASSED_ON: &str = "the framework does not pass it to its producers";
+const UNRESOLVED: &str = "its placeholder is unresolved";
+
 const ACKS: &str = "acks";
 const BATCH_SIZE: &str = "batch.size";
 const IDEMPOTENCE: &str = "enable.idempotence";
 const IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
 const LINGER: &str = "linger.ms";
 const CLIENT_ID: &str = "client.id";
-
-/// A framework, the keys that show a file to be its own, and what it sets unless the file does.
-type Framework = (&'static str, &'static [&'static str], &'static [(&'static str, &'static str)]);
-const FRAMEWORKS: [Framework; 2] = [
-    (
-        "Kafka Streams",
-        &["application.id", "spring.kafka.streams.application-id"],
-        &[(LINGER, "100")],
-    ),
-    (
-        "Kafka Connect",
-        &["offset.storage.topic", "offset.storage.file.filename"],
-        &[(IN_FLIGHT, "1"), (IDEMPOTENCE, "false")],
-    ),
+const FLAGS: [(&str, &str); 4] = [
+    (ACKS, "--acks"),
+    (BATCH_SIZE, "--batch-size"),
+    ("compression.type", "--compression"),
+    (LINGER, "--linger"),
 ];
-/// With these, the two frameworks write in transactions unless the value is the one given here.
+
+/// With these, Kafka Streams and Kafka Connect write in transactions unless the value is the one given here.
 const GUARANTEES: [(&str, &str); 2] =
     [("processing.guarantee", "at_least_once"), ("exactly.once.source.support", "disabled")];
 
@@ -55,11 +49,7 @@ const GUARANTEES: [(&str, &str); 2] =
 pub(in crate::cli) fn bears_on_load(name: &str) -> bool {
     match keys::find(name) {
         Some(key) => !matches!(key.role, Role::Harmless | Role::Connection),
-        None => {
-            resembled(name).is_some()
-                || GUARANTEES.iter().any(|(key, _)| name.ends_with(key))
-                || FRAMEWORKS.iter().any(|(_, signs, _)| signs.contains(&name))
-        }
+        None => resembled(name).is_some() || GUARANTEES.iter().any(|(key, _)| name.ends_with(key)),
     }
 }
 
@@ -79,7 +69,7 @@ fn resembled(name: &str) -> Option<&'static str> {
     applied.flat_map(|key| key.names.iter().copied()).find(|known| {
         words.contains(&format!(".{known}."))
             || words.ends_with(&format!(".{}.", known.replace('.', "")))
-            || strsim::osa_distance(name, known) <= 1
+            || (name.len().abs_diff(known.len()) <= 1 && strsim::osa_distance(name, known) <= 1)
     })
 }
 
@@ -98,13 +88,44 @@ pub(super) struct ProducerFile {
     /// What was not applied, for the screen, and the same with its line and the reason.
     pub(super) unapplied: Vec<String>,
     pub(super) notes: Vec<String>,
+    /// Whether the settings are those of a log or of a framework.
+    pub(super) is_of_application: bool,
+    /// Whether its file has keys like a producer's that the framework does not pass on.
+    has_foreign_keys: bool,
+    /// Why the load cannot be told.
+    pub(super) refusal: Option<String>,
 }
 
 impl ProducerFile {
+    /// `own` overrides the settings of the `login`'s file. A log takes none of those, and a framework's
+    /// file only those of another, as a connector does of its worker.
+    pub(super) fn new(login: ClientFile, own: ClientFile) -> ProducerFile {
+        let inherits = own.application.is_none() || (login.application.is_some() && !own.is_log());
+        let mut settings = if inherits { login.settings } else { BTreeMap::new() };
+        for (name, setting) in own.settings {
+            if !setting.is_default() || !settings.contains_key(&name) {
+                settings.insert(name, setting);
+            }
+        }
+        let is_of_application = own.application.is_some();
+        let Application { refusal, ignored, source_notes, notes, .. } =
+            own.application.unwrap_or_default();
+        let mut notes = [source_notes, notes].concat();
+        notes.extend(ignored.iter().map(|it| format!("{}: not used: {NOT_PASSED_ON}", it.origin)));
+        let unapplied = ignored.iter().filter_map(Setting::shown_key).map(str::to_owned).collect();
+        ProducerFile {
+            settings,
+            unapplied,
+            notes,
+            is_of_application,
+            has_foreign_keys: !ignored.is_empty(),
+            refusal,
+        }
+    }
+
     /// Adds what the flags left open, and then the defaults of a client that are not a verdict's own.
     pub(super) fn complete(&mut self, wishes: &mut Wishes) {
         let Wishes { acks, linger, codec, producers } = wishes;
-        self.add_framework_defaults();
         if acks.is_none() && self.is(ACKS, "0") {
             self.refuse(ACKS, "a verdict times acknowledgements, so 1 is used");
             *acks = Some("1");
@@ -147,19 +168,8 @@ impl ProducerFile {
         }
         self.limit_batch(&mut producers.batch_bytes);
         self.name_the_rest(producers);
-    }
-
-    fn add_framework_defaults(&mut self) {
-        for (framework, signs, defaults) in FRAMEWORKS {
-            let is_its_file = signs.iter().any(|sign| self.settings.contains_key(*sign));
-            for (key, value) in defaults.iter().filter(|_| is_its_file) {
-                if let Entry::Vacant(entry) = self.settings.entry((*key).to_owned()) {
-                    entry.insert(Setting::new(framework, Some(key), (*value).to_owned()));
-                    self.notes.push(format!(
-                        "This is a file of {framework}, whose producers default to {key}={value}."
-                    ));
-                }
-            }
+        if self.has_foreign_keys {
+            self.notes.push(format!("If your code configures the producers too, {SEE_LOG}."));
         }
     }
 
@@ -230,8 +240,15 @@ impl ProducerFile {
                     "a verdict has no transactions".to_owned()
                 }
                 None => match resembled(&name) {
+                    Some(known) if self.is_of_application && self.is(known, &value) => continue,
+                    Some(_) if self.is_of_application => {
+                        self.has_foreign_keys = true;
+                        NOT_PASSED_ON.to_owned()
+                    }
                     Some(known) => {
-                        format!("if it is your producers' {known}, write it under that name")
+                        format!(
+                            "if it is your producers' {known}, write it under that name, or {SEE_LOG}"
+                        )
                     }
                     None => continue,
                 },
@@ -253,7 +270,9 @@ impl ProducerFile {
     }
 
     fn is(&self, name: &str, value: &str) -> bool {
-        self.settings.get(name).is_some_and(|setting| setting.value == value)
+        self.settings
+            .get(name)
+            .is_some_and(|setting| setting.value == value && setting.doubt.is_none())
     }
 
     /// Sets `wish` from the file unless a flag has. Returns whether it did.
@@ -264,11 +283,22 @@ impl ProducerFile {
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> bool {
         let (None, Some(setting)) = (&wish, self.settings.get(name)) else { return false };
+        let Setting { origin, value, doubt, default_of, .. } = setting;
+        // Providers, Spring's expressions, Maven and templates each have their own placeholders.
+        let is_unresolved =
+            self.is_of_application && ["${", "#{", "@", "{{"].iter().any(|it| value.contains(it));
+        if let Some(doubt) = doubt.as_deref().or(is_unresolved.then_some(UNRESOLVED)) {
+            let flag = FLAGS.iter().find(|(key, _)| *key == name);
+            let flag = flag.map(|(_, flag)| format!("pass {flag}, or ")).unwrap_or_default();
+            self.refusal.get_or_insert(format!("{origin}: {doubt}; {flag}{SEE_LOG}"));
+            return false;
+        }
+        self.notes.extend(default_of.map(|framework| {
+            format!("This is a file of {framework}, whose producers default to {name}={value}.")
+        }));
         match parse(&setting.value) {
             Ok(value) => *wish = Some(value),
-            Err(_) if setting.value.contains("${") => {
-                self.refuse(name, "its placeholder is unresolved")
-            }
+            Err(_) if setting.value.contains("${") => self.refuse(name, UNRESOLVED),
             Err(allowed) => self.refuse(name, &allowed),
         }
         wish.is_some()
@@ -400,12 +430,38 @@ pub(super) mod tests {
     #[test]
     fn a_key_that_only_resembles_a_producers_is_named_without_its_value() {
         let text = "batch.num.messages=5 kafka_linger_ms=9 linger.sm=9 processing.guarantee=exactly_once_v2";
-        let (wishes, file) = read(&format!("{text} application.id=a"), Wishes::default());
+        let (wishes, file) = read(text, Wishes::default());
         assert_eq!(
             (file.unapplied.join(" ").as_str(), wishes.linger),
-            (text.replace("=9", "").as_str(), Some(Duration::from_millis(100)))
+            (text.replace("=9", "").as_str(), None)
         );
         assert!(!bears_on_load("consumer.send.buffer.bytes") && !bears_on_load("group.id"));
+    }
+
+    #[test]
+    fn a_value_in_doubt_is_refused_unless_a_flag_gives_it() {
+        let refusal = |acks| {
+            let mut file = ProducerFile { settings: settings("acks=0"), ..ProducerFile::default() };
+            file.settings.get_mut(ACKS).unwrap().doubt = Some("why".to_owned());
+            file.complete(&mut Wishes { acks, ..Wishes::default() });
+            file.refusal
+        };
+        assert_eq!(
+            [None, Some("1")].map(refusal),
+            [Some(format!("f:1: acks: why; pass --acks, or {SEE_LOG}")), None]
+        );
+    }
+
+    #[test]
+    fn the_default_of_a_connector_does_not_override_its_worker() {
+        let mut own =
+            ClientFile { settings: settings("max.in.flight=1 acks=1"), ..ClientFile::default() };
+        own.settings.get_mut(IN_FLIGHT).unwrap().default_of = Some("Kafka Connect");
+        let file = ProducerFile::new(
+            ClientFile { settings: settings("max.in.flight=3 acks=all"), ..ClientFile::default() },
+            own,
+        );
+        assert!(file.is(IN_FLIGHT, "3") && file.is(ACKS, "1"));
     }
 
     #[test]

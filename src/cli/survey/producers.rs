@@ -23,9 +23,13 @@ pub(super) struct ProducerFlags {
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PRODUCERS_MAX)))]
     producers: Option<u32>,
-    /// Your producers' properties or YAML file; flags override it [default for drive: --command-config]
+    /// Your application's log, or its producers' properties or YAML file; flags override it [default for
+    /// drive: --command-config]
     #[arg(long, value_name = "FILE", requires = "need")]
     pub(super) producer_config: Option<PathBuf>,
+    /// Which producer of that log to take, if they differ
+    #[arg(long, value_name = "CLIENT_ID", requires = "need")]
+    logged_producer: Option<String>,
     /// Whose batching and defaults the producers have: java or librdkafka [default: by the file's keys, or
     /// else java]
     #[arg(long, value_name = "LIBRARY", value_parser = client, requires = "need")]
@@ -104,24 +108,35 @@ impl ProducerFlags {
         let linger = settings::duration(settings, "linger");
         let mut wishes = Wishes { acks: self.acks, linger, codec: self.compression, producers };
 
-        let ClientFile { mut client, settings } = inherited.properties;
-        let mut file = ProducerFile { settings, ..ProducerFile::default() };
-        if let Some(path) = &self.producer_config {
-            let own = access::read_client_file("--producer-config", path, self.client)?;
-            let others = own.settings.iter().filter(|(key, _)| !producer_file::bears_on_load(key));
-            file.notes.extend(access::unused(&path.display().to_string(), others));
-            // The login may be that of another tool than the producers.
-            client = own.client;
-            file.settings.extend(own.settings);
-        }
+        let (client, mut file) = self.file(inherited.properties)?;
+        wishes.producers.are_of_application = file.is_of_application;
         wishes.producers.has_file = client.is_some() || !file.settings.is_empty();
         wishes.producers.client = self.client.or(client).unwrap_or_default();
         file.complete(&mut wishes);
+        if let Some(refusal) = file.refusal {
+            return Err(refusal);
+        }
         let producers =
             Producers { compression: wishes.codec.unwrap_or_default(), ..wishes.producers };
         file.notes.iter().chain(&few_samples(&producers)).for_each(|note| say(note));
         let setup = Setup { producers, flushing: None, unapplied: file.unapplied };
         Ok(Described { acks: wishes.acks.unwrap_or("all"), linger: wishes.linger, setup })
+    }
+
+    /// The producers' client and settings. The `login` may be that of another tool than the producers.
+    fn file(&self, mut login: ClientFile) -> Result<(Option<Client>, ProducerFile), String> {
+        let mut own = match &self.producer_config {
+            Some(path) => access::read_client_file("--producer-config", path, self.client)?,
+            None => std::mem::take(&mut login),
+        };
+        own.choose_producer(self.logged_producer.as_deref())?;
+        let others = own.settings.iter().filter(|(key, _)| !producer_file::bears_on_load(key));
+        let path = self.producer_config.as_ref();
+        let unused = path.and_then(|path| access::unused(&path.display().to_string(), others));
+        let client = own.client;
+        let mut file = ProducerFile::new(login, own);
+        file.notes.extend(unused);
+        Ok((client, file))
     }
 }
 

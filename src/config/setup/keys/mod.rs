@@ -90,7 +90,11 @@ mod tests {
                 (Role::Unmodelled, "Not modelled, and named on the screen unless at the default"),
                 (Role::Timeout, "Not modelled, and named if under 30 s"),
                 (Role::Harmless, "No effect on the load"),
-                (Role::Connection, "Connection and login, which only `--command-config` reads"),
+                (
+                    Role::Connection,
+                    "Connection and login, without effect on the load. `--command-config` reads \
+                     [some of them](running-clusters.md#tls-and-sasl), and none of Kerberos, which is not supported",
+                ),
             ] {
                 let keys = client.keys().iter().filter(|key| key.role == role).map(|key| {
                     let names = key.names.join("` or `");

@@ -1,0 +1,129 @@
+//! Spring's `${name:default}`: a variable of the environment, else another key, else the default.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::application::Entries;
+use crate::cli::access::Setting;
+use crate::config::secrets;
+
+/// Placeholders may refer to each other so many times over.
+const DEPTH_MAX: usize = 32;
+/// So much text is searched for placeholders in all, since each may double it.
+const BYTES_MAX: usize = 4 << 20;
+
+pub(super) type Environment = BTreeMap<String, String>;
+
+pub(super) fn environment() -> Environment {
+    let all = std::env::vars_os();
+    all.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())).collect()
+}
+
+enum Unresolved {
+    Unset(String),
+    /// It refers to a setting with this doubt.
+    Doubted(String),
+    Endless,
+}
+
+pub(super) struct Placeholders<'a> {
+    environment: &'a Environment,
+    /// Each is here under its key as written, and under its [`relaxed`] key.
+    settings: BTreeMap<String, &'a Setting>,
+    searched_bytes: usize,
+    /// The origins of the settings that a placeholder has taken.
+    pub(super) taken: BTreeSet<&'a str>,
+}
+
+impl<'a> Placeholders<'a> {
+    pub(super) fn new(environment: &'a Environment, entries: &'a Entries) -> Placeholders<'a> {
+        let spellings = entries
+            .iter()
+            .flat_map(|(key, setting)| [(key.clone(), setting), (relaxed(key), setting)]);
+        let settings = spellings.collect();
+        Placeholders { environment, settings, searched_bytes: 0, taken: BTreeSet::new() }
+    }
+
+    /// `setting` with its placeholders replaced, or else in doubt.
+    pub(super) fn filled(&mut self, setting: &Setting) -> Setting {
+        // A password may only look like a placeholder.
+        let may_be_secret = setting.shown_key().is_none_or(|key| {
+            ["sasl", "ssl", "password"].iter().any(|word| relaxed(key).contains(word))
+        });
+        let doubt = match self.resolve(&setting.value, 0) {
+            Ok(value) if value == setting.value => return setting.clone(),
+            Ok(value) => {
+                return Setting {
+                    value: value.trim().to_owned(),
+                    is_assembled: true,
+                    ..setting.clone()
+                };
+            }
+            Err(Unresolved::Unset(name)) if secrets::is_name(&name) && !may_be_secret => {
+                format!(
+                    "its placeholder ${{{name}}} has no default, and is not set in the environment"
+                )
+            }
+            Err(Unresolved::Unset(_)) => {
+                "its placeholder has no default, and is not set in the environment".to_owned()
+            }
+            Err(Unresolved::Doubted(doubt)) => doubt,
+            Err(Unresolved::Endless) => format!(
+                "placeholders must be nested at most {DEPTH_MAX} deep, and expand to at most {} MiB",
+                BYTES_MAX >> 20
+            ),
+        };
+        Setting { doubt: Some(doubt), ..setting.clone() }
+    }
+
+    fn resolve(&mut self, mut text: &str, depth: usize) -> Result<String, Unresolved> {
+        self.searched_bytes += text.len();
+        if depth > DEPTH_MAX || (depth > 0 && self.searched_bytes > BYTES_MAX) {
+            return Err(Unresolved::Endless);
+        }
+        let mut resolved = String::new();
+        while let Some((before, rest)) = text.split_once("${")
+            && let Some((inside, after)) = split_outside_braces(rest, '}')
+        {
+            let parts = split_outside_braces(inside, ':');
+            let name = self.resolve(parts.map_or(inside, |(name, _)| name), depth + 1)?;
+            let value = self.look_up(&name)?.or(parts.map(|(_, default)| default));
+            resolved.push_str(before);
+            resolved.push_str(&self.resolve(value.ok_or(Unresolved::Unset(name))?, depth + 1)?);
+            text = after;
+        }
+        Ok(resolved + text)
+    }
+
+    fn look_up(&mut self, name: &str) -> Result<Option<&'a str>, Unresolved> {
+        let upper = name.to_ascii_uppercase().replace('.', "_");
+        let spellings = [name.to_owned(), upper.replace('-', ""), upper.replace('-', "_")];
+        if let Some(value) = spellings.iter().find_map(|name| self.environment.get(name)) {
+            return Ok(Some(value));
+        }
+        // Only a name in lower case finds other spellings, so `a.b: ${A_B:1}` does not refer to itself.
+        let is_relaxed =
+            !name.contains(|letter: char| letter.is_ascii_uppercase() || letter == '_');
+        let key = if is_relaxed { relaxed(name) } else { name.to_owned() };
+        match self.settings.get(&key).copied() {
+            Some(Setting { doubt: Some(doubt), .. }) => Err(Unresolved::Doubted(doubt.clone())),
+            Some(setting) => {
+                self.taken.insert(&setting.origin);
+                Ok(Some(&setting.value))
+            }
+            None => Ok(None),
+        }
+    }
+}
+
+fn relaxed(key: &str) -> String {
+    key.replace(['-', '_'], "").to_ascii_lowercase()
+}
+
+fn split_outside_braces(text: &str, separator: char) -> Option<(&str, &str)> {
+    let mut depth = 0;
+    text.split_once(|letter: char| {
+        let is_found = depth == 0 && letter == separator;
+        depth += i32::from(letter == '{') - i32::from(letter == '}');
+        is_found
+    })
+}

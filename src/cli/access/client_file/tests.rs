@@ -1,0 +1,344 @@
+use std::fs;
+
+use serde_json::json;
+
+use super::*;
+
+/// The known settings in a line, with `?` for a value in doubt, or else the refusal.
+fn shown(read: Result<ClientFile, String>) -> String {
+    match read {
+        Err(refusal) => refusal,
+        Ok(ClientFile {
+            application: Some(Application { refusal: Some(refusal), .. }), ..
+        }) => refusal,
+        Ok(ClientFile { settings, .. }) => {
+            let known = settings.iter().filter(|(key, _)| keys::find(key).is_some());
+            let pairs = known.map(|(key, it)| {
+                format!("{key}={}", it.doubt.as_ref().map_or(&*it.value, |_| "?"))
+            });
+            Vec::from_iter(pairs).join(" ").replace(".requests.per.connection", "")
+        }
+    }
+}
+
+fn parse(variables: &[(&str, &str)], file: &str, text: &str) -> Result<ClientFile, String> {
+    let environment =
+        variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    ClientFile::parse_in(&environment.collect(), file, text, None)
+}
+
+fn read(text: &str) -> String {
+    shown(parse(&[], "f", text))
+}
+
+#[test]
+fn each_format_gives_the_same_settings() {
+    for text in [
+        "spring.json.add.type.headers=false\nproducer.linger.ms=9\nbatch.size=65536",
+        "LINGER.MS : 9\rBatch.Size 65536",
+        "# ProducerConfig values:\napplication.id=a\nproducer.linger.ms=9\nlinger.ms=1\nbatch.size=65536",
+        "spring.kafka.producer.properties[linger.ms]=9\nspring.kafka.properties.linger.ms=1\nspring.kafka.producer.batchSize=64KB",
+        "SPRING_KAFKA_PRODUCER_BATCHSIZE=65536\nSPRING_KAFKA_PROPERTIES_LINGER_MS=9",
+        "spring:\r  kafka:\r    producer:\r      batch-size: 65536 # bytes\r      properties:\r        linger:\r          ms: '9'",
+        "version: @project.version@\na: &a {batch-size: 1, properties: {acks: 1}}\nb: &b {batch-size: 64KB}\n\
+         spring.kafka.producer:\n  properties: {'[linger.ms]': 9}\n  <<: [*b, *a]",
+    ] {
+        assert_eq!(read(text), "batch.size=65536 linger.ms=9", "{text}");
+    }
+    assert_eq!(read("application.id=a"), "linger.ms=100");
+}
+
+#[test]
+fn librdkafka_takes_the_later_of_two_names_and_no_escapes() {
+    let read = |text| (parse(&[], "f", text).unwrap().client, read(text));
+    let text =
+        "linger.ms=5\nsasl.password=a\\u\\n\\\nqueue.buffering.max.ms=7\nmetadata.broker.list=b:1";
+    let expected = "bootstrap.servers=b:1 linger.ms=7 sasl.password=a\\u\\n\\";
+    assert_eq!(read(text), (Some(Client::Librdkafka), expected.to_owned()));
+    assert_eq!(
+        read("ssl.truststore.password=a\\\\b"),
+        (Some(Client::Java), "ssl.truststore.password=a\\b".to_owned())
+    );
+}
+
+#[test]
+fn yaml_is_read_far_beyond_real_files_and_refused_beyond_its_limits() {
+    let beside = |rest: String| read(&format!("spring:\n  kafka.producer.acks: 1\n{rest}"));
+    let lines = |count: usize, line: fn(usize) -> String| String::from_iter((1..count).map(line));
+    let nested = |depth: usize| format!("a: {}{}", "[".repeat(depth), "]".repeat(depth));
+    assert_eq!(beside(lines(2_000, |n| format!("k{n}: v\n")) + &nested(90)), "acks=1");
+    let members = lines(2_000, |n| format!("k{n}: v, "));
+    for (rest, words) in [
+        (nested(101), "100 deep"),
+        (
+            format!("a0: &a0 x\n{}", lines(200, |n| format!("a{n}: &a{n} [*a{}]\n", n - 1))),
+            "100 deep",
+        ),
+        (
+            format!("a0: &a0 x\n{}", lines(60, |n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1))),
+            "aliases",
+        ),
+        (format!("a: &a {}\nb: [{}]", "x".repeat(20_000), "*a, ".repeat(999)), "aliases"),
+        ("a: &a [*a]".to_owned(), "that it is in"),
+        (format!("? {}\n: 1", "k".repeat(20_000)), "a key has 20000 B"),
+        (format!("? {}\n: {{{members}}}", "+".repeat(10_000)), "the full keys"),
+    ] {
+        let refusal = beside(rest);
+        assert!(refusal.contains(words) && refusal.ends_with(SEE_LOG), "{words}: {refusal}");
+    }
+    assert!(read(&format!("{}=1", "k".repeat(20_000))).starts_with("f:1: a key has"));
+}
+
+#[test]
+fn only_an_active_profile_gives_the_cluster() {
+    for (profiles, condition, expected) in [
+        ("active=test", "prod", "base"),
+        ("active=test, prod", "prod", "own"),
+        ("active=${UNSET:prod}", "test, prod", "own"),
+        ("active=", "default", "own"),
+        ("default=prod", "prod", "own"),
+        ("include[0]=eu\nspring.profiles.include[1]=prod", "prod & !(us | test) & eu", "own"),
+        ("active=a\nspring.profiles.group.a=a,prod", "!prod", "base"),
+        ("active=${UNSET}", "prod", "?"),
+        ("active=@profile@", "prod", "?"),
+        ("active=prod", "(prod", "?"),
+        ("active=prod", "prod\nspring.config.activate.on-cloud-platform=kubernetes", "?"),
+    ] {
+        let properties = format!(
+            "spring.profiles.{profiles}\nspring.kafka.bootstrap-servers=base\n#---\n\
+             spring.config.activate.on-profile={condition}\n#---\n# A title\n#---\n\
+             spring.kafka.bootstrap-servers=own\n"
+        );
+        let yaml = properties.replacen("#---", "---", 1);
+        let yaml = String::from_iter(yaml.lines().map(|line| match line.split_once('=') {
+            Some((key, value)) => format!("{key}: '{value}'\n"),
+            None => format!("{line}\n"),
+        }));
+        for (file, text) in [("f", properties), ("f.yml", yaml)] {
+            assert_eq!(
+                shown(parse(&[], file, &text)),
+                format!("bootstrap.servers={expected}"),
+                "{text}"
+            );
+            assert!(ClientFile::parse_plainly(file, &text, None).is_none());
+        }
+    }
+}
+
+#[test]
+fn the_files_of_active_profiles_and_the_environment_override_the_common_file() {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, text) in [
+        (
+            "application.yml",
+            "spring.profiles.active: test\nspring.kafka.producer: {acks: 1, retries: 1}",
+        ),
+        ("application-test.properties", "spring.kafka.producer.retries=2"),
+        ("application-prod.yml", "spring.kafka.producer.retries: 3"),
+    ] {
+        fs::write(folder.path().join(name), text).unwrap();
+    }
+    for (name, variable, expected) in [
+        ("application.yml", ("", ""), "acks=1 retries=2"),
+        ("application-prod.yml", ("", ""), "acks=1 retries=3"),
+        ("application.yml", ("SPRING_PROFILES_ACTIVE", "prod"), "acks=1 retries=3"),
+        ("application.yml", ("SPRING_KAFKA_PRODUCER_RETRIES", "4"), "acks=1 retries=4"),
+        ("application.yml", ("SPRING_PROFILES_ACTIVE", "${UNSET}"), SEE_LOG),
+    ] {
+        let path = folder.path().join(name);
+        let read =
+            shown(parse(&[variable], path.to_str().unwrap(), &fs::read_to_string(&path).unwrap()));
+        assert!(read.ends_with(expected), "{name}, {variable:?}: {read}");
+    }
+}
+
+#[test]
+fn a_placeholder_takes_a_variable_a_key_or_its_default() {
+    for (value, expected) in [
+        ("${APP_HOST:b}:${PORT:1}", "a:1"),
+        ("${app.host}", "a"),
+        ("${UNSET:${app.other-host}}", "c:2"),
+        ("${SPRING_KAFKA_BOOTSTRAP_SERVERS:d:3}", "d:3"),
+        ("${UNSET}", "?"),
+        ("${app.loop}", "?"),
+    ] {
+        let text = format!(
+            "app.host=b\napp.otherHost=${{APP_OTHERHOST:c:2}}\napp.loop=${{app.loop}}\n\
+             spring.kafka.bootstrap-servers={value}"
+        );
+        let read = shown(parse(&[("APP_HOST", "a")], "f", &text));
+        assert_eq!(read, format!("bootstrap.servers={expected}"), "{value}");
+    }
+}
+
+#[test]
+fn a_key_that_a_placeholder_takes_is_not_left_over() {
+    let text = "app.batch-size=1KB\nspring.kafka.producer.batch-size=${app.batch-size}";
+    assert_eq!(Vec::from_iter(parse(&[], "f", text).unwrap().settings.keys()), ["batch.size"]);
+}
+
+#[test]
+fn spring_passes_on_only_its_own_keys_with_the_defaults_of_whoever_sends() {
+    // `~` stands for `spring.kafka.`, and `%` for `spring.cloud.stream.`.
+    for (text, expected) in [
+        ("debug=false retries=0 ~producer.linger-ms=9 ~producer.acks=1", "acks=1"),
+        ("spring.application.name=a bootstrap.servers=b acks=1", "acks=1 bootstrap.servers=b"),
+        ("~streams.applicationId=a ~properties.acks=1", "acks=1 linger.ms=100"),
+        ("~streams.application-id=a ~producer.acks=-1", "acks=-1 linger.ms=?"),
+        ("%bindings.a-out-0.destination=a", "acks=1 linger.ms=0"),
+        ("%bindings.a-out-0.binder=pubsub ~producer.retries=3", "retries=3"),
+        ("%default-binder=r %binders.r.type=rabbit ~producer.retries=3", "retries=3"),
+        ("%bindings.a-in-0.destination=a ~producer.retries=3", "retries=3"),
+        (
+            "%kafka.binder.requiredAcks=all %kafka.default.producer.batchTimeout=7",
+            "acks=all linger.ms=7",
+        ),
+        ("%kafka.binder.required-acks=0 ~producer.acks=all", "acks=all linger.ms=0"),
+        (
+            "%kafka.bindings.a.producer.configuration.linger.ms=8 %kafka.binder.configuration.linger.ms=1",
+            "acks=1 linger.ms=8",
+        ),
+        (
+            "%kafka.bindings.a.producer.batch-timeout=8 %bindings.b.destination=b",
+            "acks=1 linger.ms=?",
+        ),
+        (
+            "%kafka.binder.brokers=a,b:1 ~bootstrap-servers=c:1",
+            "acks=1 bootstrap.servers=a:9092,b:1 linger.ms=0",
+        ),
+        ("spring.config.import=optional:file:absent[.yml] ~producer.acks=1", "acks=1"),
+    ] {
+        let text = text.replace('~', "spring.kafka.").replace('%', "spring.cloud.stream.");
+        let read = parse(&[], "f", &text.replace(' ', "\n"));
+        assert_eq!(read.as_ref().unwrap().client, Some(Client::Java));
+        assert_eq!(shown(read), expected, "{text}");
+    }
+    for key in
+        ["config.import", "cloud.stream.binders.a.environment.b", "cloud.stream.kafka.streams.a"]
+    {
+        assert!(read(&format!("spring.{key}=optional:configserver:")).ends_with(SEE_LOG), "{key}");
+    }
+}
+
+#[test]
+fn every_file_of_connect_gives_the_producer_of_a_task() {
+    let worker = "kind: KafkaConnect\nspec:\n  config: {producer.linger.ms: 9}\n";
+    let connector = |class: &str, config: &str| {
+        format!("---\nkind: KafkaConnector\nspec:\n  class: {class}\n  config: {{{config}}}\n")
+    };
+    let tuned = connector("Source", "producer.override.linger.ms: 7");
+    for (text, linger) in [
+        ("offset.storage.topic=o\nproducer.linger.ms=9\nacks=1", "9"),
+        ("producer.override.linger.ms=9\nproducer.linger.ms=1", "9"),
+        ("connector.class=A\nbatch.size=20\nproducer.acks=1\nproducer.override.linger.ms=9", "9"),
+        (r#"{"config": {"producer.override.linger.ms": 9, "batch.size": "20"}}"#, "9"),
+        (worker, "9"),
+        (&format!("{worker}{tuned}{}", connector("Sink", "")), "7"),
+        (&format!("{worker}{tuned}{}", connector("Source", "")), "?"),
+    ] {
+        assert_eq!(
+            read(text),
+            format!("enable.idempotence=false linger.ms={linger} max.in.flight=1"),
+            "{text}"
+        );
+    }
+    assert!(read(&connector("Sink", "")).contains("a sink connector"));
+}
+
+/// What a client logs that has these two settings, and otherwise a producer's defaults.
+fn block(client: &str, client_id: &str, linger_ms: &str) -> String {
+    let mut values = BTreeMap::from_iter(
+        Client::Java
+            .keys()
+            .iter()
+            .map(|key| (key.names[0], if key.default.is_empty() { "null" } else { key.default })),
+    );
+    values.extend([
+        ("bootstrap.servers", "[a:1, b:2]"),
+        ("client.id", client_id),
+        ("interceptor.classes", "[]"),
+        ("linger.ms", linger_ms),
+        ("of.another.release", "1"),
+        (
+            "partitioner.class",
+            "class org.apache.kafka.clients.producer.internals.DefaultPartitioner",
+        ),
+        ("sasl.jaas.config", "[hidden]"),
+        ("value.serializer", "class a.Serializer"),
+    ]);
+    let lines = String::from_iter(values.iter().map(|(key, value)| format!("\t{key} = {value}\n")));
+    format!("12:00:00 INFO {client}Config values: \n{lines}\n")
+}
+
+fn chosen(log: &str, wanted: Option<&str>) -> String {
+    shown(parse(&[], "f", log).and_then(|mut read| read.choose_producer(wanted).map(|()| read)))
+}
+
+#[test]
+fn a_log_gives_its_producer_however_it_was_collected() {
+    let events = [
+        block("AdminClient", "admin", "1"),
+        block("Producer", "producer-1", "40"),
+        "12:00:01 WARN retries = 1\n".to_owned(),
+        block("Consumer", "consumer", "2"),
+        block("Producer", "producer-2", "40"),
+    ];
+    let log = events.concat();
+    let by_line =
+        |wrap: fn(&str) -> String| String::from_iter(log.lines().map(|it| wrap(it) + "\n"));
+    let by_event =
+        |wrap: fn(&str) -> String| String::from_iter(events.iter().map(|it| wrap(it) + "\n"));
+    let expected = "acks=all batch.size=16384 buffer.memory=33554432 compression.type=none \
+        enable.idempotence=true linger.ms=40 max.in.flight=5 max.request.size=1048576 \
+        retries=2147483647 send.buffer.bytes=131072";
+    for text in [
+        log.replace('\n', "\r\n"),
+        events[1].split_once('\n').unwrap().1.to_owned(),
+        by_line(|line| format!("\x1b[36mapp-1 |\x1b[0m{}\x1b[0m\ndb-1 | ready", line.trim())),
+        by_line(|line| format!("Jan 2 12:00:00 host app[7]: {}", line.replace('\t', "#011"))),
+        by_line(|line| json!({"log": format!("{line}\n"), "stream": "stdout"}).to_string()),
+        by_event(|event| json!({"message": event}).to_string().replace('=', "\\u003d")),
+        by_event(|event| format!("pod {}", json!({"log": json!({"message": event}).to_string()}))),
+    ] {
+        assert_eq!(chosen(&text, None), expected, "{text}");
+        assert_eq!(read(&text), "bootstrap.servers=a:1, b:2");
+    }
+}
+
+#[test]
+fn the_user_chooses_among_logged_producers_that_differ() {
+    let producers = [("task", "1"), ("offsets", "2"), ("status", "2"), ("task", "3")];
+    let log = producers.map(|(id, linger)| block("Producer", id, linger)).concat();
+    for (wanted, words) in [
+        (None, "CLIENT_ID:\n  task@1 (linger.ms=1)\n  offsets, status (linger.ms=2)\n  task@"),
+        (Some("status"), "true linger.ms=2"),
+        (Some("task"), "its producers differ"),
+        (Some("task@1"), "true linger.ms=1"),
+        (Some("other"), "--logged-producer other: must be a producer of f:\n  task@1"),
+    ] {
+        assert!(chosen(&log, wanted).contains(words), "{}", chosen(&log, wanted));
+    }
+    assert!(chosen("acks=1", Some("task")).contains("needs a log"));
+}
+
+#[test]
+fn a_block_that_was_given_a_login_is_a_properties_file() {
+    let read = read("key.serializer = class A\nsasl.jaas.config = M required password=\"p\";");
+    assert!(read.ends_with("password=\"p\";"), "{read}");
+}
+
+#[test]
+fn a_log_without_a_whole_block_is_refused() {
+    let whole = block("Producer", "a", "1");
+    for (log, words) in [
+        (&*block("Consumer", "a", "1"), "has no `ProducerConfig values:`"),
+        ("2027-01-02 12:00:00 INFO Started", "has no `ProducerConfig values:`"),
+        (
+            whole.split_once("\tretries").unwrap().0,
+            "f:1: this block lacks retries, send.buffer.bytes",
+        ),
+        (&whole.replace("\tretries", "\tacks = 1\n\tretries"), "two values"),
+    ] {
+        assert!(chosen(log, None).contains(words), "{}", chosen(log, None));
+    }
+}
