@@ -1,6 +1,8 @@
 """Compares a verdict's producers with Java's and librdkafka's, in turns on one warm cluster."""
 
+import itertools
 import json
+import math
 import re
 import statistics
 import subprocess
@@ -19,8 +21,9 @@ from distance import OWN, REMOTE, Distance
 from harness import Harness, Row
 from kafka import JARS, judged, tool
 from medium import Behaviour
+from pairwise import covering
 
-SETTINGS, AGREEING = 12, {"java": 11, "librdkafka": 10}
+AGREEING_SHARE = 0.9
 QUORUM_PORT, NEAR_PORT, FAR_PORT = 9_000, 9_100, 9_200
 PARTITIONS, TURN_S, RECORD_BYTES = 6, 4, 400
 # A heap or a metaspace that has to grow causes a full collection.
@@ -31,22 +34,34 @@ REQUESTS_PER_S_MAX = 200
 COUNT_TOLERANCE, TIME_TOLERANCE, TIME_TOLERANCE_MS = 0.15, 0.25, 2.0
 
 
-class Setting(NamedTuple):
+class Factors(NamedTuple):
     client: str
-    producers: int
+    is_idempotent: bool
+    acks: str
+    distance_ms: int
     batch_bytes: int
     linger_ms: int
     has_keys: bool
     codec: str
-    distance_ms: int
+
+
+class Setting(NamedTuple):
+    factors: Factors
+    producers: int
     rate: int
 
     def __str__(self) -> str:
+        it = self.factors
         return (
-            f"{self.client}: {self.producers} x {self.rate / self.producers:.0f}/s, {self.batch_bytes >> 10} KiB, "
-            f"linger {self.linger_ms} ms, {'keys' if self.has_keys else 'no keys'}, {self.codec}, "
-            f"{self.distance_ms} ms away"
+            f"{it.client}: {self.producers} x {self.rate / self.producers:.0f}/s, "
+            f"{'idempotent' if it.is_idempotent else f'acks={it.acks}'}, {it.batch_bytes >> 10} KiB, "
+            f"linger {it.linger_ms} ms, {'keys' if it.has_keys else 'no keys'}, {it.codec}, "
+            f"{it.distance_ms} ms away"
         )
+
+
+# librdkafka's window of five records shows only where more than two factors meet, as they do here.
+WINDOWED = Setting(Factors("librdkafka", True, "all", 60, 64 << 10, 10, False, "none"), 2, 1_800)
 
 
 class Figures(NamedTuple):
@@ -141,39 +156,40 @@ class Clients:
             )
             cleanup.callback(self.controls[client].kill)
 
-    def configure(self, setting: Setting) -> None:
-        self.kafka.distance.round_trip_s = setting.distance_ms / 1e3
+    def configure(self, factors: Factors) -> None:
+        self.kafka.distance.round_trip_s = factors.distance_ms / 1e3
         self.properties.write_text(
-            f"bootstrap.servers={self.kafka.far if setting.distance_ms else self.kafka.near}\n"
-            f"batch.size={setting.batch_bytes}\nlinger.ms={setting.linger_ms}\n"
-            f"compression.type={setting.codec}\n"
+            f"bootstrap.servers={self.kafka.far if factors.distance_ms else self.kafka.near}\n"
+            f"batch.size={factors.batch_bytes}\nlinger.ms={factors.linger_ms}\n"
+            f"compression.type={factors.codec}\nacks={factors.acks}\n"
+            f"enable.idempotence={str(factors.is_idempotent).lower()}\n"
         )
 
     def control(self, setting: Setting, seconds: int = TURN_S) -> Figures:
-        self.configure(setting)
+        self.configure(setting.factors)
         print(
             setting.producers,
             setting.rate,
             seconds,
-            int(setting.has_keys),
-            file=self.controls[setting.client].stdin,
+            int(setting.factors.has_keys),
+            file=self.controls[setting.factors.client].stdin,
             flush=True,
         )
-        for line in self.controls[setting.client].stdout or []:
+        for line in self.controls[setting.factors.client].stdout or []:
             return Figures(*map(float, line.split()))
         sys.exit("the control ended; it needs a JDK and confluent-kafka")
 
     def ours(self, setting: Setting) -> Figures:
         """Runs a verdict without a consumer, since the controls have none."""
-        self.configure(setting)
+        self.configure(setting.factors)
         out = Path(tempfile.mkdtemp(dir=self.kafka.folder))
         flags = (
             f"drive --need {setting.rate}/s --producers {setting.producers} --partitions {PARTITIONS} "
-            f"--budget 16s --set subscriptions=0 --set partitioner={'key-random' if setting.has_keys else 'sticky'}"
+            f"--budget 16s --set subscriptions=0 --set partitioner={'key-random' if setting.factors.has_keys else 'sticky'}"
         )
         files = [
             f"--command-config={self.properties}",
-            f"--client={setting.client}",
+            f"--client={setting.factors.client}",
             f"--payload-file={self.samples}",
             f"--out={out}",
         ]
@@ -220,35 +236,44 @@ def order(random: Random) -> str:
     )
 
 
-def draw(random: Random, client: str, codec: str, rate: int) -> Setting:
-    """A setting with few enough requests for the CPUs, and enough batches for a p99."""
+def draw_settings(random: Random) -> list[Setting]:
+    """Every two values of the factors meet, except idempotence and acks=1, which no client allows."""
+    product = itertools.product(
+        ["java", "librdkafka"],
+        [False, True],
+        ["1", "all"],
+        [0, 20, 60],
+        [2 << 10, 16 << 10, 64 << 10],
+        [0, 10, 50],
+        [False, True],
+        CODECS,
+    )
+    valid = [it for it in map(Factors._make, product) if it.acks == "all" or not it.is_idempotent]
+    _, *others = covering(random, valid, WINDOWED.factors)
+    return [WINDOWED, *(draw_load(random, factors) for factors in others)]
+
+
+def draw_load(random: Random, factors: Factors) -> Setting:
+    """A load with few enough requests for the CPUs, and enough batches for a p99."""
     while True:
-        setting = Setting(
-            client=client,
-            producers=round(24 ** random.random()),
-            batch_bytes=random.choice([2, 4, 16, 64]) << 10,
-            linger_ms=random.choice([0, 5, 10, 20, 50, 100]),
-            has_keys=random.random() < 0.5,
-            codec=codec,
-            distance_ms=random.choice([0, 5, 20, 60]),
-            rate=rate,
-        )
+        producers, rate = round(24 ** random.random()), round(150 * 15 ** random.random())
         # Java sends a request to each broker, and librdkafka to each partition.
-        spread = 3 if client == "java" else PARTITIONS
-        queues = setting.producers * (spread if setting.has_keys else 1)
-        joining = setting.rate * setting.linger_ms / (1_000 * queues)
+        spread = 3 if factors.client == "java" else PARTITIONS
+        queues = producers * (spread if factors.has_keys else 1)
+        joining = rate * factors.linger_ms / (1_000 * queues)
         # Keys spread records at random. Without them, records come at equal intervals.
-        lingered = setting.rate / (1 + (joining if setting.has_keys else int(joining)))
-        full = setting.rate / (setting.batch_bytes // (RECORD_BYTES + 20))
+        lingered = rate / (1 + (joining if factors.has_keys else int(joining)))
+        full = rate / (factors.batch_bytes // (RECORD_BYTES + 20))
         # Beyond its windows, a load's latency would depend on the length of the turn.
-        windows = 5 * setting.producers * 1e3 / (setting.distance_ms + 5)
-        fewest = max(min(lingered, windows), full if codec == "none" else full / 5)
+        windows = 5 * producers * 1e3 / (factors.distance_ms + 5)
+        counts_records = factors.client == "librdkafka" and factors.is_idempotent
+        fewest = max(min(lingered, windows), full if factors.codec == "none" else full / 5)
         if (
             fewest > 115
             and max(lingered, full) < REQUESTS_PER_S_MAX
-            and full < 2 * windows
+            and full < (0.5 if counts_records else 2) * windows
         ):
-            return setting
+            return Setting(factors, producers, rate)
 
 
 def differences(control: list[Figures], ours: Figures) -> list[str]:
@@ -274,13 +299,10 @@ def shown(turns: list[Figures]) -> str:
     )
 
 
-def compare(clients: Clients, client: str) -> Iterator[Row]:
-    random, enough = clients.harness.random, AGREEING[client]
-    rates = [round(150 * 15 ** (index / SETTINGS)) for index in range(SETTINGS)]
-    random.shuffle(rates)
-    agreeing = 0
-    for index, rate in enumerate(rates):
-        setting = draw(random, client, CODECS[index % len(CODECS)], rate)
+def compare(clients: Clients, settings: list[Setting]) -> Iterator[Row]:
+    enough = math.ceil(AGREEING_SHARE * len(settings))
+    agreeing = flattered = 0
+    for index, setting in enumerate(settings):
         first, ours, second = (
             clients.control(setting),
             clients.ours(setting),
@@ -288,24 +310,24 @@ def compare(clients: Clients, client: str) -> Iterator[Row]:
         )
         names = differences([first, second], ours)
         agreeing += not names
+        # A verdict holds at any limit from its own p99 on.
+        flattered += 2 * ours.p99_ms <= min(first.p99_ms, second.p99_ms)
         reported = shown([ours]) + "".join(f"; {name} DIFFERS" for name in names)
-        is_allowed = not names or index + 1 - agreeing <= SETTINGS - enough
+        is_allowed = not names or index + 1 - agreeing <= len(settings) - enough
         yield Row(str(setting), shown([first, second]), reported, is_allowed)
-    yield Row(
-        f"{client}: settings that agree",
-        f"{enough} of {SETTINGS}",
-        str(agreeing),
-        agreeing >= enough,
-    )
+    wanted = f"{enough} of {len(settings)}"
+    yield Row("settings that agree", wanted, str(agreeing), agreeing >= enough)
+    yield Row("settings that hold at half of the client's p99", "0", str(flattered), not flattered)
 
 
 def check(harness: Harness) -> Iterator[Row]:
+    settings = draw_settings(harness.random)
     with ExitStack() as cleanup:
         clients = Clients(harness, Cluster(harness, harness.data, 3, cleanup), cleanup)
         for codec in CODECS:
-            clients.control(Setting("java", 4, 16 << 10, 0, True, codec, 0, 2_000), 2)
-        for client in sorted(AGREEING, reverse=True):
-            yield from compare(clients, client)
+            warming = Factors("java", True, "all", 0, 16 << 10, 0, True, codec)
+            clients.control(Setting(warming, 4, 2_000), 2)
+        yield from compare(clients, settings)
 
 
 def check_crowds(harness: Harness) -> Iterator[Row]:
