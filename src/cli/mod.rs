@@ -82,6 +82,7 @@ Run a benchmark:
   ackmark drive --bootstrap 127.0.0.1:9092 --need 50MB/s --p99 20ms --dry-run
   ackmark drive --bootstrap 127.0.0.1:9092 --need 50MB/s --p99 20ms
   ackmark drive --bootstrap 127.0.0.1:9092 --need max --up-to 200MB/s --p99 20ms
+  ackmark drive --bootstrap 127.0.0.1:9092 --need 50MB/s --p99 20ms --topic loadtest
   ackmark drive workload.toml --bootstrap 127.0.0.1:9092
 
 Start from a shipped workload:

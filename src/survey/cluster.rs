@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::existing::blind::{self, BlindSpot};
 use super::existing::connections::ConnectionLimit;
 use super::existing::harm::Sign;
 use super::findings::brokers::{Culprit, culprit};
@@ -27,7 +28,8 @@ pub(crate) struct Cluster {
     pub(crate) under_replicated_partitions: usize,
     /// The round trip from the client to the farthest broker, before the load.
     pub(crate) round_trip_ms: Option<f64>,
-    /// These two are the topic's. Earlier releases derived them from the number of brokers.
+    /// These two are the topic's. Earlier releases derived them from the number of brokers. The
+    /// min ISR of a given topic is null if that hides it.
     pub(crate) replication_factor: Option<u32>,
     pub(crate) min_isr: Option<u32>,
     /// Set if a broker answered too few connections for the clients that the load would have had.
@@ -41,9 +43,34 @@ pub(crate) struct Cluster {
     pub(crate) quotas: Option<BTreeMap<String, f64>>,
     /// Why the load was ended for the sake of other clients.
     pub(crate) stop: Option<Sign>,
+    /// The topic that got the load, if the run did not create it.
+    pub(crate) given_topic: Option<String>,
+    /// Those of `--topic-config`, or the given topic's own as far as it shows them.
+    pub(crate) topic_settings: BTreeMap<String, String>,
+    /// The brokers that hold no replica of the given topic.
+    pub(crate) unreached: Vec<i32>,
+    /// Whether no consumer ran, since the login may not read the topic.
+    pub(crate) lacks_read: bool,
+    pub(crate) blind_spots: Vec<BlindSpot>,
 }
 
 impl Cluster {
+    /// The given topic's name and the topic's settings; `None` if the user chose neither.
+    pub(crate) fn topic_description(&self) -> Option<String> {
+        let settings = self.topic_settings.iter().map(|(key, value)| format!("{key}={value}"));
+        let words = self.given_topic.iter().cloned().chain(settings);
+        words.reduce(|first, second| format!("{first} {second}"))
+    }
+
+    pub(super) fn unreached_in_words(&self) -> Option<String> {
+        let names = broker_names(&self.unreached);
+        (!self.unreached.is_empty()).then(|| format!("{names}, which the topic does not reach"))
+    }
+
+    pub(super) fn blindness(&self) -> Option<String> {
+        blind::in_words(&self.blind_spots).map(|words| format!("the guards could not see {words}"))
+    }
+
     /// What was wrong before the load; `None` if nothing was.
     pub(crate) fn health(&self) -> Option<String> {
         let brokers = |ids: &[i32], state: &str| {
@@ -75,6 +102,18 @@ pub(super) fn lines(survey: &Survey) -> Vec<(&'static str, String)> {
         ("Network", cluster.and_then(|cluster| cluster.round_trip_ms).map(round_trip)),
     ];
     lines.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
+}
+
+/// What *Tested* says of a given topic, and of another number of consumers than one.
+pub(super) fn tested(survey: &Survey) -> Vec<String> {
+    let cluster = survey.record.cluster.as_ref();
+    let given = cluster.and_then(|it| it.given_topic.as_ref()).map(|name| format!("topic {name}"));
+    let subscriptions = survey.record.settings.get("subscriptions").filter(|count| *count != "1");
+    let consumers = match cluster {
+        Some(cluster) if cluster.lacks_read => Some("no consumer (no Read permission)".to_owned()),
+        _ => subscriptions.map(|count| format!("{count} subscriptions")),
+    };
+    given.into_iter().chain(consumers).collect()
 }
 
 /// The topic as the cluster reported it.

@@ -95,6 +95,15 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
             systems[0], systems[1]
         ));
     }
+    let topic = |survey: &Survey| {
+        let description = survey.record.cluster.as_ref()?.topic_description();
+        Some(description.unwrap_or_else(|| "the default".to_owned()))
+    };
+    if let [Some(base), Some(new)] = [base, new].map(topic)
+        && base != new
+    {
+        cautions.push(format!("the topics differ: base has {base}; new has {new}"));
+    }
     let load = |survey: &Survey| {
         let need = survey.record.need.clone()?;
         let bytes_per_s = if capacities.is_some() { 0.0 } else { need.bytes_per_s };

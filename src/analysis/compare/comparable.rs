@@ -24,6 +24,8 @@ pub const SLOWDOWN_KEY: &str = "injected_slowdown";
 
 /// A setting that is listed only if it is not `uring`, so that older series continue.
 const DRIVER_ENGINE: &str = "driver.engine";
+/// A setting that is listed only if the user gave a topic or topic settings.
+const TOPIC: &str = "topic";
 
 /// A kind of obstacle to a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -146,6 +148,7 @@ fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, St
     let [of_base, of_new] = [base, new].map(|result| {
         let mut all = settings(result);
         all.entry(DRIVER_ENGINE.to_owned()).or_insert_with(|| "uring".to_owned());
+        all.entry(TOPIC.to_owned()).or_insert_with(|| "the default".to_owned());
         for (key, value) in &implied {
             all.entry(key.clone()).or_insert_with(|| shown(value));
         }
@@ -218,6 +221,7 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
             (format!("{table}.{key}"), shown(result.series_setting(key).unwrap_or(value)))
         })
         .chain(result.has_epoll_driver().then(|| (DRIVER_ENGINE.to_owned(), "epoll".to_owned())))
+        .chain(result.topic().map(|topic| (TOPIC.to_owned(), topic.to_owned())))
         .cold_collect()
 }
 

@@ -30,6 +30,8 @@ const REPLICATED_RUN: &str = "unbroken run with the cluster's default replicatio
 const SERIES_SETTINGS: &str = "series_settings";
 /// The key of `environment` that is true if a file described the producers.
 const PRODUCER_FILE: &str = "has_producer_file";
+/// The key of `environment` for the topic or the topic settings that the user gave.
+const TOPIC: &str = "topic";
 /// The key of `[load]` in a result by which its sample records are matched, in place of their path.
 pub(crate) const PAYLOAD_DIGEST: &str = "payload_digest";
 /// The keys of `[cluster]` that a survey fits to the free space.
@@ -86,6 +88,15 @@ impl RunResult {
     pub(crate) fn continue_series_of_threads(&mut self, threads: u32) {
         self.environment[SERIES_SETTINGS]["producers"] = Value::Null;
         self.environment[SERIES_SETTINGS]["threads"] = threads.into();
+    }
+
+    /// Matches this result only with those whose topic has the same `description`.
+    pub(crate) fn mark_topic(&mut self, description: String) {
+        self.environment[TOPIC] = description.into();
+    }
+
+    pub(crate) fn topic(&self) -> Option<&str> {
+        self.environment.get(TOPIC)?.as_str()
     }
 
     pub(crate) fn mark_producer_file(&mut self) {

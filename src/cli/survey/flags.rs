@@ -23,6 +23,8 @@ use crate::survey::workloads::ALL_MODES;
 
 /// Well within the brokers' session timeout.
 const AWAY_MAX: Duration = Duration::from_secs(5);
+/// From this size on, `drive` takes one record a second, since ten may be more than a cluster should get.
+const LARGE_RECORD_BYTES: f64 = 100_000.0;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Verdict on one load")]
@@ -43,17 +45,17 @@ pub(in crate::cli) struct NeedFlags {
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     end_to_end_p99: Option<Duration>,
     /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync. Kafka has only
-    /// page-cache and fsync, and drive takes one of them [default: fsync] [default for Kafka: page-cache]
+    /// page-cache and fsync [default: fsync] [default for Kafka: page-cache]
     #[arg(long, value_name = "MODES", value_delimiter = ',')]
     #[arg(ignore_case = true, requires = "need")]
     #[arg(value_parser = mode_parser())]
     durability: Vec<String>,
     /// Partitions that the load is spread over. The three brokers have --shards each [default: one for
-    /// each shard] [default for drive: one for each broker]
+    /// each shard]
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: Option<u32>,
-    /// Size of a record's value, 32B to 512KiB; 1KB is 1,000 bytes
+    /// Size of a record's value, 32B to 1MiB; 1KB is 1,000 bytes
     #[arg(long, visible_alias = "record-size", value_name = "SIZE", default_value = "1KiB")]
     #[arg(value_parser = record_bytes, requires = "need")]
     record_bytes: u32,
@@ -100,7 +102,7 @@ enum Rate {
 
 impl Rate {
     /// `flag` names it in messages.
-    fn bytes_per_s(self, flag: &str, record_bytes: f64) -> Result<f64, Failure> {
+    fn bytes_per_s(self, flag: &str, record_bytes: f64, system: System) -> Result<f64, Failure> {
         let bytes_per_s = match self {
             Rate::Bytes(bytes) => bytes as f64,
             Rate::Bits(bits) => {
@@ -111,12 +113,21 @@ impl Rate {
             Rate::Records(records) | Rate::Millions(records) => records as f64 * record_bytes,
         };
         let records_per_s = bytes_per_s / record_bytes;
-        if !(RECORDS_PER_S_MIN..=units::RATE_MAX as f64).contains(&records_per_s) {
+        let is_large = system == System::Existing && record_bytes >= LARGE_RECORD_BYTES;
+        let least = if is_large { 1.0 } else { RECORDS_PER_S_MIN };
+        let shown = (10.0 * records_per_s).floor() / 10.0;
+        if !(least..=units::RATE_MAX as f64).contains(&records_per_s) {
             return Err(Failure::unusable(format!(
-                "{flag}: that is {records_per_s:.0} records/s of {record_bytes} B: must be 10/s to 1G/s"
+                "{flag}: that is {shown} records/s of {record_bytes} B: must be {least}/s to 1G/s"
             )));
         }
-        Ok(bytes_per_s)
+        if records_per_s >= RECORDS_PER_S_MIN || records_per_s.fract() == 0.0 {
+            return Ok(bytes_per_s);
+        }
+        // The driver sends whole records a second. A need must not shrink by that, nor a bound grow.
+        let whole = if flag == "--need" { records_per_s.ceil() } else { records_per_s.floor() };
+        say(&format!("{flag}: {shown} records/s are rounded to {whole}."));
+        Ok(whole * record_bytes)
     }
 }
 
@@ -163,8 +174,8 @@ impl NeedFlags {
                 )
             }
             (true, up_to) => {
-                let bytes_per_s =
-                    up_to.map(|rate| rate.bytes_per_s("--up-to", need.record_bytes.into()));
+                let bytes_per_s = up_to
+                    .map(|rate| rate.bytes_per_s("--up-to", need.record_bytes.into(), need.system));
                 return Ok(Some(Goal { up_to_bytes_per_s: bytes_per_s.transpose()? }));
             }
         };
@@ -189,7 +200,7 @@ impl NeedFlags {
             modes.push(if system == System::Ackmark { synced } else { cached }.to_owned());
         }
         let allowed = match system {
-            System::Existing if modes.len() > 1 => "one mode, since one topic is created",
+            System::Existing if modes.len() > 1 => "one mode, since one topic gets the load",
             System::Kafka | System::Existing
                 if modes.iter().any(|mode| mode != cached && mode != synced) =>
             {
@@ -220,7 +231,7 @@ impl NeedFlags {
         }
         let bytes_per_s = match self.need {
             None => return Ok(None),
-            Some(Wanted::Load(rate)) => rate.bytes_per_s("--need", record_bytes)?,
+            Some(Wanted::Load(rate)) => rate.bytes_per_s("--need", record_bytes, system)?,
             // The plan is checked with a light load.
             Some(Wanted::Max) => RECORDS_PER_S_MIN * record_bytes,
         };
@@ -325,7 +336,7 @@ fn p99(text: &str) -> Result<Duration, String> {
 }
 
 fn record_bytes(text: &str) -> Result<u32, String> {
-    units::size_in(32..=512 << 10)(&scalar(&text.to_ascii_lowercase())).map(|bytes| bytes as u32)
+    units::size_in(32..=1 << 20)(&scalar(&text.to_ascii_lowercase())).map(|bytes| bytes as u32)
 }
 
 fn outage(text: &str) -> Result<Duration, String> {
@@ -341,6 +352,17 @@ pub(in crate::cli) fn setting(text: &str) -> Result<(String, String), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_few_large_records_a_second_are_a_load_for_a_running_cluster() {
+        let of =
+            |flag, bytes, size| Rate::Bytes(bytes).bytes_per_s(flag, size, System::Existing).ok();
+        assert_eq!(of("--need", 5_000_000, 900e3), Some(5.4e6));
+        assert_eq!(of("--up-to", 5_000_000, 900e3), Some(4.5e6));
+        assert_eq!(of("--need", 800_000, 900e3), None);
+        assert_eq!(of("--need", 5_000, 1e3), None);
+        assert_eq!(record_bytes("1MiB"), Ok(1 << 20));
+    }
 
     #[test]
     fn a_rate_is_bytes_or_records_and_never_guessed() {

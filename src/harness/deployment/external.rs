@@ -2,6 +2,7 @@
 //!
 //! Validate-only requests find out which topic settings it accepts: see [`External::ask`].
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -13,6 +14,7 @@ use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::endpoint::{Endpoint, METADATA_DELAY};
 use crate::load::client::gauges::LoadGauges;
+use crate::load::client::given_topic::TopicFacts;
 use crate::load::client::run_topics::RunTopics;
 use crate::load::client::topics::{assigned, creatable, validate_topic, would_be_created};
 use crate::load::client::write_limit::WriteLimit;
@@ -41,7 +43,11 @@ pub struct External {
     live: Arc<Mutex<(SocketAddr, Instant)>>,
     left_out: Vec<Setting>,
     added_settings: Vec<Setting>,
+    /// The user's settings. They replace the run's own, and are never left out.
+    required_settings: BTreeMap<String, String>,
     topics: RunTopics,
+    /// The existing topic that gets the load. It is never among `topics`, which are deleted.
+    given_topic: Option<String>,
     assignment: Vec<Vec<BrokerId>>,
     /// The error and the message with which it refused to validate the run's first topic.
     refusal: Option<(ErrorCode, Option<String>)>,
@@ -56,8 +62,14 @@ pub(crate) struct ExternalLoad {
     pub(crate) gauges: Option<Arc<LoadGauges>>,
     /// The consumers' connections to each broker.
     pub(crate) fetch_connections: usize,
-    /// The end offsets of the run's topic, if an earlier run created it.
+    /// The end offsets of the run's topic, if it exists already.
     pub(crate) end_offsets: Option<Vec<i64>>,
+    /// It is added to each cell's seed, so that other runs on the same topic mark their records otherwise.
+    pub(crate) seed_offset: u64,
+    /// Set if the login may not read the topic, so that no consumer runs.
+    pub(crate) skips_reads: bool,
+    /// Whether a record that is not ackmark's ends the load.
+    pub(crate) is_exclusive: bool,
 }
 
 impl External {
@@ -88,7 +100,9 @@ impl External {
             live: Arc::new(Mutex::new((bootstrap, Instant::now()))),
             left_out: Vec::new(),
             added_settings: Vec::new(),
+            required_settings: BTreeMap::new(),
             topics: RunTopics::default(),
+            given_topic: None,
             assignment: Vec::new(),
             refusal: None,
             load: ExternalLoad::default(),
@@ -134,6 +148,30 @@ impl External {
         self
     }
 
+    pub(crate) fn requiring(self, required_settings: BTreeMap<String, String>) -> External {
+        External { required_settings, ..self }
+    }
+
+    /// Puts every cell on `topic` as it is, from its end on. `settings` are those that a new one would get.
+    pub(crate) fn on_given_topic(
+        mut self,
+        topic: &TopicFacts,
+        mut settings: Vec<Setting>,
+    ) -> External {
+        settings.retain(|it| !is_kafka_s(it) && !topic.settings.contains_key(&it.0));
+        self.load.end_offsets = Some(topic.logs().map(|log| log.end).collect());
+        External {
+            left_out: settings,
+            given_topic: Some(topic.name.clone()),
+            assignment: topic.partitions.iter().map(|it| it.replicas.clone()).collect(),
+            ..self
+        }
+    }
+
+    pub(crate) fn given_topic(&self) -> Option<&str> {
+        self.given_topic.as_deref()
+    }
+
     /// Leaves out the fewest of Kafka's settings that make the cluster's topic policy accept a topic
     /// with `settings` and `shape` (partitions, replication factor). Keeps `assignment` if the
     /// cluster accepts that too.
@@ -150,17 +188,17 @@ impl External {
     ) -> Result<External, ClientError> {
         let known = settings.iter().filter(|(key, _)| self.knows(key));
         let mut wanted: Vec<Setting> = known.chain(&self.added_settings).cloned().collect();
+        wanted.retain(|(key, _)| !self.required_settings.contains_key(key));
+        let required = self.required_settings();
+        let topic =
+            |shape, settings: &[Setting]| creatable(name, shape, &[settings, &required].concat());
         let broker = (self.bootstrap, &self.access);
-        let sample = assigned(creatable(name, (sample_partitions, shape.1), &wanted), &assignment);
+        let sample = assigned(topic((sample_partitions, shape.1), &wanted), &assignment);
         if matches!(validate_topic(broker, sample, REQUEST_TIMEOUT), Ok((ErrorCode::None, _))) {
             return Ok(External { assignment, ..self });
         }
         let validate = |settings: &[Setting], assignment: &[Vec<BrokerId>]| {
-            validate_topic(
-                broker,
-                assigned(creatable(name, shape, settings), assignment),
-                REQUEST_TIMEOUT,
-            )
+            validate_topic(broker, assigned(topic(shape, settings), assignment), REQUEST_TIMEOUT)
         };
         let rejected = rejected(&wanted, |settings| Ok(validate(settings, &[])?.0))?;
         wanted.retain(|setting| !rejected.contains(setting));
@@ -194,9 +232,15 @@ impl External {
         self.brokers.iter().map(|(broker, _)| broker.clone()).collect()
     }
 
-    /// Topic settings to add to those of every cell.
-    pub(crate) fn added_settings(&self) -> &[Setting] {
-        &self.added_settings
+    pub(crate) fn required_settings(&self) -> Vec<Setting> {
+        Vec::from_iter(self.required_settings.clone())
+    }
+
+    /// All settings of a new topic whose cell asks for `own`.
+    pub(crate) fn topic_settings(&self, own: &[Setting]) -> Vec<Setting> {
+        let chosen = own.iter().filter(|(key, _)| self.knows(key)).chain(&self.added_settings);
+        let kept = chosen.filter(|(key, _)| !self.required_settings.contains_key(key));
+        kept.cloned().chain(self.required_settings()).collect()
     }
 
     /// The resolved addresses of [`External::endpoints`].
@@ -223,9 +267,9 @@ impl External {
         External { topics: topics.clone(), ..self }
     }
 
-    /// The full name of a topic that the run is about to create. The run id makes it unique.
+    /// The given topic, or the full name of one that the run is about to create. The run id makes that unique.
     pub(crate) fn topic(&self, name: &str, run_id: &str) -> String {
-        self.topics.add(&format!("{name}-{run_id}"))
+        self.given_topic.clone().unwrap_or_else(|| self.topics.add(&format!("{name}-{run_id}")))
     }
 
     /// The broker that the run first connected to.

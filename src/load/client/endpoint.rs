@@ -12,13 +12,12 @@ use kafka_protocol::messages::{
 
 use super::access::Access;
 use super::blocking::{Client, ClientError, accepted};
+use crate::kafka::types::ErrorCode;
 use crate::kafka::wire::ApiKey;
 
 /// The first version that reports free space (Kafka 3.3).
 const DESCRIBE_LOG_DIRS_VERSION: i16 = 4;
 const LIST_OFFSETS_VERSION: i16 = 5;
-/// The timestamp for which ListOffsets gives a client the high watermark.
-const LATEST: i64 = -1;
 /// A broker that was just stopped leaves the metadata within this time.
 pub(crate) const METADATA_DELAY: Duration = Duration::from_secs(1);
 
@@ -28,6 +27,13 @@ pub(crate) struct Endpoint {
     /// The advertised `host:port`.
     pub(crate) address: String,
     pub(crate) rack: Option<String>,
+}
+
+/// The timestamps for which ListOffsets gives a client the log start offset and the high watermark.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum LogEdge {
+    Earliest = -2,
+    Latest = -1,
 }
 
 /// A log directory, with the sizes of its volume.
@@ -84,26 +90,28 @@ impl Client {
         Ok(sent.elapsed())
     }
 
-    /// The high watermarks of those `partitions` of `topic` that this broker leads.
-    pub(crate) fn high_watermarks(
+    /// The offset at `edge` of each of these `partitions`, or its error. Only a leader gives one.
+    pub(crate) fn offsets(
         &mut self,
         topic: &str,
         partitions: impl Iterator<Item = i32>,
-    ) -> Result<BTreeMap<i32, i64>, ClientError> {
-        let latest = |index| {
-            ListOffsetsPartition::default().with_partition_index(index).with_timestamp(LATEST)
+        edge: LogEdge,
+    ) -> Result<BTreeMap<i32, Result<i64, ErrorCode>>, ClientError> {
+        let asked = |index| {
+            ListOffsetsPartition::default().with_partition_index(index).with_timestamp(edge as i64)
         };
         let topic = ListOffsetsTopic::default()
             .with_name(TopicName(topic.to_owned().into()))
-            .with_partitions(partitions.map(latest).collect());
+            .with_partitions(partitions.map(asked).collect());
         let request =
             ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
         let response = self.request(LIST_OFFSETS_VERSION, request)?;
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-        Ok(partitions
-            .filter(|it| it.error_code == 0)
-            .map(|it| (it.partition_index, it.offset))
-            .collect())
+        let listed = partitions.map(|it| match ErrorCode::from_code(it.error_code) {
+            ErrorCode::None => (it.partition_index, Ok(it.offset)),
+            error => (it.partition_index, Err(error)),
+        });
+        Ok(listed.collect())
     }
 
     /// The log directories that are online and report their free space.

@@ -104,7 +104,8 @@ const TABLE: &[(&[ResponseError], Reaction, &str)] = {
         (
             &[TopicAuthorizationFailed, ClusterAuthorizationFailed],
             GiveUp,
-            "grant this user Create, Describe, Write, Read and Delete on the topics of --topic-prefix",
+            "grant this user Describe, Write and Read on the run's topics, and Create and Delete unless \
+             you name one with --topic",
         ),
         (
             &[SaslAuthenticationFailed, UnsupportedSaslMechanism, IllegalSaslState],
@@ -126,7 +127,7 @@ const TABLE: &[(&[ResponseError], Reaction, &str)] = {
                 InvalidTopicException,
             ],
             GiveUp,
-            "choose a --replication-factor, --min-isr, --partitions or --topic-prefix that it allows",
+            "choose a --replication-factor, --min-isr, --partitions, --topic-prefix or --topic-config that it allows",
         ),
         (&[TopicDeletionDisabled], GiveUp, "deleting needs delete.topic.enable=true"),
         (&[InvalidTimestamp], GiveUp, "set this machine's clock by the brokers'"),
@@ -159,6 +160,13 @@ pub(crate) fn reaction(code: ErrorCode) -> Reaction {
 
 pub(crate) fn is_retriable(code: ErrorCode) -> bool {
     !matches!(reaction(code), Reaction::GiveUp | Reaction::Resend)
+}
+
+pub(crate) fn is_unauthorized(code: ErrorCode) -> bool {
+    matches!(
+        ResponseError::try_from_code(code.code()),
+        Some(ResponseError::TopicAuthorizationFailed | ResponseError::ClusterAuthorizationFailed)
+    )
 }
 
 pub(crate) fn advice(code: ErrorCode) -> Option<&'static str> {

@@ -17,7 +17,13 @@ pub(crate) struct LoadGauges {
     pub(crate) fetch_throttle: ThrottleGauge,
     /// The measured records that are due and not acknowledged.
     pub(crate) waiting_records: AtomicU64,
+    /// The records of other producers that the consumers have met.
+    pub(crate) skipped_records: AtomicU64,
     partitions: Vec<PartitionGauges>,
+    /// Whether a record that is not ackmark's ends the load.
+    pub(crate) is_exclusive: bool,
+    /// The partition in which the first such record arrived.
+    foreign_partition: OnceLock<i32>,
     is_asked_to_stop: AtomicBool,
     has_stopped: AtomicBool,
 }
@@ -48,9 +54,9 @@ impl ThrottleGauge {
 }
 
 impl LoadGauges {
-    pub(crate) fn new(partitions: u32) -> LoadGauges {
+    pub(crate) fn new(partitions: u32, is_exclusive: bool) -> LoadGauges {
         let partitions = (0..partitions).map(|_| PartitionGauges::default()).collect();
-        LoadGauges { partitions, ..LoadGauges::default() }
+        LoadGauges { partitions, is_exclusive, ..LoadGauges::default() }
     }
 
     pub(crate) fn acknowledged(&self, partition: usize, leader: BrokerId, end: Offset) {
@@ -77,11 +83,27 @@ impl LoadGauges {
         self.partitions.iter().map(|it| it.acknowledged_end.load(Relaxed)).collect()
     }
 
+    pub(crate) fn consumed_ends(&self) -> Vec<i64> {
+        self.partitions.iter().map(|it| it.consumed_end.load(Relaxed)).collect()
+    }
+
     pub(crate) fn unread_records(&self) -> i64 {
         let unread = |it: &PartitionGauges| {
             (it.acknowledged_end.load(Relaxed) - it.consumed_end.load(Relaxed)).max(0)
         };
         self.partitions.iter().map(unread).sum()
+    }
+
+    pub(crate) fn skipped(&self, partition: i32, records: u64, has_foreign: bool) {
+        self.skipped_records.fetch_add(records, Relaxed);
+        if has_foreign && self.is_exclusive {
+            self.foreign_partition.get_or_init(|| partition);
+            self.ask_to_stop();
+        }
+    }
+
+    pub(crate) fn foreign_partition(&self) -> Option<i32> {
+        self.foreign_partition.get().copied()
     }
 
     pub(crate) fn ask_to_stop(&self) {

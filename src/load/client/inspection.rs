@@ -11,24 +11,20 @@ use std::{io, panic, thread};
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{
-    DescribeConfigsRequest, MetadataRequest, MetadataResponse, TopicName,
-};
+use kafka_protocol::messages::{DescribeConfigsRequest, MetadataResponse, TopicName};
 
 use super::access::Access;
 use super::blocking::{Client, ClientError};
 use super::endpoint::{Endpoint, LogDir, METADATA_DELAY};
 use super::quotas::Quotas;
+use super::rights::{Operation, Rights};
+use super::routes::{self, Expected};
 use super::topics::{creatable, validate_once};
 use crate::kafka::wire::config_numbers::BROKER;
 use crate::runtime::measure::threads;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
-const METADATA_VERSION: i16 = 12;
-/// Delete, in a bit field of authorized operations.
-const DELETE_OPERATION: i32 = 1 << 6;
 /// The shortest of so many round trips counts.
 const ROUND_TRIPS: usize = 3;
 
@@ -48,6 +44,19 @@ pub(crate) struct Inspection {
     pub(crate) quotas: Option<Quotas>,
     /// Why the run's topics cannot be deleted, if that is known.
     pub(crate) undeletable: Option<&'static str>,
+    /// What the login may do with the run's topics.
+    pub(crate) rights: Rights,
+    /// The brokers of which nothing shows that their advertised address leads to them.
+    pub(crate) unconfirmed: Vec<i32>,
+}
+
+/// The topic that an inspection is for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RunTopic<'a> {
+    /// A name like those that the run will create. It is only validated.
+    New(&'a str),
+    /// No request to create or delete a topic is sent.
+    Given(&'a str),
 }
 
 #[derive(Debug)]
@@ -65,7 +74,10 @@ pub(crate) struct LiveBroker {
 pub(crate) struct Topics {
     pub(crate) names: Vec<String>,
     pub(crate) under_replicated_partitions: usize,
+    pub(crate) listing_time: Duration,
     replicas: BTreeSet<i32>,
+    /// Every leader leads a partition of one of these.
+    of_all_leaders: Vec<TopicName>,
 }
 
 /// What a new topic gets unless it says otherwise; `None` where the cluster does not tell.
@@ -81,11 +93,10 @@ pub(crate) struct Defaults {
 }
 
 impl Inspection {
-    /// `topic` is a name that the user may create. It is only validated.
     pub(crate) fn read(
         access: &Access,
         servers: &str,
-        topic: &str,
+        topic: RunTopic<'_>,
     ) -> Result<Inspection, ClientError> {
         let mut client = Client::bootstrap(access, servers, TIMEOUT)?;
         let (bootstrap, started) = (client.peer(), Instant::now());
@@ -101,15 +112,35 @@ impl Inspection {
             let none = ClientError::Connect { address: servers.to_owned(), source };
             return Err(found.unreachable.into_iter().next().map_or(none, |(_, error)| error));
         };
-        found.defaults = Defaults::read((bootstrap, access), &first.endpoint, topic);
-        found.undeletable = undeletable(access, &first.endpoint, topic, &found.defaults);
+        let asked = Instant::now();
+        found.topics = client.metadata(None).ok().map(|all| Topics::of(&all, asked.elapsed()));
+        let known_topics = match (&found.topics, topic) {
+            (Some(topics), _) => topics.of_all_leaders.clone(),
+            (None, RunTopic::Given(name)) => vec![TopicName(name.to_owned().into())],
+            (None, RunTopic::New(_)) => Vec::new(),
+        };
+        if found.topics.is_none() {
+            client = Client::bootstrap(access, servers, TIMEOUT)?;
+        }
+        let endpoints = Vec::from_iter(found.brokers.iter().map(|broker| &broker.endpoint));
+        found.unconfirmed = routes::check(access, &mut client, &endpoints, &known_topics)?;
+
+        let (RunTopic::New(name) | RunTopic::Given(name)) = topic;
+        found.rights = client.rights(name).unwrap_or_default();
+        let mut settings = broker_settings(access, &first.endpoint).unwrap_or_default();
+        if let RunTopic::New(_) = topic {
+            settings.extend(validated_settings((bootstrap, access), name));
+        }
+        found.defaults = Defaults::of(&settings);
+        if let RunTopic::New(_) = topic {
+            found.undeletable = undeletable(access, &first.endpoint, name, &found);
+        }
         found.quotas = first
             .endpoint
             .connect(access, TIMEOUT)
             .ok()
             .and_then(|mut client| client.client_quotas())
             .map(Quotas);
-        found.topics = client.metadata(None).ok().map(|metadata| Topics::of(&metadata));
         // Before Kafka 4 only their replicas show that further brokers exist.
         let registered =
             first.endpoint.connect(access, TIMEOUT).and_then(|mut client| client.brokers());
@@ -168,6 +199,8 @@ impl Inspection {
             defaults,
             quotas: None,
             undeletable: None,
+            rights: Rights::default(),
+            unconfirmed: Vec::new(),
         })
     }
 
@@ -193,26 +226,17 @@ fn undeletable(
     access: &Access,
     broker: &Endpoint,
     topic: &str,
-    defaults: &Defaults,
+    found: &Inspection,
 ) -> Option<&'static str> {
-    let connect = || broker.connect(access, TIMEOUT).ok();
-    let is_enabled = defaults.deletes_topics.or_else(|| {
-        let response = connect()?.delete_topics(&[topic.to_owned()]).ok()?;
+    let is_enabled = found.defaults.deletes_topics.or_else(|| {
+        let response =
+            broker.connect(access, TIMEOUT).ok()?.delete_topics(&[topic.to_owned()]).ok()?;
         Some(response.responses.first()?.error_code != ResponseError::TopicDeletionDisabled.code())
     });
     if is_enabled == Some(false) {
         return Some("the cluster has delete.topic.enable=false");
     }
-    let named = MetadataRequestTopic::default().with_name(Some(TopicName(topic.to_owned().into())));
-    let request = MetadataRequest::default()
-        .with_topics(Some(vec![named]))
-        .with_allow_auto_topic_creation(false)
-        .with_include_topic_authorized_operations(true);
-    let response = connect()?.request(METADATA_VERSION, request).ok()?;
-    // It is negative if the broker does not report them.
-    let operations = response.topics.first()?.topic_authorized_operations;
-    (operations > 0 && operations & DELETE_OPERATION == 0)
-        .then_some("this user lacks the Delete permission")
+    found.rights.lacks(Operation::Delete).then_some("this user lacks the Delete permission")
 }
 
 fn paired(first: Vec<LogDir>, second: &[LogDir]) -> Vec<[LogDir; 2]> {
@@ -239,8 +263,9 @@ pub(crate) fn in_parallel<T: Send, R: Send>(
 }
 
 impl Topics {
-    fn of(metadata: &MetadataResponse) -> Topics {
-        let mut topics = Topics::default();
+    fn of(metadata: &MetadataResponse, listing_time: Duration) -> Topics {
+        let of_all_leaders = Expected::of(metadata).topics();
+        let mut topics = Topics { listing_time, of_all_leaders, ..Topics::default() };
         for topic in &metadata.topics {
             topics.names.extend(topic.name.as_ref().map(|name| name.0.to_string()));
             for partition in &topic.partitions {
@@ -254,25 +279,22 @@ impl Topics {
     }
 }
 
-impl Defaults {
-    /// A broker's settings need a permission on the cluster, and those of a validated topic one on
-    /// that topic. The latter are the controller's, and may differ: the higher value counts.
-    fn read(bootstrap: (SocketAddr, &Access), broker: &Endpoint, topic: &str) -> Defaults {
-        let mut values = broker_settings(bootstrap.1, broker).unwrap_or_default();
-        let validated = validate_once(bootstrap, &[creatable(topic, (1, -1), &[])], TIMEOUT);
-        for result in validated.into_iter().flatten().filter(|result| result.error_code == 0) {
-            values
-                .push(("default.replication.factor".into(), result.replication_factor.to_string()));
-            let configs = result.configs.into_iter().flatten();
-            values.extend(
-                configs.filter_map(|config| {
-                    Some((config.name.to_string(), config.value?.to_string()))
-                }),
-            );
-        }
-        Defaults::of(&values)
+/// The settings that a new `topic` would get. Unlike a broker's, they need no permission on the cluster.
+fn validated_settings(bootstrap: (SocketAddr, &Access), topic: &str) -> Vec<(String, String)> {
+    let mut values = Vec::new();
+    let validated = validate_once(bootstrap, &[creatable(topic, (1, -1), &[])], TIMEOUT);
+    for result in validated.into_iter().flatten().filter(|result| result.error_code == 0) {
+        values.push(("default.replication.factor".into(), result.replication_factor.to_string()));
+        let configs = result.configs.into_iter().flatten();
+        values.extend(
+            configs.filter_map(|config| Some((config.name.to_string(), config.value?.to_string()))),
+        );
     }
+    values
+}
 
+impl Defaults {
+    /// A broker's value may differ from the controller's. The higher one counts.
     fn of(values: &[(String, String)]) -> Defaults {
         let mut by_key: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (key, value) in values {

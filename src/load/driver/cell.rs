@@ -238,12 +238,19 @@ impl<'a> CellRun<'a> {
                     {
                         leaders.told(connection.0, broker, told, received);
                     }
-                    consumer::take_in(recorder, tracker, &partition, seed, connection, received);
+                    let skipped = consumer::take_in(
+                        recorder, tracker, &partition, seed, connection, received,
+                    );
+                    self.fetched.skip(skipped.records, received);
+                    if let (1.., Some(gauges)) = (skipped.records, &self.role.shared.gauges) {
+                        gauges.skipped(partition.partition.0, skipped.records, skipped.has_foreign);
+                    }
                 }
             }
             for (partition, log_start) in fetchers.take_out_of_range() {
                 if let Some(tracker) = self.trackers.local.get_mut(partition.0 as usize) {
-                    tracker.resume_at(log_start);
+                    let first = self.role.shared.topic.first_offset(partition.0 as usize);
+                    tracker.resume_at(log_start.max(first));
                 }
             }
         }

@@ -8,10 +8,18 @@
 use crate::kafka::record::{self, BatchHeader};
 use crate::kafka::types::{MonotonicTime, PartitionId};
 use crate::kafka::wire::FetchPartitionResponse;
-use crate::load::driver::payload;
+use crate::load::driver::mark;
 use crate::load::driver::recorder::Recorder;
 use crate::load::driver::tracker::{Received, Tracker};
 use crate::runtime::engine::ConnectionId;
+
+/// What a fetch response held beside the cell's own records.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Skipped {
+    pub records: u64,
+    /// Whether any of them was not written by ackmark.
+    pub has_foreign: bool,
+}
 
 /// Handles one partition of a fetch response: first the high watermark trace, then the batches.
 pub fn take_in(
@@ -21,21 +29,39 @@ pub fn take_in(
     seed: u64,
     source: ConnectionId,
     received: MonotonicTime,
-) {
+) -> Skipped {
     if let Some(told) = partition.high_watermark {
         recorder.high_watermark(partition.partition, source.0, told);
     }
     if let Some(trace) = &partition.trace {
         tracker.trace(trace.clock, &trace.steps, recorder.clocks());
     }
+    let mut skipped = Skipped::default();
     for chunk in &partition.records {
         for batch in record::batches(chunk) {
             // Stop at an incomplete or invalid batch; the next fetch requests it again.
-            let Ok((header, range)) = batch else { return };
-            let batch = &chunk[range];
-            on_batch(recorder, tracker, partition.partition, &header, batch, seed, received);
+            let Ok((header, range)) = batch else { return skipped };
+            match mark::of(&chunk[range]) {
+                Some(oldest) if oldest.seed == seed => {
+                    on_batch(
+                        recorder,
+                        tracker,
+                        partition.partition,
+                        &header,
+                        oldest.sequence,
+                        received,
+                    );
+                }
+                other if header.end_offset() > tracker.next_offset() => {
+                    skipped.records += u64::from(header.record_count.unsigned_abs());
+                    skipped.has_foreign |= other.is_none();
+                    tracker.skip_to(header.end_offset());
+                }
+                _ => {}
+            }
         }
     }
+    skipped
 }
 
 fn on_batch(
@@ -43,20 +69,13 @@ fn on_batch(
     tracker: &mut Tracker,
     partition: PartitionId,
     header: &BatchHeader,
-    batch: &[u8],
-    seed: u64,
+    first_sequence: u64,
     received_at: MonotonicTime,
 ) {
-    let first = record::first_value(batch).ok().flatten();
-    let oldest = first.and_then(|value| payload::parse_header(&value).ok());
-    let Some(oldest) = oldest.filter(|oldest| oldest.seed == seed) else {
-        tracker.skip_to(header.end_offset());
-        return;
-    };
     let records = header.record_count.unsigned_abs();
-    let received = tracker.received(oldest.sequence, header.end_offset());
+    let received = tracker.received(first_sequence, header.end_offset());
     if received.is_some() {
-        recorder.seen(partition, oldest.sequence, records, header.base_offset);
+        recorder.seen(partition, first_sequence, records, header.base_offset);
     }
     let Some(Received { sent: Some(sent), committed }) = received else { return };
     recorder.consumed(&sent.dues, sent.at, received_at);

@@ -3,11 +3,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use kafka_protocol::ResponseError;
-
 use crate::kafka::types::{ErrorCode, PartitionId};
 use crate::kafka::wire::{ApiKey, VersionRange, WireError};
 use crate::load::client::errors;
+pub(super) use crate::load::client::errors::is_unauthorized;
 use crate::load::driver::spec::SpecError;
 use crate::runtime::engine::EngineError;
 use crate::runtime::engine::tls::TlsError;
@@ -128,13 +127,6 @@ impl DriverError {
             _ => None,
         }
     }
-}
-
-pub(super) fn is_unauthorized(code: ErrorCode) -> bool {
-    matches!(
-        ResponseError::try_from_code(code.code()),
-        Some(ResponseError::TopicAuthorizationFailed | ResponseError::ClusterAuthorizationFailed)
-    )
 }
 
 /// Whether Kafka's clients give up at `code` without a retry.

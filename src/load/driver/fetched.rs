@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::kafka::record;
 use crate::kafka::types::MonotonicTime;
 use crate::kafka::wire::FetchPartitionResponse;
+use crate::load::driver::mark;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
 use crate::runtime::measure::evidence::ConsumerEvidence;
@@ -23,6 +24,8 @@ pub(super) struct Fetched {
     measured: Range<MonotonicTime>,
     /// Advance of the high watermarks within `measured`.
     committed_in_time: u64,
+    /// The seed of the cell's records, if the topic may get others too.
+    own_seed: Option<u64>,
     evidence: ConsumerEvidence,
 }
 
@@ -33,6 +36,7 @@ impl Fetched {
             high_watermarks: vec![None; spec.partitions as usize],
             measured: MonotonicTime::ZERO..MonotonicTime::ZERO,
             committed_in_time: 0,
+            own_seed: topic.is_shared().then_some(spec.seed),
             evidence: ConsumerEvidence { is_present: spec.consume, ..Default::default() },
         }
     }
@@ -69,9 +73,17 @@ impl Fetched {
         }
     }
 
+    /// Takes the records of others out of the rate at which the cell's were committed.
+    pub(super) fn skip(&mut self, records: u64, at: MonotonicTime) {
+        if self.own_seed.is_some() && self.measured.contains(&at) {
+            self.committed_in_time = self.committed_in_time.saturating_sub(records);
+        }
+    }
+
     fn on_batch(&mut self, header: &record::BatchHeader, batch: &[u8]) {
         self.evidence.fetched_records += u64::from(header.record_count.unsigned_abs());
-        if self.evidence.has_producer_id.is_some() {
+        let is_of_others = |seed| mark::of(batch).is_none_or(|mark| mark.seed != seed);
+        if self.evidence.has_producer_id.is_some() || self.own_seed.is_some_and(is_of_others) {
             return;
         }
         self.evidence.has_producer_id = Some(header.producer_id >= 0);

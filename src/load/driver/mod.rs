@@ -25,6 +25,7 @@ pub mod inspect;
 mod leaders;
 pub mod load;
 mod log_starts;
+pub(crate) mod mark;
 mod merge;
 mod messages;
 mod metadata;

@@ -10,22 +10,38 @@ pub(crate) struct StandingTopic {
     exists: AtomicBool,
     /// Where the consumers of the next cell start, by partition.
     end_offsets: Vec<AtomicI64>,
+    /// Where it ended before the first cell, if it existed by then.
+    first_offsets: Vec<i64>,
 }
 
 impl StandingTopic {
     pub(crate) fn new(partitions: u32) -> StandingTopic {
         let end_offsets = (0..partitions).map(|_| AtomicI64::new(0)).collect();
-        StandingTopic { exists: AtomicBool::new(false), end_offsets }
+        StandingTopic { exists: AtomicBool::new(false), end_offsets, first_offsets: Vec::new() }
     }
 
-    /// A topic that an earlier run has loaded up to these offsets.
+    /// A topic that exists already, and holds records up to these offsets.
     pub(crate) fn ending_at(offsets: &[i64]) -> StandingTopic {
         let end_offsets = offsets.iter().copied().map(AtomicI64::new).collect();
-        StandingTopic { exists: AtomicBool::new(true), end_offsets }
+        StandingTopic {
+            exists: AtomicBool::new(true),
+            end_offsets,
+            first_offsets: offsets.to_vec(),
+        }
     }
 
     pub(super) fn exists(&self) -> bool {
         self.exists.load(Ordering::Relaxed)
+    }
+
+    /// Whether it may hold records that are not this run's.
+    pub(super) fn is_shared(&self) -> bool {
+        !self.first_offsets.is_empty()
+    }
+
+    /// No consumer reads below this offset, even after a truncation.
+    pub(super) fn first_offset(&self, partition: usize) -> Offset {
+        Offset(self.first_offsets.get(partition).copied().unwrap_or(0))
     }
 
     pub(super) fn end_offset(&self, partition: usize) -> Offset {

@@ -4,6 +4,7 @@ use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
 use super::connections::Clients;
+use super::given;
 use super::space::{TopicLoad, size};
 use super::target::{EARLY_EXPIRY, Plan, Target};
 use crate::analysis::report::numbers::latency;
@@ -12,6 +13,7 @@ use crate::config::units::show_duration;
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
 use crate::harness::runner::subject;
+use crate::load::client::given_topic::TopicFacts;
 use crate::load::client::inspection::Inspection;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::Need;
@@ -19,6 +21,7 @@ use crate::survey::run::existing::PlannedVerdict;
 
 /// Further topics of other runs are only counted.
 const LEFTOVERS_NAMED: usize = 3;
+const PARTITIONS_LISTED: usize = 64;
 
 /// What every run says first, the most important at the top.
 pub(crate) fn warnings(target: &Target<'_>, prefix: &str) -> Vec<String> {
@@ -40,12 +43,30 @@ pub(crate) fn warnings(target: &Target<'_>, prefix: &str) -> Vec<String> {
     lines.extend(
         found.undeletable.map(|reason| format!("This run cannot delete its topics: {reason}.")),
     );
+    lines.extend(shared_address(found));
     match &found.topics {
         Some(topics) => lines.extend(leftovers(&topics.names, prefix)),
         None => lines
             .push("The cluster did not list its topics, so their health is unknown.".to_owned()),
     }
     lines
+}
+
+/// A proxy can serve several brokers at one address, so this is no more than a suspicion.
+fn shared_address(found: &Inspection) -> Option<String> {
+    let endpoints = || found.brokers.iter().map(|broker| &broker.endpoint);
+    endpoints().filter(|it| found.unconfirmed.contains(&it.id)).find_map(|broker| {
+        let sharing = endpoints().filter(|other| other.address == broker.address);
+        let ids = Vec::from_iter(sharing.map(|other| other.id));
+        (ids.len() > 1).then(|| {
+            format!(
+                "The same address, {}, is advertised by {}. Unless a proxy routes each request, it \
+                 leads to only one of them, and the load will be stopped.",
+                broker.address,
+                broker_names(&ids)
+            )
+        })
+    })
 }
 
 pub(super) fn is_of_a_run(topic: &str, prefix: &str) -> bool {
@@ -95,15 +116,26 @@ pub(crate) fn inventory(found: &Inspection) -> Vec<String> {
 pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     let Plan { workload, external, volumes, .. } = plan;
     let counts = &workload.matrix.partitions;
+    let (subject, min_isr) = match &plan.given {
+        Some(topic) => (format!("Topic {}", topic.name), given::min_isr(topic)),
+        None => ("Planned".to_owned(), Some(workload.cluster.min_isr as u32)),
+    };
     let mut lines = vec![format!(
-        "Planned: partitions {}, replication factor {}, min ISR {}.",
+        "{subject}: partitions {}, replication factor {}, min ISR {}.",
         Vec::from_iter(counts.iter().map(u32::to_string)).join(" or "),
         workload.cluster.replication_factor,
-        workload.cluster.min_isr,
+        min_isr.map_or("unknown".to_owned(), |count| count.to_string()),
     )];
-    for (partition, replicas) in (0..counts[0]).zip(external.assignment()) {
+    if let (None, Some(settings)) = (&plan.given, &plan.topic_description) {
+        lines.push(format!("Topic settings: {settings}."));
+    }
+    for (partition, replicas) in (0..counts[0]).zip(external.assignment()).take(PARTITIONS_LISTED) {
         let ids = Vec::from_iter(replicas.iter().map(|id| id.0));
         lines.push(format!("Partition {partition}: {}.", broker_names(&ids)));
+    }
+    let placed = external.assignment().len().min(counts[0] as usize);
+    if placed > PARTITIONS_LISTED {
+        lines.push(format!("Partitions from {PARTITIONS_LISTED} on are not listed."));
     }
     if plan.unbroken.is_some() {
         let count = Clients::of(workload, external.load.fetch_connections as u32).connections();
@@ -147,16 +179,30 @@ pub(crate) fn quotas(target: &Target<'_>, need: &Need, is_dry_run: bool) -> Opti
 }
 
 /// `stored` is the most that one copy of `load` takes.
-pub(super) fn cost(load: TopicLoad, stored: f64, replicas: usize) -> String {
+pub(super) fn cost(
+    load: TopicLoad,
+    stored: f64,
+    replicas: usize,
+    readers: usize,
+    given: Option<&TopicFacts>,
+) -> String {
     let written = load.bytes_per_s * load.seconds;
-    let kept = if stored < written {
+    let topic = given.map_or("one new topic".to_owned(), |it| format!("the topic {}", it.name));
+    let reads = match readers {
+        0 => "does not read it back".to_owned(),
+        1 => "reads it back once".to_owned(),
+        count => format!("reads it back {count} times"),
+    };
+    let kept = if let Some(topic) = given {
+        given::remains(topic, replicas as f64 * stored)
+    } else if stored < written {
         format!("Retention keeps up to {} of that", size(replicas as f64 * stored))
     } else {
         "All of it may stay until the topic is deleted".to_owned()
     };
     format!(
-        "This takes {:.0} s and writes about {} over all replicas, to one new topic, and \
-         reads it back once. {kept}. Ctrl-C ends it early.",
+        "This takes {:.0} s and writes about {} over all replicas, to {topic}, and {reads}. \
+         {kept}. Ctrl-C ends it early.",
         load.seconds,
         size(replicas as f64 * written),
     )
@@ -182,6 +228,13 @@ pub(super) fn clients(need: &Need, verdict: &PlannedVerdict, cluster: &Cluster) 
             .connection_limit
             .map(|limit| format!("The load has fewer clients than planned: {limit}.")),
     );
+    if cluster.lacks_read {
+        lines.push(
+            "This user lacks the Read permission, so only the acknowledgements are judged."
+                .to_owned(),
+        );
+    }
+    lines.extend(cluster.unreached_in_words().map(|words| format!("Untested: {words}.")));
     lines
 }
 
@@ -205,7 +258,12 @@ pub(super) fn topic_notes(
         );
     }
     if found.undeletable.is_some() {
+        let is_the_users =
+            external.required_settings().iter().any(|(key, _)| key == "retention.ms");
         notes.push(match external.knows("retention.ms") {
+            _ if is_the_users => {
+                "One topic will stay, with the retention of --topic-config.".to_owned()
+            }
             true => format!(
                 "One topic will stay. Its records expire after {}.",
                 show_duration(EARLY_EXPIRY)

@@ -12,8 +12,11 @@ use super::Remote;
 use crate::config::workload::Workload;
 use crate::load::client::blocking::ClientError;
 
-/// These watch the free space, the broker's pauses, the topic's leaders and the other clients.
+/// These watch the free space, the broker's pauses, the topic's leaders and the other clients. The one
+/// that lists the other topics goes to a single broker, and is taken from its spare ones.
 const WATCHING: u32 = 4;
+/// Each further subscription fetches over one connection, and reads the metadata over another.
+const PER_SUBSCRIPTION: u32 = 2;
 /// A thread's producers and its consumers each read the metadata over a connection of their own.
 const METADATA_PER_THREAD: u32 = 2;
 /// This fraction of a broker's free connections is left to others. The value is a convention.
@@ -61,6 +64,7 @@ pub(crate) struct Clients {
     pub(crate) threads: u32,
     /// `load.connections`
     pub(crate) per_producer: u32,
+    pub(crate) further_subscriptions: u32,
 }
 
 impl Clients {
@@ -70,13 +74,15 @@ impl Clients {
             consumers,
             threads: workload.load.threads as u32,
             per_producer: workload.cells().first().map_or(1, |cell| cell.connections as u32),
+            further_subscriptions: workload.load.subscriptions.saturating_sub(1) as u32,
         }
     }
 
     /// The most that are open to one broker.
     pub(crate) fn connections(self) -> u32 {
         let threads = self.threads.min(self.producers);
-        let fetching = self.consumers.next_multiple_of(threads);
+        let fetching = self.consumers.next_multiple_of(threads)
+            + self.further_subscriptions * PER_SUBSCRIPTION;
         self.producers * self.per_producer + fetching + threads * METADATA_PER_THREAD + WATCHING
     }
 
@@ -152,7 +158,13 @@ mod tests {
 
     #[test]
     fn only_clients_that_the_user_did_not_ask_for_give_way_to_a_limit() {
-        let wanted = Clients { producers: 16, consumers: 8, threads: 1, per_producer: 1 };
+        let wanted = Clients {
+            producers: 16,
+            consumers: 8,
+            threads: 1,
+            per_producer: 1,
+            further_subscriptions: 0,
+        };
         let within = |answered, least| {
             let fitted = wanted.within(ConnectionLimit { broker: 1, answered }, least)?;
             assert!(answered - fitted.connections() >= answered / 4);
@@ -163,5 +175,9 @@ mod tests {
         assert_eq!(within(32, 16), Some((16, 2)));
         assert_eq!(within(14, 16), None);
         assert_eq!(within(9, 1), None);
+        assert_eq!(
+            Clients { further_subscriptions: 4, ..wanted }.connections(),
+            wanted.connections() + 8
+        );
     }
 }

@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use super::blind::{BlindSpot, BlindSpots};
 use super::space::{Volume, size};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
@@ -78,6 +79,7 @@ impl SpaceGuard {
         brokers: &[LiveBroker],
         volumes: &[Volume],
         stop: Arc<AtomicBool>,
+        blind: &BlindSpots,
     ) -> io::Result<SpaceGuard> {
         let mut threads = Periodic::default();
         let allowances = Arc::new(Allowances::new(volumes, stop));
@@ -87,13 +89,16 @@ impl SpaceGuard {
             let allowances = Arc::clone(&allowances);
             let mut kept = None::<Client>;
             let mut is_denied = false;
+            let mut sight = blind.readings_of(BlindSpot::FreeSpace { broker: endpoint.id });
             threads.add("free-space", INTERVAL, move |is_last| {
                 if is_last || is_denied {
-                    return;
+                    return sight.count(!is_denied);
                 }
                 let client = kept.take().map_or_else(|| endpoint.connect(&access, TIMEOUT), Ok);
                 let sent_bytes = allowances.limit.sent_bytes();
-                match client.and_then(|mut client| Ok((client.log_dirs()?, client))) {
+                let read = client.and_then(|mut client| Ok((client.log_dirs()?, client)));
+                sight.count(read.as_ref().is_ok_and(|(readings, _)| !readings.is_empty()));
+                match read {
                     Ok((readings, client)) => {
                         kept = Some(client);
                         for reading in readings {

@@ -14,7 +14,7 @@ const SHUT_OUT_TIMES: u32 = 2;
 /// One pause must not end a load. A search waits as long before it calls one overloaded.
 const SILENCE_S: f64 = 5.0;
 /// Derived: it is twice what a verdict puts down to a passing stall.
-const BACKLOG_S: f64 = 1.0;
+pub(super) const BACKLOG_S: f64 = 1.0;
 /// A high watermark advances by whole fetches, so its lag is compared over this time.
 const LAG_WINDOW_S: f64 = 3.0;
 
@@ -38,6 +38,19 @@ pub(crate) enum Sign {
     },
     /// A quota has decided the verdict, and others may share it.
     Throttled,
+    /// Someone else writes to the given topic.
+    ForeignRecord {
+        partition: i32,
+    },
+    /// These partitions of the given topic lack a leader or a member of their ISR.
+    OutOfSync {
+        partitions: usize,
+    },
+    /// The advertised address of `broker` leads to another one, or to one that lacks the topic.
+    Misrouted {
+        broker: i32,
+        reached: Option<i32>,
+    },
 }
 
 impl fmt::Display for Sign {
@@ -54,6 +67,25 @@ impl fmt::Display for Sign {
                 write!(f, "the followers of broker {broker} fell {seconds:.1} s behind")
             }
             Sign::Throttled => f.write_str("a quota throttled it, which other clients may share"),
+            Sign::ForeignRecord { partition } => {
+                write!(f, "a record that is not ackmark's arrived in partition {partition}")
+            }
+            Sign::OutOfSync { partitions } => {
+                write!(
+                    f,
+                    "the topic lacks a leader or a full ISR in {}",
+                    counted(*partitions, "partition")
+                )
+            }
+            Sign::Misrouted { broker, reached: None } => {
+                write!(
+                    f,
+                    "the address that broker {broker} advertises seems to lead to another cluster"
+                )
+            }
+            Sign::Misrouted { broker, reached: Some(reached) } => {
+                write!(f, "the address that broker {broker} advertises leads to broker {reached}")
+            }
         }
     }
 }
@@ -67,13 +99,20 @@ impl Sign {
             Sign::Silent { broker } => {
                 format!("read the log of broker {broker}, and repeat once it is healthy")
             }
-            Sign::UnderReplicated { .. } => {
+            Sign::UnderReplicated { .. } | Sign::OutOfSync { .. } => {
                 "find the broker that left the ISRs, and repeat once it is back".to_owned()
             }
             Sign::FollowersBehind { .. } => {
                 "check the network between the brokers, and num.replica.fetchers".to_owned()
             }
             Sign::Throttled => "raise this client's quota".to_owned(),
+            Sign::ForeignRecord { .. } => {
+                "find out who else uses the topic, and name one that is only for load tests"
+                    .to_owned()
+            }
+            Sign::Misrouted { .. } => {
+                "run ackmark where the advertised.listeners lead to their brokers".to_owned()
+            }
         }
     }
 

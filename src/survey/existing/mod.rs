@@ -1,14 +1,19 @@
 //! Loads a cluster that runs elsewhere and may be in use: `ackmark drive`.
 //!
-//! [`target`] plans a run by the rules of [`topic`], [`space`] and [`connections`], and [`briefing`] says
-//! what was found. [`verdict`] runs one load and [`search`] a series. They reach the cluster only through
-//! [`Remote`], behind which the tests put a simulated one. In [`real`], [`guard`] watches the free space,
-//! and [`watcher`] reads the signs by which [`harm`] ends a load.
+//! [`target`] plans a run by the rules of [`topic`] or [`given`], [`space`] and [`connections`], and
+//! [`briefing`] says what was found. [`verdict`] runs one load and [`search`] a series. They reach the
+//! cluster only through [`Remote`], behind which the tests put a simulated one. In [`real`], [`guard`]
+//! watches the free space, [`watcher`] reads the signs by which [`harm`] ends a load, and [`blind`]
+//! collects what they could not see.
 
+pub(crate) mod blind;
 pub(crate) mod briefing;
 pub(crate) mod connections;
+mod given;
 mod guard;
 pub(crate) mod harm;
+mod obstacles;
+mod other_topics;
 pub(crate) mod real;
 pub(crate) mod search;
 mod space;
@@ -19,6 +24,7 @@ pub(super) mod watcher;
 
 use std::time::Duration;
 
+use self::blind::BlindSpot;
 use self::connections::ConnectionLimit;
 use self::harm::Sign;
 use self::target::Plan;
@@ -32,6 +38,7 @@ use crate::harness::deployment::external::External;
 use crate::harness::runner::run::RunError;
 use crate::harness::runner::subject::TopicWishes;
 use crate::load::client::blocking::ClientError;
+use crate::load::client::given_topic::TopicFacts;
 use crate::load::client::inspection::Inspection;
 use crate::load::client::run_topics::TopicAdmin;
 
@@ -71,12 +78,20 @@ pub(crate) trait Remote: TopicAdmin {
     fn user(&self) -> Option<&str>;
     /// Finds out which topic the cluster would create for `workload`.
     fn probe(&self, workload: &Workload, wishes: TopicWishes) -> Result<External, ClientError>;
+    /// Connects to the brokers for a load that creates no topic.
+    fn reach(&self) -> Result<External, ClientError>;
+    /// Reads the existing topic `name` as it is now.
+    fn read_topic(&self, name: &str) -> Result<TopicFacts, ClientError>;
+    /// Writes one record without a key to it.
+    fn write_keyless(&self, name: &str) -> Result<(), ClientError>;
+    /// What the guards could not see during the loads so far.
+    fn blind_spots(&self) -> Vec<BlindSpot>;
     /// Opens `wanted` connections to each broker and closes them. Names the broker that answered the
     /// fewest, unless all were answered.
     fn count_connections(&self, wanted: u32) -> Result<Option<ConnectionLimit>, ClientError>;
     /// What is worse now than before the first load.
     fn trouble(&self) -> Option<Sign>;
-    /// Runs `plan` on a new topic, or on the last one if that could not be deleted.
+    /// Runs `plan` on the given topic, on a new one, or on the last one if that could not be deleted.
     fn load(&self, plan: Plan) -> Result<Loaded, DriveError>;
     /// Deletes the topics of the loads so far. Those that are left are tried again at the end.
     fn delete_topics(&self);

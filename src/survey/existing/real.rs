@@ -8,23 +8,30 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
+use super::blind::{BlindSpot, BlindSpots};
 use super::connections::ConnectionLimit;
 use super::guard::SpaceGuard;
 use super::harm::Sign;
+use super::other_topics::OtherTopics;
 use super::target::Plan;
-use super::watcher::{OtherTopics, WatchedLoad, Watcher, answer_timeout, knock};
-use super::{DriveError, Loaded, Remote};
+use super::topic::TopicChoice;
+use super::watcher::{WatchedLoad, Watcher, answer_timeout, knock};
+use super::{DriveError, Loaded, Remote, given};
 use crate::analysis::results::schema::{INTERRUPTED, RunResult};
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
 use crate::harness::live::Live;
 use crate::harness::runner::run::{self, RunError, Settings};
 use crate::harness::runner::subject::{self, Subject, TopicWishes};
+use crate::kafka::types::Offset;
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::gauges::LoadGauges;
-use crate::load::client::inspection::{Inspection, LiveBroker, in_parallel};
+use crate::load::client::given_topic::{TopicClient, TopicFacts};
+use crate::load::client::inspection::{Inspection, LiveBroker, RunTopic, in_parallel};
+use crate::load::client::rights::Operation;
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin, request_deletion};
+use crate::load::driver::mark;
 use crate::survey::capacity::End;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,6 +41,7 @@ const WAVE_MAX: usize = 16;
 /// How the command wants its loads run and shown.
 #[derive(Clone)]
 pub(crate) struct Conduct<'a> {
+    pub(crate) choice: TopicChoice,
     pub(crate) topics: RunTopics,
     pub(crate) keeps_topics: bool,
     /// Whether a verdict's load ends at a sign that other clients suffer.
@@ -53,6 +61,9 @@ pub(crate) struct RealCluster<'a> {
     /// Kafka frees a deleted topic's files only after a delay, so one guard watches all loads.
     guard: OnceCell<SpaceGuard>,
     others: Option<Arc<OtherTopics>>,
+    blind: BlindSpots,
+    /// How far the last load has looked for foreign records in the given topic.
+    read_ends: RefCell<Vec<i64>>,
     last: RefCell<Option<EarlierLoad>>,
 }
 
@@ -68,9 +79,15 @@ impl<'a> RealCluster<'a> {
         conduct: Conduct<'a>,
     ) -> Result<RealCluster<'a>, ClientError> {
         let run_id = Uuid::new_v4().to_string();
-        let found = Inspection::read(&access, servers, &conduct.topics.validated_name(&run_id))?;
-        let watches_topics = conduct.is_in_use && found.topics.is_some();
-        let others = watches_topics.then(|| Arc::new(OtherTopics::new(conduct.topics.prefix())));
+        let given = conduct.choice.given();
+        let new_name = conduct.topics.validated_name(&run_id);
+        let topic = given.map_or(RunTopic::New(&new_name), RunTopic::Given);
+        let found = Inspection::read(&access, servers, topic)?;
+        let blind = BlindSpots::default();
+        for broker in found.brokers.iter().filter(|broker| broker.log_dirs.is_err()) {
+            blind.add(BlindSpot::FreeSpace { broker: broker.endpoint.id });
+        }
+        let others = other_topics(&found, &conduct, &blind).map(Arc::new);
         Ok(RealCluster {
             conduct,
             access,
@@ -79,6 +96,8 @@ impl<'a> RealCluster<'a> {
             started: Instant::now(),
             guard: OnceCell::new(),
             others,
+            blind,
+            read_ends: RefCell::default(),
             last: RefCell::default(),
         })
     }
@@ -93,13 +112,14 @@ impl<'a> RealCluster<'a> {
             return Ok(guard);
         }
         let stop = Arc::clone(&self.conduct.stop);
-        let guard = SpaceGuard::start(&self.access, &self.found.brokers, &plan.volumes, stop)
-            .map_err(RunError::Thread)?;
+        let guard =
+            SpaceGuard::start(&self.access, &self.found.brokers, &plan.volumes, stop, &self.blind)
+                .map_err(RunError::Thread)?;
         Ok(self.guard.get_or_init(|| guard))
     }
 
     fn watch(&self, plan: &Plan, gauges: &Arc<LoadGauges>) -> Result<Option<Watcher>, RunError> {
-        let (Some(method), true) = (plan.unbroken, self.conduct.is_in_use) else { return Ok(None) };
+        let Some(method) = plan.unbroken else { return Ok(None) };
         let matrix = &plan.workload.matrix;
         let load = WatchedLoad {
             gauges: Arc::clone(gauges),
@@ -107,8 +127,10 @@ impl<'a> RealCluster<'a> {
             partitions: matrix.partitions[0],
             allowed_s: method.p99_limit.unwrap_or(plan.workload.load.linger).as_secs_f64(),
             others: self.others.clone(),
+            is_in_use: self.conduct.is_in_use,
+            blind: self.blind.clone(),
         };
-        Watcher::start(&self.access, &self.found.brokers, load).map(Some).map_err(RunError::Thread)
+        Watcher::start(&self.access, &self.found, load).map(Some).map_err(RunError::Thread)
     }
 
     /// A run id names its topics, so the id of the last load selects the topic that it left.
@@ -121,6 +143,16 @@ impl<'a> RealCluster<'a> {
                 last.run_id
             }
             Some(_) => Uuid::new_v4().to_string(),
+        }
+    }
+
+    fn topic_client<'b>(&'b self, name: &'b str) -> TopicClient<'b> {
+        TopicClient {
+            access: &self.access,
+            servers: self.servers(),
+            found: &self.found,
+            name,
+            read_ends: self.read_ends.borrow().clone(),
         }
     }
 
@@ -168,6 +200,29 @@ impl Remote for RealCluster<'_> {
         )
     }
 
+    fn reach(&self) -> Result<External, ClientError> {
+        let live = Client::bootstrap(&self.access, &self.servers(), TIMEOUT)?.peer();
+        let mut external = External::unasked(live, &self.access).with_brokers()?;
+        external.load.seed_offset = Uuid::new_v4().as_u64_pair().1;
+        Ok(external)
+    }
+
+    fn read_topic(&self, name: &str) -> Result<TopicFacts, ClientError> {
+        let topic = self.topic_client(name).read(mark::is_ackmarks)?;
+        if topic.logs().any(|log| log.has_unseen_records) {
+            self.blind.add(BlindSpot::UnreadRecords);
+        }
+        Ok(topic)
+    }
+
+    fn write_keyless(&self, name: &str) -> Result<(), ClientError> {
+        self.topic_client(name).write(&mark::keyless_batch())
+    }
+
+    fn blind_spots(&self) -> Vec<BlindSpot> {
+        self.blind.all()
+    }
+
     fn count_connections(&self, wanted: u32) -> Result<Option<ConnectionLimit>, ClientError> {
         let access = &self.access;
         let counts = in_parallel(Vec::from_iter(&self.found.brokers), |broker| {
@@ -187,22 +242,34 @@ impl Remote for RealCluster<'_> {
             return Some(Sign::Silent { broker });
         }
         // A broker that has just returned responds before it may lead again.
-        let mut client = Client::bootstrap(access, &self.servers(), TIMEOUT).ok()?;
+        let timeout = self.others.as_ref().map_or(TIMEOUT, |others| others.timeout);
+        let mut client = Client::bootstrap(access, &self.servers(), timeout).ok()?;
         let listed = client.endpoints().ok()?;
         if let Some(fenced) = endpoints.iter().find(|it| listed.iter().all(|live| live.id != it.id))
         {
             return Some(Sign::Silent { broker: fenced.id });
         }
-        let partitions = self.others.as_ref()?.shrunken(&mut client).ok()?;
+        if let Some(name) = self.conduct.choice.given()
+            && let Ok(topic) = self.topic_client(name).describe(self.found.rights)
+            && let Some(sign) = given::out_of_sync(&topic)
+        {
+            return Some(sign);
+        }
+        let listed = self.others.as_ref()?.shrunken(&mut client);
+        let partitions = listed.inspect_err(|_| self.blind.add(BlindSpot::UnlistedTopics)).ok()?;
         (partitions > 0).then_some(Sign::UnderReplicated { partitions })
     }
 
     fn load(&self, plan: Plan) -> Result<Loaded, DriveError> {
         let guard = self.guard(&plan)?;
         let live = (self.conduct.show)(&plan.workload)?;
-        let gauges = Arc::new(LoadGauges::new(plan.workload.matrix.partitions[0]));
+        let gauges = Arc::new(LoadGauges::new(
+            plan.workload.matrix.partitions[0],
+            plan.external.load.is_exclusive,
+        ));
+        gauges.consumed(plan.external.load.end_offsets.iter().flatten().copied().map(Offset));
         let watcher = self.watch(&plan, &gauges)?;
-        let Plan { workload, unbroken, mut external, .. } = plan;
+        let Plan { workload, unbroken, mut external, topic_description, .. } = plan;
         external.load.write_limit = Some(guard.limit());
         external.load.gauges = unbroken.map(|_| Arc::clone(&gauges));
         let run_id = self.next_run_id(&mut external);
@@ -217,6 +284,9 @@ impl Remote for RealCluster<'_> {
             &mut live.progress(),
         );
         let stop = watcher.and_then(Watcher::finish);
+        if gauges.is_exclusive {
+            self.read_ends.replace(gauges.consumed_ends());
+        }
         let mut end_offsets = gauges.acknowledged_ends();
         for (end, before) in end_offsets.iter_mut().zip(external.load.end_offsets.iter().flatten())
         {
@@ -229,6 +299,9 @@ impl Remote for RealCluster<'_> {
             self.conduct.topics.forget(topic);
         }
         let mut result = outcome?;
+        if let Some(description) = topic_description {
+            result.mark_topic(description);
+        }
         if let Some(reason) = guard.reason() {
             explain_stop(&mut result, &reason);
         }
@@ -247,6 +320,31 @@ impl Remote for RealCluster<'_> {
         }
         self.conduct.stop.load(Ordering::Relaxed).then_some(End::Interrupt)
     }
+}
+
+/// `None` if they are not watched. Adds to `blind` why they cannot be.
+fn other_topics(
+    found: &Inspection,
+    conduct: &Conduct<'_>,
+    blind: &BlindSpots,
+) -> Option<OtherTopics> {
+    if !conduct.is_in_use {
+        return None;
+    }
+    let Some(listed) = &found.topics else {
+        blind.add(BlindSpot::UnlistedTopics);
+        return None;
+    };
+    let others =
+        OtherTopics::new(conduct.topics.prefix(), conduct.choice.given(), listed.listing_time);
+    // A cluster leaves out what a login may not describe, and does not say that it did.
+    let is_restricted = found.rights.lacks(Operation::DescribeConfigs)
+        || found.rights.lacks(Operation::Delete)
+        || found.brokers.iter().any(|broker| broker.log_dirs.is_err());
+    if is_restricted && !listed.names.iter().any(|name| others.contains(name)) {
+        blind.add(BlindSpot::HiddenTopics);
+    }
+    Some(others)
 }
 
 fn count_connections(

@@ -1,4 +1,5 @@
-//! `ackmark drive --need max`: raises the load from below, on one new topic after another.
+//! `ackmark drive --need max`: raises the load from below, on one new topic after another or on the
+//! given one.
 //!
 //! Kafka frees a deleted topic's files only after a delay, so all loads together keep to the space that
 //! one verdict may take.
@@ -8,8 +9,9 @@ use std::time::Duration;
 use super::harm::Sign;
 use super::space::{headroom, size};
 use super::target::{Plan, Prepared, Target};
-use super::{DriveError, Question, briefing, verdict};
+use super::{DriveError, Question, briefing, given, verdict};
 use crate::config::units::show_duration;
+use crate::load::client::given_topic::TopicFacts;
 use crate::survey::capacity::series::{Attempt, Rig, Series};
 use crate::survey::capacity::{End, Goal};
 use crate::survey::need::Need;
@@ -27,6 +29,9 @@ pub(crate) struct ClusterSearch<'a> {
     /// The plan for one second of a load on the same topic.
     sample: &'a PlannedVerdict,
     goal: Goal,
+    given: Option<TopicFacts>,
+    /// Set once a foreign record has arrived in the given topic.
+    has_met_foreign_record: bool,
     /// What all replicas may write, and what sets that bound.
     bytes_max: (f64, End),
     /// Set if a load could not be run. The search keeps what it had found by then.
@@ -46,7 +51,16 @@ impl<'a> ClusterSearch<'a> {
             _ => (plan.room_bytes, End::Space),
         };
         let goal = question.options.goal.unwrap_or_default();
-        ClusterSearch { target, question, sample, goal, bytes_max, error: None }
+        ClusterSearch {
+            target,
+            question,
+            sample,
+            goal,
+            given: plan.given.clone(),
+            has_met_foreign_record: false,
+            bytes_max,
+            error: None,
+        }
     }
 
     /// The load at this share of `--up-to`.
@@ -65,9 +79,13 @@ impl<'a> ClusterSearch<'a> {
         let in_time = self.in_time_bytes();
         let bound =
             if in_time < self.bytes_max.0 { "--up-to for all of --budget" } else { self.bound() };
-        let topics = match self.target.found.undeletable {
-            Some(_) => "one new topic",
-            None => "a new topic for each load",
+        let bytes = in_time.min(self.bytes_max.0);
+        let topics = match (&self.given, self.target.found.undeletable) {
+            (Some(topic), _) => {
+                format!("the topic {}. {}", topic.name, given::remains(topic, bytes))
+            }
+            (None, Some(_)) => "one new topic".to_owned(),
+            (None, None) => "a new topic for each load".to_owned(),
         };
         format!(
             "The load doubles from about {} MB/s up to {} MB/s, and stops within seconds where the cluster \
@@ -76,7 +94,7 @@ impl<'a> ClusterSearch<'a> {
             megabytes(self.need_at(FIRST_SHARE).bytes_per_s),
             megabytes(heaviest.bytes_per_s),
             show_duration(self.question.budget),
-            size(in_time.min(self.bytes_max.0)),
+            size(bytes),
         )
     }
 
@@ -123,7 +141,12 @@ impl<'a> ClusterSearch<'a> {
             }
             _ => {}
         }
-        found.ok()
+        let mut found = found.ok()?;
+        if !found.survey.results.is_empty() {
+            found.survey.record.cluster.get_or_insert_default().blind_spots =
+                self.target.remote.blind_spots();
+        }
+        Some(found)
     }
 
     fn measure(&self, attempt: &Attempt) -> Result<SurveyRun, DriveError> {
@@ -154,6 +177,8 @@ impl Rig for ClusterSearch<'_> {
 
     fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End> {
         let measured = self.measure(attempt);
+        let stop = measured.as_ref().ok().and_then(|run| run.survey.record.stop());
+        self.has_met_foreign_record |= matches!(stop, Some(Sign::ForeignRecord { .. }));
         let has_run =
             |run: &SurveyRun| !run.survey.results.is_empty() || run.survey.record.stop().is_some();
         if !measured.as_ref().is_ok_and(has_run) && self.trouble().is_some() {
@@ -177,6 +202,6 @@ impl Rig for ClusterSearch<'_> {
     }
 
     fn halted(&self) -> Option<End> {
-        self.target.remote.halted()
+        self.target.remote.halted().or(self.has_met_foreign_record.then_some(End::OtherClients))
     }
 }

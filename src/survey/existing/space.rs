@@ -1,16 +1,19 @@
 //! Plans what a run stores on each of the brokers' volumes. It may take half of the free space.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::topic::CLEANUP_KEY;
 use crate::analysis::report::numbers::{megabytes, significant};
 use crate::analysis::results::culprit::broker_names;
 use crate::config::setup::producers::FRAMING_BYTES;
 use crate::config::workload::Workload;
+use crate::harness::deployment::kafka::RETENTION_KEY;
 use crate::kafka::types::BrokerId;
 use crate::load::client::endpoint::LogDir;
 use crate::load::client::inspection::{Defaults, LiveBroker};
 use crate::survey::system::KAFKA_SEGMENT_BYTES;
 
+pub(super) const SEGMENT_KEY: &str = "segment.bytes";
 /// Kafka's defaults of `log.retention.check.interval.ms` and `log.segment.delete.delay.ms`.
 const KAFKA_RETENTION_CHECK_MS: u64 = 300_000;
 const KAFKA_DELETE_DELAY_MS: u64 = 60_000;
@@ -38,35 +41,46 @@ impl TopicLoad {
     }
 }
 
-/// How a cluster applies a topic's `retention.bytes`.
+/// How a cluster applies a topic's retention. A limit that is absent or unknown is infinite.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Retention {
-    /// What a log may keep for good: the limit and a segment, since only whole ones are deleted.
-    pub(super) log_bytes: f64,
+    limit_bytes: f64,
+    limit_s: f64,
+    /// A log may keep this much beyond its limits for good, since only whole segments are deleted.
+    segment_bytes: f64,
     /// How long a segment may stay beyond that.
     pub(super) delay_s: f64,
 }
 
 impl Retention {
-    pub(super) fn of_kafka(limit_bytes: u64, defaults: &Defaults) -> Retention {
-        let delay_ms = defaults.retention_check_ms.unwrap_or(KAFKA_RETENTION_CHECK_MS) as f64
-            + defaults.delete_delay_ms.unwrap_or(KAFKA_DELETE_DELAY_MS) as f64;
-        let segment_bytes = defaults.segment_bytes.unwrap_or(KAFKA_SEGMENT_BYTES);
-        Retention { log_bytes: limit_bytes as f64 + segment_bytes as f64, delay_s: delay_ms / 1e3 }
+    /// That of a Kafka topic with these `settings`.
+    pub(super) fn of(settings: &BTreeMap<String, String>, defaults: &Defaults) -> Retention {
+        let number = |key: &str| settings.get(key)?.trim().parse::<u64>().ok();
+        let deletes = settings.get(CLEANUP_KEY).is_none_or(|policy| policy.contains("delete"));
+        let limit = |key| number(key).filter(|_| deletes).map_or(f64::INFINITY, |it| it as f64);
+        let check_ms = defaults.retention_check_ms.unwrap_or(KAFKA_RETENTION_CHECK_MS);
+        let delete_ms = number("file.delete.delay.ms").or(defaults.delete_delay_ms);
+        let segment_bytes = number(SEGMENT_KEY).or(defaults.segment_bytes);
+        Retention {
+            limit_bytes: limit(RETENTION_KEY),
+            limit_s: limit("retention.ms") / 1e3,
+            segment_bytes: segment_bytes.unwrap_or(KAFKA_SEGMENT_BYTES) as f64,
+            delay_s: (check_ms as f64 + delete_ms.unwrap_or(KAFKA_DELETE_DELAY_MS) as f64) / 1e3,
+        }
     }
 }
 
 /// The most that one copy of `topics` takes at any time.
-pub(super) fn stored_bytes(topics: &[TopicLoad], retention: Option<Retention>) -> f64 {
-    let kept = |log_bytes: f64| {
-        topics.iter().fold(0.0, |sum, topic| {
-            sum + (topic.bytes_per_s * topic.seconds).min(f64::from(topic.partitions) * log_bytes)
-        })
+pub(super) fn stored_bytes(topics: &[TopicLoad], retention: Retention) -> f64 {
+    let written = |topic: &TopicLoad| topic.bytes_per_s * topic.seconds;
+    let kept = |topic: &TopicLoad| {
+        let logs = f64::from(topic.partitions);
+        let limit = (logs * retention.limit_bytes).min(topic.bytes_per_s * retention.limit_s);
+        written(topic).min(limit + logs * retention.segment_bytes)
     };
     let fastest = topics.iter().map(|topic| topic.bytes_per_s).fold(0.0, f64::max);
-    let retained =
-        retention.map_or(f64::INFINITY, |rule| kept(rule.log_bytes) + fastest * rule.delay_s);
-    retained.min(kept(f64::INFINITY))
+    let retained = topics.iter().map(kept).sum::<f64>() + fastest * retention.delay_s;
+    retained.min(topics.iter().fold(0.0, |sum, topic| sum + written(topic)))
 }
 
 /// Where the replicas go.
@@ -275,11 +289,24 @@ mod tests {
 
     #[test]
     fn retention_counts_only_in_a_run_that_outlasts_a_segment_and_kafkas_delays() {
-        let retention = Some(Retention::of_kafka(1 << 30, &Defaults::default()));
-        let stored = |seconds| {
-            stored_bytes(&[TopicLoad { partitions: 2, bytes_per_s: 1e8, seconds }], retention)
-        };
-        assert_eq!(stored(300.0), 300e8);
-        assert_eq!(stored(7_200.0), 360e8 + 4.0 * f64::from(1 << 30));
+        let limit = [("retention.bytes", "1073741824")];
+        assert_eq!(stored(&limit, 300.0), 300e8);
+        assert_eq!(stored(&limit, 7_200.0), 360e8 + 4.0 * f64::from(1 << 30));
+    }
+
+    #[test]
+    fn the_settings_of_a_topic_decide_what_it_keeps() {
+        let brief =
+            [("retention.ms", "10000"), (SEGMENT_KEY, "50000000"), ("file.delete.delay.ms", "0")];
+        assert_eq!(stored(&brief, 7_200.0), 311e8);
+        assert_eq!(stored(&[("retention.bytes", "-1"), ("retention.ms", "-1")], 7_200.0), 7_200e8);
+        assert_eq!(stored(&[("retention.bytes", "1"), (CLEANUP_KEY, "")], 7_200.0), 7_200e8);
+    }
+
+    /// What two partitions keep of 100 MB/s.
+    fn stored(settings: &[(&str, &str)], seconds: f64) -> f64 {
+        let settings = settings.iter().map(|&(key, value)| (key.to_owned(), value.to_owned()));
+        let retention = Retention::of(&settings.collect(), &Defaults::default());
+        stored_bytes(&[TopicLoad { partitions: 2, bytes_per_s: 1e8, seconds }], retention)
     }
 }

@@ -1,17 +1,18 @@
-//! A cluster that has been read, and the plan of a run on it. Nothing here changes the cluster.
+//! A cluster that has been read, and the plan of a run on it. Planning changes nothing in the cluster.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::connections::{Clients, Room, consumers_for};
-use super::space::{self, Placement, Retention, TopicLoad, Volume, size};
+use super::given::{self, Terms};
+use super::obstacles::{self, Obstacle};
+use super::space::{self, Placement, Retention, SEGMENT_KEY, TopicLoad, Volume, size};
+use super::topic::TopicChoice;
 use super::{DriveError, Question, Remote, briefing, topic};
-use crate::analysis::results::culprit::broker_names;
-use crate::config::workload::Workload;
+use crate::config::workload::{Partitioner, Workload};
 use crate::harness::deployment::external::External;
-use crate::harness::deployment::kafka::RETENTION_KEY;
-use crate::harness::runner::cell::HWM_GATE;
+use crate::harness::runner::cell::{self, HWM_GATE};
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::Method;
@@ -19,8 +20,10 @@ use crate::harness::runner::subject::{self, TopicWishes};
 use crate::kafka::types::ErrorCode;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::errors;
+use crate::load::client::given_topic::TopicFacts;
 use crate::load::client::inspection::{Defaults, Inspection};
 use crate::load::client::quotas::{DRIVER_CLIENT_ID, FETCH_BYTES, Quota};
+use crate::load::client::rights::Operation;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::counted;
@@ -30,6 +33,8 @@ use crate::survey::run::existing::{PlannedVerdict, RunLength};
 /// The records of a topic that is left behind expire after this time, and sooner if it cannot be deleted.
 const EXPIRY: Duration = Duration::from_secs(3_600);
 pub(super) const EARLY_EXPIRY: Duration = Duration::from_secs(300);
+/// No load begins on an older reading of a given topic.
+const READING_AGE_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct Target<'a> {
     pub(super) remote: &'a dyn Remote,
@@ -37,7 +42,11 @@ pub(crate) struct Target<'a> {
     /// What a verdict stores of it.
     pub(super) cluster: Cluster,
     is_dry_run: bool,
+    choice: TopicChoice,
     room: RefCell<Room>,
+    /// The terms on which the given topic was admitted, once it was.
+    terms: Cell<Option<Terms>>,
+    has_taken_keyless_record: Cell<bool>,
 }
 
 pub(crate) enum Prepared {
@@ -46,11 +55,20 @@ pub(crate) enum Prepared {
     Planned(Box<(PlannedVerdict, Plan)>),
 }
 
+impl Prepared {
+    fn known(verdict: PlannedVerdict) -> Prepared {
+        Prepared::Known(Box::new(verdict.finish(None)))
+    }
+}
+
 pub(crate) struct Plan {
     pub(crate) workload: Workload,
     /// Set for a verdict.
     pub(crate) unbroken: Option<Method>,
     pub(crate) external: External,
+    pub(super) given: Option<TopicFacts>,
+    /// Only results that agree in it form a series.
+    pub(super) topic_description: Option<String>,
     pub(super) volumes: Vec<Volume>,
     /// What all replicas may store before a volume has lost half of its free space.
     pub(super) room_bytes: f64,
@@ -71,11 +89,13 @@ impl Plan {
     }
 }
 
-/// A verdict that needs no run: its outcome, the reason and the advice.
-type Obstacle = (Outcome, String, String);
-
 impl<'a> Target<'a> {
-    pub(crate) fn new(remote: &'a dyn Remote, servers: String, is_dry_run: bool) -> Target<'a> {
+    pub(crate) fn new(
+        remote: &'a dyn Remote,
+        servers: String,
+        choice: TopicChoice,
+        is_dry_run: bool,
+    ) -> Target<'a> {
         let found = remote.found();
         let cluster = Cluster {
             bootstrap: servers,
@@ -87,9 +107,21 @@ impl<'a> Target<'a> {
                 .as_ref()
                 .map_or(0, |topics| topics.under_replicated_partitions),
             round_trip_ms: Some(found.round_trip().as_secs_f64() * 1e3),
+            given_topic: choice.given().map(str::to_owned),
+            topic_settings: choice.settings(),
+            lacks_read: found.rights.lacks(Operation::Read),
             ..Cluster::default()
         };
-        Target { remote, found, cluster, is_dry_run, room: RefCell::default() }
+        Target {
+            remote,
+            found,
+            cluster,
+            is_dry_run,
+            choice,
+            room: RefCell::default(),
+            terms: Cell::default(),
+            has_taken_keyless_record: Cell::default(),
+        }
     }
 
     /// The quotas on the producers of `need` and on its consumers; `None` if they are not shown.
@@ -116,54 +148,19 @@ impl<'a> Target<'a> {
         question: &Question<'_>,
         length: RunLength,
     ) -> Result<Prepared, DriveError> {
-        let known = |verdict: PlannedVerdict| Ok(Prepared::Known(Box::new(verdict.finish(None))));
-        let (mut verdict, cluster) = self.choose(question, length)?;
-        let Some((workload, method)) = verdict.load() else { return known(verdict) };
-
-        let replicas = workload.cluster.replication_factor;
-        let endpoints = Vec::from_iter(self.found.brokers.iter().map(|broker| &broker.endpoint));
-        let wishes = TopicWishes {
-            expiry: Some(if self.found.undeletable.is_some() { EARLY_EXPIRY } else { EXPIRY }),
-            assignment: topic::assignment(&endpoints, replicas),
-            ..TopicWishes::default()
-        };
-        let mut external = self.probe(&workload, wishes)?;
-        external.load.fetch_connections = cluster.fetch_connections as usize;
-        if let Some(refusal @ ClientError::Refused { error, .. }) = external.refusal()
-            && let Some(advice) = advice_on_refusal(error)
-        {
-            verdict.decide(Outcome::Inconclusive, refusal.to_string(), advice);
-            return known(verdict);
+        match &self.choice {
+            TopicChoice::New(_) => self.plan_on_new_topic(question, length),
+            TopicChoice::Given { name, mixes_records } => {
+                self.plan_on_given_topic(question, length, name, *mixes_records)
+            }
         }
-
-        let seconds = (workload.load.warmup + workload.load.duration).as_secs_f64();
-        let partitions = workload.matrix.partitions[0];
-        let load = TopicLoad { partitions, bytes_per_s: verdict.copy_bytes_per_s, seconds };
-        let stored = space::stored_bytes(&[load], self.retention(&workload, &external));
-        let placement =
-            Placement::Topic { partitions: partitions as usize, assignment: external.assignment() };
-        let volumes = space::plan(&self.found.brokers, replicas, stored, placement);
-        let mut announcement = vec![briefing::cost(load, stored, replicas)];
-        announcement.extend(briefing::clients(question.need, &verdict, &cluster));
-        let plan = Plan {
-            unbroken: Some(method),
-            room_bytes: replicas as f64 * stored * space::headroom(&volumes),
-            topic_notes: briefing::topic_notes(self.found, &workload, &external),
-            workload,
-            external,
-            volumes,
-            announcement,
-        };
-        Ok(Prepared::Planned(Box::new((verdict, plan))))
     }
 
-    /// Chooses the replication and the clients.
-    fn choose(
+    fn plan_on_new_topic(
         &self,
         question: &Question<'_>,
         length: RunLength,
-    ) -> Result<(PlannedVerdict, Cluster), DriveError> {
-        let Question { need, options, replication, budget } = *question;
+    ) -> Result<Prepared, DriveError> {
         let Inspection { brokers, fenced, unreachable, defaults, .. } = self.found;
         let listed = (brokers.len() + fenced.len() + unreachable.len()) as u32;
         let replicated = |(replicas, min_isr)| Cluster {
@@ -171,33 +168,194 @@ impl<'a> Target<'a> {
             min_isr: Some(min_isr),
             ..self.cluster.clone()
         };
+        let (replicas, min_isr) = question.replication.choose(listed, defaults);
+        let mut cluster = replicated((replicas, min_isr));
+        let usual = replicated(question.replication.choose(listed, &Defaults::default()));
+        let obstacle = obstacles::of_new_topic(&cluster, replicas, min_isr);
+        let mut verdict = self.choose_clients(question, length, &mut cluster, &usual, obstacle)?;
+        let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
+
+        let endpoints = Vec::from_iter(self.found.brokers.iter().map(|broker| &broker.endpoint));
+        let wishes = TopicWishes {
+            expiry: Some(if self.found.undeletable.is_some() { EARLY_EXPIRY } else { EXPIRY }),
+            assignment: topic::assignment(&endpoints, replicas as usize),
+            ..TopicWishes::default()
+        };
+        let external = self.probe(&workload, wishes)?;
+        if let Some(refusal @ ClientError::Refused { error, .. }) = external.refusal()
+            && let Some(advice) = advice_on_refusal(error)
+        {
+            verdict.decide(Outcome::Inconclusive, refusal.to_string(), advice);
+            return Ok(Prepared::known(verdict));
+        }
+        let topic_notes = briefing::topic_notes(self.found, &workload, &external);
+        let plan = self.plan_load(question.need, &verdict, &cluster, workload, external, None);
+        Ok(Prepared::Planned(Box::new((
+            verdict,
+            Plan { unbroken: Some(method), topic_notes, ..plan },
+        ))))
+    }
+
+    /// The topic is read anew for each load, since others may have used or changed it meanwhile.
+    fn plan_on_given_topic(
+        &self,
+        question: &Question<'_>,
+        length: RunLength,
+        name: &str,
+        mixes_records: bool,
+    ) -> Result<Prepared, DriveError> {
+        let read = || -> Result<TopicFacts, DriveError> {
+            let topic = self.remote.read_topic(name)?;
+            given::check(&topic, question, self.found).map_err(|problem| refusal(name, problem))?;
+            Ok(topic)
+        };
+        let mut topic = read()?;
+        let read_at = self.remote.elapsed();
+        let need =
+            &Need { partitions: Some(topic.partitions.len() as u32), ..question.need.clone() };
+        let question = &Question { need, ..*question };
+        let replicas = given::replicas(&topic);
+        let brokers = self.found.brokers.iter().map(|broker| broker.endpoint.id);
+        let usual = Cluster {
+            replication_factor: Some(replicas),
+            min_isr: given::min_isr(&topic).map(|count| count.min(replicas)),
+            topic_settings: topic.overrides.clone(),
+            unreached: brokers.filter(|id| !topic.has_replica_on(*id)).collect(),
+            lacks_read: topic.rights.lacks(Operation::Read),
+            ..self.cluster.clone()
+        };
+        let mut cluster = usual.clone();
+        let obstacle = obstacles::of_given_topic(&cluster, &topic);
+        let mut verdict = self.choose_clients(question, length, &mut cluster, &usual, obstacle)?;
+
+        // Finding a broker's limit takes seconds, in which a record may have arrived.
+        if self.remote.elapsed() > read_at + READING_AGE_MAX {
+            topic = read()?;
+            if let Some((outcome, reason, advice)) = obstacles::of_given_topic(&cluster, &topic) {
+                verdict.decide(outcome, reason, advice);
+            }
+        }
+        let load = &verdict.workload().load;
+        let has_keys =
+            matches!(load.partitioner, Partitioner::KeyRandom | Partitioner::KeyRoundRobin);
+        let terms = match self.terms.get() {
+            // The other producers fill it too, and its limit may have been lowered.
+            Some(Terms::Mixed) if given::shows_sizes(&topic) => {
+                Terms::for_mixing(&topic, verdict.copy_bytes(), has_keys)
+            }
+            Some(admitted) => admitted,
+            None if mixes_records => {
+                Terms::for_mixing(&topic, verdict.copy_bytes_max(question), has_keys)
+            }
+            None => Terms::Exclusive,
+        };
+        match self.terms.get().and_then(|admitted| admitted.breach(&topic)) {
+            Some(sign) => verdict.stopped(sign, false),
+            None => {
+                terms.check(&topic, load.subscriptions).map_err(|problem| refusal(name, problem))?
+            }
+        }
+        self.terms.set(Some(terms));
+        let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
+
+        let mut external = self.remote.reach()?.on_given_topic(&topic, own_settings(&workload));
+        external.load.is_exclusive = terms != Terms::Mixed;
+        let topic_notes = given::notes(&topic, terms);
+        let plan = self.plan_load(need, &verdict, &cluster, workload, external, Some(topic));
+        Ok(Prepared::Planned(Box::new((
+            verdict,
+            Plan { unbroken: Some(method), topic_notes, ..plan },
+        ))))
+    }
+
+    /// Sends the first record to a given topic that hides its settings. Every other check comes before.
+    pub(super) fn rule_out_compaction(&self, plan: &Plan) -> Result<(), DriveError> {
+        if let Some(topic) = plan.given.as_ref().filter(|topic| given::may_be_compacted(topic))
+            && !self.has_taken_keyless_record.get()
+            && self.remote.halted().is_none()
+        {
+            self.remote.write_keyless(&topic.name).map_err(|error| {
+                given::compaction_shown_by(&error)
+                    .map_or(error.into(), |it| refusal(&topic.name, it))
+            })?;
+            self.has_taken_keyless_record.set(true);
+        }
+        Ok(())
+    }
+
+    /// Plans the consumers and the space of a verdict's load.
+    fn plan_load(
+        &self,
+        need: &Need,
+        verdict: &PlannedVerdict,
+        cluster: &Cluster,
+        workload: Workload,
+        mut external: External,
+        given: Option<TopicFacts>,
+    ) -> Plan {
+        external.load.fetch_connections = cluster.fetch_connections as usize;
+        external.load.skips_reads = cluster.lacks_read;
+        let assignment = external.assignment();
+        let replicas =
+            assignment.iter().map(Vec::len).fold(workload.cluster.replication_factor, usize::max);
+        let seconds = (workload.load.warmup + workload.load.duration).as_secs_f64();
+        let partitions = workload.matrix.partitions[0];
+        let load = TopicLoad { partitions, bytes_per_s: verdict.copy_bytes_per_s, seconds };
+        let stored =
+            space::stored_bytes(&[load], self.retention(&workload, &external, given.as_ref()));
+        let placement = Placement::Topic { partitions: partitions as usize, assignment };
+        let volumes = space::plan(&self.found.brokers, replicas, stored, placement);
+        let readers = if cluster.lacks_read { 0 } else { workload.load.subscriptions };
+        let mut announcement =
+            vec![briefing::cost(load, stored, replicas, readers, given.as_ref())];
+        announcement.extend(briefing::clients(need, verdict, cluster));
+        Plan {
+            unbroken: None,
+            room_bytes: replicas as f64 * stored * space::headroom(&volumes),
+            topic_notes: Vec::new(),
+            topic_description: cluster.topic_description(),
+            given,
+            workload,
+            external,
+            volumes,
+            announcement,
+        }
+    }
+
+    /// Notes the clients in `cluster`. The verdict continues the series of one on `usual`.
+    fn choose_clients(
+        &self,
+        question: &Question<'_>,
+        length: RunLength,
+        cluster: &mut Cluster,
+        usual: &Cluster,
+        mut obstacle: Option<Obstacle>,
+    ) -> Result<PlannedVerdict, DriveError> {
+        let Question { need, options, budget, .. } = *question;
         let plan = |cluster: &Cluster, need: &Need| {
             PlannedVerdict::new(cluster.clone(), need, options, budget, length)
         };
-
-        let (replicas, min_isr) = replication.choose(listed, defaults);
-        let mut cluster = replicated((replicas, min_isr));
         cluster.quotas = self
             .quotas(need)
             .map(|all| all.into_iter().map(|(key, quota)| (key, quota.value)).collect());
-        let mut obstacle = obstacle(&cluster, replicas, min_isr);
-        if obstacle.is_none()
-            && let Some((workload, _)) = plan(&cluster, need)?.load()
-        {
-            obstacle = self.fit_clients(&mut cluster, need, &workload)?;
+        let unfitted = plan(cluster, need)?;
+        if cluster.lacks_read {
+            obstacle = obstacle.or_else(|| obstacles::without_reads(need, unfitted.workload()));
         }
-        let mut verdict = plan(&cluster, need)?;
+        if obstacle.is_none()
+            && let Some((workload, _)) = unfitted.load()
+        {
+            obstacle = self.fit_clients(cluster, need, &workload)?;
+        }
+        let mut verdict = plan(cluster, need)?;
         // Neither the cluster's defaults nor the room that more producers take start a new series.
         let mut lone = need.clone();
         lone.setup.producers.count = Some(1);
-        verdict.continue_series_of(plan(
-            &replicated(replication.choose(listed, &Defaults::default())),
-            &lone,
-        )?);
+        verdict.continue_series_of(plan(usual, &lone)?);
         if let Some((outcome, reason, advice)) = obstacle {
             verdict.decide(outcome, reason, advice);
         }
-        Ok((verdict, cluster))
+        Ok(verdict)
     }
 
     /// Scales the consumers of `workload` to the distance, and all its clients to the brokers' limits.
@@ -242,11 +400,12 @@ impl<'a> Target<'a> {
         if let Some((_, error)) = self.found.unreachable.first() {
             return Err(DriveError::Failed(with_sources(error)));
         }
-        let external = self.probe(&workload, TopicWishes::default())?;
+        let mut external = self.probe(&workload, TopicWishes::default())?;
+        external.load.skips_reads = self.cluster.lacks_read;
         subject::check_factors(&workload, &external).map_err(RunError::from)?;
         let load = TopicLoad::all(&workload);
         let replicas = workload.cluster.replication_factor;
-        let stored = space::stored_bytes(&load, self.retention(&workload, &external));
+        let stored = space::stored_bytes(&load, self.retention(&workload, &external, None));
         let volumes = space::plan(&self.found.brokers, replicas, stored, Placement::Even);
         let mut announcement = Vec::new();
         if !load.is_empty() {
@@ -260,11 +419,19 @@ impl<'a> Target<'a> {
                 "The cells without a fixed rate write as much as the cluster takes.".to_owned(),
             );
         }
+        if self.cluster.lacks_read && workload.load.subscriptions > 0 {
+            announcement.push(
+                "This user lacks the Read permission, so only the acknowledgements are measured."
+                    .to_owned(),
+            );
+        }
         let room_bytes = replicas as f64 * stored * space::headroom(&volumes);
         Ok(Plan {
             workload,
             unbroken: None,
             external,
+            given: None,
+            topic_description: self.cluster.topic_description(),
             volumes,
             room_bytes,
             announcement,
@@ -272,28 +439,70 @@ impl<'a> Target<'a> {
         })
     }
 
-    fn probe(&self, workload: &Workload, wishes: TopicWishes) -> Result<External, ClientError> {
+    /// Fails if a right is missing, or if the cluster does not know one of the user's settings.
+    fn probe(&self, workload: &Workload, wishes: TopicWishes) -> Result<External, DriveError> {
+        let denied = |missing: &str| {
+            Err(DriveError::Failed(format!(
+                "this user lacks the {missing} on the topics of --topic-prefix \
+                 (TOPIC_AUTHORIZATION_FAILED): grant Create, Describe, Write, Read and Delete there, \
+                 choose another prefix, or get a verdict on an existing topic with --topic NAME"
+            )))
+        };
+        if self.found.rights.lacks(Operation::Describe) {
+            return denied("Describe, Write and Read permissions");
+        }
+        if self.found.rights.lacks(Operation::Write) {
+            return denied("Write permission");
+        }
         let wishes = TopicWishes {
             avoids_compaction: self.found.defaults.compacts != Some(false),
             is_dry_run: self.is_dry_run,
+            settings: self.choice.settings(),
             ..wishes
         };
-        self.remote.probe(workload, wishes)
-    }
-
-    fn retention(&self, workload: &Workload, external: &External) -> Option<Retention> {
-        let limit_bytes = workload.cluster.retention_bytes?;
-        let defaults = &self.found.defaults;
-        if !external.knows(RETENTION_KEY) {
-            None
-        } else if external.knows(HWM_GATE) {
-            // ackmark's brokers delete a segment as soon as it exceeds the limit.
-            let segment_bytes = defaults.segment_bytes.unwrap_or(workload.cluster.segment_bytes);
-            Some(Retention { log_bytes: limit_bytes as f64 + segment_bytes as f64, delay_s: 0.0 })
-        } else {
-            Some(Retention::of_kafka(limit_bytes, defaults))
+        let external = self.remote.probe(workload, wishes)?;
+        match (external.refusal(), self.cluster.topic_description()) {
+            (Some(ClientError::Refused { error, .. }), _) if errors::is_unauthorized(error) => {
+                denied("Create permission")
+            }
+            (
+                Some(refusal @ ClientError::Refused { error: ErrorCode::InvalidConfig, .. }),
+                Some(settings),
+            ) => Err(DriveError::Unusable(format!("--topic-config {settings}: {refusal}"))),
+            _ => Ok(external),
         }
     }
+
+    fn retention(
+        &self,
+        workload: &Workload,
+        external: &External,
+        given: Option<&TopicFacts>,
+    ) -> Retention {
+        let defaults = &self.found.defaults;
+        let mut settings = match given {
+            Some(topic) => topic.settings.clone(),
+            None => BTreeMap::from_iter(external.topic_settings(&own_settings(workload))),
+        };
+        if !external.knows(HWM_GATE) {
+            return Retention::of(&settings, defaults);
+        }
+        let segment_bytes = defaults.segment_bytes.unwrap_or(workload.cluster.segment_bytes);
+        settings.entry(SEGMENT_KEY.to_owned()).or_insert_with(|| segment_bytes.to_string());
+        let mut retention = Retention::of(&settings, defaults);
+        // ackmark's brokers delete a segment as soon as it exceeds the limit.
+        retention.delay_s = 0.0;
+        retention
+    }
+}
+
+/// The settings that `workload` asks of its first topic.
+fn own_settings(workload: &Workload) -> Vec<(String, String)> {
+    workload.cells().first().map(|first| cell::topic_configs(workload, first)).unwrap_or_default()
+}
+
+fn refusal(topic: &str, problem: String) -> DriveError {
+    DriveError::Unusable(format!("--topic {topic}: {problem}"))
 }
 
 /// Set if a topic that was refused with `error` leaves the verdict open, and is no failure of the command.
@@ -301,55 +510,4 @@ pub(super) fn advice_on_refusal(error: ErrorCode) -> Option<String> {
     let is_of_its_shape =
         matches!(error, ErrorCode::PolicyViolation | ErrorCode::InvalidReplicationFactor);
     if is_of_its_shape { errors::advice(error).map(str::to_owned) } else { None }
-}
-
-/// Set if `cluster` cannot keep a topic's replicas in sync.
-fn obstacle(cluster: &Cluster, replicas: u32, min_isr: u32) -> Option<Obstacle> {
-    if !cluster.unreachable.is_empty() {
-        let names = broker_names(&cluster.unreachable);
-        let reason = format!("{names} stopped, died or cannot be reached from here");
-        let advice = format!("check the process and the advertised.listeners of {names}");
-        return Some((Outcome::Inconclusive, reason, advice));
-    }
-    let live = cluster.brokers;
-    if live >= replicas {
-        return None;
-    }
-    let reason = format!(
-        "a topic of {replicas} replicas with min ISR {min_isr} needs {replicas} live brokers, and it has {live}"
-    );
-    let weaker = format!("--replication-factor {live} --min-isr {}", min_isr.min(live));
-    if cluster.fenced.is_empty() {
-        return Some((Outcome::Inconclusive, reason, format!("add brokers, or use {weaker}")));
-    }
-    // With enough brokers for the min ISR, the existing topics may still carry the load.
-    let outcome = if live < min_isr { Outcome::Fails } else { Outcome::Inconclusive };
-    let names = broker_names(&cluster.fenced);
-    Some((outcome, reason, format!("start {names}, or judge the rest with {weaker}")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_cluster_without_a_live_broker_for_each_replica_is_not_loaded() {
-        for (brokers, fenced, unreachable, expected) in [
-            (3, vec![4], vec![], None),
-            (2, vec![3], vec![], Some((Outcome::Inconclusive, "start broker 3,"))),
-            (1, vec![2, 3], vec![], Some((Outcome::Fails, "start brokers 2, 3,"))),
-            (1, vec![], vec![], Some((Outcome::Inconclusive, "--replication-factor 1"))),
-            (3, vec![], vec![4], Some((Outcome::Inconclusive, "of broker 4"))),
-        ] {
-            match (
-                obstacle(&Cluster { brokers, fenced, unreachable, ..Cluster::default() }, 3, 2),
-                expected,
-            ) {
-                (Some((outcome, _, advice)), Some((wanted, words))) => {
-                    assert!(outcome == wanted && advice.contains(words), "{outcome:?}: {advice}");
-                }
-                (found, _) => assert!(found.is_none() && expected.is_none(), "{found:?}"),
-            }
-        }
-    }
 }

@@ -1,4 +1,4 @@
-//! Chooses the replication of a verdict's topic, and places its replicas.
+//! What the user asks of the topic. For a new one, chooses the replication and places the replicas.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,36 @@ use crate::load::client::inspection::Defaults;
 
 /// The replication factor that Kafka's documentation advises.
 const USUAL_REPLICAS: u32 = 3;
+
+pub(crate) const CLEANUP_KEY: &str = "cleanup.policy";
+pub(crate) const MIN_ISR_KEY: &str = "min.insync.replicas";
+
+/// Which topics get the load.
+#[derive(Clone, Debug)]
+pub(crate) enum TopicChoice {
+    /// The run creates them, with these settings in place of its own.
+    New(BTreeMap<String, String>),
+    Given {
+        name: String,
+        mixes_records: bool,
+    },
+}
+
+impl TopicChoice {
+    pub(crate) fn given(&self) -> Option<&str> {
+        match self {
+            TopicChoice::New(_) => None,
+            TopicChoice::Given { name, .. } => Some(name),
+        }
+    }
+
+    pub(crate) fn settings(&self) -> BTreeMap<String, String> {
+        match self {
+            TopicChoice::New(settings) => settings.clone(),
+            TopicChoice::Given { .. } => BTreeMap::new(),
+        }
+    }
+}
 
 /// What the user asked for.
 #[derive(Clone, Copy, Debug, Default)]

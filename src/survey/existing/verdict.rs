@@ -16,7 +16,10 @@ pub(crate) fn run(
     mut verdict: PlannedVerdict,
     plan: Plan,
 ) -> Result<SurveyRun, DriveError> {
-    let error = match target.remote.load(plan) {
+    target.rule_out_compaction(&plan)?;
+    let loaded = target.remote.load(plan);
+    verdict.note_blind_spots(target.remote.blind_spots());
+    let error = match loaded {
         Ok(Loaded { result, stop: None }) => return Ok(verdict.finish(Some(result))),
         Ok(Loaded { result, stop: Some(sign) }) => {
             let mut repeats = result.cells.iter().flat_map(|cell| &cell.repeats);

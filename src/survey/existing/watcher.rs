@@ -1,26 +1,32 @@
-//! Reads the signs of [`harm`] during a load, on one thread for each broker.
+//! Reads the signs of [`harm`] during a load, on one thread for each broker and one for each other reading.
 
 use std::io;
+use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::briefing::is_of_a_run;
-use super::harm::{self, Harm, IsrBaseline, Knock, Sign};
+use kafka_protocol::messages::TopicName;
+
+use super::blind::{BlindSpot, BlindSpots, Readings};
+use super::harm::{self, Harm, Knock, Sign};
+use super::other_topics::{Listings, OtherTopics};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
-use crate::load::client::endpoint::Endpoint;
+use crate::load::client::endpoint::{Endpoint, LogEdge};
 use crate::load::client::gauges::LoadGauges;
-use crate::load::client::inspection::LiveBroker;
+use crate::load::client::inspection::{Inspection, LiveBroker};
+use crate::load::client::routes::{Expected, Route};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;
 
 pub(in crate::survey) const INTERVAL: Duration = Duration::from_millis(500);
 /// Cited: Kafka delays a connection by up to a second for `max.connection.creation.rate`.
 const ACCEPT_DELAY_MAX: Duration = Duration::from_millis(1_050);
-/// The metadata of all topics can be large, so it is read for at most this fraction of the time.
-const METADATA_TIME_DIVISOR: u32 = 20;
-const METADATA_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// A leader that has acknowledged nothing is traced in these intervals of a load.
+const TRACED_INTERVALS: Range<u32> = 3..20;
+/// A broker may learn of a new topic late, so it must deny the topic in this many traces.
+const DENIALS_MIN: u32 = 10;
 
 /// How long each step of a new connection to `broker` may take.
 pub(in crate::survey) fn answer_timeout(broker: &LiveBroker) -> Duration {
@@ -37,42 +43,6 @@ pub(super) fn knock(
     broker.connect(&Access { login: None, ..access.clone() }, timeout)
 }
 
-/// The topics that are not ackmark's. Their baseline lasts for all loads of a search.
-pub(super) struct OtherTopics {
-    own_prefix: String,
-    baseline: Mutex<IsrBaseline>,
-}
-
-impl OtherTopics {
-    pub(super) fn new(own_prefix: &str) -> OtherTopics {
-        OtherTopics { own_prefix: own_prefix.to_owned(), baseline: Mutex::default() }
-    }
-
-    /// The number of their partitions that have become under-replicated.
-    pub(super) fn shrunken(&self, client: &mut Client) -> Result<usize, ClientError> {
-        let metadata = client.metadata(None)?;
-        let mut baseline = lock(&self.baseline);
-        let mut count = 0;
-        for topic in &metadata.topics {
-            let name = topic.name.as_ref().map_or("", |name| name.as_str());
-            if is_of_a_run(name, &self.own_prefix) {
-                continue;
-            }
-            for partition in &topic.partitions {
-                let in_sync = if partition.leader_id.0 < 0 { 0 } else { partition.isr_nodes.len() };
-                let replicas = partition.replica_nodes.len();
-                count += usize::from(baseline.has_shrunk(
-                    name,
-                    partition.partition_index,
-                    in_sync,
-                    replicas,
-                ));
-            }
-        }
-        Ok(count)
-    }
-}
-
 pub(super) struct WatchedLoad {
     pub(super) gauges: Arc<LoadGauges>,
     pub(super) records_per_s: f64,
@@ -81,6 +51,9 @@ pub(super) struct WatchedLoad {
     pub(super) allowed_s: f64,
     /// `None` if the cluster does not list its topics.
     pub(super) others: Option<Arc<OtherTopics>>,
+    /// Without other clients, only the routes are watched.
+    pub(super) is_in_use: bool,
+    pub(super) blind: BlindSpots,
 }
 
 pub(super) struct Watcher {
@@ -93,8 +66,6 @@ struct Shared {
     access: Access,
     started: Instant,
     harm: Mutex<Harm>,
-    /// The thread that holds the lock reads the metadata.
-    metadata_due: Mutex<Instant>,
     sign: OnceLock<Sign>,
 }
 
@@ -104,31 +75,71 @@ struct BrokerWatch {
     timeout: Duration,
     standing: Option<Client>,
     is_denied: bool,
+    sight: Readings,
+}
+
+/// Traces the addresses of silent leaders, since the run's topic may be the first evidence of a route.
+struct RouteWatch {
+    shared: Arc<Shared>,
+    bootstrap: String,
+    /// Each broker with the number of its traces that went astray.
+    pending: Vec<(Endpoint, u32)>,
+    intervals: u32,
 }
 
 impl Watcher {
     pub(super) fn start(
         access: &Access,
-        brokers: &[LiveBroker],
+        found: &Inspection,
         load: WatchedLoad,
     ) -> io::Result<Watcher> {
-        let started = Instant::now();
         let shared = Arc::new(Shared {
             load,
             access: access.clone(),
-            started,
+            started: Instant::now(),
             harm: Mutex::default(),
-            metadata_due: Mutex::new(started),
             sign: OnceLock::new(),
         });
         let mut threads = Periodic::default();
-        for broker in brokers {
+        // The last broker comes first, since the load asks the bootstrap broker for its metadata.
+        let endpoints =
+            Vec::from_iter(found.brokers.iter().rev().map(|broker| broker.endpoint.clone()));
+        let mut routes = RouteWatch {
+            shared: Arc::clone(&shared),
+            bootstrap: found.bootstrap.to_string(),
+            pending: endpoints.iter().map(|broker| (broker.clone(), 0)).collect(),
+            intervals: 0,
+        };
+        threads.add("routes", INTERVAL, move |is_last| {
+            if !is_last && routes.shared.sign.get().is_none() {
+                routes.look();
+            }
+        })?;
+        if !shared.load.is_in_use {
+            return Ok(Watcher { threads, shared });
+        }
+        if let Some(others) = shared.load.others.clone() {
+            let shared = Arc::clone(&shared);
+            let mut listings =
+                Listings::new(others, access.clone(), endpoints, shared.load.blind.clone());
+            threads.add("other-topics", INTERVAL, move |is_last| {
+                if !is_last
+                    && shared.sign.get().is_none()
+                    && let Some(partitions) = listings.poll()
+                {
+                    shared.apply(|harm, _| harm.on_under_replicated(partitions));
+                }
+            })?;
+        }
+        for broker in &found.brokers {
+            let spot = BlindSpot::FollowerLag { broker: broker.endpoint.id };
             let mut watch = BrokerWatch {
                 shared: Arc::clone(&shared),
                 endpoint: broker.endpoint.clone(),
                 timeout: answer_timeout(broker),
                 standing: None,
                 is_denied: false,
+                sight: shared.load.blind.readings_of(spot),
             };
             threads.add("other-clients", INTERVAL, move |is_last| {
                 if !is_last && watch.shared.sign.get().is_none() {
@@ -144,7 +155,14 @@ impl Watcher {
     /// Why it ended the load, if it did.
     pub(super) fn finish(self) -> Option<Sign> {
         drop(self.threads);
-        if self.shared.load.gauges.has_stopped() { self.shared.sign.get().cloned() } else { None }
+        let WatchedLoad { gauges, records_per_s, blind, .. } = &self.shared.load;
+        if let Some(partition) = gauges.foreign_partition() {
+            return Some(Sign::ForeignRecord { partition });
+        }
+        if gauges.is_exclusive && gauges.unread_records() as f64 > harm::BACKLOG_S * records_per_s {
+            blind.add(BlindSpot::UnreadRecords);
+        }
+        if gauges.has_stopped() { self.shared.sign.get().cloned() } else { None }
     }
 }
 
@@ -160,17 +178,61 @@ impl Shared {
         self.report(rule(&mut lock(&self.harm), self.started.elapsed().as_secs_f64()));
     }
 
+    /// How fast the topic grows, with the records of other producers.
+    fn offsets_per_s(&self) -> f64 {
+        let skipped = self.load.gauges.skipped_records.load(Relaxed) as f64;
+        self.load.records_per_s + skipped / self.started.elapsed().as_secs_f64()
+    }
+
     fn throttling(&self) -> Option<Sign> {
         let WatchedLoad { gauges, records_per_s, allowed_s, .. } = &self.load;
         let now = clock::now();
-        let mut behind: f64 = 0.0;
+        let mut behind_s: f64 = 0.0;
         if gauges.produce_throttle.is_in_force(now) {
-            behind = gauges.waiting_records.load(Relaxed) as f64;
+            behind_s = gauges.waiting_records.load(Relaxed) as f64 / records_per_s;
         }
         if gauges.fetch_throttle.is_in_force(now) {
-            behind = behind.max(gauges.unread_records() as f64);
+            behind_s = behind_s.max(gauges.unread_records() as f64 / self.offsets_per_s());
         }
-        harm::on_throttle(behind / records_per_s, *allowed_s)
+        harm::on_throttle(behind_s, *allowed_s)
+    }
+}
+
+impl RouteWatch {
+    fn look(&mut self) {
+        let Shared { load, access, .. } = &*self.shared;
+        let Some(topic) = load.gauges.topic.get() else { return };
+        // An acknowledgement confirms a route without a further request.
+        self.pending.retain(|(broker, _)| load.gauges.acknowledged_by(broker.id).is_empty());
+        self.intervals += 1;
+        if self.pending.is_empty() || !TRACED_INTERVALS.contains(&self.intervals) {
+            return;
+        }
+        let metadata = Client::bootstrap(access, &self.bootstrap, 2 * ACCEPT_DELAY_MAX)
+            .and_then(|mut client| client.metadata(Some(vec![TopicName(topic.clone().into())])));
+        let expected = match metadata {
+            Ok(metadata) => Expected::of(&metadata),
+            // Repeating a refused login can lock the account.
+            Err(ClientError::Login { .. }) => return self.pending.clear(),
+            Err(_) => return,
+        };
+        if expected.topics().is_empty() {
+            return;
+        }
+        self.pending.retain(|(broker, _)| expected.is_leader(broker.id));
+        self.pending.retain_mut(|(broker, astray)| {
+            let (reached, least) = match expected.trace(access, broker) {
+                Route::ToBroker(other) => (Some(other), 2),
+                Route::ToCluster(_) | Route::WithoutTopic => (None, DENIALS_MIN),
+                Route::WithoutLeadership => return true,
+                Route::Confirmed | Route::Unknown => return false,
+            };
+            *astray += 1;
+            self.shared.report(
+                (*astray >= least).then_some(Sign::Misrouted { broker: broker.id, reached }),
+            );
+            true
+        });
     }
 }
 
@@ -180,13 +242,13 @@ impl BrokerWatch {
         if outcome == Knock::ShutOut {
             outcome = self.knock();
         }
-        if outcome == Knock::Answered
-            && !self.is_denied
-            && let Err(error) = self.read_replication()
-        {
-            // Repeating a refused login can lock the account.
-            self.is_denied = matches!(error, ClientError::Login { .. });
+        if outcome != Knock::Answered {
+            return;
         }
+        // Repeating a refused login can lock the account.
+        let read = if self.is_denied { Ok(false) } else { self.read_replication() };
+        self.is_denied |= matches!(read, Err(ClientError::Login { .. }));
+        self.sight.count(read.unwrap_or(false));
     }
 
     fn knock(&mut self) -> Knock {
@@ -204,46 +266,29 @@ impl BrokerWatch {
         outcome
     }
 
-    fn read_replication(&mut self) -> Result<(), ClientError> {
+    /// Returns whether the broker showed what it was asked for.
+    fn read_replication(&mut self) -> Result<bool, ClientError> {
         let mut client = match self.standing.take() {
             Some(client) => client,
             None => self.endpoint.connect(&self.shared.access, self.timeout)?,
         };
-        self.read_other_topics(&mut client)?;
-        self.read_lag(&mut client)?;
+        let is_shown = self.read_lag(&mut client)?;
         self.standing = Some(client);
-        Ok(())
+        Ok(is_shown)
     }
 
-    fn read_other_topics(&self, client: &mut Client) -> Result<(), ClientError> {
-        let asked = Instant::now();
-        if let Some(others) = &self.shared.load.others
-            && let Ok(mut due) = self.shared.metadata_due.try_lock()
-            && *due <= asked
-        {
-            let partitions = others.shrunken(client);
-            *due = asked + (METADATA_TIME_DIVISOR * asked.elapsed()).max(METADATA_INTERVAL_MIN);
-            let partitions = partitions?;
-            self.shared.apply(|harm, _| harm.on_under_replicated(partitions));
-        }
-        Ok(())
-    }
-
-    fn read_lag(&self, client: &mut Client) -> Result<(), ClientError> {
-        let WatchedLoad { gauges, records_per_s, partitions, .. } = &self.shared.load;
+    fn read_lag(&self, client: &mut Client) -> Result<bool, ClientError> {
+        let WatchedLoad { gauges, partitions, .. } = &self.shared.load;
         let ends = gauges.acknowledged_by(self.endpoint.id);
-        if let Some(topic) = gauges.topic.get()
-            && !ends.is_empty()
-        {
-            let marks = client.high_watermarks(topic, ends.iter().map(|(index, _)| *index))?;
-            let lags = ends.iter().filter_map(|(index, end)| {
-                Some(end.saturating_sub(*marks.get(index)?).max(0) as f64)
-            });
-            let own_per_s = records_per_s * ends.len() as f64 / f64::from(*partitions);
-            let seconds = lags.sum::<f64>() / own_per_s;
-            self.shared.apply(|harm, now_s| harm.on_lag(now_s, self.endpoint.id, seconds));
-        }
-        Ok(())
+        let Some(topic) = gauges.topic.get().filter(|_| !ends.is_empty()) else { return Ok(true) };
+        let marks = client.offsets(topic, ends.iter().map(|(index, _)| *index), LogEdge::Latest)?;
+        let lags = ends.iter().filter_map(|(index, end)| {
+            Some(end.saturating_sub(marks.get(index)?.ok()?).max(0) as f64)
+        });
+        let own_per_s = self.shared.offsets_per_s() * ends.len() as f64 / f64::from(*partitions);
+        let seconds = lags.sum::<f64>() / own_per_s;
+        self.shared.apply(|harm, now_s| harm.on_lag(now_s, self.endpoint.id, seconds));
+        Ok(marks.values().any(Result::is_ok))
     }
 }
 

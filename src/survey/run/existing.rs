@@ -13,6 +13,8 @@ use crate::harness::runner::session::{Method, Overload};
 use crate::survey::budget::{Budget, VERDICT_S_MIN, WriteCap};
 use crate::survey::cluster::Cluster;
 use crate::survey::drive::Drive;
+use crate::survey::existing::Question;
+use crate::survey::existing::blind::BlindSpot;
 use crate::survey::existing::harm::Sign;
 use crate::survey::footprint::batch_bytes;
 use crate::survey::need::{self, Finding, Need};
@@ -84,7 +86,10 @@ impl PlannedVerdict {
         let site =
             Site { modes: ALL_MODES.into(), free_bytes: u64::MAX, memory_bytes: u64::MAX, run_s };
         let text = Part::Need.toml(&record, &site, 1);
-        let workload = Workload::from_text(Path::new("drive"), &text)?;
+        let mut workload = Workload::from_text(Path::new("drive"), &text)?;
+        if record.cluster.as_ref().is_some_and(|cluster| cluster.given_topic.is_some()) {
+            workload.cluster.retention_bytes = None;
+        }
         Ok(PlannedVerdict { record, text, workload, usual: None, overload, copy_bytes_per_s })
     }
 
@@ -100,6 +105,31 @@ impl PlannedVerdict {
     /// What all replicas of the same topic would store in a second of `need`.
     pub(crate) fn written_per_s(&self, need: &Need) -> f64 {
         f64::from(self.record.replicas()) * stored_bytes_per_s(need, &self.record)
+    }
+
+    /// What its load writes to one replica of all partitions.
+    pub(crate) fn copy_bytes(&self) -> f64 {
+        let load = &self.workload.load;
+        self.copy_bytes_per_s * (load.warmup + load.duration).as_secs_f64()
+    }
+
+    /// The most that all loads for `question` write there.
+    pub(crate) fn copy_bytes_max(&self, question: &Question<'_>) -> f64 {
+        let Question { need, options, budget, .. } = *question;
+        let Some(bytes_per_s) = options.goal.and_then(|goal| goal.up_to_bytes_per_s) else {
+            return self.copy_bytes();
+        };
+        let in_time =
+            self.written_per_s(&Need { bytes_per_s, ..need.clone() }) * budget.as_secs_f64();
+        in_time.min(options.cluster_write_bytes_max()) / f64::from(self.record.replicas())
+    }
+
+    pub(crate) fn workload(&self) -> &Workload {
+        &self.workload
+    }
+
+    pub(crate) fn note_blind_spots(&mut self, spots: Vec<BlindSpot>) {
+        self.record.cluster.get_or_insert_default().blind_spots = spots;
     }
 
     /// What to run and how; `None` if the verdict is known without it.

@@ -34,6 +34,8 @@ const PRESET_SEGMENTS: f64 = 6.0;
 const SLOW_START_PARTITIONS: u32 = 100;
 /// A rebuild runs for this fraction of the budget, which is 5 s by default.
 const REBUILD_BUDGET_DIVISOR: f64 = 36.0;
+/// A workload allows this much for the framing of a batch with one record.
+const BATCH_OVERHEAD_BYTES: usize = 128;
 const BOTH_ACKS: &[&str] = &["1", "all"];
 
 /// A workload in the order in which it is written.
@@ -418,6 +420,11 @@ impl<'a> File<'a> {
 
     fn need(&mut self, record: &Record, need: &Need, modes: &[DurabilityMode]) {
         self.paced(modes, need.records_per_s(), &[&need.acks], need.linger());
+        let batch_bytes = need.record_bytes as usize + BATCH_OVERHEAD_BYTES;
+        // This limit is that of ackmark's brokers. Kafka keeps its own.
+        if batch_bytes > Cluster::message_bytes_max().default && !record.profile().has_control {
+            self.set("message_bytes_max", units::show_size(batch_bytes as u64));
+        }
         self.producers = producers::count(record, need);
         self.keys.extend(self.producers.map(|count| ("producers", count.to_string())));
         if !record.profile().has_own_brokers || need.setup.producers.client != Client::Java {

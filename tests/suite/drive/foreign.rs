@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 
 use ackmark::types::{DurabilityMode, ErrorCode};
@@ -14,7 +14,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{
-    CreateTopicsResponse, DeleteTopicsResponse, SaslAuthenticateResponse, SaslHandshakeResponse,
+    AlterPartitionReassignmentsResponse, CreateTopicsResponse, DeleteTopicsResponse,
+    ListPartitionReassignmentsResponse, SaslAuthenticateResponse, SaslHandshakeResponse,
 };
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -35,6 +36,7 @@ fn newest(api: ApiKey) -> i16 {
         ApiKey::InitProducerId => 4,
         ApiKey::DescribeConfigs | ApiKey::ApiVersions => 3,
         ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => 1,
+        ApiKey::AlterPartitionReassignments | ApiKey::ListPartitionReassignments => 0,
         _ => -1,
     }
 }
@@ -52,6 +54,12 @@ pub(super) struct Proxy {
     /// If set, any other password is refused.
     password: Option<&'static str>,
     refuses_deletion: bool,
+    /// Every broker advertises the port of the first.
+    pub(super) advertises_one_port: AtomicBool,
+    /// Broker 2 answers as a member of another cluster.
+    pub(super) has_stranger: AtomicBool,
+    /// The requests to validate, create or delete topics.
+    pub(super) admin_requests: AtomicUsize,
     pub(super) produced: AtomicUsize,
     renewals: AtomicUsize,
     /// Requests in an unsupported version, or without a completed login.
@@ -125,12 +133,19 @@ impl Proxy {
                 self.produced.fetch_add(1, Relaxed);
                 self.used_bytes.fetch_add(3 * frame.len(), Relaxed);
             }
+            if matches!(head.api, ApiKey::CreateTopics | ApiKey::DeleteTopics) {
+                self.admin_requests.fetch_add(1, Relaxed);
+            }
             let response = match self.intercept(id, request) {
                 Some(response) => response,
                 None => {
                     send(&mut broker, &frame)?;
                     let frame = receive(&mut broker)?;
-                    rewrite(self, wire::parse_response(head.api, head.version, frame).unwrap().1)
+                    rewrite(
+                        self,
+                        id,
+                        wire::parse_response(head.api, head.version, frame).unwrap().1,
+                    )
                 }
             };
             send(&mut client, &wire::encode_response(&head, &response).unwrap())?;
@@ -166,14 +181,31 @@ impl Proxy {
                 let all = names.map(|name| refused.clone().with_name(Some(name))).collect();
                 Response::DeleteTopics(DeleteTopicsResponse::default().with_responses(all))
             }
+            Request::AlterPartitionReassignments(_) if id != CONTROLLER => {
+                let response = AlterPartitionReassignmentsResponse::default();
+                Response::AlterPartitionReassignments(response.with_error_code(error.code()))
+            }
+            Request::ListPartitionReassignments(_) if id != CONTROLLER => {
+                let response = ListPartitionReassignmentsResponse::default();
+                Response::ListPartitionReassignments(response.with_error_code(error.code()))
+            }
             _ => return None,
         })
     }
 }
 
-fn rewrite(proxy: &Proxy, mut response: Response) -> Response {
+fn rewrite(proxy: &Proxy, id: i32, mut response: Response) -> Response {
     match &mut response {
-        Response::Metadata(metadata) => metadata.controller_id = CONTROLLER.into(),
+        Response::Metadata(metadata) => {
+            metadata.controller_id = CONTROLLER.into();
+            if proxy.advertises_one_port.load(Relaxed) {
+                let port = metadata.brokers.iter().find(|it| it.node_id == 1).unwrap().port;
+                metadata.brokers.iter_mut().for_each(|broker| broker.port = port);
+            }
+            if id == 2 && proxy.has_stranger.load(Relaxed) {
+                metadata.cluster_id = Some("stranger".into());
+            }
+        }
         Response::DescribeLogDirs(described) => {
             let (directory, total) = (&mut described.results[0], proxy.volume_bytes.unwrap());
             directory.total_bytes = total as i64;
@@ -275,6 +307,9 @@ fn an_old_zookeeper_cluster_is_driven_and_only_the_run_s_own_topics_are_deleted(
     assert_eq!(described["topics"][0]["name"], kept[0]);
     command(foreign.bootstrap, &["topics", "--delete", "--topic", &kept[0]]);
     assert_eq!(foreign.topics(1), kept[1..]);
+    let topic = format!("--topic={}", kept[1]);
+    command(foreign.bootstrap, &["reassign-partitions", &topic, "--partition=0", "--replicas=1,2"]);
+    command(foreign.bootstrap, &["reassign-partitions", "--list"]);
     assert_eq!(foreign.proxy.violations.load(Relaxed), 0);
 }
 

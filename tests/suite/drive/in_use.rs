@@ -14,7 +14,7 @@ use super::foreign::{Foreign, Proxy};
 use crate::cluster::{Cluster, Shape, wait};
 
 /// The exit status, and all output with single blanks between its words.
-fn drive(folder: &Path, bootstrap: SocketAddr, words: &str) -> (i32, String) {
+pub(super) fn drive(folder: &Path, bootstrap: SocketAddr, words: &str) -> (i32, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_ackmark"))
         .args(["drive", "--bootstrap", &bootstrap.to_string()])
         .args(words.split(' '))
@@ -26,7 +26,7 @@ fn drive(folder: &Path, bootstrap: SocketAddr, words: &str) -> (i32, String) {
 }
 
 #[track_caller]
-fn assert_ends((status, said): (i32, String), statuses: &[i32], phrases: &[&str]) {
+pub(super) fn assert_ends((status, said): (i32, String), statuses: &[i32], phrases: &[&str]) {
     let says_all = phrases.iter().all(|phrase| said.contains(phrase));
     assert!(
         statuses.contains(&status) && says_all,
@@ -90,7 +90,11 @@ fn an_old_cluster_that_hides_its_space_is_warned_of_and_still_judged() {
     let foreign = Foreign::start(Proxy::default());
     let folder = tempfile::tempdir().unwrap();
     let drive = |words| drive(folder.path(), foreign.bootstrap, words);
-    let said = ["free space of brokers 1, 2, 3 is unknown", "led no partition"];
+    let said = [
+        "free space of brokers 1, 2, 3 is unknown",
+        "led no partition",
+        "could not see the free space",
+    ];
     assert_ends(drive("--need 10/s --budget 16s --partitions 2 --keep-topics"), &[0, 1, 5], &said);
     let kept = format!("left by another run: {}", foreign.topics(1)[0]);
     assert_ends(drive("--need 10/s --dry-run"), &[0], &[&kept]);
@@ -166,4 +170,16 @@ fn a_search_that_cannot_delete_puts_all_its_loads_on_one_topic() {
     let ended = drive(folder.path(), foreign.bootstrap, "--need max --up-to 20KB/s --budget 70s");
     let left = format!("topic {} was not deleted", foreign.topics(1)[0]);
     assert_ends(ended, &[0], &["left] 0.0102 MB/s", "holds at least 0.02 MB/s", &left]);
+}
+
+#[test]
+fn an_address_that_leads_to_another_broker_or_cluster_is_named_in_a_dry_run() {
+    let foreign = Foreign::start(Proxy::default());
+    let folder = tempfile::tempdir().unwrap();
+    let dry_run = || drive(folder.path(), foreign.bootstrap, "--need 20/s --dry-run");
+    foreign.proxy.advertises_one_port.store(true, Relaxed);
+    assert_ends(dry_run(), &[3], &["connect to broker 2", "it leads to broker 1"]);
+    foreign.proxy.advertises_one_port.store(false, Relaxed);
+    foreign.proxy.has_stranger.store(true, Relaxed);
+    assert_ends(dry_run(), &[3], &["connect to broker 2", "it leads to another cluster"]);
 }

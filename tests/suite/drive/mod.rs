@@ -2,6 +2,7 @@
 //! the settings of topics, only those that Kafka has.
 
 mod foreign;
+mod given_topic;
 mod in_use;
 
 use std::fs;

@@ -199,7 +199,10 @@ impl BlockRun<'_, '_> {
         let bootstrap = system.bootstrap();
         let mut spec = spec.clone();
         if let System::External(external) = &*system {
-            spec.topic_configs.extend_from_slice(external.added_settings());
+            spec.topic_configs = external.topic_settings(&spec.topic_configs);
+        }
+        if options.gauges.as_ref().is_some_and(|gauges| gauges.take_stop()) {
+            return Err(DriverError::Stopped.into());
         }
         let mut is_reported = false;
         loop {

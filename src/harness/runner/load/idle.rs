@@ -3,12 +3,10 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::TopicName;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
-
 use crate::harness::deployment::System;
 use crate::kafka::types::ErrorCode;
 use crate::load::client::blocking::{Client, ClientError};
+use crate::load::client::topics::creatable;
 
 use super::BlockRun;
 use crate::harness::runner::run::RunError;
@@ -34,13 +32,12 @@ impl BlockRun<'_, '_> {
         let replicas = self.run.settings.workload.cluster.replication_factor as i16;
         for (index, partitions) in sizes(count).enumerate() {
             let mut topic = format!("idle-{index}");
+            let mut settings = Vec::new();
             if let System::External(external) = &self.system {
                 topic = external.topic(&topic, &self.run.settings.run_id);
+                settings = external.required_settings();
             }
-            let described = CreatableTopic::default()
-                .with_name(TopicName(topic.clone().into()))
-                .with_num_partitions(partitions as i32)
-                .with_replication_factor(replicas);
+            let described = creatable(&topic, (partitions as i32, replicas), &settings);
             let deadline = Instant::now() + TIMEOUT;
             let outcome = loop {
                 match client.create_topics(vec![described.clone()]) {

@@ -226,6 +226,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         spec.access = self.system.access();
         if let System::External(external) = &self.system {
             spec.topic = external.topic(&spec.topic, &self.run.settings.run_id);
+            spec.seed = spec.seed.wrapping_add(external.load.seed_offset);
+            spec.consume &= !external.load.skips_reads;
         }
         spec.topic_configs.retain(|(key, _)| self.system.knows(key));
         let cluster = self.system.seen();

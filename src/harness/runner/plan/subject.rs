@@ -1,5 +1,6 @@
 //! Selects the system under test and checks that the workload can run on it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -268,6 +269,8 @@ pub(crate) struct TopicWishes {
     pub(crate) avoids_compaction: bool,
     /// The replica lists that their partitions take in turn.
     pub(crate) assignment: Vec<Vec<BrokerId>>,
+    /// The settings that the user gave them.
+    pub(crate) settings: BTreeMap<String, String>,
 }
 
 /// Connects to the brokers of the cluster at `bootstrap`, and validates the workload's topic settings
@@ -283,7 +286,8 @@ pub(crate) fn probe_external(
     let first = cells.first();
     let settings = first.map(|cell| cell::topic_configs(workload, cell)).unwrap_or_default();
     let name = topics.validated_name(run_id);
-    let mut external = External::ask(bootstrap, &name, &settings)?.with_topics(topics);
+    let mut external =
+        External::ask(bootstrap, &name, &settings)?.with_topics(topics).requiring(wishes.settings);
     if let Some(cell) = first.filter(|_| !external.knows(cell::HWM_GATE)) {
         external = external.with_flushes(cell.durability);
         if wishes.avoids_compaction {
@@ -337,7 +341,7 @@ pub(crate) fn left_out(external: &External) -> Option<String> {
     let settings: Vec<String> =
         external.left_out().iter().map(|(key, value)| format!("{key} = {value}")).collect();
     let bootstrap = external.bootstrap();
-    (!settings.is_empty()).then(|| {
+    (!settings.is_empty() && external.given_topic().is_none()).then(|| {
         format!(
             "the cluster at {bootstrap} does not accept these topic settings, so they were left \
              out and its defaults apply: {}",

@@ -180,6 +180,8 @@ fn is_not_controller(response: &Response) -> bool {
         Response::CreateTopics(it) => it.topics.iter().map(|one| one.error_code).collect(),
         Response::DeleteTopics(it) => it.responses.iter().map(|one| one.error_code).collect(),
         Response::UpdateFeatures(it) => vec![it.error_code],
+        Response::AlterPartitionReassignments(it) => vec![it.error_code],
+        Response::ListPartitionReassignments(it) => vec![it.error_code],
         Response::ElectLeaders(it) => {
             let partitions = it.topics.iter().flat_map(|topic| &topic.partitions);
             let whole = Some(it.error).filter(|error| *error != ErrorCode::None);

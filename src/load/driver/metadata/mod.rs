@@ -26,6 +26,7 @@ use crate::kafka::types::{Acks, BrokerId, ErrorCode, MonotonicTime, ProducerId};
 use crate::kafka::wire::{self, ApiKey, Request, Response, VersionRange};
 use crate::load::client::errors::{self, Reaction, THROTTLE_WAIT_MAX};
 use crate::load::client::link::Link;
+use crate::load::client::rights::{Operation, Rights};
 use crate::load::client::topics::{assigned, creatable};
 use crate::load::client::versions::{self, API_VERSIONS_VERSION};
 use crate::load::driver::CLIENT_ID;
@@ -39,8 +40,6 @@ pub(super) const METADATA: VersionRange = VersionRange { min: 4, max: 12 };
 const INIT_PRODUCER_ID: VersionRange = VersionRange { min: 0, max: 4 };
 /// The last version of Fetch that identifies topics by name.
 const FETCH_BY_NAME_MAX: i16 = 12;
-/// Write, in a bit field of authorized operations.
-const WRITE_OPERATION: i32 = 1 << 4;
 
 /// The pause between metadata requests while the topic is not ready. It is short, because it adds
 /// to every measured outage and an election takes only milliseconds.
@@ -364,7 +363,10 @@ impl MetadataClient {
         };
         self.negotiated = NegotiatedVersions {
             api_versions: self.negotiated.api_versions,
-            create_topics: newest(ApiKey::CreateTopics, CREATE_TOPICS)?,
+            create_topics: match self.has_topic {
+                true => CREATE_TOPICS.max,
+                false => newest(ApiKey::CreateTopics, CREATE_TOPICS)?,
+            },
             metadata: newest(ApiKey::Metadata, METADATA)?,
             init_producer_id: match self.is_idempotent {
                 true => newest(ApiKey::InitProducerId, INIT_PRODUCER_ID)?,
@@ -411,7 +413,7 @@ impl MetadataClient {
                 let reason = result.error_message.as_ref();
                 let mut reason = reason.map_or(String::new(), |words| format!(": {words}"));
                 if crate::load::driver::error::is_unauthorized(code) {
-                    reason += " (the user needs the Create permission on it; see --topic-prefix)";
+                    reason += " (the user needs the Create permission on it; see --topic-prefix and --topic)";
                 } else if errors::reaction(code) == Reaction::AwaitQuota {
                     reason.extend(errors::advice(code).map(|advice| format!(" ({advice})")));
                 }
@@ -449,9 +451,7 @@ impl MetadataClient {
     fn on_metadata(&mut self, response: &MetadataResponse) -> Result<View, DriverError> {
         if let Some(topic) = response.topics.first() {
             self.check(ApiKey::Metadata, topic.error_code)?;
-            // Negative if they were not requested.
-            let operations = topic.topic_authorized_operations;
-            self.lacks_write_permission = operations > 0 && operations & WRITE_OPERATION == 0;
+            self.lacks_write_permission = Rights::of(topic).lacks(Operation::Write);
         }
         let mut view = self.learn(response)?;
         // A cluster with `inter.broker.protocol.version` below 2.8 assigns no topic ids.

@@ -1,17 +1,18 @@
 //! Verdicts and searches on simulated running clusters: they do no harm, and blame only what is at fault.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use super::model::UNLIMITED;
-use super::running::{Conditions, Running};
+use super::running::{Conditions, GIVEN_NAME, Running};
 use super::worlds::{Dice, asked_seeds, tally};
 use crate::survey::capacity::Goal;
 use crate::survey::existing::harm::Sign;
 use crate::survey::existing::search::ClusterSearch;
 use crate::survey::existing::target::{Prepared, Target};
-use crate::survey::existing::topic::Replication;
-use crate::survey::existing::{Question, Remote, briefing, verdict};
+use crate::survey::existing::topic::{Replication, TopicChoice};
+use crate::survey::existing::{DriveError, Question, Remote, briefing, verdict};
 use crate::survey::need::{Need, Outcome};
 use crate::survey::plan::Sizes;
 use crate::survey::run::Options;
@@ -19,7 +20,7 @@ use crate::survey::stored::Survey;
 use crate::survey::system::System;
 use crate::survey::{questions, screen, tests};
 
-const HEALTHY: Conditions = Conditions {
+pub(super) const HEALTHY: Conditions = Conditions {
     brokers: 3,
     bytes_per_s: 100e6,
     follower_bytes_per_s: UNLIMITED,
@@ -30,6 +31,9 @@ const HEALTHY: Conditions = Conditions {
     surge_at_s: UNLIMITED,
     outage_s: 0.0..0.0,
     is_restart: false,
+    denied: Vec::new(),
+    hides_space: false,
+    given: None,
 };
 
 struct Driven {
@@ -39,7 +43,7 @@ struct Driven {
     screen: String,
 }
 
-fn need(megabytes: f64) -> Need {
+pub(super) fn need(megabytes: f64) -> Need {
     Need {
         system: System::Existing,
         p99_ms: None,
@@ -56,29 +60,56 @@ fn drive(conditions: &Conditions, need: &Need, is_search: bool) -> Driven {
 
 fn drive_for(conditions: &Conditions, need: &Need, is_search: bool, budget: Duration) -> Driven {
     let cluster = Running::new(conditions.clone());
-    let options = &Options {
+    let survey = ask(&cluster, need, &options(need, is_search), budget).unwrap();
+    let summary = questions::answer(&survey);
+    let screen = screen::render(&survey, &summary);
+    Driven { cluster, survey, outcome: summary.verdict.unwrap().outcome, screen }
+}
+
+pub(super) fn options(need: &Need, is_search: bool) -> Options {
+    Options {
         goal: is_search.then_some(Goal { up_to_bytes_per_s: Some(need.bytes_per_s) }),
         sizes: Sizes { shards: None, driver_threads: Some(1) },
         ..Options::default()
+    }
+}
+
+pub(super) fn target(cluster: &Running, is_dry_run: bool) -> Target<'_> {
+    let choice = match cluster.conditions.given {
+        Some(given) => {
+            TopicChoice::Given { name: GIVEN_NAME.to_owned(), mixes_records: given.mixes_records }
+        }
+        None => TopicChoice::New(BTreeMap::new()),
     };
+    Target::new(cluster, "kafka:9092".to_owned(), choice, is_dry_run)
+}
+
+/// Does what the command does, from the plan to the clean-up.
+pub(super) fn ask(
+    cluster: &Running,
+    need: &Need,
+    options: &Options,
+    budget: Duration,
+) -> Result<Survey, DriveError> {
+    let is_search = options.goal.is_some();
     let need =
         &Need { bytes_per_s: if is_search { 1e4 } else { need.bytes_per_s }, ..need.clone() };
     let question = Question { need, options, replication: Replication::default(), budget };
-    let target = Target::new(&cluster, "kafka:9092".to_owned(), false);
-    let measured = match target.prepare(&question).unwrap() {
-        Prepared::Known(known) => *known,
+    let target = target(cluster, false);
+    let measured = target.prepare(&question).and_then(|prepared| match prepared {
+        Prepared::Known(known) => Ok(*known),
         Prepared::Planned(both) if is_search => {
-            ClusterSearch::new(&target, &question, &both.0, &both.1).find(&|_| {}).unwrap()
+            let mut search = ClusterSearch::new(&target, &question, &both.0, &both.1);
+            let found = search.find(&|_| {});
+            search.error.map_or_else(|| Ok(found.unwrap()), Err)
         }
-        Prepared::Planned(both) => verdict::run(&target, both.0, both.1).unwrap(),
-    };
+        Prepared::Planned(both) => verdict::run(&target, both.0, both.1),
+    });
     cluster.delete_topics();
-    let summary = questions::answer(&measured.survey);
-    let screen = screen::render(&measured.survey, &summary);
-    Driven { cluster, survey: measured.survey, outcome: summary.verdict.unwrap().outcome, screen }
+    Ok(measured?.survey)
 }
 
-fn draw(seed: u64) -> (Conditions, Need) {
+pub(super) fn draw(seed: u64) -> (Conditions, Need) {
     let mut dice = Dice::new(seed);
     let bytes_per_s = dice.between(5e6, 300e6);
     let away_at_s = dice.between(1.0, 100.0);
@@ -93,6 +124,7 @@ fn draw(seed: u64) -> (Conditions, Need) {
         surge_at_s: dice.perhaps(0.3, 1.0, 100.0).unwrap_or(UNLIMITED),
         outage_s: away_at_s..away_at_s + dice.perhaps(0.3, 0.5, 25.0).unwrap_or(0.0),
         is_restart: dice.chance(0.5),
+        ..HEALTHY
     };
     let need = Need {
         acks: if dice.chance(0.3) { "1" } else { "all" }.to_owned(),
@@ -147,7 +179,8 @@ fn check_searches(seeds: Range<u64>) {
     let counts = tally(seeds, &score_search);
     let count = |name| counts.get(&name).copied().unwrap_or(0.0);
     assert!(count(Count::TooHigh) <= 0.01 * clusters);
-    assert!(count(Count::UnderHalf) <= 0.02 * counts[&Count::Exact]);
+    assert!(count(Count::Exact) >= 0.6 * clusters);
+    assert!(count(Count::UnderHalf) <= 0.02 * count(Count::Exact));
     assert!(count(Count::WithinTenPercent) >= 0.7 * count(Count::Exact));
 }
 
@@ -272,7 +305,7 @@ fn the_dry_run_of_a_search_shows_what_that_of_a_verdict_does() {
             replication: Replication::default(),
             budget: Duration::from_secs(180),
         };
-        let target = Target::new(&cluster, "kafka:9092".to_owned(), true);
+        let target = target(&cluster, true);
         let Prepared::Planned(both) = target.prepare(&question).unwrap() else { panic!("{name}") };
         let (sample, plan) = &*both;
         let search = ClusterSearch::new(&target, &question, sample, plan);

@@ -1,10 +1,11 @@
 //! A running cluster that is in use, behind the shipped planner, rules of harm, judge and clean-up.
 //!
 //! The queueing model carries the load. This file adds what a client meets there: limits on connections,
-//! quotas, a broker that is away for a while, and a bystander. It stands in for the watcher's threads too.
+//! quotas, a login's rights, a topic that is given, a broker that is away for a while, and a bystander. It
+//! stands in for the watcher's threads too.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::AtomicBool;
@@ -18,13 +19,16 @@ use crate::analysis::results::client_view::ClientView;
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
 use crate::harness::runner::subject::TopicWishes;
-use crate::kafka::types::{Acks, ErrorCode};
+use crate::kafka::types::{Acks, BrokerId, ErrorCode};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::endpoint::Endpoint;
+use crate::load::client::given_topic::{LogFacts, PartitionFacts, TopicFacts};
 use crate::load::client::inspection::{Defaults, Inspection, LiveBroker};
+use crate::load::client::rights::{Operation, Rights};
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin};
 use crate::survey::capacity::End;
+use crate::survey::existing::blind::BlindSpot;
 use crate::survey::existing::connections::ConnectionLimit;
 use crate::survey::existing::harm::{self, Harm, Knock, Sign};
 use crate::survey::existing::target::Plan;
@@ -37,6 +41,9 @@ const PERIOD_S: f64 = 1e5;
 const COMMIT_S: f64 = 0.002;
 const BATCH_BYTES: f64 = 15_360.0;
 const SEND_BUFFER_BYTES: f64 = 102_400.0;
+pub(super) const GIVEN_NAME: &str = "loadtest";
+/// What each partition of the given topic holds at first.
+pub(super) const STORED_BYTES: u64 = 1_000_000;
 
 #[derive(Clone, Debug)]
 pub(super) struct Conditions {
@@ -53,10 +60,26 @@ pub(super) struct Conditions {
     pub(super) outage_s: Range<f64>,
     /// A restart takes it out of the bystander's ISRs, and a pause does not.
     pub(super) is_restart: bool,
+    pub(super) denied: Vec<Operation>,
+    pub(super) hides_space: bool,
+    pub(super) given: Option<Given>,
+}
+
+/// A topic that the user names.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Given {
+    /// With none, it does not exist.
+    pub(super) partitions: u32,
+    pub(super) is_internal: bool,
+    pub(super) is_compacted: bool,
+    pub(super) retention_bytes: i64,
+    /// From this time on it has a foreign record.
+    pub(super) foreign_at_s: f64,
+    pub(super) mixes_records: bool,
 }
 
 pub(super) struct Running {
-    conditions: Conditions,
+    pub(super) conditions: Conditions,
     found: Inspection,
     now_s: Cell<f64>,
     /// The quota on mutations admits none before this time.
@@ -68,6 +91,10 @@ pub(super) struct Running {
     pub(super) longest_lag_s: Cell<f64>,
     /// Each load's rate, and why it was stopped.
     pub(super) loads: RefCell<Vec<(f64, Option<Sign>)>>,
+    /// The requests to validate, create or delete a topic.
+    pub(super) admin_requests: Cell<u32>,
+    /// When each write or load began and ended, with its bytes.
+    pub(super) writes: RefCell<Vec<(Range<f64>, f64)>>,
 }
 
 impl Running {
@@ -76,7 +103,11 @@ impl Running {
             endpoint: Endpoint { id, address: String::new(), rack: None },
             host: [127, 0, 0, 1].into(),
             round_trip: Duration::from_secs_f64(conditions.round_trip_s),
-            log_dirs: Ok(Vec::new()),
+            log_dirs: if conditions.hides_space {
+                Err("denied".to_owned())
+            } else {
+                Ok(Vec::new())
+            },
         };
         let found = Inspection {
             bootstrap: ([127, 0, 0, 1], 0).into(),
@@ -87,17 +118,23 @@ impl Running {
             defaults: Defaults::default(),
             quotas: None,
             undeletable: None,
+            rights: conditions.denied.iter().copied().fold(Rights::default(), Rights::without),
+            unconfirmed: Vec::new(),
         };
+        let existing =
+            conditions.given.filter(|it| it.partitions > 0).map(|_| GIVEN_NAME.to_owned());
         Running {
             conditions,
             found,
             now_s: Cell::default(),
             mutable_at_s: Cell::default(),
             run_topics: RunTopics::new("t"),
-            topics: RefCell::default(),
+            topics: RefCell::new(BTreeSet::from_iter(existing)),
             locked_out_s: Cell::default(),
             longest_lag_s: Cell::default(),
             loads: RefCell::default(),
+            admin_requests: Cell::default(),
+            writes: RefCell::default(),
         }
     }
 
@@ -107,6 +144,12 @@ impl Running {
 
     fn is_away(&self) -> bool {
         self.conditions.outage_s.contains(&self.now_s.get())
+    }
+
+    /// Only a login that may read the topic sees one.
+    fn shows_foreign_record(&self) -> bool {
+        let has_one = self.conditions.given.is_some_and(|it| it.foreign_at_s <= self.now_s.get());
+        has_one && !self.found.rights.lacks(Operation::Read)
     }
 
     fn free_connections(&self) -> u32 {
@@ -124,6 +167,7 @@ impl Running {
         model: &mut Cluster<'_>,
         connections: u32,
         throttled_limit_s: Option<f64>,
+        is_exclusive: bool,
     ) -> Option<Sign> {
         let began_s = self.now_s.get();
         let mut harm = Harm::default();
@@ -158,6 +202,8 @@ impl Running {
             let lag_s = model.at.acknowledged - model.at.replicated;
             self.longest_lag_s.update(|most| most.max(lag_s));
             let signs = [
+                (is_exclusive && self.shows_foreign_record())
+                    .then_some(Sign::ForeignRecord { partition: 0 }),
                 harm.on_knock(time_s, 1, knock),
                 harm.on_lag(time_s, 1, lag_s),
                 harm.on_under_replicated(usize::from(self.is_away() && self.conditions.is_restart)),
@@ -175,6 +221,7 @@ impl Running {
 
 impl TopicAdmin for Running {
     fn delete(&self, names: &[String]) -> Result<Vec<Deletion>, ClientError> {
+        self.admin_requests.update(|count| count + 1);
         if self.is_away() {
             return Err(ClientError::Connect {
                 address: "the controller".into(),
@@ -213,7 +260,64 @@ impl Remote for Running {
     }
 
     fn probe(&self, _: &Workload, _: TopicWishes) -> Result<External, ClientError> {
-        Ok(External::unasked(self.found.bootstrap, &Access::default()))
+        self.admin_requests.update(|count| count + 1);
+        self.reach()
+    }
+
+    fn reach(&self) -> Result<External, ClientError> {
+        Ok(External::unasked(self.found.bootstrap, &Access::default())
+            .with_topics(&self.run_topics))
+    }
+
+    fn read_topic(&self, name: &str) -> Result<TopicFacts, ClientError> {
+        let Conditions { brokers, hides_space, .. } = self.conditions;
+        let given = self.conditions.given.unwrap();
+        let rights = self.found.rights;
+        let partition = |index: u32| {
+            let ids = (index..index + 3).map(|rank| BrokerId(1 + (rank % brokers) as i32));
+            let replicas = Vec::from_iter(ids);
+            let is_last = index + 1 == given.partitions;
+            let log = LogFacts {
+                start: 0,
+                end: 1_000,
+                bytes: (!hides_space).then_some(STORED_BYTES),
+                foreign_offset: (is_last && self.shows_foreign_record()).then_some(999),
+                has_unseen_records: false,
+            };
+            PartitionFacts { leader: replicas[0].0, in_sync: 3, replicas, log: Some(log) }
+        };
+        let settings = [
+            ("cleanup.policy", if given.is_compacted { "compact,delete" } else { "delete" }),
+            ("retention.bytes", &given.retention_bytes.to_string()),
+            ("retention.ms", "86400000"),
+            ("min.insync.replicas", "2"),
+            ("max.message.bytes", "1048588"),
+            ("flush.messages", "1000"),
+        ]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let is_hidden = rights.lacks(Operation::DescribeConfigs);
+        Ok(TopicFacts {
+            name: name.to_owned(),
+            rights,
+            is_internal: given.is_internal,
+            partitions: (0..given.partitions).map(partition).collect(),
+            settings: if is_hidden { BTreeMap::new() } else { settings.into() },
+            overrides: BTreeMap::new(),
+        })
+    }
+
+    fn write_keyless(&self, name: &str) -> Result<(), ClientError> {
+        if self.conditions.given.unwrap().is_compacted {
+            let error = ErrorCode::InvalidRecord;
+            return Err(ClientError::Refused { what: name.to_owned(), error, message: None });
+        }
+        self.writes.borrow_mut().push((self.now_s.get()..self.now_s.get(), 100.0));
+        Ok(())
+    }
+
+    fn blind_spots(&self) -> Vec<BlindSpot> {
+        let hiding = self.found.brokers.iter().filter(|broker| broker.log_dirs.is_err());
+        hiding.map(|broker| BlindSpot::FreeSpace { broker: broker.endpoint.id }).collect()
     }
 
     fn count_connections(&self, wanted: u32) -> Result<Option<ConnectionLimit>, ClientError> {
@@ -237,11 +341,15 @@ impl Remote for Running {
         let cell = workload.cells()[0];
         let records_per_s = cell.pacing.rate_per_s().unwrap() as f64;
         let bytes_per_s = records_per_s * cell.record_bytes as f64;
-        self.topics
-            .borrow_mut()
-            .insert(self.run_topics.add(&self.loads.borrow().len().to_string()));
-        self.mutable_at_s
-            .set(self.now_s.get() + f64::from(cell.partitions) / self.conditions.mutations_per_s);
+        let began_s = self.now_s.get();
+        assert_eq!(external.load.skips_reads, self.found.rights.lacks(Operation::Read));
+        let topic = external.topic("load", &self.loads.borrow().len().to_string());
+        if external.load.end_offsets.is_none() {
+            self.admin_requests.update(|count| count + 1);
+            self.topics.borrow_mut().insert(topic);
+            self.mutable_at_s
+                .set(began_s + f64::from(cell.partitions) / self.conditions.mutations_per_s);
+        }
 
         let leaders = f64::from(cell.partitions.min(self.conditions.brokers));
         let producers = workload.later_load().producers;
@@ -282,8 +390,15 @@ impl Remote for Running {
         let mut model = Cluster::new(&world, load, drive, load_s);
         let limit_s = method.p99_limit.unwrap_or_default().as_secs_f64();
         // Five more connections read the metadata and watch.
-        let stop =
-            self.watch(&mut model, producers + consumers + 5, is_throttled.then_some(limit_s));
+        let stop = self.watch(
+            &mut model,
+            producers + consumers + 5,
+            is_throttled.then_some(limit_s),
+            external.load.is_exclusive,
+        );
+        self.writes
+            .borrow_mut()
+            .push((began_s..self.now_s.get(), model.at.time.min(load_s) * bytes_per_s));
 
         method.cutoff.as_mut().unwrap().records_max = model.at.time * records_per_s;
         let machine = Simulated::new(world, 0);
@@ -303,6 +418,12 @@ impl Remote for Running {
             fastest_response_ms: Some(1e3 * (COMMIT_S + round_trip_s)),
             ..ClientView::default()
         });
+        if external.load.skips_reads {
+            let absent =
+                json!({"factor": "consumer", "asked": "", "verdict": "unobserved", "detail": ""});
+            measured.observed.retain(|seen| seen.factor != "consumer");
+            measured.observed.push(serde_json::from_value(absent).unwrap());
+        }
         if most < bytes_per_s {
             let full = json!({"factor": "mode", "asked": "", "verdict": "differs", "detail": ""});
             measured.observed.retain(|seen| seen.factor != "mode");

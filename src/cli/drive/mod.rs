@@ -1,6 +1,8 @@
 //! `ackmark drive`: the load alone, against a cluster that runs elsewhere.
 //! [`crate::survey::existing`] plans, runs and watches it.
 
+mod topic;
+
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -18,7 +20,6 @@ use crate::survey::capacity::End;
 use crate::survey::existing::real::{Conduct, RealCluster};
 use crate::survey::existing::search::ClusterSearch;
 use crate::survey::existing::target::{Plan, Prepared, Target};
-use crate::survey::existing::topic::Replication;
 use crate::survey::existing::{DriveError, Question, Remote, briefing, verdict};
 use crate::survey::need::Need;
 use crate::survey::plan::Sizes;
@@ -26,6 +27,7 @@ use crate::survey::run::{Options, SurveyRun};
 use crate::survey::system::System;
 use crate::survey::{settings, stored};
 
+use self::topic::TopicFlags;
 use super::access::AccessArguments;
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
@@ -35,17 +37,22 @@ use super::survey::producers::Inherited;
 use super::workloads::Overrides;
 use super::{signals, survey};
 
-/// Leaves room for the rest of a name within Kafka's 249 characters.
-const PREFIX_LENGTH_MAX: usize = 150;
+/// These two flags are also the survey's, where they mean more.
+const DURABILITY_HELP: &str =
+    "page-cache, or fsync for a topic with flush.messages=1 [default: page-cache]";
+const PARTITIONS_HELP: &str =
+    "Partitions of the topic [default: one for each broker, or those of --topic]";
 
 /// Judge an existing Kafka cluster with --need, or run a workload against it
 ///
 /// With --need, one topic gets that load, and the verdict is that of `ackmark survey`.
 /// A workload must name one engine and one durability mode: those ackmark's brokers run with.
 /// Kafka's topics get the mode as flush.messages and flush.ms. Every cell gets a new topic.
-/// The topics are deleted when the run ends or is interrupted. A run takes at most half of the
-/// free space that the brokers report.
+/// The topics that a run creates are deleted when it ends or is interrupted. A run takes at most half
+/// of the free space that the brokers report.
 #[derive(Debug, Args)]
+#[command(mut_arg("durability", |it| it.help(DURABILITY_HELP).value_name("MODE").hide_possible_values(true)))]
+#[command(mut_arg("partitions", |it| it.help(PARTITIONS_HELP)))]
 pub struct DriveArguments {
     /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
     #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
@@ -57,8 +64,11 @@ pub struct DriveArguments {
     #[arg(long, value_name = "DIR", default_value = "results")]
     out: PathBuf,
     /// Prefix of the topics that the run creates
-    #[arg(long, value_name = "PREFIX", default_value = "ackmark-", value_parser = topic_prefix)]
+    #[arg(long, value_name = "PREFIX", default_value = "ackmark-", value_parser = topic::prefix)]
     topic_prefix: String,
+    /// A setting of the topics that the run creates, such as retention.ms=86400000; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = topic::setting)]
+    topic_config: Vec<(String, String)>,
     /// List the run's topics at the end instead of deleting them
     #[arg(long)]
     keep_topics: bool,
@@ -66,7 +76,7 @@ pub struct DriveArguments {
     /// replication or throttles the load
     #[arg(long)]
     not_in_use: bool,
-    /// Print what was found in the cluster and what is planned, and create nothing
+    /// Print what was found in the cluster and what is planned, and create and write nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -87,26 +97,6 @@ pub struct DriveArguments {
     /// Threads that the producers share; without --producers, each is one producer [default: by the cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
-}
-
-#[derive(Debug, Args)]
-struct TopicFlags {
-    /// Replicas of each partition [default: one for each broker up to 3, or the cluster's default if
-    /// that is higher]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
-    replication_factor: Option<u32>,
-    /// The topic's min.insync.replicas [default: 2 from three replicas on, or the cluster's default
-    /// if that is higher]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
-    min_isr: Option<u32>,
-}
-
-fn topic_prefix(text: &str) -> Result<String, String> {
-    let is_legal = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-    if text.len() <= PREFIX_LENGTH_MAX && text.chars().all(is_legal) {
-        return Ok(text.to_owned());
-    }
-    Err(format!("must be at most {PREFIX_LENGTH_MAX} letters, digits, '.', '_' or '-'"))
 }
 
 /// A list in which no server resolves is a usage error.
@@ -139,6 +129,7 @@ pub fn run(mut arguments: DriveArguments) -> Result<Exit, Failure> {
         })
     };
     let conduct = Conduct {
+        choice: arguments.topic.choice(&arguments.topic_config).map_err(Failure::unusable)?,
         topics,
         keeps_topics: arguments.keep_topics,
         is_in_use: !arguments.not_in_use,
@@ -163,9 +154,7 @@ struct DriveCommand<'a> {
 impl DriveCommand<'_> {
     fn judge(&self) -> Result<Exit, Failure> {
         let DriveArguments { budget, access, topic, dry_run, .. } = self.arguments;
-        let replication =
-            Replication { replication_factor: topic.replication_factor, min_isr: topic.min_isr };
-        replication.check().map_err(Failure::unusable)?;
+        let replication = topic.replication(&self.conduct.choice).map_err(Failure::unusable)?;
         let mut inherited =
             Inherited { threads: self.arguments.driver_threads, ..Inherited::default() };
         let (servers, access) = access
@@ -180,6 +169,7 @@ impl DriveCommand<'_> {
             .need
             .as_ref()
             .ok_or_else(|| Failure::unusable("name a WORKLOAD, or --need".to_owned()))?;
+        topic::check_need(&self.conduct.choice, need).map_err(Failure::unusable)?;
         check_resolvable(&servers)?;
         self.prepare_out(stored::NAME)?;
         // The dry run of a search shows the clients of its heaviest load.
@@ -277,6 +267,7 @@ impl DriveCommand<'_> {
     fn run_workload(&self, file: &Path) -> Result<Exit, Failure> {
         let arguments = self.arguments;
         let workload = arguments.overrides.read(file)?.0.for_running_cluster();
+        topic::check_workload(&self.conduct.choice, &workload).map_err(Failure::unusable)?;
         let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
         check_resolvable(&servers)?;
         self.prepare_out(&workload.name)?;
@@ -337,7 +328,8 @@ impl DriveCommand<'_> {
     ) -> Result<Exit, Failure> {
         let cluster = RealCluster::read(&servers, access, self.conduct.clone())
             .map_err(|error| Failure::failed(&error))?;
-        let target = Target::new(&cluster, servers, self.arguments.dry_run);
+        let target =
+            Target::new(&cluster, servers, self.conduct.choice.clone(), self.arguments.dry_run);
         self.tell(briefing::warnings(&target, self.conduct.topics.prefix()))?;
         if self.arguments.dry_run {
             self.tell(briefing::inventory(cluster.found()))?;
@@ -357,7 +349,7 @@ impl DriveCommand<'_> {
         self.tell(
             plan.announcement.iter().chain(&plan.topic_notes).chain(&plan.workload.notes).cloned(),
         )?;
-        if !self.arguments.dry_run {
+        if !self.arguments.dry_run && self.conduct.choice.given().is_none() {
             let prefix = self.conduct.topics.prefix();
             super::say(&format!("topics of this run are named {prefix}*-{}", cluster.run_id));
         }

@@ -1,0 +1,436 @@
+//! Reads a topic that someone else has created: its shape, its settings and whose records it holds.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::{DescribeConfigsRequest, DescribeLogDirsRequest, TopicName};
+
+use super::access::Access;
+use super::blocking::{Client, ClientError, accepted};
+use super::endpoint::{Endpoint, LogEdge};
+use super::errors::{self, RETRY_BACKOFF};
+use super::inspection::{Inspection, LiveBroker, in_parallel};
+use super::rights::{Operation, Rights};
+use crate::kafka::record;
+use crate::kafka::types::{BrokerId, ErrorCode, Offset, PartitionId, TopicId};
+use crate::kafka::wire::config_numbers::{SET_FOR_TOPIC, TOPIC};
+use crate::kafka::wire::{
+    ApiKey, FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, ProducePartition,
+    ProduceRequest, ProduceTopic, TopicRef, millis,
+};
+
+/// A quota can mute a connection for longer than its window of eleven seconds.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// A leader that moves and a segment that expires are retried for this long.
+const RETRY_TIME: Duration = Duration::from_secs(5);
+/// What an earlier load left unread is looked at for this long.
+const CATCH_UP_TIME: Duration = Duration::from_secs(5);
+/// The oldest batch may have to come from tiered storage.
+const FETCH_WAIT: Duration = Duration::from_secs(5);
+/// Most batches fit. A broker sends a larger one only as the first of a response.
+const ONE_BATCH_BYTES: i32 = 32 << 10;
+const FETCH_BYTES_MAX: i32 = 1 << 20;
+/// These are the last versions that identify a topic by its name.
+const FETCH_VERSION: i16 = 12;
+const PRODUCE_VERSION: i16 = 12;
+const DESCRIBE_CONFIGS_VERSION: i16 = 4;
+const DESCRIBE_LOG_DIRS_VERSION: i16 = 4;
+
+/// The offsets to look at, by partition.
+type Spans = BTreeMap<i32, Range<i64>>;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TopicFacts {
+    pub(crate) name: String,
+    pub(crate) rights: Rights,
+    pub(crate) is_internal: bool,
+    /// They are in the order of their indexes. There are none if the topic is absent or hidden.
+    pub(crate) partitions: Vec<PartitionFacts>,
+    /// They include the defaults, and are empty if they are hidden.
+    pub(crate) settings: BTreeMap<String, String>,
+    /// The settings that are the topic's own.
+    pub(crate) overrides: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PartitionFacts {
+    pub(crate) leader: i32,
+    pub(crate) replicas: Vec<BrokerId>,
+    pub(crate) in_sync: usize,
+    /// `None` if it has no leader that responds.
+    pub(crate) log: Option<LogFacts>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LogFacts {
+    pub(crate) start: i64,
+    pub(crate) end: i64,
+    /// `None` if the broker hides it.
+    pub(crate) bytes: Option<u64>,
+    /// The offset of a record that is not ackmark's: its oldest, its newest, or one that was left unread.
+    pub(crate) foreign_offset: Option<i64>,
+    /// Whether the time ran out before all that was left unread had been looked at.
+    pub(crate) has_unseen_records: bool,
+}
+
+impl TopicFacts {
+    fn of(name: &str, topic: &MetadataResponseTopic, rights: Rights) -> TopicFacts {
+        let partitions = topic.partitions.iter().map(|partition| {
+            let facts = PartitionFacts {
+                leader: partition.leader_id.0,
+                replicas: partition.replica_nodes.iter().map(|id| BrokerId(id.0)).collect(),
+                in_sync: partition.isr_nodes.len(),
+                log: None,
+            };
+            (partition.partition_index, facts)
+        });
+        TopicFacts {
+            name: name.to_owned(),
+            rights,
+            is_internal: topic.is_internal,
+            partitions: BTreeMap::from_iter(partitions).into_values().collect(),
+            ..TopicFacts::default()
+        }
+    }
+
+    /// `None` if the setting is hidden.
+    pub(crate) fn number(&self, key: &str) -> Option<i64> {
+        self.settings.get(key)?.trim().parse().ok()
+    }
+
+    pub(crate) fn logs(&self) -> impl Iterator<Item = LogFacts> {
+        self.partitions.iter().map(|partition| partition.log.unwrap_or_default())
+    }
+
+    pub(crate) fn has_replica_on(&self, broker: i32) -> bool {
+        self.partitions.iter().any(|partition| partition.replicas.contains(&BrokerId(broker)))
+    }
+}
+
+/// The requests about one topic. None of them creates it.
+pub(crate) struct TopicClient<'a> {
+    pub(crate) access: &'a Access,
+    pub(crate) servers: String,
+    pub(crate) found: &'a Inspection,
+    pub(crate) name: &'a str,
+    /// How far an earlier load has read each partition; empty if the rest does not matter.
+    pub(crate) read_ends: Vec<i64>,
+}
+
+impl TopicClient<'_> {
+    /// `is_ours` tells ackmark's batches from others.
+    pub(crate) fn read(&self, is_ours: fn(&[u8]) -> bool) -> Result<TopicFacts, ClientError> {
+        let with = |rights| retried(|| self.read_once(rights, is_ours));
+        match with(self.found.rights) {
+            // Not every cluster reports a login's rights.
+            Err(ClientError::Refused { error, .. }) if errors::is_unauthorized(error) => {
+                with(self.found.rights.without(Operation::Read))
+            }
+            facts => facts,
+        }
+    }
+
+    /// Writes `batch` to the first partition.
+    pub(crate) fn write(&self, batch: &Bytes) -> Result<(), ClientError> {
+        retried(|| {
+            let metadata = self.bootstrap()?.metadata(Some(vec![self.topic_name()]))?;
+            let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+            let id = partitions.find(|it| it.partition_index == 0).map(|it| it.leader_id);
+            let leader = metadata.brokers.iter().find(|broker| Some(broker.node_id) == id);
+            let leader = leader.ok_or_else(|| self.refused(0, ErrorCode::LeaderNotAvailable))?;
+            let partitions =
+                vec![ProducePartition { partition: PartitionId(0), records: batch.clone() }];
+            let request = ProduceRequest {
+                transactional_id: None,
+                acks: -1,
+                timeout_ms: millis(TIMEOUT / 2),
+                topics: vec![ProduceTopic { name: self.topic_name().0, partitions }],
+                wants_stamps: false,
+            };
+            let mut client = Endpoint::of(leader).connect(self.access, TIMEOUT)?;
+            let response = client.request(PRODUCE_VERSION, request)?;
+            let result = response.topics.iter().flat_map(|topic| &topic.partitions).next();
+            let result = result.ok_or_else(|| client.unexpected(ApiKey::Produce))?;
+            let what = format!("write to topic {}", self.name);
+            accepted(&what, result.error.code(), result.error_message.as_deref())
+        })
+    }
+
+    /// The facts that are in the metadata.
+    pub(crate) fn describe(&self, rights: Rights) -> Result<TopicFacts, ClientError> {
+        let mut client = self.bootstrap()?;
+        let topic = client.metadata(Some(vec![self.topic_name()]))?.topics.pop();
+        let topic = topic.ok_or_else(|| client.unexpected(ApiKey::Metadata))?;
+        match ErrorCode::from_code(topic.error_code) {
+            ErrorCode::None | ErrorCode::UnknownTopicOrPartition => {
+                Ok(TopicFacts::of(self.name, &topic, rights))
+            }
+            error if errors::is_unauthorized(error) => {
+                Ok(TopicFacts::of(self.name, &topic, Rights::of(&topic)))
+            }
+            error => {
+                let what = format!("describe topic {}", self.name);
+                Err(ClientError::Refused { what, error, message: None })
+            }
+        }
+    }
+
+    fn read_once(
+        &self,
+        rights: Rights,
+        is_ours: fn(&[u8]) -> bool,
+    ) -> Result<TopicFacts, ClientError> {
+        let mut facts = self.describe(rights)?;
+        if facts.partitions.is_empty() || facts.is_internal {
+            return Ok(facts);
+        }
+        if !rights.lacks(Operation::DescribeConfigs) {
+            self.read_settings(&mut facts)?;
+        }
+        let read = in_parallel(Vec::from_iter(&self.found.brokers), |broker| {
+            self.read_logs(broker, &facts, is_ours)
+        })?;
+        for logs in read {
+            for (index, log) in logs? {
+                facts.partitions[index as usize].log = Some(log);
+            }
+        }
+        Ok(facts)
+    }
+
+    fn read_settings(&self, facts: &mut TopicFacts) -> Result<(), ClientError> {
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(TOPIC)
+            .with_resource_name(self.topic_name().0)
+            .with_configuration_keys(None);
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let described =
+            self.bootstrap()?.request(DESCRIBE_CONFIGS_VERSION, request).and_then(|mut it| {
+                let result = it.results.pop().unwrap_or_default();
+                let what = format!("describe the settings of topic {}", self.name);
+                accepted(&what, result.error_code, result.error_message.as_deref())?;
+                Ok(result.configs)
+            });
+        let configs = match described {
+            Err(ClientError::Refused { error, .. }) if !errors::is_retriable(error) => Vec::new(),
+            // A service that hides them may close the connection.
+            Err(ClientError::Broken { .. }) if !facts.rights.are_known() => Vec::new(),
+            described => described?,
+        };
+        for config in configs {
+            let Some(value) = config.value else { continue };
+            // A reassignment sets its throttles for a while.
+            if config.config_source == SET_FOR_TOPIC && !config.name.ends_with("throttled.replicas")
+            {
+                facts.overrides.insert(config.name.to_string(), value.to_string());
+            }
+            facts.settings.insert(config.name.to_string(), value.to_string());
+        }
+        Ok(())
+    }
+
+    /// The logs that `broker` leads, by partition.
+    fn read_logs(
+        &self,
+        broker: &LiveBroker,
+        facts: &TopicFacts,
+        is_ours: fn(&[u8]) -> bool,
+    ) -> Result<BTreeMap<i32, LogFacts>, ClientError> {
+        let led = (0..).zip(&facts.partitions).filter(|(_, it)| it.leader == broker.endpoint.id);
+        let led = Vec::from_iter(led.map(|(index, _)| index));
+        let mut logs = BTreeMap::new();
+        let Some(&first) = led.first() else { return Ok(logs) };
+        let client = &mut broker.endpoint.connect(self.access, TIMEOUT)?;
+        let starts = client.offsets(self.name, led.iter().copied(), LogEdge::Earliest)?;
+        let ends = client.offsets(self.name, led.iter().copied(), LogEdge::Latest)?;
+        let sizes = match broker.log_dirs {
+            Ok(_) => self.sizes(client, &led)?,
+            Err(_) => BTreeMap::new(),
+        };
+        for index in led {
+            let [start, end] = [&starts, &ends].map(|offsets| {
+                let listed = offsets.get(&index).ok_or(client.unexpected(ApiKey::ListOffsets))?;
+                listed.map_err(|error| self.refused(index, error))
+            });
+            let bytes = sizes.get(&index).copied();
+            logs.insert(index, LogFacts { start: start?, end: end?, bytes, ..LogFacts::default() });
+        }
+        if facts.rights.lacks(Operation::Read) {
+            return Ok(logs);
+        }
+        // This shows whether the topic can be read, even if it is empty.
+        let end = logs[&first].end;
+        self.fetch(client, &BTreeMap::from([(first, end..end)]), Duration::ZERO)?;
+        let mut oldest = Spans::new();
+        let mut newest = Spans::new();
+        let mut unread = Spans::new();
+        for (&index, log) in logs.iter().filter(|(_, log)| log.start < log.end) {
+            oldest.insert(index, log.start..log.start + 1);
+            newest.insert(index, log.end - 1..log.end);
+            let from = self.read_ends.get(index as usize).filter(|from| **from < log.end);
+            unread.extend(from.map(|from| (index, log.start.max(*from)..log.end)));
+        }
+        for (mut spans, time) in
+            [(oldest, Duration::MAX), (newest, Duration::MAX), (unread, CATCH_UP_TIME)]
+        {
+            if let Some((index, offset)) = self.find_foreign(client, &mut spans, time, is_ours)? {
+                logs.entry(index).or_default().foreign_offset = Some(offset);
+                break;
+            }
+            for index in spans.into_keys() {
+                logs.entry(index).or_default().has_unseen_records = true;
+            }
+        }
+        Ok(logs)
+    }
+
+    /// The partition and the offset of a record whose batch is not shown to be ackmark's. What `time` did
+    /// not suffice for is left in `pending`.
+    fn find_foreign(
+        &self,
+        client: &mut Client,
+        pending: &mut Spans,
+        time: Duration,
+        is_ours: fn(&[u8]) -> bool,
+    ) -> Result<Option<(i32, i64)>, ClientError> {
+        let started = Instant::now();
+        let mut progressed = started;
+        while let Some(&first) = pending.keys().next().filter(|_| started.elapsed() < time) {
+            let mut responses = self.fetch(client, pending, FETCH_WAIT)?;
+            responses.retain(|response| response.records.iter().any(|chunk| !chunk.is_empty()));
+            let before = pending.clone();
+            for response in &responses {
+                let Some(span) = pending.get_mut(&response.partition.0) else { continue };
+                if !passes(&response.records, span, is_ours) {
+                    return Ok(Some((response.partition.0, span.start)));
+                }
+            }
+            pending.retain(|_, span| !span.is_empty());
+            if *pending != before {
+                progressed = Instant::now();
+            } else if !responses.is_empty() {
+                // The first batch of a response is whole, so this one has an older format.
+                return Ok(Some((first, before[&first].start)));
+            } else if progressed.elapsed() > TIMEOUT {
+                return Err(self.refused(first, ErrorCode::RequestTimedOut));
+            } else {
+                // A response that a quota throttles is empty.
+                thread::sleep(RETRY_BACKOFF);
+            }
+        }
+        Ok(None)
+    }
+
+    fn fetch(
+        &self,
+        client: &mut Client,
+        spans: &Spans,
+        wait: Duration,
+    ) -> Result<Vec<FetchPartitionResponse>, ClientError> {
+        let partitions = spans.iter().map(|(index, span)| {
+            let bytes_max =
+                if span.end - span.start > 1 { FETCH_BYTES_MAX } else { ONE_BATCH_BYTES };
+            FetchPartition::plain(PartitionId(*index), Offset(span.start), bytes_max)
+        });
+        let topic = TopicRef { name: self.topic_name().0, id: TopicId::ZERO };
+        let topics = vec![FetchTopic { topic, partitions: partitions.collect() }];
+        let request = FetchRequest::plain(millis(wait), FETCH_BYTES_MAX, topics);
+        let response = client.request(FETCH_VERSION, request)?;
+        accepted(&format!("read topic {}", self.name), response.error.code(), None)?;
+        let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
+        let checked = partitions.map(|it| match it.error {
+            ErrorCode::None => Ok(it),
+            error => Err(self.refused(it.partition.0, error)),
+        });
+        checked.collect()
+    }
+
+    fn sizes(
+        &self,
+        client: &mut Client,
+        partitions: &[i32],
+    ) -> Result<BTreeMap<i32, u64>, ClientError> {
+        let topic = DescribableLogDirTopic::default()
+            .with_topic(self.topic_name())
+            .with_partitions(partitions.to_vec());
+        let request = DescribeLogDirsRequest::default().with_topics(Some(vec![topic]));
+        let directories = client.request(DESCRIBE_LOG_DIRS_VERSION, request)?.results;
+        let logs = directories.iter().flat_map(|it| &it.topics).flat_map(|it| &it.partitions);
+        let sizes = logs
+            .filter(|log| !log.is_future_key)
+            .filter_map(|log| Some((log.partition_index, u64::try_from(log.partition_size).ok()?)));
+        Ok(sizes.collect())
+    }
+
+    fn bootstrap(&self) -> Result<Client, ClientError> {
+        Client::bootstrap(self.access, &self.servers, TIMEOUT / 4)
+    }
+
+    fn topic_name(&self) -> TopicName {
+        TopicName(self.name.to_owned().into())
+    }
+
+    fn refused(&self, partition: i32, error: ErrorCode) -> ClientError {
+        let what = format!("partition {partition} of topic {}", self.name);
+        ClientError::Refused { what, error, message: None }
+    }
+}
+
+/// Moves the start of `span` past ackmark's batches. Returns false if it stops at another.
+fn passes(chunks: &[Bytes], span: &mut Range<i64>, is_ours: fn(&[u8]) -> bool) -> bool {
+    for chunk in chunks {
+        for (header, range) in record::batches(chunk).map_while(Result::ok) {
+            if span.start >= span.end || header.end_offset().0 <= span.start {
+                continue;
+            }
+            if !is_ours(&chunk[range]) {
+                return false;
+            }
+            span.start = header.end_offset().0;
+        }
+    }
+    true
+}
+
+fn retried<T>(attempt: impl Fn() -> Result<T, ClientError>) -> Result<T, ClientError> {
+    let deadline = Instant::now() + RETRY_TIME;
+    let may_pass = |error| errors::is_retriable(error) || error == ErrorCode::OffsetOutOfRange;
+    loop {
+        match attempt() {
+            Err(ClientError::Refused { error, .. })
+                if may_pass(error) && Instant::now() < deadline =>
+            {
+                thread::sleep(5 * RETRY_BACKOFF);
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kafka::types::LeaderEpoch;
+
+    #[test]
+    fn a_span_is_passed_up_to_its_first_foreign_batch() {
+        let chunks = Vec::from_iter((0..).zip(["ours", "other", "ours"]).map(|(offset, value)| {
+            let mut builder = record::BatchBuilder::default();
+            builder.start(0);
+            builder.push(0, None, value.as_bytes());
+            let mut batch = builder.finish().to_vec();
+            record::stamp(&mut batch, Offset(offset), LeaderEpoch(0));
+            Bytes::from(batch)
+        }));
+        for (mut span, expected) in [(0..1, (true, 1)), (0..3, (false, 1)), (2..9, (true, 3))] {
+            let has_passed = passes(&chunks, &mut span, |batch| batch.ends_with(b"ours\0"));
+            assert_eq!((has_passed, span.start), expected);
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! What a login may do with a topic, as the cluster reports it (KIP-430).
+
+use kafka_protocol::error::ResponseError;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::{MetadataRequest, TopicName};
+
+use super::blocking::{Client, ClientError};
+
+const METADATA_VERSION: i16 = 12;
+
+/// Each has Kafka's code, which is its place in a bit field of authorized operations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Read = 3,
+    Write = 4,
+    Delete = 6,
+    Describe = 8,
+    DescribeConfigs = 10,
+}
+
+/// The default denies nothing, and stands for a cluster that does not tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Rights {
+    denied: i32,
+}
+
+impl Rights {
+    pub(crate) fn of(topic: &MetadataResponseTopic) -> Rights {
+        // Read, Write and Delete each imply Describe, so a login that lacks it has none of them.
+        if topic.error_code == ResponseError::TopicAuthorizationFailed.code() {
+            return Rights { denied: !0 };
+        }
+        match topic.topic_authorized_operations {
+            allowed @ 1.. => Rights { denied: !allowed },
+            _ => Rights::default(),
+        }
+    }
+
+    pub(crate) fn without(self, operation: Operation) -> Rights {
+        Rights { denied: self.denied | 1 << operation as i32 }
+    }
+
+    /// Whether the cluster reported them. It never reports an operation with the sign's bit.
+    pub(super) fn are_known(self) -> bool {
+        self.denied < 0
+    }
+
+    pub(crate) fn lacks(self, operation: Operation) -> bool {
+        self.without(operation) == self
+    }
+}
+
+impl Client {
+    /// `topic` need not exist, and is not created.
+    pub(super) fn rights(&mut self, topic: &str) -> Result<Rights, ClientError> {
+        let named =
+            MetadataRequestTopic::default().with_name(Some(TopicName(topic.to_owned().into())));
+        let request = MetadataRequest::default()
+            .with_topics(Some(vec![named]))
+            .with_allow_auto_topic_creation(false)
+            .with_include_topic_authorized_operations(true);
+        let response = self.request(METADATA_VERSION, request)?;
+        Ok(response.topics.first().map(Rights::of).unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_right_is_missing_only_if_the_cluster_says_so() {
+        for (error, operations, expected) in [
+            (0, 0b1_0001_0000, [true, false, false]),
+            (3, 0b1_0000_1000, [false, true, false]),
+            (29, i32::MIN, [true; 3]),
+            (0, i32::MIN, [false; 3]),
+            (3, 0, [false; 3]),
+        ] {
+            let topic = MetadataResponseTopic::default()
+                .with_error_code(error)
+                .with_topic_authorized_operations(operations);
+            let asked = [Operation::Read, Operation::Write, Operation::Describe];
+            assert_eq!(asked.map(|it| Rights::of(&topic).lacks(it)), expected, "{topic:?}");
+        }
+    }
+}

@@ -1,0 +1,275 @@
+//! The rules for a load on a topic that the user names. They do no I/O.
+//!
+//! Generated records in a topic that an application reads cannot be taken back, and neither can records
+//! that retention deletes to make room for them. A record is foreign if no run of ackmark wrote it.
+
+use std::time::Duration;
+
+use super::Question;
+use super::harm::Sign;
+use super::space::size;
+use super::topic::{CLEANUP_KEY, MIN_ISR_KEY};
+use crate::analysis::results::culprit::broker_names;
+use crate::config::units::show_duration;
+use crate::harness::deployment::kafka::{FLUSH_KEY, RETENTION_KEY};
+use crate::kafka::types::DurabilityMode::Fsync;
+use crate::kafka::types::ErrorCode;
+use crate::load::client::blocking::ClientError;
+use crate::load::client::given_topic::{LogFacts, TopicFacts};
+use crate::load::client::inspection::Inspection;
+use crate::load::client::rights::Operation;
+
+const BATCH_LIMIT_KEY: &str = "max.message.bytes";
+/// Derived: a batch with one large record has a header of 61 bytes, and the record 11 of its own.
+const FRAMING_BYTES: i64 = 72;
+/// By Kafka's convention, the names of a cluster's own topics begin with this.
+const INTERNAL_PREFIX: &str = "__";
+/// Records without keys may bring a partition this multiple of its even share. The value is a convention.
+const SKEW: f64 = 2.0;
+
+/// On which terms a topic gets the loads of one command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Terms {
+    /// It must have no foreign records.
+    Exclusive,
+    /// The same in spite of `--mix-records`, since the loads may fill this `retention.bytes`.
+    Evicting(u64),
+    Mixed,
+}
+
+impl Terms {
+    /// `copy_bytes` is the most that all loads write to one replica of all partitions.
+    pub(super) fn for_mixing(topic: &TopicFacts, copy_bytes: f64, has_keys: bool) -> Terms {
+        let Some(limit @ 0..) = topic.number(RETENTION_KEY) else { return Terms::Mixed };
+        let share = if has_keys { 1.0 } else { (SKEW / topic.partitions.len() as f64).min(1.0) };
+        let fullest = topic.logs().map(|log| bytes_max(topic, log)).fold(0.0, f64::max);
+        if fullest + share * copy_bytes > limit as f64 {
+            Terms::Evicting(limit as u64)
+        } else {
+            Terms::Mixed
+        }
+    }
+
+    /// Refuses a topic that has foreign records, or in which they would go unseen.
+    pub(super) fn check(self, topic: &TopicFacts, subscriptions: usize) -> Result<(), String> {
+        let (problem, remedy) = if topic.rights.lacks(Operation::Read) {
+            let problem = "this user lacks the Read permission, so an application's records in it \
+                           would go unseen";
+            (problem.to_owned(), "grant Read")
+        } else if let Some((partition, offset)) = foreign_record(topic) {
+            let problem = format!(
+                "the record at offset {offset} of partition {partition} is not ackmark's, so an \
+                 application may read this topic"
+            );
+            (problem, "name a topic that is only for load tests")
+        } else if subscriptions == 0 {
+            let problem = "without a consumer, an application's records in it would go unseen";
+            (problem.to_owned(), "leave out --set subscriptions=0")
+        } else {
+            return Ok(());
+        };
+        let smaller = match shows_sizes(topic) {
+            true => "lower --max-write",
+            false => "grant Describe on the cluster to show its size",
+        };
+        match self {
+            Terms::Mixed => Ok(()),
+            Terms::Exclusive => Err(format!(
+                "{problem}. Generated records cannot be taken back: {remedy}, or add --mix-records"
+            )),
+            Terms::Evicting(limit) => Err(format!(
+                "{problem}. Under its retention.bytes={limit} the load may evict other records, \
+                 which even --mix-records does not allow: {remedy}, {smaller}, or have the \
+                 limit raised"
+            )),
+        }
+    }
+
+    /// Set if a topic that was admitted must get no further load.
+    pub(super) fn breach(self, topic: &TopicFacts) -> Option<Sign> {
+        let (partition, _) = foreign_record(topic).filter(|_| self != Terms::Mixed)?;
+        Some(Sign::ForeignRecord { partition })
+    }
+}
+
+pub(super) fn shows_sizes(topic: &TopicFacts) -> bool {
+    topic.logs().all(|log| log.bytes.is_some())
+}
+
+fn foreign_record(topic: &TopicFacts) -> Option<(i32, i64)> {
+    (0..).zip(topic.logs()).find_map(|(partition, log)| Some((partition, log.foreign_offset?)))
+}
+
+/// Where a log's size is hidden, or leaves out a remote tier, each record counts as the largest batch.
+fn bytes_max(topic: &TopicFacts, log: LogFacts) -> f64 {
+    let is_tiered = topic.settings.get("remote.storage.enable").is_some_and(|it| it == "true");
+    let batch_bytes = topic.number(BATCH_LIMIT_KEY).unwrap_or(i32::MAX.into());
+    match log.bytes {
+        Some(bytes) if !is_tiered => bytes as f64,
+        _ => log.end.saturating_sub(log.start) as f64 * batch_bytes as f64,
+    }
+}
+
+/// Refuses a topic that cannot answer `question`, whoever's records it holds.
+pub(super) fn check(
+    topic: &TopicFacts,
+    question: &Question<'_>,
+    found: &Inspection,
+) -> Result<(), String> {
+    let problem = if topic.is_internal || topic.name.starts_with(INTERNAL_PREFIX) {
+        "it is an internal topic: name one that is only for load tests"
+    } else if topic.rights.lacks(Operation::Describe) {
+        "this user lacks the Describe permission: check the name, and grant Write, Read and Describe"
+    } else if topic.partitions.is_empty() {
+        "it does not exist, and is not created: check the name, or leave out --topic"
+    } else if topic.rights.lacks(Operation::Write) {
+        "this user lacks the Write permission: grant Write, Read and Describe"
+    } else if topic.settings.get(CLEANUP_KEY).is_some_and(|policy| policy.contains("compact")) {
+        "it is compacted: name a topic with cleanup.policy=delete"
+    } else {
+        check_flags(topic, question)?;
+        return check_search(topic, question, found);
+    };
+    Err(problem.to_owned())
+}
+
+fn check_flags(topic: &TopicFacts, question: &Question<'_>) -> Result<(), String> {
+    let Question { need, replication, .. } = question;
+    let unconfirmed = |flag: &str| {
+        Err(format!(
+            "{flag} cannot be confirmed, since the topic's settings are hidden: leave it out, or \
+             grant DescribeConfigs"
+        ))
+    };
+    for (flag, asked, actual) in [
+        ("--partitions", need.partitions, Some(topic.partitions.len() as u32)),
+        ("--replication-factor", replication.replication_factor, Some(replicas(topic))),
+        ("--min-isr", replication.min_isr, min_isr(topic)),
+    ] {
+        match (asked, actual) {
+            (Some(asked), None) => return unconfirmed(&format!("{flag} {asked}")),
+            (Some(asked), Some(actual)) if asked != actual => {
+                return Err(format!(
+                    "{flag} {asked}: must be the topic's {actual} or be left out, since ackmark \
+                     does not alter the topic"
+                ));
+            }
+            _ => {}
+        }
+    }
+    if need.is_decided_by(Fsync.name()) {
+        let Some(count) = topic.number(FLUSH_KEY) else { return unconfirmed("--durability fsync") };
+        if count != 1 {
+            return Err(format!(
+                "--durability fsync: needs a topic with {FLUSH_KEY}=1, and this one has {count}"
+            ));
+        }
+    }
+    match topic.number(BATCH_LIMIT_KEY) {
+        Some(most)
+            if i64::from(need.record_bytes) + FRAMING_BYTES > most
+                && !need.setup.producers.compresses() =>
+        {
+            Err(format!(
+                "records of {} B: must be {FRAMING_BYTES} B smaller than its {BATCH_LIMIT_KEY}={most}",
+                need.record_bytes
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// All loads of a search stay in the topic, so something must bound them.
+fn check_search(
+    topic: &TopicFacts,
+    question: &Question<'_>,
+    found: &Inspection,
+) -> Result<(), String> {
+    let hiding = found.brokers.iter().filter(|broker| broker.log_dirs.is_err());
+    let hiding = hiding.map(|broker| broker.endpoint.id).filter(|id| topic.has_replica_on(*id));
+    let hiding = Vec::from_iter(hiding);
+    let options = question.options;
+    if options.goal.is_none() || options.write_bytes_max.is_some() || hiding.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "--need max needs --max-write SIZE, since all that it writes stays in the topic and the free \
+         space of {} is hidden",
+        broker_names(&hiding)
+    ))
+}
+
+/// The fewest replicas that a partition has. One that is being reassigned has more.
+pub(super) fn replicas(topic: &TopicFacts) -> u32 {
+    topic.partitions.iter().map(|it| it.replicas.len() as u32).min().unwrap_or(0).max(1)
+}
+
+pub(super) fn min_isr(topic: &TopicFacts) -> Option<u32> {
+    topic.number(MIN_ISR_KEY)?.try_into().ok()
+}
+
+/// Set if a load would have to wait for the topic's replicas.
+pub(super) fn out_of_sync(topic: &TopicFacts) -> Option<Sign> {
+    let short =
+        topic.partitions.iter().filter(|it| it.leader < 0 || it.in_sync < it.replicas.len());
+    let partitions = short.count();
+    (partitions > 0).then_some(Sign::OutOfSync { partitions })
+}
+
+/// Whether only a record without a key can show that the topic is not compacted.
+pub(super) fn may_be_compacted(topic: &TopicFacts) -> bool {
+    !topic.settings.contains_key(CLEANUP_KEY)
+}
+
+/// Set if `error` is what a compacted topic answers to such a record. Before 2.4, Kafka calls it corrupt.
+pub(super) fn compaction_shown_by(error: &ClientError) -> Option<String> {
+    let ClientError::Refused {
+        error: code @ (ErrorCode::InvalidRecord | ErrorCode::CorruptMessage),
+        ..
+    } = error
+    else {
+        return None;
+    };
+    Some(format!(
+        "it refused a record without a key ({code}), so it is compacted or checks a schema: name a \
+         plain topic with cleanup.policy=delete"
+    ))
+}
+
+/// Says how much of the `bytes` on all replicas will stay, and for how long.
+pub(super) fn remains(topic: &TopicFacts, bytes: f64) -> String {
+    let time = match topic.number("retention.ms") {
+        None => "for a time that is unknown, since its retention is hidden".to_owned(),
+        Some(..0 | i64::MAX) => "with no limit in time".to_owned(),
+        Some(ms) => {
+            format!("for {} (retention.ms)", show_duration(Duration::from_millis(ms as u64)))
+        }
+    };
+    let limit = topic.number(RETENTION_KEY).filter(|limit| *limit >= 0).map(|limit| {
+        format!(", or until a partition exceeds {} (retention.bytes)", size(limit as f64))
+    });
+    format!("Up to {} will stay in the topic {time}{}", size(bytes), limit.unwrap_or_default())
+}
+
+/// What the user must know before the first write.
+pub(super) fn notes(topic: &TopicFacts, terms: Terms) -> Vec<String> {
+    let of_terms = match terms {
+        Terms::Exclusive => "The load stops if a record arrives that is not ackmark's.",
+        Terms::Evicting(_) => {
+            "In spite of --mix-records, the load stops if a record arrives that is not ackmark's, \
+             since retention.bytes may let the load evict it."
+        }
+        Terms::Mixed if topic.number(RETENTION_KEY).is_none() => {
+            "Warning: the topic's retention is unknown. If it has a retention.bytes, the load may \
+             evict its other records. Its consumers will get generated records."
+        }
+        Terms::Mixed => "The topic's consumers will get generated records.",
+    };
+    let of_compaction = may_be_compacted(topic).then_some(
+        "The topic's settings are hidden. The run first sends one record without a key, and ends if \
+         that shows compaction.",
+    );
+    let of_syncs = (topic.number(FLUSH_KEY) == Some(1))
+        .then_some("The topic has flush.messages=1, so every write is synced.");
+    [Some(of_terms), of_compaction, of_syncs].into_iter().flatten().map(str::to_owned).collect()
+}

@@ -1,0 +1,122 @@
+//! Lists the topics that get no load from ackmark, to see whether their ISRs shrink.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::blind::{BlindSpot, BlindSpots};
+use super::briefing::is_of_a_run;
+use super::harm::IsrBaseline;
+use crate::load::client::access::Access;
+use crate::load::client::blocking::{Client, ClientError};
+use crate::load::client::endpoint::Endpoint;
+
+/// The metadata of all topics can be large, so it is read for at most 1/20 of the time.
+const TIME_DIVISOR: u32 = 20;
+const INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// The user is told of a longer interval than this, which a step of a search can fit into.
+const INTERVAL_TOLD: Duration = Duration::from_secs(10);
+/// A listing may take this long, and three times what the first one took.
+const TIMEOUT_MIN: Duration = Duration::from_secs(5);
+
+/// Their baseline lasts for all loads of a search.
+pub(super) struct OtherTopics {
+    own_prefix: String,
+    given: Option<String>,
+    pub(super) timeout: Duration,
+    baseline: Mutex<IsrBaseline>,
+}
+
+impl OtherTopics {
+    pub(super) fn new(
+        own_prefix: &str,
+        given: Option<&str>,
+        listing_time: Duration,
+    ) -> OtherTopics {
+        OtherTopics {
+            own_prefix: own_prefix.to_owned(),
+            given: given.map(str::to_owned),
+            timeout: TIMEOUT_MIN + 3 * listing_time,
+            baseline: Mutex::default(),
+        }
+    }
+
+    pub(super) fn contains(&self, topic: &str) -> bool {
+        !is_of_a_run(topic, &self.own_prefix) && self.given.as_deref() != Some(topic)
+    }
+
+    /// The number of their partitions that have become under-replicated.
+    pub(super) fn shrunken(&self, client: &mut Client) -> Result<usize, ClientError> {
+        let metadata = client.metadata(None)?;
+        let mut baseline = self.baseline.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut count = 0;
+        for topic in &metadata.topics {
+            let name = topic.name.as_ref().map_or("", |name| name.as_str());
+            if !self.contains(name) {
+                continue;
+            }
+            for partition in &topic.partitions {
+                let in_sync = if partition.leader_id.0 < 0 { 0 } else { partition.isr_nodes.len() };
+                let replicas = partition.replica_nodes.len();
+                let index = partition.partition_index;
+                count += usize::from(baseline.has_shrunk(name, index, in_sync, replicas));
+            }
+        }
+        Ok(count)
+    }
+}
+
+/// The listings during one load. They have a connection of their own, so they delay no other reading.
+pub(super) struct Listings {
+    topics: Arc<OtherTopics>,
+    access: Access,
+    /// The first is asked, until it fails. There are none once the login was refused.
+    brokers: Vec<Endpoint>,
+    blind: BlindSpots,
+    client: Option<Client>,
+    due: Instant,
+    has_last_succeeded: bool,
+}
+
+impl Listings {
+    pub(super) fn new(
+        topics: Arc<OtherTopics>,
+        access: Access,
+        brokers: Vec<Endpoint>,
+        blind: BlindSpots,
+    ) -> Listings {
+        let due = Instant::now();
+        Listings { topics, access, brokers, blind, client: None, due, has_last_succeeded: false }
+    }
+
+    /// The shrunken partitions, if a listing was due and succeeded.
+    pub(super) fn poll(&mut self) -> Option<usize> {
+        let broker = self.brokers.first().filter(|_| self.due <= Instant::now())?;
+        let connect = || broker.connect(&self.access, self.topics.timeout);
+        let client = self.client.take().map_or_else(connect, Ok);
+        let asked = Instant::now();
+        let listed = client.and_then(|mut it| Ok((self.topics.shrunken(&mut it)?, it)));
+        let took = asked.elapsed();
+        let had_succeeded = std::mem::replace(&mut self.has_last_succeeded, listed.is_ok());
+
+        // A shrunken ISR is confirmed without the usual pause, and a first failure is retried so.
+        let is_urgent = listed.as_ref().map_or(had_succeeded, |(shrunken, _)| *shrunken > 0);
+        let interval = if is_urgent { INTERVAL_MIN } else { INTERVAL_MIN.max(TIME_DIVISOR * took) };
+        self.due = asked + interval;
+        match listed {
+            Ok((shrunken, client)) => {
+                if interval > INTERVAL_TOLD {
+                    self.blind.add(BlindSpot::SlowListing { interval_s: interval.as_secs() });
+                }
+                self.client = Some(client);
+                return Some(shrunken);
+            }
+            // Repeating a refused login can lock the account.
+            Err(ClientError::Login { .. }) => self.brokers.clear(),
+            Err(_) => self.brokers.rotate_left(1),
+        }
+        if !had_succeeded {
+            self.blind.add(BlindSpot::UnlistedTopics);
+        }
+        None
+    }
+}

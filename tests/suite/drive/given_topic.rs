@@ -1,0 +1,137 @@
+//! `drive --topic` and `--topic-config`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+
+use ackmark::record::BatchBuilder;
+use ackmark::results::folder;
+use ackmark::types::{ErrorCode, PartitionId};
+use ackmark::wire::{ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
+
+use super::foreign::{Foreign, Proxy};
+use super::in_use::{assert_ends, drive};
+use crate::client::{ackmark, ask, command, command_json};
+use crate::cluster::wait;
+
+/// A cluster with the topic `t`, whose two partitions broker 1 leads.
+fn with_topic() -> Foreign {
+    let foreign = Foreign::start(Proxy::default());
+    command(
+        foreign.bootstrap,
+        &["topics", "--create", "--topic=t", "--replica-assignment=1:2,1:2"],
+    );
+    foreign.topics(1);
+    foreign.proxy.admin_requests.store(0, Relaxed);
+    foreign
+}
+
+/// Writes an application's record to the second partition.
+fn write_order(foreign: &Foreign) {
+    let mut builder = BatchBuilder::default();
+    builder.start(0);
+    builder.push(0, None, b"an order");
+    let partitions =
+        vec![ProducePartition { partition: PartitionId(1), records: builder.finish() }];
+    let request = Request::Produce(ProduceRequest {
+        transactional_id: None,
+        acks: -1,
+        timeout_ms: 10_000,
+        topics: vec![ProduceTopic { name: "t".into(), partitions }],
+        wants_stamps: false,
+    });
+    wait("the order's acknowledgement", || {
+        let Some(Response::Produce(response)) = ask(foreign.bootstrap, 8, &request) else {
+            return false;
+        };
+        response.topics[0].partitions[0].error == ErrorCode::None
+    });
+}
+
+fn only_entry(folder: &Path) -> PathBuf {
+    fs::read_dir(folder).unwrap().next().unwrap().unwrap().path()
+}
+
+#[test]
+fn a_foreign_record_stops_the_load_and_bars_the_next_one() {
+    let foreign = with_topic();
+    let (folder, proxy, bootstrap) =
+        (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
+    let drive = |words| drive(folder.path(), bootstrap, words);
+    assert_ends(drive("--need 20/s --topic misspelt"), &[2], &["does not exist"]);
+    assert_ends(drive("--need max --up-to 1MB/s --topic t"), &[2], &["needs --max-write"]);
+    assert_ends(
+        drive("--need 20/s --topic t --dry-run"),
+        &[0],
+        &["will stay", "Untested: broker 3"],
+    );
+    assert_eq!(proxy.produced.load(Relaxed), 0);
+    thread::scope(|scope| {
+        let run = scope.spawn(|| drive("--need 50/s --topic t --budget 3m"));
+        wait("the load", || proxy.produced.load(Relaxed) > 20);
+        assert_ends(drive("--need 20/s --topic t --dry-run"), &[0], &["will stay"]);
+        write_order(&foreign);
+        assert_ends(run.join().unwrap(), &[5], &["not ackmark's arrived in partition 1"]);
+    });
+    write_order(&foreign);
+    let produced = proxy.produced.load(Relaxed);
+    assert_ends(drive("--need 20/s --topic t"), &[2], &["of partition 1 is not ackmark's"]);
+    assert_eq!((proxy.produced.load(Relaxed), proxy.admin_requests.load(Relaxed)), (produced, 0));
+    assert_eq!(foreign.topics(1), ["t"]);
+}
+
+#[test]
+fn mixed_records_are_not_counted_and_the_oldest_batch_still_bars_a_later_load() {
+    let foreign = with_topic();
+    let (folder, proxy, bootstrap) =
+        (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
+    let drive = |words| drive(folder.path(), bootstrap, words);
+    write_order(&foreign);
+    thread::scope(|scope| {
+        let run = scope.spawn(|| drive("--need 50/s --topic t --mix-records --budget 16s"));
+        for count in [5, 100, 150] {
+            wait("the load", || proxy.produced.load(Relaxed) > count);
+            write_order(&foreign);
+        }
+        assert_ends(run.join().unwrap(), &[0], &["topic t, 2 partitions, 2 replicas"]);
+    });
+    let result = folder::load(&only_entry(&folder.path().join("results/survey-cluster"))).unwrap();
+    let counts = &result.cells[0].counts;
+    assert_eq!([counts.acknowledged_records, counts.consumed_records], [counts.due_records; 2]);
+    assert_ends(drive("--need 20/s --topic t"), &[2], &["offset 0 of partition 1"]);
+}
+
+#[test]
+fn topic_settings_replace_those_of_the_run_and_start_another_series() {
+    let foreign = Foreign::start(Proxy::default());
+    let folder = tempfile::tempdir().unwrap();
+    let drive = |words: &str| drive(folder.path(), foreign.bootstrap, words);
+    for (flags, words) in [
+        ("retention.ms", "must be KEY=VALUE"),
+        ("retension.ms=1", "--topic-config retension.ms=1: the topic was refused"),
+        ("cleanup.policy=compact", "must be cleanup.policy=delete"),
+        ("retention.ms=1 --topic-config retention.ms=2", "must have one value"),
+        ("min.insync.replicas=1 --min-isr 2", "must agree with --min-isr"),
+        ("flush.messages=9 --durability fsync", "must be 1 with"),
+        ("retention.ms=1 --topic t", "cannot be used with"),
+    ] {
+        assert_ends(drive(&format!("--need 20/s --topic-config {flags}")), &[2], &[words]);
+    }
+    let workload = "name = 't'\ncluster.retention_bytes = '1GiB'\n\
+                    load = { warmup = 0, duration = '300ms', repeats = 1 }\n\
+                    matrix = { rate = 100, acks = 'all', durability = 'page-cache' }";
+    fs::write(folder.path().join("t.toml"), workload).unwrap();
+    assert_ends(drive("t.toml --out base"), &[0], &["deleted 1 topic"]);
+    assert_ends(
+        drive("t.toml --out new --keep-topics --topic-config retention.bytes=-1"),
+        &[0],
+        &["kept topic"],
+    );
+    let described = command_json(foreign.bootstrap, &["topics", "--describe"]);
+    assert_eq!(described["topics"][0]["configs"]["retention.bytes"], "-1");
+    let [base, new] = ["base/t", "new/t"].map(|name| only_entry(&folder.path().join(name)));
+    let output = ackmark(&["compare", base.to_str().unwrap(), new.to_str().unwrap()]);
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(said.contains("topic is the default in BASE and retention.bytes=-1"), "{said}");
+}
