@@ -407,6 +407,8 @@ impl Remote for Running {
         session.repeat(&AtomicBool::new(false), &|_| {})?;
         let mut result = session.result().unwrap();
         let measured = &mut result.cells[0];
+        // The model reports on the brokers' machine, which a client does not see.
+        measured.repeats[0].contamination = json!({});
         measured.devices.clear();
         measured.repeats[0].nodes.clear();
         measured.storage = None;
