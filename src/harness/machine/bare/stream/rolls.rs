@@ -1,15 +1,26 @@
 //! Rolls a bare log as a broker rolls its own. One thread prepares the next segment, and another
-//! syncs each full segment and then expires the one before it.
+//! writes back, syncs each full segment and then expires the one before it.
 
 use std::fs::File;
 use std::io::{self, Seek};
-use std::sync::mpsc::{Receiver, Sender, channel, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel, sync_channel};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 use std::{mem, panic};
 
 use super::WRITE_BACK_BYTES;
 use crate::runtime::engine::helper::start_write_back;
 use crate::runtime::measure::threads;
+
+/// A deleted segment shrinks in such steps, as a broker's does. With `discard`, freeing it at once
+/// would stop the drive.
+const FREED_BYTES: u64 = 256 << 10;
+
+/// What a writer leaves to the background. Even starting a write-back can block behind a sync.
+enum Task {
+    WriteBack(File, u64),
+    Seal(File),
+}
 
 /// What becomes of a segment once the next one is full and synced.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +44,7 @@ pub(super) struct Roller {
     position: u64,
     prepared: Receiver<io::Result<File>>,
     recycled: Receiver<File>,
-    full: Sender<File>,
+    tasks: Sender<Task>,
     preparer: JoinHandle<()>,
     sealer: JoinHandle<io::Result<Vec<File>>>,
 }
@@ -44,12 +55,12 @@ impl Roller {
         new_file: impl Fn() -> io::Result<File> + Send + 'static,
     ) -> io::Result<Roller> {
         let (offer, prepared) = sync_channel(0);
-        let ((full, unsealed), (recycle, recycled)) = (channel(), channel());
+        let ((tasks, unsealed), (recycle, recycled)) = (channel(), channel());
         let preparer =
             threads::start("bare preparer", move || while offer.send(new_file()).is_ok() {})?;
         let sealer =
             threads::start("bare sealer", move || seal(&unsealed, rolls.expiry, &recycle))?;
-        Ok(Roller { rolls, position: 0, prepared, recycled, full, preparer, sealer })
+        Ok(Roller { rolls, position: 0, prepared, recycled, tasks, preparer, sealer })
     }
 
     /// Replaces `active` if these bytes have filled it.
@@ -61,29 +72,48 @@ impl Roller {
                 Ok(file) => file,
                 Err(_) => self.prepared.recv().map_err(io::Error::other)??,
             };
-            self.full.send(mem::replace(active, next)).map_err(io::Error::other)?;
+            self.tasks.send(Task::Seal(mem::replace(active, next))).map_err(io::Error::other)?;
             self.position = 0;
         } else if self.rolls.is_paced && start / WRITE_BACK_BYTES < end / WRITE_BACK_BYTES {
-            start_write_back(active, end - end % WRITE_BACK_BYTES);
+            let task = Task::WriteBack(active.try_clone()?, end - end % WRITE_BACK_BYTES);
+            self.tasks.send(task).map_err(io::Error::other)?;
         }
         Ok(())
     }
 
     /// Waits for the last seal, and returns the full segments that have not expired.
     pub(super) fn finish(self) -> io::Result<Vec<File>> {
-        drop((self.prepared, self.full));
+        drop((self.prepared, self.tasks));
         let sealed = self.preparer.join().and(self.sealer.join());
         sealed.unwrap_or_else(|cause| panic::resume_unwind(cause))
     }
 }
 
-fn seal(full: &Receiver<File>, expiry: Expiry, recycle: &Sender<File>) -> io::Result<Vec<File>> {
+fn seal(tasks: &Receiver<Task>, expiry: Expiry, recycle: &Sender<File>) -> io::Result<Vec<File>> {
     let mut kept: Vec<File> = Vec::new();
-    for segment in full {
+    let mut deletion: Option<Deletion> = None;
+    let mut rolled_at = Instant::now();
+    loop {
+        let segment =
+            match tasks.recv_timeout(deletion.as_ref().map_or(Duration::MAX, Deletion::pause)) {
+                Ok(Task::Seal(segment)) => segment,
+                Ok(Task::WriteBack(file, bytes)) => {
+                    start_write_back(&file, bytes);
+                    continue;
+                }
+                Err(RecvTimeoutError::Timeout) => {
+                    deletion = deletion.map_or(Ok(None), Deletion::step)?;
+                    continue;
+                }
+                Err(RecvTimeoutError::Disconnected) => return Ok(kept),
+            };
+        let period = mem::replace(&mut rolled_at, Instant::now()).elapsed();
         segment.sync_data()?;
         match expiry {
             Expiry::Never => {}
-            Expiry::Delete => kept.clear(),
+            Expiry::Delete => {
+                deletion = kept.pop().map(|it| Deletion::begin(it, period)).transpose()?
+            }
             Expiry::Recycle => {
                 if let Some(mut expired) = kept.pop() {
                     expired.rewind()?;
@@ -93,7 +123,37 @@ fn seal(full: &Receiver<File>, expiry: Expiry, recycle: &Sender<File>) -> io::Re
         }
         kept.push(segment);
     }
-    Ok(kept)
+}
+
+/// An expired segment that shrinks evenly until the next roll is due.
+struct Deletion {
+    file: File,
+    bytes: u64,
+    deadline: Instant,
+}
+
+impl Deletion {
+    fn begin(file: File, period: Duration) -> io::Result<Deletion> {
+        // A broker frees nine bytes for each eight that it writes.
+        Ok(Deletion {
+            bytes: file.metadata()?.len(),
+            file,
+            deadline: Instant::now() + period * 8 / 9,
+        })
+    }
+
+    /// It is random, lest the replicas' discards queue behind each other at every step.
+    fn pause(&self) -> Duration {
+        let steps = self.bytes.div_ceil(FREED_BYTES).max(1) as f64;
+        (self.deadline - Instant::now()).mul_f64(rand::random_range(0.5..1.5) / steps)
+    }
+
+    /// Returns what is left.
+    fn step(self) -> io::Result<Option<Deletion>> {
+        let bytes = self.bytes.saturating_sub(FREED_BYTES);
+        self.file.set_len(bytes)?;
+        Ok((bytes > 0).then_some(Deletion { bytes, ..self }))
+    }
 }
 
 #[cfg(test)]
@@ -111,13 +171,22 @@ mod tests {
             for _ in 0..3 {
                 let mut segment = tempfile::tempfile().unwrap();
                 segment.write_all(b"full").unwrap();
-                full.send(segment).unwrap();
+                full.send(Task::Seal(segment)).unwrap();
             }
             drop(full);
             assert_eq!(seal(&unsealed, expiry, &recycle).unwrap().len(), kept);
             let positions = recycled.try_iter().map(|mut it| it.stream_position().unwrap());
             assert_eq!(Vec::from_iter(positions), vec![0_u64; rewound]);
         }
+    }
+
+    #[test]
+    fn a_deleted_segment_shrinks_by_one_step_at_a_time() {
+        let file = tempfile::tempfile().unwrap();
+        file.set_len(2 * FREED_BYTES).unwrap();
+        let rest = Deletion::begin(file, Duration::ZERO).unwrap().step().unwrap().unwrap();
+        assert_eq!(rest.file.metadata().unwrap().len(), FREED_BYTES);
+        assert!(rest.step().unwrap().is_none());
     }
 
     #[test]
