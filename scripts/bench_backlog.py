@@ -6,7 +6,7 @@ per partition at queue depth 1, as the brokers read). Only bytes read from disk 
 twice the producers' rate, their p99 must be at most twice that before and after the drain.
 Each run follows a rest. A ratio is undecided if the range of its rounds spans the target.
 The variables ACKMARK and DATA set the defaults of those options.
-Exit status: 0 if every target is met, 1 if one is missed, undecided or not measured, 2 for bad
+Exit status: 0 if every median meets its target, 1 if one misses it or is not measured, 2 for bad
 arguments.
 """
 

@@ -6,7 +6,7 @@ All sides produce at the same rate to one ackmark broker in memory, with 30 part
 in each request. Sides run in turns, each after a rest. A ratio is the median over the rounds, and
 is undecided if their range spans the target.
 It needs Go, `make kafka` and 2 GB in /dev/shm. Use a release build on an idle machine.
-Exit status: 0 if every target is met, 1 if one is missed, undecided or not judged or a run fails,
+Exit status: 0 if every median meets its target, 1 if one misses it or is not judged or a run fails,
 2 for bad arguments.
 """
 

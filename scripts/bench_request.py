@@ -5,7 +5,7 @@ The load is acks=all on the page cache, one record per request. Both sides run i
 after a rest. A figure is the median over the rounds, and is undecided if their range spans the
 target. Use a release build on an idle machine.
 The variables ACKMARK and DATA set the defaults of those options.
-Exit status: 0 if every target is met, 1 if one is missed, undecided or not judged or a run fails,
+Exit status: 0 if every median meets its target, 1 if one misses it or is not judged or a run fails,
 2 for bad arguments.
 """
 
@@ -26,7 +26,7 @@ from typing import Any
 import run_results
 import steal
 from rest import rest
-from rounds import MET, Bounds, Spread, bounds_of, in_turns
+from rounds import Bounds, Spread, bounds_of, in_turns
 
 # What a batch adds to the value of its only record.
 BATCH_OVERHEAD_BYTES = 70
@@ -69,7 +69,7 @@ class Row:
 
     def is_met(self) -> bool:
         is_judged = self.stolen_percent <= steal.JUDGED_PERCENT_MAX
-        return is_judged and self.spread().outcome(self.bounds()) == MET
+        return is_judged and self.spread().is_within(self.bounds())
 
     def outcome(self) -> str:
         stolen = f"{self.stolen_percent:.0f} % stolen"

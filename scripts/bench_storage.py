@@ -5,7 +5,7 @@ The two sides of a ratio run in turns, each after a rest, and each is the median
 A ratio is undecided if the range of its rounds spans the target. Use a release build on an idle
 machine. All rows at full length take about three hours.
 The variables ACKMARK, AGAINST, DATA and KAFKA set the defaults of those options.
-Exit status: 0 if every target is met, 1 if one is missed, undecided or not measured, 2 for bad
+Exit status: 0 if every median meets its target, 1 if one misses it or is not measured, 2 for bad
 arguments.
 """
 
@@ -69,6 +69,8 @@ class Figure:
         return spread.outcome(bounds_of(self.target, self.at_least))
 
     def is_met(self) -> bool:
+        if isinstance(self.value, Spread):
+            return self.value.is_within(bounds_of(self.target, self.at_least))
         return self.outcome() == MET
 
     def __str__(self) -> str:

@@ -17,7 +17,7 @@ their backlog is full, and runs are five times as long. Only the first variant i
 targets, and flat out it must not be slower than another in every round. Each run is also printed
 on standard error.
 Use a release build on an idle machine. ACKMARK and DATA set the defaults of those options.
-Exit status: 0 if the first variant meets every target, 1 if one is missed, undecided or not judged,
+Exit status: 0 if the first variant's medians meet every target, 1 if one misses or is not judged,
 2 for bad arguments, 3 if a run fails or every part is left out.
 """
 

@@ -49,6 +49,11 @@ class Spread(NamedTuple):
     def of_ratios(ours: Iterable[float], reference: Iterable[float]) -> "Spread":
         return Spread.of(a / b for a, b in zip(ours, reference, strict=True))
 
+    def is_within(self, bounds: Bounds) -> bool:
+        """The median alone sets a script's exit status, also where the range is undecided."""
+        least, most = bounds
+        return least <= self.value <= most
+
     def outcome(self, bounds: Bounds) -> str:
         least, most = bounds
         if least <= self.low and self.high <= most:

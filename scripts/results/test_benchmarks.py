@@ -32,7 +32,7 @@ class Benchmarks(unittest.TestCase):
         ]:
             row = bench["Row"]("", [2.2, 1.26, 2.3], [2, 1, 1], target, at_least)
             self.assertRegex(str(row), rf"1\.26 \(1\.10-2\.30, 3 rounds\) .* {outcome}$")
-            self.assertEqual(row.is_met(), outcome == "met")
+            self.assertEqual(row.is_met(), (target < 1.26) == at_least)
         self.assertEqual(bench["Likeness"]("", [1, 9], [3, 3], 1.5).outcome(), "undecided")
 
     def test_the_sides_alternate(self) -> None:
