@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::scratch;
 use super::system_calls::{self, DioAlignment};
 use super::text;
+use crate::runtime::measure::block_device;
 
 /// The calling thread's mount table. The thread may have its own mount namespace.
 pub(super) const MOUNTS: &str = "/proc/thread-self/mountinfo";
@@ -153,7 +154,7 @@ impl FilesystemFacts {
             return Some(true);
         }
         let (major, minor) = device_number(&self.directory)?;
-        let device = std::fs::read_link(format!("/sys/dev/block/{major}:{minor}")).ok()?;
+        let device = block_device::by_number(Path::new("/sys"), major, minor)?;
         let task = Path::new("/sys/fs/ext4").join(device.file_name()?).join("journal_task");
         Some(text::read(task)? != "<none>")
     }

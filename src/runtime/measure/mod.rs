@@ -11,6 +11,7 @@
 pub mod around;
 pub(crate) mod atomic_file;
 pub(crate) mod authorship;
+pub(crate) mod block_device;
 pub(crate) mod catch_up;
 pub(crate) mod chunked;
 pub mod clock;

@@ -12,6 +12,7 @@ use rustix::fs::{Advice, AtFlags, OFlags, SeekFrom, StatxAttributes, StatxFlags}
 
 use crate::kafka::types::DurabilityMode;
 use crate::runtime::engine::passes_page_cache;
+use crate::runtime::measure::block_device;
 
 use super::activity;
 use super::{space, substitute};
@@ -255,10 +256,10 @@ fn buffered_reason(file: &File) -> String {
 fn physical_block_bytes(directory: &Path) -> Option<usize> {
     let device = fs::metadata(directory).ok()?.dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
-    let device = format!("/sys/dev/block/{major}:{minor}");
+    let device = block_device::by_number(Path::new("/sys"), major, minor)?;
     // A partition has no queue of its own; its parent's applies.
     ["queue", "../queue"].iter().find_map(|queue| {
-        let path = format!("{device}/{queue}/physical_block_size");
+        let path = device.join(queue).join("physical_block_size");
         let size: usize = fs::read_to_string(path).ok()?.trim().parse().ok()?;
         size.is_power_of_two().then_some(size)
     })

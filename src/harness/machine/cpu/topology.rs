@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::OnceLock;
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
@@ -161,6 +162,12 @@ pub(crate) fn allowed_cores() -> io::Result<Vec<Core>> {
     Ok(cores_of(&affinity::allowed_cpus()?))
 }
 
+/// The CPUs of this process before any [`Confinement`]; empty if they cannot be read.
+pub(crate) fn own_cpus() -> &'static [usize] {
+    static CPUS: OnceLock<Vec<usize>> = OnceLock::new();
+    CPUS.get_or_init(|| affinity::cpus_of(std::process::id().cast_signed()).unwrap_or_default())
+}
+
 /// The cores that `cpus` belong to.
 fn cores_of(cpus: &[usize]) -> Vec<Core> {
     Topology::read(Path::new("/sys"), cpus).cores
@@ -225,6 +232,8 @@ impl Confinement {
         if cpus.is_empty() {
             return Ok(None);
         }
+        // It remembers what its first call finds.
+        own_cpus();
         let previous = affinity::allowed_cpus()?;
         affinity::confine_to(cpus)?;
         Ok(Some(Confinement { previous }))

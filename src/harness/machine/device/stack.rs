@@ -5,6 +5,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use crate::harness::machine::text;
+use crate::runtime::measure::block_device;
 
 /// A sysfs tree. Devices are given as their directories, with links resolved.
 #[derive(Clone, Copy)]
@@ -20,7 +21,7 @@ impl Sysfs<'_> {
     }
 
     pub(super) fn by_number(self, major: u32, minor: u32) -> Option<PathBuf> {
-        self.0.join(format!("dev/block/{major}:{minor}")).canonicalize().ok()
+        block_device::by_number(self.0, major, minor)
     }
 
     /// The device that a mount names. A container may lack the device file.

@@ -55,22 +55,29 @@ impl DriveSet {
         self.drives.iter().map(writes).sum()
     }
 
+    /// What the volumes were asked for, without a RAID's mirrors and parity.
+    pub(super) fn read_volumes(&self, files: &mut Files) -> Option<Drives> {
+        total(&self.volumes, files)
+    }
+
     /// Leaves `charged_bytes` to the caller. `None` without a drive.
     pub(super) fn read(&self, files: &mut Files) -> Option<Drives> {
-        let mut total = |nodes: &[PathBuf]| {
-            let mut sum = None;
-            for node in nodes {
-                add_stat(sum.get_or_insert_default(), files.read(&node.join("stat"))?);
-            }
-            sum
-        };
-        let (drives, volumes) = (total(&self.drives)?, total(&self.volumes)?);
+        let drives = total(&self.drives, files)?;
+        let volumes = self.read_volumes(files)?;
         Some(Drives {
             busy_ns: drives.busy_ns / self.drives.len() as u64,
             volume_bytes: volumes.written_bytes,
             ..drives
         })
     }
+}
+
+fn total(nodes: &[PathBuf], files: &mut Files) -> Option<Drives> {
+    let mut sum = None;
+    for node in nodes {
+        add_stat(sum.get_or_insert_default(), files.read(&node.join("stat"))?);
+    }
+    sum
 }
 
 /// What a process has dirtied or written directly, from its `io` file.

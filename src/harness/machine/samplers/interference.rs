@@ -11,6 +11,7 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::cpu_ticks::{CpuTicks, TICKS_PER_S};
 use super::drives::{DriveSet, charged_bytes, dirty_bytes};
 use super::files::{Files, value};
 use crate::harness::machine::{HostSample, text};
@@ -22,8 +23,6 @@ use crate::runtime::measure::threads;
 const TIMER_PERIOD: Duration = Duration::from_millis(10);
 /// Fitted: at full speed the shorter period would cost two virtual CPUs 0.5 % of their work.
 const FLAT_OUT_TIMER_PERIOD: Duration = Duration::from_millis(200);
-/// `USER_HZ` on every architecture that has io_uring, except Alpha.
-const TICKS_PER_S: f64 = 100.0;
 const PF_KTHREAD: u64 = 0x0020_0000;
 
 /// The processes of a run on several hosts, which are not children of the one that watches.
@@ -58,9 +57,8 @@ struct Watch {
 struct Snapshot {
     /// Without kernel threads, which mostly do our own I/O.
     processes: BTreeMap<u32, Process>,
-    /// User time of the whole host. It includes processes that are hidden from this one.
-    user_ticks: u64,
-    cpus: usize,
+    ticks: CpuTicks,
+    volumes: Drives,
     drives: Option<Drives>,
     /// What the machine's other drives have written, and what no drive has yet.
     elsewhere_bytes: u64,
@@ -72,9 +70,10 @@ struct Process {
     name: String,
     /// This process, a child of it, or one of its [`RunProcesses`].
     is_own: bool,
-    /// Both include the children that it has waited for.
+    /// These include the children that it has waited for.
     ticks: u64,
     written_bytes: u64,
+    read_bytes: u64,
 }
 
 impl RunProcesses {
@@ -187,8 +186,12 @@ impl Watch {
         let after = Snapshot::take(&self.drives, self.run.as_ref());
         let cpus = after.other_ticks(&self.before) as f64 / TICKS_PER_S / seconds;
         let written = after.other_bytes(&self.before) as f64 / seconds;
+        let [read_bytes, reads] = after.other_reads(&self.before);
+        contamination["other_read_bytes_per_s"] = json!((read_bytes / seconds).round());
+        contamination["other_reads_per_s"] = json!((reads / seconds).round());
         contamination["timer_late_us"] = json!(late.as_micros() as u64);
-        contamination["other_cpu_percent"] = json!((100.0 * cpus / after.cpus as f64).round());
+        contamination["other_cpu_percent"] =
+            json!((100.0 * cpus / f64::from(after.ticks.cpus.max(1))).round());
         contamination["other_cpu_process"] = json!(after.largest(&self.before, |it| it.ticks));
         contamination["other_write_bytes_per_s"] = json!(written.round());
         contamination["other_write_process"] =
@@ -208,17 +211,16 @@ impl Snapshot {
             let bytes =
                 if process.is_own { value(&io, "write_bytes:") } else { charged_bytes(&io) };
             process.written_bytes = bytes.unwrap_or(0);
+            process.read_bytes = value(&io, "read_bytes:").unwrap_or(0);
             Some((pid, process))
         };
-        let stat = text::read("/proc/stat").unwrap_or_default();
-        let user = stat.split_whitespace().skip(1).take(2).filter_map(|it| it.parse::<u64>().ok());
         let mut files = Files::new();
         let [drives, elsewhere] = [own, rest].map(|set| set.read(&mut files));
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         Snapshot {
             processes: entries.filter_map(read).collect(),
-            user_ticks: user.sum(),
-            cpus: stat.lines().skip(1).filter(|line| line.starts_with("cpu")).count().max(1),
+            ticks: CpuTicks::read(),
+            volumes: own.read_volumes(&mut files).unwrap_or_default(),
             drives,
             elsewhere_bytes: elsewhere.map_or(0, |drives| drives.written_bytes),
             dirty_bytes: files.read(Path::new("/proc/meminfo")).and_then(dirty_bytes).unwrap_or(0),
@@ -233,10 +235,21 @@ impl Snapshot {
         total(self).saturating_sub(total(earlier))
     }
 
-    /// The larger of two lower bounds: what visible processes used, and user time beyond ours.
+    /// The larger of two lower bounds for our CPUs: what visible processes cannot have used
+    /// elsewhere, and user time beyond ours.
     fn other_ticks(&self, earlier: &Snapshot) -> u64 {
         let [own, visible] = [true, false].map(|it| self.increase(earlier, it, |it| it.ticks));
-        visible.max(self.user_ticks.saturating_sub(earlier.user_ticks + own))
+        let elsewhere = self.ticks.elsewhere.saturating_sub(earlier.ticks.elsewhere);
+        let beyond_ours = self.ticks.user.saturating_sub(earlier.ticks.user + own);
+        visible.saturating_sub(elsewhere).max(beyond_ours)
+    }
+
+    /// The bytes that our drives read for others, and as large a share of the requests.
+    fn other_reads(&self, earlier: &Snapshot) -> [f64; 2] {
+        let bytes = self.volumes.read_bytes.saturating_sub(earlier.volumes.read_bytes);
+        let requests = self.volumes.reads.saturating_sub(earlier.volumes.reads);
+        let others = bytes.saturating_sub(self.increase(earlier, true, |it| it.read_bytes)) as f64;
+        [others, requests as f64 * others / bytes.max(1) as f64]
     }
 
     /// The writes of visible processes went to our drives as far as they went nowhere else.
@@ -274,7 +287,7 @@ impl Process {
             name: name.replace(char::is_control, "?"),
             is_own: pid.parse() == Ok(own_pid) || field(4)? == u64::from(own_pid),
             ticks: (14..=17).map(field).sum::<Option<u64>>()?,
-            written_bytes: 0,
+            ..Process::default()
         })
     }
 }
@@ -286,12 +299,22 @@ mod tests {
     fn snapshot(processes: &[(u32, &str, u64, u64)], user_ticks: u64, megabytes: u64) -> Snapshot {
         let process = |&(pid, name, ticks, written): &(u32, &str, u64, u64)| {
             let is_own = name == "ackmark";
-            (pid, Process { name: name.to_owned(), is_own, ticks, written_bytes: written << 20 })
+            (
+                pid,
+                Process {
+                    name: name.to_owned(),
+                    is_own,
+                    ticks,
+                    written_bytes: written << 20,
+                    read_bytes: 0,
+                },
+            )
         };
         let processes = processes.iter().map(process).collect();
         let drives =
             Drives { volume_bytes: megabytes << 20, writes: 4 * megabytes, ..Drives::default() };
-        Snapshot { processes, user_ticks, cpus: 2, drives: Some(drives), ..Snapshot::default() }
+        let ticks = CpuTicks { user: user_ticks, ..CpuTicks::default() };
+        Snapshot { processes, ticks, drives: Some(drives), ..Snapshot::default() }
     }
 
     #[test]
@@ -323,6 +346,16 @@ mod tests {
         let hidden = snapshot(&[(1, "ackmark", 40, 100), (2, "make", 95, 0)], 80, 200);
         assert_eq!((hidden.other_ticks(&before), hidden.other_bytes(&before) >> 20), (50, 62));
         assert_eq!(hidden.largest(&before, |it| it.written_bytes), None);
+    }
+
+    #[test]
+    fn work_on_other_cpus_and_our_own_reads_are_no_interference() {
+        let before = snapshot(&[], 0, 0);
+        let mut after = snapshot(&[(1, "ackmark", 30, 0), (2, "make", 100, 0)], 20, 0);
+        after.ticks.elsewhere = 95;
+        after.volumes = Drives { reads: 8, read_bytes: 400, ..Drives::default() };
+        after.processes.get_mut(&1).unwrap().read_bytes = 100;
+        assert_eq!((after.other_ticks(&before), after.other_reads(&before)), (5, [300.0, 6.0]));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Counters of the host, its drives and the nodes, read while a run lasts.
 
 pub mod contamination;
+pub(crate) mod cpu_ticks;
 pub(crate) mod demand;
 pub(crate) mod dirty;
 mod drives;
@@ -11,3 +12,4 @@ pub mod oom;
 pub mod process;
 pub(crate) mod send_queues;
 pub(crate) mod stall_sampler;
+pub(crate) mod write_limit;

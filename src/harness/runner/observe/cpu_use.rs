@@ -12,7 +12,8 @@ use crate::harness::deployment::monitor::agent::{HostRequest, NodesUse};
 use crate::harness::deployment::monitor::remote::Pending;
 use crate::harness::machine::cpu_time;
 use crate::harness::machine::host_facts::kernel_id;
-use crate::harness::machine::samplers::demand::{Demand, idle_time};
+use crate::harness::machine::samplers::cpu_ticks::idle_time;
+use crate::harness::machine::samplers::demand::Demand;
 use crate::load::driver::{Phase, Progress};
 
 /// The first and last CPU time sample of every process within the measured part.
@@ -123,8 +124,11 @@ impl CpuUse {
         };
         process["measured_cpus"] = own.cpus(name).into();
         let own = own.around.as_deref().unwrap_or(own);
-        if let Some(share) = own.busiest_thread(name) {
+        if let Some(share) = own.thread_share(name, Demand::busiest_since) {
             process["busiest_thread_runnable"] = share.into();
+        }
+        if let Some(share) = own.thread_share(name, Demand::most_queued_since) {
+            process["thread_queued_max"] = share.into();
         }
         if let Some(share) = own.machine_busy() {
             process["machine_busy_share"] = share.into();
@@ -163,7 +167,7 @@ impl CpuUse {
         Some(used.as_secs_f64() / passed.as_secs_f64())
     }
 
-    /// The share of the machine's CPU time that was not idle. Unlike the processes' own times, it
+    /// The share of the time in which the allowed CPUs were not idle. Unlike the processes' own times, it
     /// includes the kernel threads that do their I/O.
     fn machine_busy(&self) -> Option<f64> {
         let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
@@ -171,14 +175,18 @@ impl CpuUse {
         Some((1.0 - idle.div_duration_f64(last.at.checked_sub(first.at)?)).max(0.0))
     }
 
-    /// The share of the sampled time in which the busiest thread of `name` was runnable.
-    fn busiest_thread(&self, name: &str) -> Option<f64> {
+    /// The share of the sampled time that `increase` finds among the threads of `name`.
+    fn thread_share(
+        &self,
+        name: &str,
+        increase: fn(&Demand, &Demand) -> Option<Duration>,
+    ) -> Option<f64> {
         let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
         let [then, now] =
             [first, last].map(|it| it.threads.iter().find(|(known, _)| known == name));
-        let runnable = now?.1.busiest_since(&then?.1)?;
+        let time = increase(&now?.1, &then?.1)?;
         let passed = last.at.checked_sub(first.at).filter(|passed| !passed.is_zero())?;
-        Some(runnable.div_duration_f64(passed).min(1.0))
+        Some(time.div_duration_f64(passed).min(1.0))
     }
 }
 

@@ -13,7 +13,7 @@ use crate::harness::machine::samplers::interference::{Observation, RunProcesses}
 const DRIVER: &str = "driver";
 const IO_PRESSURE: &str = "io_pressure_us";
 /// The key of each figure, and the key of the detail that is copied with it.
-const FIGURES: [(&str, Option<&str>); 8] = [
+const FIGURES: [(&str, Option<&str>); 10] = [
     ("steal_percent", Some("steal_level")),
     ("cpu_pressure_us", None),
     ("memory_pressure_us", None),
@@ -22,6 +22,8 @@ const FIGURES: [(&str, Option<&str>); 8] = [
     ("timer_late_us", None),
     ("other_cpu_percent", Some("other_cpu_process")),
     ("other_write_bytes_per_s", Some("other_write_process")),
+    ("other_read_bytes_per_s", None),
+    ("other_reads_per_s", None),
 ];
 
 /// Observes the machines from its creation until [`Interference::finish`].

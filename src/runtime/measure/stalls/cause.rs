@@ -21,7 +21,7 @@ macro_rules! causes {
             }
 
             /// Its name in results.
-            pub(crate) fn name(self) -> &'static str {
+            pub(crate) const fn name(self) -> &'static str {
                 [$($name,)*][self as usize]
             }
 

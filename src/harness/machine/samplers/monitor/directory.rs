@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::Sensors;
 use crate::harness::machine::filesystem::device_number;
 use crate::harness::machine::probes::pattern::{Pattern, PatternFile};
+use crate::harness::machine::samplers::write_limit::WriteLimits;
 use crate::harness::machine::scratch::trial_path;
 use crate::harness::machine::{
     DeviceFacts, FilesystemFacts, Samples, system_calls, text, try_flushes,
@@ -30,6 +31,7 @@ pub(crate) struct Directory {
     pub(crate) device: Option<String>,
     /// Kernel names of the drives below it.
     pub(crate) drives: Vec<String>,
+    pub(crate) write_limits: WriteLimits,
     pub(crate) capacity_bytes: Option<u64>,
     pub(crate) drops_flushes: bool,
     /// Whether the file system allocates new blocks for every write.
@@ -51,6 +53,7 @@ impl Directory {
             total_bytes: status.map_or(0, |it| it.total_bytes),
             device: sensors.as_ref().map(Sensors::name),
             drives: sensors.as_ref().map(Sensors::drive_names).unwrap_or_default(),
+            write_limits: WriteLimits::below(folder),
             ..Directory::default()
         }
     }

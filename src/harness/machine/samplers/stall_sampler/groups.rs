@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::harness::machine::limits::cgroup_directories;
 use crate::harness::machine::samplers::contamination::parse_throttled;
 use crate::harness::machine::samplers::files::{Files, value};
+use crate::harness::machine::samplers::write_limit::{BYTES, REQUESTS, lowest};
 
 #[derive(Default)]
 pub(super) struct Groups {
@@ -74,14 +75,7 @@ impl Groups {
 
 /// Reads `io.max`, or a write limit's file of version 1.
 fn write_limit(rules: &str, devices: &[String]) -> Option<u64> {
-    let rules = rules.lines().filter_map(|line| line.split_once(' '));
-    let own = rules.filter(|(device, _)| devices.iter().any(|number| number == device));
-    let bytes_per_s = |limit: &str| match limit.split_once('=').unwrap_or(("wbps", limit)) {
-        ("wbps", amount) => amount.parse().ok(),
-        ("wiops", amount) if amount != "max" => Some(u64::MAX),
-        _ => None,
-    };
-    own.flat_map(|(_, limits)| limits.split(' ')).filter_map(bytes_per_s).min()
+    lowest(rules, devices, BYTES).or_else(|| lowest(rules, devices, REQUESTS).map(|_| u64::MAX))
 }
 
 /// Reads `memory.events.local`, or a `failcnt` of version 1.

@@ -1,0 +1,73 @@
+//! What control groups let a process write to a drive, in version 1 or 2.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::drives::DriveSet;
+use crate::harness::machine::limits::cgroup_directories;
+use crate::harness::machine::text;
+
+pub(super) const BYTES: &str = "wbps";
+pub(super) const REQUESTS: &str = "wiops";
+
+/// Each is null where no limit is visible.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct WriteLimits {
+    pub(crate) bytes_per_s: Option<f64>,
+    pub(crate) writes_per_s: Option<f64>,
+}
+
+impl WriteLimits {
+    /// The lowest limits of this process on the devices below `directory`.
+    pub(crate) fn below(directory: &Path) -> WriteLimits {
+        let membership = text::read("/proc/self/cgroup").unwrap_or_default();
+        let devices = DriveSet::below(&[directory]).numbers;
+        WriteLimits::among(&|controller| cgroup_directories(&membership, controller), &devices)
+    }
+
+    fn among(groups: &dyn Fn(&str) -> Vec<PathBuf>, devices: &[String]) -> WriteLimits {
+        let of = |key: &str, file_of_version_1: &str| {
+            let files = [("", "io.max"), ("blkio", file_of_version_1)];
+            let paths = files.into_iter().flat_map(|(controller, name)| {
+                groups(controller).into_iter().map(move |group| group.join(name))
+            });
+            let limit = paths.filter_map(|path| lowest(&text::read(path)?, devices, key)).min()?;
+            Some(limit as f64)
+        };
+        WriteLimits {
+            bytes_per_s: of(BYTES, "blkio.throttle.write_bps_device"),
+            writes_per_s: of(REQUESTS, "blkio.throttle.write_iops_device"),
+        }
+    }
+}
+
+/// Reads the limit named `key` from `io.max`, or the only one in a file of version 1.
+pub(super) fn lowest(rules: &str, devices: &[String], key: &str) -> Option<u64> {
+    let rules = rules.lines().filter_map(|line| line.split_once(' '));
+    let own = rules.filter(|(device, _)| devices.iter().any(|number| number == device));
+    let amount = |limit: &str| {
+        let (name, amount) = limit.split_once('=').unwrap_or((key, limit));
+        amount.parse().ok().filter(|_| name == key)
+    };
+    own.flat_map(|(_, limits)| limits.split(' ')).filter_map(amount).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_limit_of_each_kind_counts() {
+        let group = tempfile::tempdir().unwrap();
+        for (file, rules) in [
+            ("io.max", "8:0 wbps=1 wiops=1\n7:1 rbps=5 wbps=900 riops=5 wiops=max"),
+            ("blkio.throttle.write_bps_device", "7:1 1000"),
+            ("blkio.throttle.write_iops_device", "7:1 40"),
+        ] {
+            std::fs::write(group.path().join(file), rules).unwrap();
+        }
+        let found = WriteLimits::among(&|_| vec![group.path().to_owned()], &["7:1".to_owned()]);
+        assert_eq!(found, WriteLimits { bytes_per_s: Some(900.0), writes_per_s: Some(40.0) });
+    }
+}

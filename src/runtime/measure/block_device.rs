@@ -1,0 +1,31 @@
+//! Finds a block device in sysfs by its number.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// Its directory, with links resolved. Podman masks `dev/block`, but not the devices themselves.
+pub(crate) fn by_number(sysfs: &Path, major: u32, minor: u32) -> Option<PathBuf> {
+    let number = format!("{major}:{minor}");
+    if let Ok(node) = sysfs.join("dev/block").join(&number).canonicalize() {
+        return Some(node);
+    }
+    let has_number =
+        |node: &PathBuf| fs::read_to_string(node.join("dev")).is_ok_and(|it| it.trim() == number);
+    let nodes = fs::read_dir(sysfs.join("class/block")).ok()?.flatten();
+    nodes.map(|entry| entry.path()).find(has_number)?.canonicalize().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_device_is_found_without_the_index_by_number() {
+        let sysfs = tempfile::tempdir().unwrap();
+        let node = sysfs.path().join("class/block/vdb");
+        fs::create_dir_all(&node).unwrap();
+        fs::write(node.join("dev"), "254:16\n").unwrap();
+        assert_eq!(by_number(sysfs.path(), 254, 16), Some(node.canonicalize().unwrap()));
+        assert_eq!(by_number(sysfs.path(), 254, 1), None);
+    }
+}
