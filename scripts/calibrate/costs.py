@@ -83,7 +83,7 @@ def check_syncs(harness: Harness) -> Iterator[Row]:
         first = Path(folder, "survey.json")
 
         def survey(flush_ms: float) -> Survey:
-            flags = f"--budget {harness.options.budget or '12s'} --rates-from {folder}"
+            flags = f"--budget {harness.options.budget or '20s'} --rates-from {folder}"
             with drive(Behaviour(BYTES_PER_S, flush_ms / 1e3)) as mount:
                 # Only a real drive shows when the last drive's memory has been taken back.
                 rest(harness.data)

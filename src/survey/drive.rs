@@ -8,9 +8,15 @@ use serde_json::Value;
 use super::plan::REPLICAS;
 use crate::analysis::statistics::chance_difference;
 use crate::analysis::statistics::median::{lower_median, median};
+use crate::harness::machine::samplers::write_limit::WriteLimits;
 
 /// A short probe may be off by this factor, either way. The value is a convention.
 pub(super) const PROBE_ERROR: f64 = 3.0;
+/// The size of a probe's writes, which is what a follower fetches of a partition at once.
+pub(super) const WRITE_BYTES: u64 = 1 << 20;
+pub(super) const WRITERS_PER_REPLICA: u64 = 2;
+/// The size of the deep probe's writes, of which even a slow drive affords many.
+pub(super) const DEEP_WRITE_BYTES: u64 = 128 << 10;
 /// A drive has slowed down if so many samples in a row are slow.
 pub(super) const SLOW_SAMPLES: usize = 4;
 /// Two speeds differ only if one is below this share of the other. Derived from the 10 % within
@@ -57,6 +63,9 @@ pub(super) struct Device {
     pub(super) bytes_per_s: Vec<f64>,
     /// A small write and its fdatasync, with no other writer on the drive.
     pub(super) sync_ms: f64,
+    /// What the brokers' control groups let them write to it.
+    #[serde(default)]
+    pub(super) write_limits: WriteLimits,
 }
 
 impl Device {
@@ -102,6 +111,15 @@ impl Drive {
         fastest.min(bytes_per_s) > SLOW_SHARE * capped && capped > SLOW_SHARE * fastest
     }
 
+    /// Whether a replica's writes levelled off at the deep probe's rate of requests, whatever their size.
+    pub(super) fn is_at_request_cap(&self, bytes_per_s: f64, writes_per_s: f64) -> bool {
+        let Some(deep) = self.deep_bytes_per_s else { return false };
+        let ratio = writes_per_s * DEEP_WRITE_BYTES as f64 / deep;
+        let has_more_bytes = SLOW_SHARE.powi(2) * bytes_per_s > deep;
+        ratio.min(1.0 / ratio) > SLOW_SHARE
+            && (has_more_bytes || self.is_capped_by_requests(f64::INFINITY))
+    }
+
     /// Adds a probe, given the speed of each replica.
     pub(super) fn add_probe(&mut self, written_bytes: f64, speeds: &[f64]) {
         let bytes_per_s = speeds.iter().copied().fold(f64::INFINITY, f64::min);
@@ -111,12 +129,31 @@ impl Drive {
         }
     }
 
-    /// How many replicas share the drive that leaves each the least, of `devices` drives in all.
-    pub(super) fn copies(&self, devices: usize) -> usize {
+    /// The drive that leaves each of its replicas the least.
+    pub(super) fn limiting(&self) -> Option<&Device> {
         let each = |device: &&Device| device.speed() / device.replicas.len() as f64;
-        let limiting = self.devices.iter().min_by(|a, b| each(a).total_cmp(&each(b)));
-        limiting
+        self.devices.iter().min_by(|a, b| each(a).total_cmp(&each(b)))
+    }
+
+    /// How many replicas share that drive, of `devices` drives in all.
+    pub(super) fn copies(&self, devices: usize) -> usize {
+        self.limiting()
             .map_or((REPLICAS as usize).div_ceil(devices.max(1)), |device| device.replicas.len())
+    }
+
+    /// Whether the probes found a control group's limit, and not the drive's own speed.
+    pub(super) fn is_throttled(&self) -> bool {
+        self.limiting().is_some_and(|device| {
+            let WriteLimits { bytes_per_s, writes_per_s } = device.write_limits;
+            let by_requests = writes_per_s.map(|writes| writes * WRITE_BYTES as f64);
+            let mut limits = bytes_per_s.into_iter().chain(by_requests);
+            limits.any(|limit| device.speed() >= SLOW_SHARE * limit)
+        })
+    }
+
+    /// How long each write of the fastest probe took.
+    pub(super) fn write_ms(&self) -> f64 {
+        1e3 * (WRITERS_PER_REPLICA * WRITE_BYTES) as f64 / self.fastest_bytes_per_s()
     }
 
     /// One writer's sync on the drive where it takes longest.

@@ -5,7 +5,7 @@
 //! unbroken runs and [`schedule`] fills the rest with rounds. [`run`] measures and [`stored`] saves;
 //! only these two and [`existing`], which loads a running cluster, do I/O.
 //! [`findings`] computes every [`figure`] once. Medians are an [`estimate`] of
-//! the undisturbed [`slices`]; a [`tail`], a throughput with its [`limit`] and the [`judge`]'s verdict
+//! the undisturbed [`slices`]; a [`tail`], a throughput and the [`judge`]'s verdict
 //! on a [`need`] come from unbroken runs. [`questions`] arranges the findings in the tables of a
 //! [`summary`], and [`screen`], [`page`] and [`compare`] format both.
 //!
@@ -23,7 +23,6 @@ mod figure;
 mod findings;
 mod footprint;
 mod judge;
-mod limit;
 mod memory;
 pub(crate) mod need;
 pub(crate) mod outage;

@@ -19,8 +19,9 @@ pub(super) struct Cause {
     /// The key that names the process.
     pub(super) culprit: Option<&'static str>,
     pub(super) words: &'static str,
-    /// A load that uses all CPUs can bring the others about itself.
-    is_foreign: bool,
+    /// Its words beside the amount, if other processes cause it. A load that uses all CPUs can bring
+    /// the rest about itself.
+    pub(super) foreign: Option<&'static str>,
 }
 
 pub(super) const STOLEN: Cause = Cause {
@@ -28,35 +29,35 @@ pub(super) const STOLEN: Cause = Cause {
     limit: 10.0,
     culprit: None,
     words: "over 10 % of CPU time was stolen by the hypervisor",
-    is_foreign: false,
+    foreign: None,
 };
 pub(super) const THROTTLED: Cause = Cause {
     key: "cgroup_throttled_us",
     limit: 1_000.0,
     culprit: None,
     words: "the control group's CPU quota throttled the processes",
-    is_foreign: false,
+    foreign: None,
 };
 pub(super) const OTHER_CPU: Cause = Cause {
     key: "other_cpu_percent",
     limit: 10.0,
     culprit: Some("other_cpu_process"),
     words: "other processes used over 10 % of the CPUs",
-    is_foreign: true,
+    foreign: Some("other processes used the CPUs"),
 };
 pub(super) const OTHER_WRITES: Cause = Cause {
     key: "other_write_bytes_per_s",
     limit: 10e6,
     culprit: Some("other_write_process"),
     words: "other processes wrote over 10 MB/s to the disk",
-    is_foreign: true,
+    foreign: Some("other processes wrote to the disk"),
 };
 pub(super) const LATE_TIMER: Cause = Cause {
     key: "timer_late_us",
     limit: 20_000.0,
     culprit: None,
     words: "a timer was over 20 ms late",
-    is_foreign: false,
+    foreign: None,
 };
 pub(super) const CAUSES: [Cause; 5] = [OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLED, LATE_TIMER];
 
@@ -124,7 +125,7 @@ impl Cause {
     }
 
     pub(super) fn applies(&self, is_flat_out: bool) -> bool {
-        self.is_foreign || !is_flat_out
+        self.foreign.is_some() || !is_flat_out
     }
 }
 

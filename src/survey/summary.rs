@@ -185,3 +185,12 @@ pub(super) fn number(value: f64) -> String {
     let decimals = [9.95, 0.995, 0.0995].iter().filter(|bound| value.abs() < **bound).count();
     format!("{value:.decimals$}")
 }
+
+pub(super) fn percent(share: f64) -> String {
+    format!("{} %", number(100.0 * share))
+}
+
+pub(super) fn capitalised(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
+}

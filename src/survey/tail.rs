@@ -206,6 +206,12 @@ pub(super) fn late_share(second: &Interval, limit_ns: f64) -> f64 {
 }
 
 impl Late {
+    /// Half of the records, in many stalls.
+    #[cfg(test)]
+    pub(super) fn often() -> Late {
+        Late { stalls: vec![0.005; 100], batch: 1e-4 }
+    }
+
     pub(super) fn share(&self) -> f64 {
         self.stalls.iter().fold(0.0, |sum, share| sum + share)
     }

@@ -107,7 +107,11 @@ fn a_node_that_dies_in_an_idle_cluster_is_on_the_screen_and_in_the_status() {
     kill_process(survey.nodes(8)[1], Signal::KILL).unwrap();
     let screen = std::io::read_to_string(survey.process.stdout.take().unwrap()).unwrap();
     assert_eq!(survey.end(&[]), Some(3), "{screen}");
-    assert!(screen.contains("  ended early: ") && screen.contains("SIGKILL"), "{screen}");
+    let (_, warnings) = screen.split_once("\nWarning ").expect(&screen);
+    assert!(
+        warnings.trim_start().starts_with("ended early: ") && warnings.contains("SIGKILL"),
+        "{screen}"
+    );
 }
 
 #[test]

@@ -73,7 +73,8 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
         assert_eq!(has("busiest_thread_runnable"), is_observable, "{node:?}");
     }
     let screen = String::from_utf8(output.stdout).unwrap();
-    assert!(screen.contains(" interrupted: only finished"), "{screen}");
+    let (_, warnings) = screen.split_once("\nWarning ").expect(&screen);
+    assert!(warnings.contains(" interrupted: only finished"), "{screen}");
     let report = ackmark(&["report", stored("survey").to_str().unwrap()]);
     let (answer, last_lines) = screen.split_once("All figures: ackmark report ").unwrap();
     assert!(last_lines.ends_with("/survey.html\n"), "{screen}");

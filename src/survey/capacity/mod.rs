@@ -182,6 +182,8 @@ impl Record {
                 .clone()
                 .map(|digest| ("payload_file".to_owned(), digest)),
         );
+        let topic = self.cluster.as_ref().and_then(|cluster| cluster.topic_description());
+        settings.extend(topic.map(|description| ("topic".to_owned(), description)));
         let per_s = |bytes_per_s: f64| bytes_per_s / f64::from(*record_bytes);
         Some(Ok(CapacityFigure {
             name: format!(

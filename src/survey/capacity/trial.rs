@@ -4,16 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::observed::keeps_up;
-use crate::analysis::results::stalls::Cause;
-use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun};
+use crate::survey::findings::verdict::ModeVerdict;
 use crate::survey::judge::LATE_SHARE_MAX;
 use crate::survey::judge::evidence::Flaw;
-use crate::survey::judge::outcome::{Decision, Doubt};
 use crate::survey::judge::queues::Queue;
-use crate::survey::judge::resource::Resource;
 use crate::survey::need::{Need, Outcome};
-use crate::survey::questions::limit::Explanation;
-use crate::survey::questions::reasons;
+use crate::survey::questions::reasons::Explanation;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -77,8 +73,9 @@ impl Trial {
             run.client_view.as_ref().is_some_and(|view| view.throttled_responses > 0);
         let is_in_time =
             lateness.is_none_or(|it| it.late.share_without_largest() <= LATE_SHARE_MAX);
-        let doubt = Decision::of(evidence).doubt;
-        let is_clean = is_level && is_in_time && !is_throttled && doubt.is_none();
+        let decision = &run.decision;
+        let would_recur = decision.would_recur(evidence, is_whole);
+        let is_clean = is_level && is_in_time && !is_throttled && decision.excuse.is_none();
         let unseen_share = lateness.map_or(0.0, |it| it.unseen_share);
         let has_stalls = evidence.shares.main_cause().is_some() || unseen_share > LATE_SHARE_MAX;
         // A throttled client gets less than its quota until it has made up for its burst.
@@ -94,15 +91,13 @@ impl Trial {
             outcome: mode.outcome,
             reason: mode.reason.clone(),
             explanation: mode.explanation.clone(),
-            cause: run.bottleneck.map(reasons::cause),
+            cause: decision.symptom.clone(),
             slowest_stage: if is_level { run.slowest_stage.clone() } else { None },
             end_to_end_p99_ms: run.end_to_end_p99_ms,
             client_view: run.client_view.clone().filter(|_| mode.outcome == Outcome::Fails),
             needs_repeat: match mode.outcome {
-                Outcome::Fails => !is_explained(run, is_whole),
-                Outcome::Inconclusive => {
-                    !is_clean && evidence.standstill.is_some() && !is_explained(run, is_whole)
-                }
+                Outcome::Fails => !would_recur,
+                Outcome::Inconclusive => !is_clean && evidence.standstill.is_some() && !would_recur,
                 Outcome::Holds => false,
             },
             is_level,
@@ -118,16 +113,7 @@ impl Trial {
                 }
                 Outcome::Fails => false,
             },
-            is_driver_bound: matches!(
-                doubt,
-                Some(
-                    Doubt::Driver
-                        | Doubt::Network
-                        | Doubt::FewProducers(_)
-                        | Doubt::FewConsumers(_)
-                        | Doubt::Connections(_)
-                )
-            ),
+            is_driver_bound: decision.is_driver_bound(),
             limit_bytes_per_s: has_limit.then_some(evidence.final_bytes_per_s),
             took_s,
             acknowledged_bytes: need.bytes_per_s
@@ -146,42 +132,5 @@ impl Trial {
                 _ => 0.0,
             },
         })
-    }
-}
-
-/// Whether a run that fell short met a limit which another run would meet too.
-fn is_explained(run: &UnbrokenRun, is_whole: bool) -> bool {
-    let evidence = &run.evidence;
-    if evidence.shares.main_cause() == Some(Cause::RollFlush) && is_whole {
-        return true;
-    }
-    // One pause also makes a drive look slow, and the CPUs busy as they catch up.
-    let has_paused = evidence.standstill.is_some() || evidence.write_back_pause_s >= 1.0;
-    match Resource::of(evidence, &Decision::of(evidence), run.bottleneck) {
-        Some(
-            Resource::ProduceQuota(_)
-            | Resource::FetchQuota
-            | Resource::DriveErrors
-            | Resource::IgnoredSyncs,
-        ) => true,
-        None | Some(Resource::Unknown | Resource::Broker | Resource::Elections) => false,
-        Some(Resource::DriveBandwidth | Resource::DriveRequests)
-            if evidence.sustained.is_some() && !has_paused =>
-        {
-            true
-        }
-        Some(Resource::Cpus) if evidence.usage.are_cpus_saturated() && !has_paused => true,
-        Some(Resource::DriveSyncs | Resource::Distance | Resource::Linger)
-            if evidence.is_always_late() && !has_paused =>
-        {
-            true
-        }
-        // Their lag has risen over several periods of ten seconds.
-        Some(Resource::Consumers | Resource::Replication)
-            if is_whole && evidence.consumers.has_grown() && !has_paused =>
-        {
-            true
-        }
-        Some(_) => is_whole && evidence.lateness.as_ref().is_some_and(|it| it.is_lasting),
     }
 }

@@ -4,10 +4,12 @@ use super::{Rounds, counted_repeats, find, per_log, rounds};
 use crate::analysis::results::schema::{Cell, Repeat, Status};
 use crate::analysis::results::storage::Counter;
 use crate::kafka::types::DurabilityMode::{self, PageCache};
+use crate::kafka::types::cold::ColdSort;
 use crate::survey::estimate::{Estimate, paired};
 use crate::survey::figure::Figure;
 use crate::survey::judge::ON_DISK_SHARE_MIN;
-use crate::survey::limit::{Evidence, Limit, tally};
+use crate::survey::judge::decision::Decision;
+use crate::survey::judge::flat_out::Round;
 use crate::survey::plan::REPLICAS;
 use crate::survey::segments;
 use crate::survey::stored::Survey;
@@ -26,8 +28,7 @@ pub(in crate::survey) struct Peak {
     /// What was acknowledged, without write-back.
     pub(in crate::survey) intake_megabytes_per_s: Option<Figure>,
     pub(in crate::survey) percent_of_disk: Option<Figure>,
-    /// There is one entry for each round.
-    pub(in crate::survey) evidence: Vec<Evidence>,
+    pub(in crate::survey) rounds: Vec<(Round, Decision)>,
     /// The length of the average run, what its replicas wrote and how often each log rolled.
     pub(in crate::survey) run_s: f64,
     pub(in crate::survey) written_bytes: f64,
@@ -57,13 +58,16 @@ impl Peak {
                 * (1.0 - writing_back(index, repeat).unwrap_or(0.0))
         };
         let disk = |index: usize| record.disk_bytes_per_s.get(index).map(|bytes| bytes / 1e6);
-        // Not the quota: it is the driver's, and shows as waiting time of the threads that it holds back.
-        let cpus = survey.results.first()?.environment["cpu"]["allowed_count"].as_f64();
-        let evidence = |(index, repeat): (usize, &Repeat)| Evidence {
-            writing_back: writing_back(index, repeat),
-            draining: draining(index, repeat).unwrap_or(0.0),
-            is_memory: record.drive.is_memory,
-            ..Evidence::of(cell, repeat, cpus, disk(index).map(|disk| rate(index, repeat) / disk))
+        let result = survey.result(part)?;
+        let judged = |(index, repeat): (usize, &Repeat)| {
+            let round = Round {
+                writing_back: writing_back(index, repeat),
+                draining: draining(index, repeat).unwrap_or(0.0),
+                of_disk: disk(index).map(|disk| rate(index, repeat) / disk),
+                ..Round::of(survey, result, cell, repeat)
+            };
+            let decision = round.judged(record);
+            (round, decision)
         };
         let complete =
             counted_repeats(cell).filter(|(_, repeat)| repeat.status == Status::Complete);
@@ -86,14 +90,27 @@ impl Peak {
             run_s: cell.repeats.iter().map(|repeat| repeat.measured_s).sum::<f64>() / runs,
             written_bytes: cell.counts.acknowledged_value_bytes as f64 * f64::from(REPLICAS) / runs,
             rolls: per_log(cell, Counter::Rolls),
-            segment_bytes: segments::bytes_of(survey.result(part)?),
-            evidence: complete.map(evidence).collect(),
+            segment_bytes: segments::bytes_of(result),
+            rounds: complete.map(judged).collect(),
         })
     }
 
-    /// The limit of most rounds.
-    pub(in crate::survey) fn limit(&self) -> Option<Limit> {
-        tally(&self.evidence).first().map(|(limit, _)| *limit)
+    /// The label of each limit with its number of rounds, the most frequent first. The disk wins a tie.
+    pub(in crate::survey) fn tally(&self) -> Vec<(&'static str, usize)> {
+        let labels = || self.rounds.iter().map(|(_, decision)| decision.label);
+        let mut counts =
+            Vec::from_iter(labels().map(|it| (it, labels().filter(|other| *other == it).count())));
+        counts.cold_sort_by_key(|(label, count)| {
+            (std::cmp::Reverse(*count), !label.starts_with("disk"), *label)
+        });
+        counts.dedup();
+        counts
+    }
+
+    /// The last of the rounds that met the most frequent limit.
+    pub(in crate::survey) fn typical(&self) -> Option<&(Round, Decision)> {
+        let (label, _) = *self.tally().first()?;
+        self.rounds.iter().rfind(|(_, decision)| decision.label == label)
     }
 }
 

@@ -21,15 +21,12 @@ use crate::survey::figure::Figure;
 use crate::survey::judge::LATE_SHARE_MAX;
 use crate::survey::judge::account::Account;
 use crate::survey::judge::advice::{self, Change, Effect, Trials};
-use crate::survey::judge::cause::Bottleneck;
+use crate::survey::judge::decision::Decision;
 use crate::survey::judge::drive_use::Sustained;
 use crate::survey::judge::evidence::Evidence;
-use crate::survey::judge::outcome::{Decision, Reason};
 use crate::survey::judge::queues::Run;
-use crate::survey::judge::resource::Resource;
 use crate::survey::need::{Finding, Need, Outcome, asked_mode};
-use crate::survey::questions::limit::Explanation;
-use crate::survey::questions::reasons;
+use crate::survey::questions::reasons::{self, Explanation};
 use crate::survey::rolls::Rolls;
 use crate::survey::slices::Slice;
 use crate::survey::stored::{Method, Record, Survey};
@@ -132,7 +129,7 @@ pub(in crate::survey) struct UnbrokenRun {
     #[serde(skip)]
     pub(in crate::survey) evidence: Evidence,
     #[serde(skip)]
-    pub(in crate::survey) bottleneck: Option<Bottleneck>,
+    pub(in crate::survey) decision: Decision,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -169,17 +166,12 @@ impl Verdict {
 }
 
 impl ModeVerdict {
-    /// Whether it kept up but missed its p99, on a drive that has the bandwidth for bare writes.
     pub(in crate::survey) fn asks_for_control(&self) -> bool {
-        let Some(run) = &self.run else { return false };
-        let is_only_late = Decision::of(&run.evidence).reason == Reason::LateShare;
-        self.outcome == Outcome::Fails
-            && is_only_late
-            && !matches!(run.bottleneck, Some(Bottleneck::Bandwidth | Bottleneck::LateReads))
+        self.run.as_ref().is_some_and(|run| run.decision.asks_for_control(&run.evidence))
     }
 
     pub(in crate::survey) fn is_limited_by_producers(&self) -> bool {
-        self.run.as_ref().is_some_and(|run| run.bottleneck == Some(Bottleneck::Producers))
+        self.run.as_ref().is_some_and(|run| run.decision.is_limited_by_producers())
     }
 
     pub(in crate::survey) fn p99(&self) -> Option<Figure> {
@@ -291,13 +283,9 @@ fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trial
     };
 
     let evidence = Evidence::of(survey, run, &tail);
-    let decision = Decision::of(&evidence);
-    let cause = Bottleneck::of(&evidence, &decision);
-    let limit = Resource::of(&evidence, &decision, cause);
-    let (changes, next) = match (decision.outcome, cause.zip(limit)) {
-        (Outcome::Fails, Some((cause, limit))) => {
-            (advice::to_hold(record, &evidence, cause, limit, trials), None)
-        }
+    let decision = Decision::of(record, &evidence);
+    let (changes, next) = match decision.outcome {
+        Outcome::Fails => (advice::to_hold(record, &evidence, &decision, trials), None),
         _ => (Vec::new(), advice::to_decide(&evidence, &decision)),
     };
 
@@ -311,7 +299,7 @@ fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trial
         .chain(&next)
         .find(|change| matches!(change, Change::Remedy(_)));
     ModeVerdict {
-        explanation: Some(Explanation::of(record, &evidence, &decision, limit, remedy.map(words))),
+        explanation: Some(Explanation::of(&evidence, &decision, remedy.map(words))),
         outcome: decision.outcome,
         reason: reasons::reason(&evidence, &decision),
         advice: advice.reduce(|first, second| format!("{first}, or {second}")),
@@ -319,7 +307,7 @@ fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trial
         changes,
         p99_ms: tail.bounded(0.99),
         is_marked: is_marked(Some(run.cell)),
-        run: Some(described(run, &tail, evidence, cause)),
+        run: Some(described(run, &tail, evidence, decision)),
         ..unrun
     }
 }
@@ -353,26 +341,21 @@ fn mode(
         let all = self::trials(record, need, &mode);
         let Bracket { lower, upper, .. } = Bracket::of(&all);
         let flat_out =
-            mode_named(durability).and_then(|mode| findings.peak(mode)).and_then(Peak::limit);
+            mode_named(durability).and_then(|mode| findings.peak(mode)).and_then(Peak::typical);
         mode.highest_bytes_per_s = lower.map(|trial| trial.bytes_per_s);
         mode.exceeded_at_bytes_per_s = upper.map(|trial| trial.bytes_per_s);
         mode.is_search_unfinished = lower
             .zip(upper)
             .is_none_or(|(lower, upper)| upper.bytes_per_s > SETTLED * lower.bytes_per_s);
         let wait = upper.and_then(|trial| trial.slowest_stage.clone());
-        mode.limited_by = wait.or(flat_out.map(|limit| limit.name().to_owned()));
+        mode.limited_by = wait.or(flat_out.map(|(_, decision)| decision.label.to_owned()));
     }
     mode.during_rebuild = find(survey, Part::Rebuild, |factors| factors.durability == durability)
         .and_then(|cell| rebuilt(run(survey, Part::Rebuild, cell)?));
     mode
 }
 
-fn described(
-    run: Run<'_>,
-    tail: &Tail<'_>,
-    evidence: Evidence,
-    bottleneck: Option<Bottleneck>,
-) -> UnbrokenRun {
+fn described(run: Run<'_>, tail: &Tail<'_>, evidence: Evidence, decision: Decision) -> UnbrokenRun {
     let Run { cell, repeat, .. } = run;
     let rolls = evidence.rolls.as_ref();
     let lateness = evidence.lateness.as_ref();
@@ -415,7 +398,7 @@ fn described(
         account: evidence.account.clone(),
         drive_sustained: evidence.sustained,
         evidence,
-        bottleneck,
+        decision,
     }
 }
 
@@ -426,6 +409,7 @@ fn rebuilt(run: Run<'_>) -> Option<Rebuilt> {
     let tail = Tail::of_part(&Slice { latency, missing_records: 0, ..whole });
     let took_s =
         readers.rebuilds.iter().try_fold(0.0, |most, rebuild| Some(rebuild.took_s?.max(most)));
-    let outcome = Decision::of(&Evidence::of_rebuild(run, &tail, took_s.is_some())).outcome;
+    let outcome =
+        Decision::of(run.record, &Evidence::of_rebuild(run, &tail, took_s.is_some())).outcome;
     Some(Rebuilt { outcome, p99_ms: tail.records.quantile_ms(0.99), took_s })
 }

@@ -5,8 +5,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::SATURATED;
 use crate::analysis::results::devices::{DeviceUse, UTILISATION, WRITES, WRITTEN};
 use crate::analysis::results::schema::Cell;
+use crate::survey::drive::WRITE_BYTES;
+use crate::survey::stored::Record;
 
 /// A drive is at a limit if it is busy for this share of the time, at a rate whose mean deviation is
 /// within the second share. Both are conventions.
@@ -33,7 +36,13 @@ pub(in crate::survey) struct Sustained {
 impl Sustained {
     /// The limit at which a drive stood in the last quarter of the load, if one did. The bytes of a
     /// paced load are flat on any drive, so they show a limit only if it `is_behind`.
-    pub(super) fn under_load(cell: &Cell, sync_ms: f64, is_behind: bool) -> Option<Sustained> {
+    ///
+    /// A parallel drive is always busy long before it is full. So it must also have come near the speed
+    /// of its probes or, as after a burst, have taken longer than in those for each write.
+    pub(super) fn under_load(record: &Record, cell: &Cell, is_behind: bool) -> Option<Sustained> {
+        let sync_ms = record.drive.sync_ms()?;
+        let probed = record.lasting_disk_speed()? * record.drive.amplification();
+        let write_ms = record.drive.write_ms();
         let each = cell.devices.iter().filter_map(|device| {
             let [bytes, writes, busy] = [WRITTEN, WRITES, UTILISATION].map(|metric| {
                 let mut values = series(cell, device, metric).unwrap_or_default();
@@ -42,10 +51,13 @@ impl Sustained {
             let found = Sustained::of(device, &bytes, &writes)?;
             // By Little's law.
             let request_ms = 1e3 * device.queue_depth? * device.measured_s / device.writes as f64;
+            let size = found.bytes_per_s / found.writes_per_s / WRITE_BYTES as f64;
+            let is_near_probes = found.per_replica() >= SATURATED * probed;
+            let has_slowed = |size: f64| request_ms > QUEUED_SYNCS * sync_ms + size * write_ms;
             let is_capped = if found.is_of_requests() {
-                is_flat(&writes)
+                is_flat(&writes) && (is_near_probes || has_slowed(size))
             } else {
-                is_behind && is_flat(&bytes)
+                is_behind && is_flat(&bytes) && (is_near_probes || has_slowed(size.max(1.0)))
             };
             let is_saturated = mean(&busy) >= BUSY_SHARE && request_ms > QUEUED_SYNCS * sync_ms;
             (is_saturated && is_capped).then_some(found)

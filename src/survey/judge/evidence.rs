@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use super::account::Account;
 use super::drive_use::Sustained;
+use super::fetch_cycle::FetchCycle;
 use super::lateness::{Lateness, ReadWait};
 use super::queues::{Lag, Queue, Run};
 use super::standstill::{Standstill, write_back_pause_s};
 use super::usage::Usage;
 use super::wait::{Wait, round_trip_ns, windows_were_full};
 use super::windows::FewProducers;
-use super::{BACKLOG_S_MIN, LATE_SHARE_MAX};
+use super::{BACKLOG_S_MIN, DRIVE_FULL, LATE_SHARE_MAX, SATURATED};
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::observed::NOTHING_DELIVERED;
 use crate::analysis::results::schema::Status;
 use crate::analysis::results::stalls::{Cause, PauseCost, Shares};
-use crate::config::units::{self, Scalar};
 use crate::kafka::types::DurabilityMode::PageCache;
 use crate::load::client::quotas::{PRODUCE_BYTES, REQUEST_TIME};
 use crate::runtime::measure::stage::Stage;
@@ -25,20 +25,15 @@ use crate::survey::existing::harm::Sign;
 use crate::survey::need::asked_mode;
 use crate::survey::pool::Pool;
 use crate::survey::rolls::Rolls;
-use crate::survey::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES, Slice};
+use crate::survey::slices::{LATE_TIMER, Slice};
 use crate::survey::stored::Survey;
 use crate::survey::system::System;
 use crate::survey::tail::{Tail, records_by_second};
 
-/// A drive is full from this share of its speed on. Derived: that speed is known within 10 %.
-const FULL_SHARE: f64 = 0.9;
 /// Derived: it is as long as the driver waits for its last responses.
 const HANG_S: f64 = 5.0;
 /// Derived from the Poisson distribution: nine controls in ten would then have met one.
 const LATE_SECONDS_EXPECTED: f64 = 2.3;
-/// A fetch cycle also has transfers and appends, so it carries less than its waits allow. The value is
-/// a convention.
-const FULL_FETCH_SHARE: f64 = 0.7;
 /// Derived: at worst a record waits for every replica's sync and fetch in progress, and then for each
 /// one's next.
 const TURNS_MAX: f64 = 6.0;
@@ -82,8 +77,14 @@ pub(in crate::survey) struct Evidence {
     pub(in crate::survey) sustained: Option<Sustained>,
     /// Whether the replicas need all the bytes that their drive writes.
     pub(super) fills_drive: bool,
+    /// The share of its bandwidth that the drive wrote.
+    pub(super) drive_share: Option<f64>,
+    /// Whether a control group's limit is what bounds those bytes.
+    pub(super) is_drive_throttled: bool,
     /// Whether a cap on requests is what bounds those bytes.
     pub(in crate::survey) is_capped_by_requests: bool,
+    /// Whether the load reached such a cap.
+    pub(super) is_at_request_cap: bool,
     /// The cap on writes, if it is known.
     pub(super) write_bytes_max: Option<f64>,
     /// `None` on an existing cluster, whose drives and segments are not known.
@@ -98,14 +99,15 @@ pub(in crate::survey) struct Evidence {
     /// Empty for ackmark's brokers.
     pub(in crate::survey) view: ClientView,
     pub(super) outside: Outside,
+    /// The mean time from a request's send to its response.
+    pub(super) response_ms: Option<f64>,
     pub(super) few_producers: Option<FewProducers>,
     pub(in crate::survey) usage: Usage,
     /// One sync of the idle drive; zero in the page cache.
     pub(in crate::survey) sync_ms: f64,
     /// The longest round trip between the nodes, or to a running cluster.
     pub(in crate::survey) round_trip_ms: f64,
-    /// Whether the followers got about all that one fetch for each sync and round trip can carry.
-    pub(super) are_fetches_full: bool,
+    pub(super) cycle: FetchCycle,
     /// Whether the records around the p99 spent most time on their way to the followers.
     pub(super) waits_for_fetches: bool,
     pub(in crate::survey) control: Option<Control>,
@@ -119,7 +121,7 @@ pub(in crate::survey) struct Control {
     pub(in crate::survey) late_share: f64,
     pub(in crate::survey) seconds: f64,
     /// The number of its seconds that would have been late, had it fared as the brokers did.
-    expected_late_seconds: f64,
+    pub(super) expected_late_seconds: f64,
 }
 
 /// Why a run is not the one that was asked for.
@@ -145,8 +147,6 @@ pub(super) struct Outside {
     /// Requests spent most of their time on the way to an existing cluster.
     pub(super) is_in_transit: bool,
     pub(super) is_on_hosts: bool,
-    pub(super) others_used_cpu: bool,
-    pub(super) others_wrote: bool,
     /// The wait for the disk was too long for late wake-ups to explain.
     pub(super) is_disk_bound: bool,
     /// Set if fewer producers ran for the sake of this limit, and their windows were full.
@@ -182,9 +182,9 @@ impl Evidence {
         };
         let producers = run.producers();
         let after_load = run.write_back().map(|write_back| write_back.sustained);
-        let under_load = match (after_load, record.drive.sync_ms()) {
-            (None, Some(sync_ms)) => Sustained::under_load(cell, sync_ms, producers.has_grown()),
-            _ => None,
+        let under_load = match after_load {
+            None => Sustained::under_load(record, cell, producers.has_grown()),
+            Some(_) => None,
         };
         let sustained = after_load.or(under_load);
         // While a backlog grows, leaders write ahead of their followers and take more than their
@@ -206,6 +206,14 @@ impl Evidence {
         let sync_ms = if is_synced { record.drive.sync_ms().unwrap_or(0.0) } else { 0.0 };
         let to_cluster_ms = record.cluster.as_ref().and_then(|cluster| cluster.round_trip_ms);
         let round_trip_ms = to_cluster_ms.unwrap_or_else(|| round_trip_ns(survey) as f64 / 1e6);
+        let copies = record.copies() as f64 * record.drive.amplification();
+        let counters = usage.drive_bytes_per_s.zip(usage.drive_writes_per_s);
+        let is_at_request_cap = counters.is_some_and(|(bytes, writes)| {
+            // The counters also have the requests of other writers.
+            let is_own =
+                copies * run.writes_per_byte() * usage.sent_bytes_per_s >= SATURATED * bytes;
+            is_own && record.drive.is_at_request_cap(bytes / copies, writes / copies)
+        });
         let account = Account::of(run);
         Evidence {
             balance: account.balance(run),
@@ -217,11 +225,14 @@ impl Evidence {
             } else {
                 speed
             }),
+            is_at_request_cap,
             write_bytes_max: record.write_cap.map(|cap| cap.bytes),
+            drive_share: usage.drive_share(),
+            is_drive_throttled: record.drive.is_throttled(),
             usage,
             sync_ms,
             round_trip_ms,
-            are_fetches_full: are_fetches_full(run, mean, sync_ms + round_trip_ms),
+            cycle: FetchCycle::of(result, cell, mean),
             waits_for_fetches: Slice::of_repeat(cell, repeat).slowest_stage.as_deref()
                 == Some(Stage::FetchTransfer.name()),
             control: control(run),
@@ -246,25 +257,20 @@ impl Evidence {
                 delivered
             },
             sustained,
-            fills_drive: need.bytes_per_s >= FULL_SHARE * drive_bytes_per_s,
+            fills_drive: need.bytes_per_s >= DRIVE_FULL * drive_bytes_per_s,
             rolls,
             shares: limit.and_then(|limit| cell.shares_of_late(limit)).unwrap_or_default(),
             long_stalls: cell.cause_of_late(Duration::from_secs_f64(BACKLOG_S_MIN)),
             pauses: cell.pause_cost(),
             wait,
             view: cell.client_view().cloned().unwrap_or_default(),
+            response_ms: cell.latency.acknowledged_service.mean_ns.map(|ns| ns / 1e6),
             few_producers: FewProducers::of(run, is_mostly_in_transit(run)),
             outside: Outside {
                 is_always_late: is_always_late(run),
                 is_driver_the_limit: cell.differs_in("driver"),
                 is_in_transit: is_mostly_in_transit(run),
                 is_on_hosts: survey.is_on_hosts(),
-                others_used_cpu: OTHER_CPU.level(&repeat.contamination) > 1.0,
-                // Less does not occupy a fast drive for long enough to move a p99.
-                others_wrote: OTHER_WRITES.amount(&repeat.contamination)
-                    > OTHER_WRITES
-                        .limit
-                        .max(LATE_SHARE_MAX * record.lasting_disk_speed().unwrap_or(0.0)),
                 producers_cut_by: match &record.cluster {
                     Some(cluster) if cluster.producers_max.is_some() && windows_were_full(cell) => {
                         cluster.connection_limit
@@ -299,20 +305,18 @@ impl Evidence {
         self.followers.lag().is_some() && !self.system.profile().has_own_brokers
     }
 
-    /// Whether even the fastest record missed the limit.
-    pub(in crate::survey) fn is_always_late(&self) -> bool {
-        self.outside.is_always_late
-    }
-
     /// Set if the late records were acknowledged in time, and waited for this afterwards.
     pub(in crate::survey) fn read_wait(&self) -> Option<ReadWait> {
         self.lateness.as_ref()?.read_wait
     }
 
-    /// Whether syncs and round trips can exceed the limit without any load.
+    /// The longest that syncs and round trips hold a record up without any load.
+    pub(super) fn idle_ms_max(&self) -> f64 {
+        TURNS_MAX * (self.sync_ms + self.round_trip_ms)
+    }
+
     pub(in crate::survey) fn is_slow_when_idle(&self) -> bool {
-        let worst_ms = TURNS_MAX * (self.sync_ms + self.round_trip_ms);
-        self.lateness.as_ref().is_some_and(|lateness| worst_ms > lateness.limit_ms)
+        self.lateness.as_ref().is_some_and(|lateness| self.idle_ms_max() > lateness.limit_ms)
     }
 
     /// Whether the control missed the limit, with at least half of the brokers' share of late records.
@@ -384,16 +388,6 @@ fn control(Run { need, record, cell, repeat, .. }: Run<'_>) -> Option<Control> {
     })
 }
 
-fn are_fetches_full(Run { result, cell, .. }: Run<'_>, bytes_per_s: f64, cycle_ms: f64) -> bool {
-    let setting = result.workload.cluster.get("replica_fetch_bytes_max");
-    let fetch_bytes =
-        setting.and_then(|size| units::size(&Scalar::Text(size.as_str()?.to_owned())).ok());
-    let per_cycle = bytes_per_s / cell.compression_ratio() * cycle_ms
-        / 1e3
-        / f64::from(cell.factors.partitions);
-    fetch_bytes.is_some_and(|most| per_cycle >= FULL_FETCH_SHARE * most as f64)
-}
-
 fn full_send_buffer_bytes(run: Run<'_>) -> Option<u64> {
     let setting =
         |key: &str| run.result.workload.load.get(key)?.as_u64().filter(|value| *value > 0);
@@ -435,8 +429,9 @@ fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
     if run.producers().has_grown() && !last.is_empty() && !last.contains(&0.0) {
         per_s = last.iter().sum::<f64>() / last.len() as f64;
     }
-    // The last period includes the drain.
+    // The last period includes the drain. One without reads went to the records of the warm-up.
     if let (true, [.., period, _] | [period]) = (run.consumers().has_grown(), &run.cell.periods[..])
+        && period.consumed.count > 0
     {
         per_s = per_s.min(period.consumed.count as f64 / period.length_s);
     }

@@ -163,6 +163,9 @@ impl Run<'_> {
         if self.need.acks != "1" || self.consumers() == Queue::Level {
             return Queue::Level;
         }
+        if self.record.cluster.as_ref().is_some_and(|cluster| cluster.lacks_read) {
+            return Queue::Unseen;
+        }
         // Other brokers do not report when they commit.
         let commit_ns = self.repeat.committed.percentiles_ns.get("p50");
         let commits_late = cell.client_view().is_none()

@@ -1,11 +1,11 @@
 //! Whether a load stood still for seconds. Such a stall may outlast the run, and then has no record of
 //! its own to name a cause.
 
+use super::SATURATED;
 use super::drive_use::series;
 use super::queues::Run;
 use crate::analysis::results::devices::{DeviceUse, UTILISATION, WRITE_BACK_WRITTEN, WRITTEN};
 use crate::analysis::results::schema::Cell;
-use crate::survey::limit::SATURATED;
 use crate::survey::slices::LATE_TIMER;
 use crate::survey::tail::records_by_second;
 

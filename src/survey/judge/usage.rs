@@ -2,16 +2,29 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::SATURATED;
 use crate::analysis::results::devices::DeviceUse;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
-use crate::survey::limit::SATURATED;
-use crate::survey::slices::{OTHER_CPU, STOLEN, THROTTLED};
+use crate::harness::machine::samplers::write_limit::WriteLimits;
+use crate::survey::footprint::writes_per_byte;
+use crate::survey::rolls::{has_journal, is_zero_filled};
+use crate::survey::slices::{OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLED};
 use crate::survey::stored::Record;
 
 /// Threads that wake each other crowd onto one CPU while another is idle. The CPUs count as crowded if
 /// they were this busy, and a thread was waiting for this share of the time. Both are conventions.
 const CROWDED_BUSY: f64 = 0.5;
 const CROWDED_WAITING: f64 = 0.3;
+/// Others compete for the CPUs if a broker's thread is queued for this share of the time. A job of low
+/// priority fills them without that. The value is a convention.
+const QUEUED_SHARE: f64 = 0.2;
+/// Under a light load, this part of its runnable time will do. Derived: three brokers that wake together
+/// queue behind each other for two thirds at most.
+const QUEUED_PART: f64 = 0.75;
+/// Writes that exceed a limit by this factor are not subject to it, like write-back in version 1.
+const UNTHROTTLED_SHARE: f64 = 1.3;
+/// A quota that holds the processes back for this share of the time limits them. The value is a convention.
+const THROTTLED_SHARE: f64 = 0.1;
 
 /// CPU figures are shares of all `cpus`. Each figure is null where it was not seen.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -33,12 +46,25 @@ pub(in crate::survey) struct Usage {
     pub(in crate::survey) throttled: f64,
     /// The share of the time in which the brokers' busiest thread ran or waited for a CPU.
     pub(in crate::survey) broker_thread: Option<f64>,
-    /// These three are the counters of the busiest drive.
+    /// The largest share of the time for which one of the brokers' threads waited for a CPU.
+    pub(in crate::survey) broker_queued: Option<f64>,
+    /// The CPUs that the control group allows.
+    pub(in crate::survey) cpu_quota: Option<f64>,
+    /// What other processes read from the drives and wrote to them.
+    pub(in crate::survey) other_read_bytes_per_s: f64,
+    pub(in crate::survey) other_reads_per_s: f64,
+    pub(in crate::survey) other_write_bytes_per_s: f64,
+    /// What the control group lets the brokers write to the slowest drive.
+    pub(in crate::survey) write_limits: WriteLimits,
+    /// The name of the busiest drive, and its three counters.
+    pub(in crate::survey) drive: Option<String>,
     pub(in crate::survey) drive_bytes_per_s: Option<f64>,
     pub(in crate::survey) drive_writes_per_s: Option<f64>,
     pub(in crate::survey) drive_utilisation: Option<f64>,
     /// What the slowest drive can write sequentially.
     pub(in crate::survey) drive_bytes_per_s_max: Option<f64>,
+    /// How often a journal, zero-fill or the file system has each byte of a log written.
+    pub(in crate::survey) writes_per_byte: f64,
     /// The batches that the producers sent.
     pub(in crate::survey) sent_bytes_per_s: f64,
 }
@@ -102,22 +128,81 @@ impl Usage {
             waiting: queued_share(cell, repeat),
             throttled: (THROTTLED.amount(seen) / 1e6 / cpus / load_s).min(1.0),
             broker_thread: each("broker", "busiest_thread_runnable").reduce(f64::max),
+            broker_queued: each("broker", "thread_queued_max").reduce(f64::max),
+            cpu_quota: result.environment["limits"]["cgroup_cpus"].as_f64(),
+            other_read_bytes_per_s: seen["other_read_bytes_per_s"].as_f64().unwrap_or(0.0),
+            other_reads_per_s: seen["other_reads_per_s"].as_f64().unwrap_or(0.0),
+            other_write_bytes_per_s: OTHER_WRITES.amount(seen),
+            write_limits: record.drive.limiting().map(|it| it.write_limits).unwrap_or_default(),
+            drive: drive.map(|it| it.name.clone()),
             drive_bytes_per_s: drive.map(|it| it.written_bytes as f64 / it.measured_s),
             drive_writes_per_s: drive.map(|it| it.writes as f64 / it.measured_s),
             drive_utilisation: drive.and_then(|it| it.utilisation),
             drive_bytes_per_s_max: record
                 .lasting_disk_speed()
                 .map(|speed| speed * record.copies() as f64 * record.drive.amplification()),
+            writes_per_byte: record.drive.amplification()
+                * writes_per_byte(has_journal(cell), is_zero_filled(cell)),
             sent_bytes_per_s: repeat.counts.sent_batch_bytes as f64 / repeat.measured_s.max(1e-3),
         }
     }
 
-    pub(in crate::survey) fn are_cpus_saturated(&self) -> bool {
-        self.busy >= Some(SATURATED)
+    /// The share of the CPUs that would be busy without other processes.
+    pub(super) fn busy_alone(&self) -> Option<f64> {
+        Some(self.busy? - self.other_processes)
     }
 
+    /// Without the scheduler's statistics, the brokers are taken to have queued.
+    pub(super) fn have_brokers_queued(&self) -> bool {
+        let runnable = self.broker_thread.unwrap_or(1.0);
+        self.broker_queued.is_none_or(|share| share >= QUEUED_SHARE.min(QUEUED_PART * runnable))
+    }
+
+    pub(super) fn have_others_used_cpus(&self) -> bool {
+        100.0 * self.other_processes > OTHER_CPU.limit
+    }
+
+    /// The share of the CPUs that the brokers could not have had for the asking.
+    fn taken(&self) -> Option<f64> {
+        if self.have_brokers_queued() { self.busy } else { self.busy_alone() }
+    }
+
+    pub(in crate::survey) fn are_cpus_saturated(&self) -> bool {
+        self.taken() >= Some(SATURATED)
+    }
+
+    /// Whether the CPUs look saturated only for jobs that gave way to the brokers.
+    pub(in crate::survey) fn is_idle_time_taken(&self) -> bool {
+        self.busy >= Some(SATURATED) && !self.are_cpus_saturated()
+    }
+
+    /// `waiting` is the whole machine's, so the brokers must have had a part in it.
     pub(in crate::survey) fn are_cpus_crowded(&self) -> bool {
-        self.busy >= Some(CROWDED_BUSY) && self.waiting >= Some(CROWDED_WAITING)
+        self.taken() >= Some(CROWDED_BUSY)
+            && self.waiting >= Some(CROWDED_WAITING)
+            && self.broker_queued.is_none_or(|share| share >= QUEUED_SHARE / 2.0)
+    }
+
+    /// The CPUs that count against the quota.
+    pub(in crate::survey) fn used_cpus(&self) -> f64 {
+        self.cpus * self.brokers.into_iter().chain(self.load_generator).sum::<f64>()
+    }
+
+    /// Throttled time is a share of all CPUs, which understates a small quota on a large machine.
+    pub(super) fn is_quota_spent(&self) -> bool {
+        let is_used = self.cpu_quota.is_some_and(|quota| self.used_cpus() >= SATURATED * quota);
+        self.throttled >= THROTTLED_SHARE || (self.throttled > 0.0 && is_used)
+    }
+
+    /// The share of the control group's tighter limit that the brokers wrote.
+    pub(super) fn write_limit_share(&self) -> Option<f64> {
+        let written = self.drive_bytes_per_s.filter(|bytes| *bytes > 0.0)?;
+        let own_share = 1.0 - self.other_write_bytes_per_s / written;
+        let of_bytes = self.write_limits.bytes_per_s.map(|most| written / most);
+        let requests = self.drive_writes_per_s.zip(self.write_limits.writes_per_s);
+        let of_requests = requests.map(|(writes, most)| writes / most);
+        let share = own_share * of_bytes.into_iter().chain(of_requests).reduce(f64::max)?;
+        (share < UNTHROTTLED_SHARE).then_some(share)
     }
 
     /// The share of its bandwidth that the drive wrote.

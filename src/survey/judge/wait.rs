@@ -14,6 +14,8 @@ use crate::survey::stored::{Record, Survey};
 /// Derived: an `acks=all` record crosses to the leader and back, waits for the followers' fetches
 /// in flight, and is fetched and acknowledged.
 const ROUND_TRIPS_PER_WRITE: f64 = 3.0;
+/// Derived: a record crosses to its leader, waits for the consumer's next fetch, and crosses back.
+pub(super) const ROUND_TRIPS_PER_READ: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::survey) enum Wait {
@@ -68,7 +70,13 @@ impl Wait {
     pub(super) fn seen_by_client(record: &Record, need: &Need, cell: &Cell) -> Option<Wait> {
         let sent_ns = cell.latency.acknowledged_service.percentiles_ns.get("p99");
         let round_trip_ms = record.cluster.as_ref().and_then(|cluster| cluster.round_trip_ms);
-        if round_trip_ms.is_some_and(|ms| !need.allows(ms)) {
+        let is_too_far = |ms: f64| {
+            // A sparse load finds the fetch waiting at the broker.
+            let is_dense = need.records_per_s() as f64 * ms / 1e3 >= f64::from(record.partitions());
+            let reads_ms = if is_dense { ROUND_TRIPS_PER_READ * ms } else { ms };
+            !need.allows(ms) || need.end_to_end_p99_ms.is_some_and(|limit| reads_ms > limit)
+        };
+        if round_trip_ms.is_some_and(is_too_far) {
             return Some(Wait::Distance);
         }
         if windows_were_full(cell) {

@@ -6,6 +6,7 @@ use super::wait::windows_were_full;
 use crate::analysis::results::culprit::culprit;
 use crate::config::workload::PRODUCERS_MAX;
 use crate::kafka::types::SystemKind;
+use crate::survey::plan::REPLICAS;
 use crate::survey::producers::round_trips_s;
 
 /// Brokers with room take up to so many times as long as for their fastest request. Derived: a commit
@@ -18,6 +19,9 @@ pub(super) struct FewProducers {
     pub(super) are_the_users: bool,
     /// A number that should not be the limit.
     pub(super) enough: u32,
+    /// A linger within which a response arrives, if that would do and the limit has room for it. More
+    /// producers would send smaller batches, and so cost the brokers more.
+    pub(super) linger_ms: Option<f64>,
 }
 
 impl FewProducers {
@@ -30,7 +34,12 @@ impl FewProducers {
         let trip_ms = fastest_ms.min(1e3 * round_trips_s(record).0);
         // Kafka serves the requests of a connection one at a time, so each also waits for those before it.
         let is_serial = cell.factors.system == SystemKind::Kafka.name() && !is_in_transit;
-        let queued = if is_serial { setting("in_flight_max")? } else { 1.0 };
+        let mut queued = if is_serial { setting("in_flight_max")? } else { 1.0 };
+        if cell.observation("record_window").is_some() {
+            // Such a producer has about one batch of each partition in flight.
+            let brokers = record.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers);
+            queued = queued.min(record.partitions().div_ceil(brokers.max(1)).into());
+        }
         let alone_ms = |ns: f64| trip_ms + (ns / 1e6 - trip_ms) / queued;
         let is_healthy = view.throttled_responses == 0
             && view.refusals.is_empty()
@@ -44,6 +53,12 @@ impl FewProducers {
         }
         let count = setting("producers")?;
         let rate = need.records_per_s() as f64;
+        // With so many, each would have a response before its next record if the brokers kept their speed.
+        let ample = rate * fastest_ms / 1e3;
+        if count >= ample {
+            return None;
+        }
+        let mut linger_ms = None;
         let are_the_users = need.setup.producers.count.is_some();
         let p99_ns = service.percentiles_ns.get("p99").copied();
         let least = if run.producers().has_grown() {
@@ -54,13 +69,20 @@ impl FewProducers {
             count * rate / repeat.achieved_per_s
         } else {
             let worst_ns = p99_ns.or(service.max_ns)?;
-            if !need.allows(alone_ms(worst_ns as f64) + 1e3 * need.linger().as_secs_f64()) {
+            let worst_ms = alone_ms(worst_ns as f64);
+            let fits = |linger_ms: f64| {
+                let read_ms = worst_ms + linger_ms + trip_ms;
+                need.allows(worst_ms + linger_ms)
+                    && need.end_to_end_p99_ms.is_none_or(|limit| read_ms <= limit)
+            };
+            let asked_ms = 1e3 * need.linger().as_secs_f64();
+            if !fits(asked_ms) {
                 return None;
             }
-            // With so many, each has a response before its next record.
-            count.max(rate * fastest_ms / 1e3)
+            linger_ms = Some(worst_ms.ceil()).filter(|ms| *ms > asked_ms && fits(*ms));
+            ample
         };
         let enough = ((MARGIN * least).ceil() as u32).min(PRODUCERS_MAX);
-        Some(FewProducers { are_the_users, enough })
+        Some(FewProducers { are_the_users, enough, linger_ms })
     }
 }

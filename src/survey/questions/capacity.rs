@@ -5,6 +5,7 @@ use crate::analysis::report::document::Table;
 use crate::survey::capacity::bracket::Bracket;
 use crate::survey::capacity::trial::Trial;
 use crate::survey::capacity::{Capacity, End};
+use crate::survey::existing::harm::Sign;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::summary::number;
 
@@ -52,6 +53,7 @@ pub(in crate::survey) fn asked(need: &Need) -> String {
 
 /// What ended the search, unless it found its answer.
 pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
+    let last_sign = capacity.stops.last().map(|stop| &stop.sign);
     Some(match capacity.ended_by {
         End::Settled | End::Lightest | End::Trickle => return None,
         End::Undecided => "with the loads in between undecided",
@@ -61,6 +63,9 @@ pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
         End::MaxWrite => "by --max-write",
         End::Space => "by the free space",
         End::Interrupt => "by Ctrl-C",
+        End::OtherClients if matches!(last_sign, Some(Sign::ForeignRecord { .. })) => {
+            "by someone else's record in the topic"
+        }
         End::OtherClients => "by a load that was stopped twice to protect other clients",
         End::Unhealthy => "by a cluster that did not recover",
         End::Error => "by a run that did not finish",

@@ -52,11 +52,11 @@ fn doubts<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) ->
         let is_common = all.iter().filter(|seen| is_hit(seen)).count() as f64
             > DISTURBED_SHARE_NOTED * all.len() as f64;
         // The other causes show in the stalls, or as a lack of CPU time.
-        if cause.applies(true)
+        if let Some(brief) = cause.foreign
             && (is_common || unbroken().any(|repeat| is_hit(&repeat.contamination)))
         {
             let place = survey.record.cluster.as_ref().map_or("", |_| "on this machine, ");
-            cautions.push(format!("{place}{}{}", cause.words, culprit(cause, &all)));
+            cautions.push(format!("{place}{brief}{}", culprit(cause, &all)));
         }
     }
     let mut of_cells = cells().flat_map(|cell| &cell.warnings);
@@ -88,6 +88,10 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
     };
     cautions.extend(briefs(survey, is_shown));
     cautions
+}
+
+pub(in crate::survey) fn of_virtual_disk(survey: &Survey) -> Option<String> {
+    briefs(survey, |kind| kind == Warning::VirtualMachine)
 }
 
 /// The runs' warnings of the wanted kinds, in one line.

@@ -8,7 +8,7 @@ use crate::kafka::types::DurabilityMode;
 use crate::survey::drive::Device;
 use crate::survey::plan::REPLICAS;
 use crate::survey::stored::{Record, Survey};
-use crate::survey::summary::number;
+use crate::survey::summary::{capitalised, number};
 
 pub(in crate::survey) fn environment(survey: &Survey) -> &Value {
     survey.results.first().map_or(&survey.record.drive.environment, |result| &result.environment)
@@ -84,22 +84,22 @@ pub(in crate::survey) fn slow_drives(record: &Record) -> Option<String> {
         format!("{} MB/s, sync {} ms", number(speed / 1e6), number(device.sync_ms))
     };
     let lines = record.drive.slow_devices().map(|(slow, fast)| {
-        format!("{}: {}, against {}", slow.label(), figures(slow), figures(fast))
+        format!("{}: {}, while {} has {}", slow.label(), figures(slow), fast.label(), figures(fast))
     });
     lines.reduce(|above, line| format!("{above}.\n{line}"))
 }
 
 pub(in crate::survey) fn slowdown(record: &Record) -> Option<String> {
-    slowdown_to(record, f64::INFINITY)
+    slowdown_to(record, f64::INFINITY).map(|clause| capitalised(&clause) + ".")
 }
 
-/// As [`slowdown`], for a drive that is known to sustain at most `replica_bytes_per_s`.
+/// The same as a clause, for a drive that is known to sustain at most `replica_bytes_per_s`.
 pub(in crate::survey) fn slowdown_to(record: &Record, replica_bytes_per_s: f64) -> Option<String> {
     let found = record.drive.slowdown()?;
     let [after, before] =
         <[f64; 2]>::from(found.between_bytes).map(|bytes| gigabytes(record, bytes));
     Some(format!(
-        "The drive's speed fell from {} to {} MB/s after {} GB were written{}.",
+        "the drive's speed fell from {} to {} MB/s after {} GB were written{}",
         megabytes(record, found.from_bytes_per_s),
         megabytes(record, found.to_bytes_per_s.min(replica_bytes_per_s)),
         if after == before { after } else { format!("{after} to {before}") },

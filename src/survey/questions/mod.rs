@@ -7,7 +7,6 @@ mod distance;
 pub(super) mod drive;
 mod durability;
 pub(super) mod isr;
-pub(super) mod limit;
 pub(super) mod preset;
 pub(super) mod reasons;
 mod scale;

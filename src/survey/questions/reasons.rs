@@ -1,66 +1,124 @@
-//! Puts the judge's decision, cause and advice into words. Nothing reads them back.
+//! Puts the judge's decision and advice into words. Nothing reads them back.
+
+use serde::{Deserialize, Serialize};
 
 use super::preset;
-use crate::analysis::results::stalls::Cause;
 use crate::survey::judge::account::Account;
 use crate::survey::judge::advice::{Change, Effect};
-use crate::survey::judge::cause::Bottleneck;
-use crate::survey::judge::evidence::{Evidence, Flaw, QuotaKind};
-use crate::survey::judge::outcome::{Decision, Doubt, Reason};
+use crate::survey::judge::decision::Decision;
+use crate::survey::judge::evidence::{Evidence, Flaw};
+use crate::survey::judge::outcome::Reason;
 use crate::survey::judge::queues::{Lag, Remainder};
-use crate::survey::judge::wait::Wait;
+use crate::survey::judge::usage::Usage;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::plan::REPLICAS;
 use crate::survey::stored::Record;
-use crate::survey::summary::number;
+use crate::survey::summary::{number, percent};
 use crate::survey::{budget, segments};
 
+/// What the screen says of a run. A search keeps one for each load, since it stores only two of its runs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::survey) struct Explanation {
+    pub(in crate::survey) result: String,
+    /// The limit's name for programs, and its description. Both are null unless the load fell short.
+    pub(in crate::survey) limit: Option<String>,
+    pub(in crate::survey) limit_words: Option<String>,
+    /// The name of another limit that the evidence supports as well.
+    pub(in crate::survey) second_limit: Option<String>,
+    /// A change that acts on the limit.
+    pub(in crate::survey) remedy: Option<String>,
+    pub(in crate::survey) usage: Usage,
+}
+
+impl Explanation {
+    pub(in crate::survey) fn of(
+        evidence: &Evidence,
+        decision: &Decision,
+        remedy: Option<String>,
+    ) -> Explanation {
+        let mut names = decision.limits.iter().map(|row| row.name.to_owned());
+        Explanation {
+            result: result(evidence, decision),
+            limit: names.next(),
+            second_limit: names.next(),
+            limit_words: decision.sentence.clone(),
+            remedy,
+            usage: evidence.usage.clone(),
+        }
+    }
+}
+
+/// What was seen, whoever was at fault. A few results are spelt out more than in a mode's `reason`.
+fn result(evidence: &Evidence, decision: &Decision) -> String {
+    let late = late(evidence);
+    match &decision.reason {
+        Reason::KeptUp => "the brokers kept up with the load".to_owned(),
+        Reason::Lag(Lag::Acknowledged(share)) => {
+            format!("only {} of the load was acknowledged", percent(*share))
+        }
+        Reason::Lag(Lag::Producers(seconds)) => {
+            format!("the acknowledgements ended {} s behind the load", number(*seconds))
+        }
+        Reason::Lag(Lag::Drive(sustained, needed)) => {
+            let [most, needed] =
+                [sustained.own_bytes_per_s(), *needed].map(|rate| number(rate / 1e6));
+            format!(
+                "the page cache took {needed} MB/s for all copies, and the drive sustained {most}"
+            )
+        }
+        Reason::Flaw(Flaw::Brief(run_s)) => format!("a run of {run_s} s is too short to tell"),
+        Reason::FewBatches => "too few batches were sent to measure a p99".to_owned(),
+        Reason::FewStalls => {
+            format!("{late}, but the run was too short to tell whether that stays under 1 %")
+        }
+        Reason::SmallSegments => {
+            format!("{late}, perhaps only because the segments were shrunk to fit the free space")
+        }
+        Reason::UnmetRolls => format!(
+            "{late}, but the run ended before enough segments had filled, and flushing those may exceed the limit"
+        ),
+        _ => seen(evidence, decision),
+    }
+}
+
 pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> String {
+    decision.excuse.clone().unwrap_or_else(|| seen(evidence, decision))
+}
+
+fn late(evidence: &Evidence) -> String {
     let lateness = evidence.lateness.as_ref();
     let until =
         if lateness.is_some_and(|it| it.is_end_to_end) { " to reach a consumer" } else { "" };
-    let late = lateness.map_or(String::new(), |it| match it.late.share() {
+    lateness.map_or(String::new(), |it| match it.late.share() {
         0.0 => format!("no record took over {} ms{until}", it.limit_ms),
         share => format!("{} of the records took over {} ms{until}", percent(share), it.limit_ms),
-    });
-    match (decision.doubt, &decision.reason) {
-        (Some(Doubt::Driver), _) => "the load generator itself was late".to_owned(),
-        (Some(Doubt::DriversMachine(cause)), _) => {
-            format!("the load generator's own machine held it up ({})", cause.label())
-        }
-        (Some(Doubt::FewProducers(_)), _) => "too few were chosen for these brokers".to_owned(),
-        (Some(Doubt::Network), _) => "the network did not deliver the load to the brokers".into(),
-        (Some(Doubt::OtherProcesses), _) => {
-            "it fell short while other processes used the machine".to_owned()
-        }
-        (Some(Doubt::FewConsumers(_)), _) => {
-            "ackmark's consumers had too few connections for this distance".to_owned()
-        }
-        (Some(Doubt::Connections(limit)), _) => {
-            format!("it fell short with fewer clients than planned, as {limit}")
-        }
-        (_, Reason::Flaw(Flaw::Stopped(sign))) => {
+    })
+}
+
+fn seen(evidence: &Evidence, decision: &Decision) -> String {
+    let late = late(evidence);
+    match &decision.reason {
+        Reason::Flaw(Flaw::Stopped(sign)) => {
             format!("the load was stopped to protect other clients: {sign}")
         }
-        (_, Reason::Flaw(Flaw::Unread)) => {
+        Reason::Flaw(Flaw::Unread) => {
             "no record could be read, so the end-to-end latency is unknown".to_owned()
         }
-        (_, Reason::KeptUp) => "it keeps up".to_owned(),
-        (_, Reason::Flaw(Flaw::EndedEarly(why))) => format!("its run ended early ({why})"),
-        (_, Reason::Flaw(Flaw::Brief(run_s))) => format!("it had only a brief look of {run_s} s"),
-        (_, Reason::Flaw(Flaw::NotInMode(mode))) => format!("its topic did not run with {mode}"),
-        (_, Reason::Lag(Lag::Acknowledged(share)))
-            if Bottleneck::of(evidence, decision) == Some(Bottleneck::Producers) =>
-        {
+        Reason::KeptUp => "it keeps up".to_owned(),
+        Reason::Flaw(Flaw::EndedEarly(why)) => format!("its run ended early ({why})"),
+        Reason::Flaw(Flaw::Brief(run_s)) => format!("it had only a brief look of {run_s} s"),
+        Reason::Flaw(Flaw::NotInMode(mode)) => format!("its topic did not run with {mode}"),
+        Reason::Lag(Lag::Acknowledged(share)) if decision.is_limited_by_producers() => {
             format!("they sent {} of the load", percent(*share))
         }
-        (_, Reason::Lag(found)) => lag(evidence, *found, decision.outcome == Outcome::Fails),
-        (_, Reason::LateShare) => late,
-        (_, Reason::FewBatches) => "it had too few batches for a p99".to_owned(),
-        (_, Reason::FewStalls) => format!("{late}, in too few stalls to be sure"),
-        (_, Reason::SmallSegments) => format!("{late}, perhaps only with small segments"),
-        (_, Reason::UnmetRolls) => {
-            let more = percent(lateness.map_or(0.0, |it| it.unseen_share));
+        Reason::Lag(found) => lag(evidence, *found, decision.outcome == Outcome::Fails),
+        Reason::LateShare => late,
+        Reason::FewBatches => "it had too few batches for a p99".to_owned(),
+        Reason::FewStalls => format!("{late}, in too few stalls to be sure"),
+        Reason::SmallSegments => format!("{late}, perhaps only with small segments"),
+        Reason::UnmetRolls => {
+            let more = percent(evidence.lateness.as_ref().map_or(0.0, |it| it.unseen_share));
             format!("{late}, but segment rolls may make {more} more late")
         }
     }
@@ -118,39 +176,6 @@ fn remainder(account: &Account, remainder: Remainder) -> String {
     format!("of {} records, {}", account.due_records, Vec::from_iter(each).join(" and "))
 }
 
-pub(in crate::survey) fn cause(cause: Bottleneck) -> String {
-    let mostly = |wait: Option<Wait>| {
-        wait.map(|wait| format!(": mostly {}", wait.words())).unwrap_or_default()
-    };
-    match cause {
-        Bottleneck::Bandwidth => "the drive's bandwidth".to_owned(),
-        Bottleneck::Requests => "the drive's limit on requests a second (IOPS)".to_owned(),
-        Bottleneck::Producers => {
-            "too few producers: their windows were full, though the load hardly slowed the brokers"
-                .to_owned()
-        }
-        Bottleneck::ProduceQuota(QuotaKind::Bytes) => "a produce quota".to_owned(),
-        Bottleneck::ProduceQuota(QuotaKind::RequestTime) => "a request-time quota".to_owned(),
-        Bottleneck::ProduceQuota(QuotaKind::Either) => {
-            "a produce quota or a request-time quota".to_owned()
-        }
-        Bottleneck::FetchQuota => "a fetch quota".to_owned(),
-        Bottleneck::Consumers => "fetches that deliver less than the producers write".to_owned(),
-        Bottleneck::Network => "the network between this machine and the brokers".to_owned(),
-        Bottleneck::Loss(Remainder::WriteError) => "write errors".to_owned(),
-        Bottleneck::Loss(Remainder::Unsynced) => "syncs that do nothing".to_owned(),
-        Bottleneck::Loss(_) => "records that did not get through".to_owned(),
-        Bottleneck::LateReads => "the time between the acknowledgement and the read".to_owned(),
-        Bottleneck::Failover => "partitions changed their leader".to_owned(),
-        Bottleneck::Backlog(wait) => format!("a growing backlog{}", mostly(wait)),
-        Bottleneck::Stalls(Cause::Unknown) => "stalls of unknown cause".to_owned(),
-        Bottleneck::Stalls(cause) => format!("stalls: mostly {}", cause.label()),
-        Bottleneck::UsualLatency(wait) => {
-            format!("usual latency rather than stalls{}", mostly(wait))
-        }
-    }
-}
-
 pub(in crate::survey) fn change(record: &Record, need: &Need, change: &Change) -> String {
     match change {
         Change::Remedy(words) => words.clone(),
@@ -182,8 +207,4 @@ pub(in crate::survey) fn effect(effect: Effect) -> String {
         Effect::LeavesP99(ms) => format!("not enough; the p99 stays {} ms", number(ms)),
         Effect::Untested => "may not be enough".to_owned(),
     }
-}
-
-pub(super) fn percent(share: f64) -> String {
-    format!("{} %", number(100.0 * share))
 }

@@ -6,7 +6,8 @@ use crate::kafka::types::DurabilityMode;
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::throughput::Peak;
-use crate::survey::limit::{Evidence, tally};
+use crate::survey::judge::decision::Decision;
+use crate::survey::judge::flat_out::Round;
 use crate::survey::plan::RECORD_BYTES;
 use crate::survey::stored::Record;
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number};
@@ -25,13 +26,9 @@ const METHOD: &str = "MB/s counts each record's value once; the disks write it t
     one for each log. Where the disk's speed varies, a mode can exceed 100 %. Each mode runs without \
     a break, with retention. The page cache is written back all along, and its time includes the \
     write-back that is left at the end; the disk is its limit if that is a quarter of the time. A \
-    thread is busy while it runs or waits for a CPU. The brokers or the driver (the load generator) \
-    are the limit if one of their threads is 80 % busy; if both are, or all CPUs, whichever uses \
-    more CPU time. Otherwise the disk is, if the rate reaches 65 % of its figure. Below that the CPUs \
-    are, if the kernel's I/O threads fill them. The \
-    network between hosts is, if transfers take 60 % of a fetch cycle or a produce request. The disk's \
-    syncs are, if they take 60 % of a follower's fetch cycle: a follower fetches 1 MiB of a \
-    partition and syncs it before it fetches again.";
+    thread is busy while it runs or waits for a CPU. The limit is named by the same rules \
+    as in a verdict, and the driver is the load generator. A follower fetches 1 MiB of a partition \
+    and syncs it before it fetches again.";
 
 pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     let question = "How many MB/s does each mode carry, and what limits it?";
@@ -56,10 +53,13 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
         let label = mode_label(mode.name());
         let peak = findings.peak(mode);
         if peak.is_some() || record.modes.iter().any(|name| name == mode.name()) {
-            let rounds = peak.map_or(&[][..], |peak| &peak.evidence);
+            let rounds = peak.map_or(&[][..], |peak| &peak.rounds);
             let rate = peak.and_then(|peak| peak.megabytes_per_s);
             let percent = peak.and_then(|peak| peak.percent_of_disk);
-            rates.push(Row::new(label, [rate.into(), percent.into(), limits(rounds)]));
+            rates.push(Row::new(
+                label,
+                [rate.into(), percent.into(), peak.map_or(Entry::Missing, limits)],
+            ));
             let [own @ .., with_kernel] = shares(rounds, findings.drift);
             evidence.push(Row::new(label, own));
             machine.push(Row::new(label, [with_kernel]));
@@ -145,28 +145,25 @@ fn intake(record: &Record, peak: &Peak) -> Option<String> {
 }
 
 /// The two most frequent: `disk in 4 of 6 rounds, broker CPU in 2`
-fn limits(rounds: &[Evidence]) -> Entry {
-    let mut clauses: Vec<String> = tally(rounds)
-        .iter()
-        .take(2)
-        .map(|(limit, count)| format!("{} in {count}", limit.name()))
-        .collect();
+fn limits(peak: &Peak) -> Entry {
+    let mut clauses: Vec<String> =
+        peak.tally().iter().take(2).map(|(limit, count)| format!("{limit} in {count}")).collect();
     let Some(first) = clauses.first_mut() else { return Entry::Missing };
-    *first += &format!(" of {}", counted(rounds.len(), "round"));
+    *first += &format!(" of {}", counted(peak.rounds.len(), "round"));
     Entry::Text(clauses.join(", "))
 }
 
-fn shares(rounds: &[Evidence], drift: f64) -> [Entry; 6] {
-    let percent = |share: fn(&Evidence) -> Option<f64>| {
-        let percents = Vec::from_iter(rounds.iter().map(|round| Some(100.0 * share(round)?)));
+fn shares(rounds: &[(Round, Decision)], drift: f64) -> [Entry; 6] {
+    let percent = |share: fn(&Round) -> Option<f64>| {
+        let percents = Vec::from_iter(rounds.iter().map(|(round, _)| Some(100.0 * share(round)?)));
         Entry::from(Figure::of(&percents).map(|figure| figure.widened(drift)))
     };
-    let syncing = rounds.first().and_then(|round| round.syncing);
+    let syncing = rounds.first().and_then(|(round, _)| round.cycle.syncing);
     [
-        percent(|round| round.broker_thread),
+        percent(|round| round.usage.broker_thread),
         percent(|round| round.driver_thread),
-        percent(|round| round.broker_cpus),
-        percent(|round| round.driver_cpus),
+        percent(|round| round.usage.brokers),
+        percent(|round| round.usage.load_generator),
         syncing.map_or(Entry::Missing, |share| Entry::Text(number(100.0 * share))),
         percent(|round| round.machine_cpus),
     ]

@@ -4,7 +4,8 @@ use crate::config::setup::Setup;
 use crate::survey::budget::{self, VERDICT_S_MIN, WriteCap};
 use crate::survey::drive::{Drive, PROBE_ERROR};
 use crate::survey::judge::MARGIN;
-use crate::survey::judge::advice::{lower_need, more_bandwidth};
+use crate::survey::judge::advice::lower_need;
+use crate::survey::judge::limits::more_bandwidth;
 use crate::survey::need::{Finding, Need};
 use crate::survey::questions::reasons;
 use crate::survey::stored::Record;
@@ -38,7 +39,12 @@ pub(in crate::survey) fn foregone(need: &Need, record: &Record, run_s: f64) -> O
     }
     if is_beyond(need, drive) {
         let most = number(drive.ceiling_bytes_per_s() / 1e6);
-        let reason = format!("the disk alone writes {most} MB/s for each of the 3 replicas");
+        let source = if drive.is_throttled() {
+            "the cgroup's I/O limit allows"
+        } else {
+            "the disk alone writes"
+        };
+        let reason = format!("{source} {most} MB/s for each of the 3 replicas");
         let lower = lower_need(record, drive.ceiling_bytes_per_s() / MARGIN);
         let lower = reasons::change(record, need, &lower);
         let advice = format!("{}, or try {lower}", more_bandwidth(record));

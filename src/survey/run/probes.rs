@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::machine::{Machine, Result};
 use crate::harness::machine::probes::sequential::Sequential;
 use crate::kafka::types::DurabilityMode;
+use crate::survey::drive::{DEEP_WRITE_BYTES, WRITE_BYTES, WRITERS_PER_REPLICA};
 use crate::survey::plan::REPLICAS;
 
 pub(super) const ALL_REPLICAS: [usize; REPLICAS as usize] = [0, 1, 2];
@@ -13,13 +14,9 @@ pub(super) const PROBE_LENGTH: Duration = Duration::from_millis(400);
 const SYNC_PROBE_LENGTH: Duration = Duration::from_millis(120);
 /// Derived: the 18 files of those probes then reserve a seventh of the free space at most.
 const SYNC_PROBE_SPACE_DIVISOR: u64 = 128;
-/// What a follower fetches of a partition at once.
-const WRITE_BYTES: u64 = 1 << 20;
 const BLOCK_BYTES: u64 = 4096;
-const WRITERS_PER_REPLICA: u64 = 2;
-/// About as many requests as the kernel's write-back keeps in flight, of a size that a slow drive affords.
+/// About as many requests as the kernel's write-back keeps in flight.
 const DEEP_WRITERS_PER_REPLICA: u64 = 32;
-const DEEP_WRITE_BYTES: u64 = 128 << 10;
 /// One probe may write this share of the cap on writes.
 const PROBE_SHARE: f64 = 0.015;
 /// The least that a probe of the speed writes.

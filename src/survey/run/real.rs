@@ -179,6 +179,7 @@ impl Machine for RealMachine {
                 None => devices.push(Device {
                     name: directory.device.clone(),
                     replicas: vec![replica],
+                    write_limits: directory.write_limits,
                     ..Device::default()
                 }),
             }

@@ -131,16 +131,21 @@ impl Planner<'_> {
         let pool = |(_, workload): &(Part, Rc<Workload>)| workload.cluster.memory_bytes_max;
         let mut scarce = Vec::new();
         if own.iter().map(pool).ne(ample.iter().map(pool)) {
-            scarce.push(format!("{} MiB of memory", self.site.memory_bytes / MIB));
+            scarce.push(format!(
+                "buffers were shrunk to fit {} MiB of memory",
+                self.site.memory_bytes / MIB
+            ));
         }
         let noted_bytes = segments::wanted_bytes(&self.record) / SHRINKAGE_NOTED;
         let peak = own.iter().find(|(part, _)| *part == Part::PeakSynced);
         if peak.is_some_and(|(_, workload)| workload.cluster.segment_bytes <= noted_bytes) {
-            scarce.push(format!("{} GB of space", number(self.site.free_bytes as f64 / 1e9)));
+            scarce.push(format!(
+                "segments were shrunk to fit {} GB of space",
+                number(self.site.free_bytes as f64 / 1e9)
+            ));
         }
-        // A full screen has room for one caution of one line.
         (!scarce.is_empty())
-            .then(|| format!("sized to {}, which may slow the brokers", scarce.join(" and ")))
+            .then(|| format!("{}, which may slow the brokers", scarce.join(" and ")))
     }
 
     /// Says why `step` would be left out at the rates known so far.

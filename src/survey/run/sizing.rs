@@ -7,6 +7,7 @@ use super::{Options, SurveyError};
 use crate::config::workload::Load;
 use crate::harness::machine::host_facts::HostFacts;
 use crate::survey::drive::{Device, Drive};
+use crate::survey::judge::DRIVE_CONGESTED;
 use crate::survey::need::Need;
 use crate::survey::plan::{Host, Plan, Sizes};
 use crate::survey::settings;
@@ -61,8 +62,8 @@ pub(super) fn probe(
         drive.data_copies = copies.into_iter().chain(drive.data_copies).reduce(f64::min);
         // Each batch may be padded to a block, as far as the drive has speed to spare.
         let is_short = |need: &Need| {
-            need.bytes_per_s + need.records_per_s() as f64 * BLOCK_BYTES
-                > drive.ceiling_bytes_per_s()
+            let padded = need.bytes_per_s + need.records_per_s() as f64 * BLOCK_BYTES;
+            padded.max(need.bytes_per_s / DRIVE_CONGESTED) > drive.ceiling_bytes_per_s()
         };
         let is_useful = probes.affords_deep()
             && (options.goal.is_some() || options.need.as_ref().is_some_and(is_short));

@@ -1,5 +1,6 @@
 //! The screen of a search for the highest load.
 
+use super::busy;
 use super::lines::{self, Line, stacked};
 use crate::analysis::report::document::Block;
 use crate::survey::capacity::bracket::Bracket;
@@ -54,7 +55,7 @@ pub(super) fn answer(
                 format!("at {load} MB/s, {words}")
             })),
         ));
-        lines.extend(trial.explanation.iter().flat_map(|it| lines::busy(survey, &it.usage)));
+        lines.extend(trial.explanation.iter().flat_map(|it| busy::lines(survey, &it.usage)));
     }
     let view = short.and_then(|trial| trial.client_view.as_ref());
     lines.extend(lines::amiss(survey, need, run, view, explanation));
@@ -79,7 +80,7 @@ pub(super) fn answer(
         format!("if you can accept more latency, repeat with --p99\u{a0}{}ms", it.looser_limit_ms())
     });
     let mut steps = Vec::from_iter(
-        [to_go_on(capacity), looser, remedy, lines::for_kafka(survey, need)].into_iter().flatten(),
+        [to_go_on(capacity), remedy, looser, lines::for_kafka(survey, need)].into_iter().flatten(),
     );
     steps.dedup();
     steps.truncate(2);

@@ -7,20 +7,15 @@ use crate::kafka::types::DurabilityMode::PageCache;
 use crate::runtime::measure::storage_facts;
 use crate::survey::cluster;
 use crate::survey::findings::verdict::UnbrokenRun;
+use crate::survey::judge::limits::{BROKER, FETCH_QUOTA, Limit};
 use crate::survey::judge::queues::Queue;
-use crate::survey::judge::resource::Resource;
-use crate::survey::judge::usage::Usage;
-use crate::survey::judge::wait::round_trip_ns;
 use crate::survey::need::Need;
-use crate::survey::questions::limit::Explanation;
-use crate::survey::questions::{counted, drive, mode_label, system};
+use crate::survey::questions::reasons::Explanation;
+use crate::survey::questions::{cautions, counted, drive, mode_label, system};
 use crate::survey::stored::Survey;
 use crate::survey::summary::number;
 use crate::survey::workloads::Part;
 use crate::survey::workloads::mode_named;
-
-/// A smaller share of the CPUs is not worth its words.
-const SHARE_SHOWN: f64 = 0.02;
 
 /// A label, and its sentence without the full stop if there is one.
 pub(super) type Line = (&'static str, Option<String>);
@@ -32,11 +27,6 @@ pub(super) fn stacked(sentences: impl IntoIterator<Item = String>) -> Option<Str
 
 pub(super) fn ended(sentence: String) -> String {
     if sentence.ends_with('?') { sentence } else { sentence + "." }
-}
-
-pub(super) fn capitalised(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
 }
 
 /// Makes an instruction of advice that is only flags.
@@ -89,6 +79,7 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
     } else if record.cluster.is_none() {
         parts.push("no fsync".to_owned());
     }
+    parts.extend(cluster::tested(survey));
     parts.push(counted(record.partitions() as usize, "partition"));
     parts.push(counted(record.replicas() as usize, "replica"));
     let result = survey.result(Part::Need);
@@ -117,85 +108,6 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
     format!("{}: {}", brokers(survey), parts.join(", "))
 }
 
-/// The CPUs, the drive and the network.
-pub(super) fn busy(survey: &Survey, usage: &Usage) -> Vec<Line> {
-    let generator = usage
-        .load_generator
-        .map(|share| format!("the load generator used {} of one CPU", percent(share * usage.cpus)));
-    if survey.record.cluster.is_some() {
-        let hidden = "the brokers' CPUs and drives are not visible from here".to_owned();
-        return vec![("Usage", stacked(generator.into_iter().chain([hidden])))];
-    }
-    if !survey.is_on_hosts() {
-        return vec![("CPUs", cpus(usage)), ("Drive", drive_use(survey, usage))];
-    }
-    let brokers = usage
-        .brokers
-        .map(|share| format!("the busiest broker used {} of its host's", percent(share)));
-    let network = format!(
-        "{} MB/s to the leaders, and twice that to their followers; round trips of up to {} ms",
-        number(usage.sent_bytes_per_s / 1e6),
-        number(round_trip_ns(survey) as f64 / 1e6)
-    );
-    vec![
-        ("CPUs", stacked(brokers.into_iter().chain(generator))),
-        ("Drive", drive_use(survey, usage)),
-        ("Network", Some(network)),
-    ]
-}
-
-fn percent(share: f64) -> String {
-    format!("{:.0} %", 100.0 * share)
-}
-
-fn cpus(usage: &Usage) -> Option<String> {
-    let busy = usage.busy?;
-    let own = [("brokers", usage.brokers?), ("load generator", usage.load_generator?)];
-    let rest = busy - own[0].1 - own[1].1 - usage.stolen;
-    let others = [("others", rest), ("steal", usage.stolen)];
-    let shown =
-        own.into_iter().chain(others.into_iter().filter(|(_, share)| *share >= SHARE_SHOWN));
-    let parts = Vec::from_iter(shown.map(|(name, share)| format!("{name} {}", percent(share))));
-    let mut text = format!("{} busy: {}", percent(busy), parts.join(", "));
-    if usage.are_cpus_crowded() && !usage.are_cpus_saturated() {
-        text +=
-            &format!(".\nsome thread was queued for a CPU {} of the time", percent(usage.waiting?));
-    }
-    Some(text)
-}
-
-fn drive_use(survey: &Survey, usage: &Usage) -> Option<String> {
-    let most = usage.drive_bytes_per_s_max?;
-    let Some(written) = usage.drive_bytes_per_s else {
-        return Some(format!(
-            "can write {} MB/s; its counters are not visible",
-            number(most / 1e6)
-        ));
-    };
-    // A burst or a deep queue can beat the probes.
-    let share = match written > most {
-        true => format!(
-            "wrote {} MB/s, and sustains about {}",
-            number(written / 1e6),
-            number(most / 1e6)
-        ),
-        false => format!("wrote {} of its {} MB/s", number(written / 1e6), number(most / 1e6)),
-    };
-    let is_cached = written < survey.record.copies() as f64 * usage.sent_bytes_per_s / 2.0;
-    let what = if is_cached {
-        "most of the load is still in the page cache"
-    } else {
-        "all replicas, in whole blocks"
-    };
-    let utilisation =
-        usage.drive_utilisation.map(|share| format!(", %util\u{a0}{:.0}", 100.0 * share));
-    Some(format!(
-        "{share} ({what}); {:.0} IOPS{}",
-        usage.drive_writes_per_s?,
-        utilisation.unwrap_or_default()
-    ))
-}
-
 /// What is amiss with the cluster, its drives or the settings. `failing` is of a heavier load than `run`,
 /// and `limit` has been said already.
 pub(super) fn amiss(
@@ -208,10 +120,9 @@ pub(super) fn amiss(
     let record = &survey.record;
     let found = record.cluster.as_ref();
     let view = failing.or(run.and_then(|run| run.client_view.as_ref()));
-    let is_named =
-        |resource: Resource| limit.is_some_and(|it| it.limit.as_deref() == Some(resource.name()));
-    let broker = if is_named(Resource::Broker) { None } else { found.and(view).and_then(culprit) };
-    let quota = if is_named(Resource::FetchQuota) { None } else { view.and_then(cluster::quota) };
+    let is_named = |row: Limit| limit.is_some_and(|it| it.limit.as_deref() == Some(row.name));
+    let broker = if is_named(BROKER) { None } else { found.and(view).and_then(culprit) };
+    let quota = if is_named(FETCH_QUOTA) { None } else { view.and_then(cluster::quota) };
     let fewer = found
         .and_then(|it| it.connection_limit)
         .map(|limit| format!("fewer than planned, since {limit}"));
@@ -224,6 +135,7 @@ pub(super) fn amiss(
         ("Quota", quota),
         ("Clients", run.and(fewer)),
         ("Unloaded", found.and(view).and_then(cluster::unloaded)),
+        ("Blind", found.and_then(|it| it.blindness())),
         ("Slow", drive::slow_drives(record)),
         burst(survey, sustained),
         unusual(survey, &need.durability),
@@ -243,12 +155,12 @@ pub(super) fn unusual(survey: &Survey, modes: &[String]) -> Line {
     let is_buffered = survey.record.profile().shows_machine
         && modes.iter().any(|name| mode_named(name).is_some_and(|mode| !mode.is_direct()));
     let reporting = storage_facts::free_page_reporting(facts).filter(|_| is_buffered);
-    ("Unusual", stacked(journal.into_iter().chain(write_back).chain(reporting)))
+    let flushes = cautions::of_virtual_disk(survey).filter(|_| has_mode(false));
+    ("Unusual", stacked(flushes.into_iter().chain(journal).chain(write_back).chain(reporting)))
 }
 
 pub(super) fn burst(survey: &Survey, sustained: Option<f64>) -> Line {
-    let fall = drive::slowdown_to(&survey.record, sustained.unwrap_or(f64::INFINITY));
-    ("Burst", fall.map(|text| text.trim_end_matches('.').replacen("The", "the", 1)))
+    ("Burst", drive::slowdown_to(&survey.record, sustained.unwrap_or(f64::INFINITY)))
 }
 
 /// What could still break a load that held in `run`.
@@ -265,6 +177,10 @@ pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
             "whether the drive has burst credits beyond the {} GB that probes and loads wrote",
             drive::gigabytes(record, bytes as f64)
         ));
+    }
+    parts.extend(record.cluster.as_ref().and_then(|it| it.unreached_in_words()));
+    if run.evidence.followers == Queue::Unseen && record.replicas() > 1 {
+        parts.push("whether followers keep up".to_owned());
     }
     if run.evidence.consumers == Queue::Unseen {
         parts.push("whether consumers keep up".to_owned());

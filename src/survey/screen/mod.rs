@@ -3,6 +3,7 @@
 //! A screen gives the result, what was tested, what limited it and what to do next. Anything else is on
 //! it only if it would change the user's decision; the rest belongs in [`figures`].
 
+mod busy;
 mod capacity;
 pub(super) mod figures;
 mod lines;
@@ -21,12 +22,12 @@ pub(super) const DETAILS_WIDTH: usize = 100;
 const STALL_ROWS: usize = 10;
 const CAUTIONS_MAX: usize = 3;
 
-/// The screen, with which the page begins too.
-pub(super) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
+/// The screen. The page begins with it too, but has room for all columns of its table.
+pub(super) fn answer(survey: &Survey, summary: &Summary, is_page: bool) -> Vec<Block> {
     let (mut blocks, mut lines) = match (&summary.verdict, &survey.record.capacity) {
         (Some(verdict), Some(found)) => capacity::answer(survey, verdict, found),
         (Some(verdict), None) => verdict::answer(survey, verdict),
-        (None, _) => plain::answer(survey, &summary.findings),
+        (None, _) => plain::answer(survey, &summary.findings, is_page),
     };
     let mut cautions = cautions::decisive(survey);
     if cautions.len() > CAUTIONS_MAX {
@@ -40,7 +41,7 @@ pub(super) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
 }
 
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
-    document::text(&answer(survey, summary), WIDTH)
+    document::text(&answer(survey, summary, false), WIDTH)
 }
 
 /// Every answer with its tables and method.
@@ -71,8 +72,10 @@ pub(super) fn worst_stalls(survey: &Survey) -> Vec<Block> {
 /// What [`render`] leaves out.
 pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
     let heading = [&summary.host, &summary.setup, &summary.uncertainty];
-    let mut blocks =
-        vec![figures::section(survey, summary), Block::group(heading.map(Block::note).into())];
+    let mut blocks = vec![
+        figures::section(survey, summary, false),
+        Block::group(heading.map(Block::note).into()),
+    ];
     blocks.extend(sections(summary));
     blocks.push(Block::section("Stalls", worst_stalls(survey)));
     blocks.push(Block::Warnings(summary.cautions.clone()));

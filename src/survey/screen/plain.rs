@@ -1,15 +1,14 @@
 //! The screen of a survey without a need.
 
 use super::lines::{self, Line, stacked};
-use super::modes;
+use super::{busy, figures, modes};
 use crate::analysis::report::document::Block;
 use crate::kafka::types::Acks;
 use crate::kafka::types::DurabilityMode::{DirectDsync, Fsync, PageCache};
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::latency::{Load, Writer};
-use crate::survey::judge::usage::Usage;
-use crate::survey::limit::Limit;
+use crate::survey::outage::Outage;
 use crate::survey::questions::{drive, loaded_linger, rate_text};
 use crate::survey::stored::Survey;
 use crate::survey::summary::number;
@@ -20,9 +19,15 @@ const NEXT: [&str; 2] = [
     "compare another drive at these loads: add --rates-from THIS_SURVEY",
 ];
 
-pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<Line>) {
-    let (table, _) = modes::table(survey, findings, &[modes::P50, modes::P99], Figure::among);
-    let usage = usage_at_peak(survey);
+pub(super) fn answer(
+    survey: &Survey,
+    findings: &Findings,
+    is_page: bool,
+) -> (Vec<Block>, Vec<Line>) {
+    let table = match is_page {
+        true => figures::plain::table(survey, findings),
+        false => modes::table(survey, findings, &[modes::P50, modes::P99], Figure::among).0,
+    };
     let mut tested = vec![lines::brokers(survey)];
     if survey.record.modes.iter().any(|mode| mode == DirectDsync.name()) {
         tested.push("O_DIRECT is with O_DSYNC, and so as durable as fsync".to_owned());
@@ -31,9 +36,9 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
         let rate = rate_text(survey, Part::Half);
         tested.push(format!("at {rate}, the times include up to {linger} of linger"));
     }
-    let mut lines = vec![("Tested", stacked(tested)), ("Limit", limit(findings, usage.as_ref()))];
-    match usage {
-        Some(usage) => lines.extend(lines::busy(survey, &usage)),
+    let mut lines = vec![("Tested", stacked(tested)), ("Limit", limit(findings))];
+    match findings.peak(Fsync).and_then(|peak| peak.typical()) {
+        Some((round, _)) => lines.extend(busy::lines(survey, &round.usage)),
         None => lines.push(("Drive", drive::speeds(&survey.record))),
     }
     lines.extend([
@@ -48,7 +53,7 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
 }
 
 /// What fsync adds to the p50 of `writer`.
-pub(super) fn added_by_fsync(findings: &Findings, load: Load, writer: Writer) -> Option<String> {
+fn added_by_fsync(findings: &Findings, load: Load, writer: Writer) -> Option<String> {
     let p50 = |mode| findings.latency(load, mode, writer)?.p50;
     let synced = p50(Fsync)?;
     let cached = p50(PageCache)?;
@@ -82,41 +87,20 @@ fn cost(survey: &Survey, findings: &Findings) -> Vec<Block> {
     blocks
 }
 
-fn limit(findings: &Findings, usage: Option<&Usage>) -> Option<String> {
+fn limit(findings: &Findings) -> Option<String> {
     let peak = findings.peak(Fsync)?;
-    let words = match peak.limit()? {
-        Limit::Disk | Limit::WriteBack => "the drive's bandwidth",
-        Limit::Syncs if usage.is_some_and(Usage::are_cpus_crowded) => {
-            "syncs and CPUs together: each sync waits for the drive, and then for a CPU"
-        }
-        Limit::Syncs => {
-            "the drive's sync latency under load, which followers wait for between fetches"
-        }
-        Limit::Network => "the network",
-        Limit::BrokerCpu if usage.is_some_and(|usage| !usage.are_cpus_saturated()) => {
-            "the brokers' CPU time: a thread was nearly always running or queued for a CPU"
-        }
-        Limit::BrokerCpu => "the brokers' CPU time",
-        Limit::Driver => "ackmark's load generator",
-        Limit::Unclear => "not found",
-    };
+    let words = peak.typical()?.1.sentence.as_ref()?;
     Some(format!("at fsync's maximum of {} MB/s, {words}", peak.megabytes_per_s?.in_words()))
-}
-
-fn usage_at_peak(survey: &Survey) -> Option<Usage> {
-    let result = survey.result(Part::PeakSynced)?;
-    let cell = result.cells.iter().find(|cell| cell.factors.durability == Fsync.name())?;
-    Some(Usage::of(&survey.record, result, cell, cell.repeats.last()?))
 }
 
 fn outage(survey: &Survey, findings: &Findings) -> Option<String> {
     let (held, _) = findings.outages.both_in_page_cache()?;
-    let away_ms = survey.record.outage().away_ms;
+    let Outage { away_ms, lag_ms, .. } = survey.record.outage();
     let controller = held
         .controller
         .map(|time| format!(", of which {} ms for the controller to readmit one", time.in_words()));
     let writes = format!(
-        "when both followers paused for {away_ms} ms and left the ISR, acks=all waited {} ms{}",
+        "a test paused both followers for {away_ms} ms, with a lag limit of {lag_ms}: acks=all waited {} ms{}",
         held.writes?.in_words(),
         controller.unwrap_or_default()
     );

@@ -1,15 +1,17 @@
 //! The screen of a survey with a need.
 
+use super::busy;
 use super::lines::{self, Line, stacked};
 use crate::analysis::report::document::Block;
 use crate::kafka::types::cold::ColdSort;
 use crate::survey::findings::verdict::{ModeVerdict, Verdict};
 use crate::survey::judge::advice::{Change, Effect};
-use crate::survey::judge::outcome::{Decision, Reason};
+use crate::survey::judge::outcome::Reason;
+use crate::survey::judge::queues::Lag;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::{mode_label, reasons};
 use crate::survey::stored::Survey;
-use crate::survey::summary::number;
+use crate::survey::summary::{capitalised, number};
 
 const STEPS_MAX: usize = 2;
 const FAST: &str = "the brokers' fastest settings (--set\u{a0}preset=fast)";
@@ -38,11 +40,11 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     }];
     if let Some(explanation) = explanation {
         lines.push(("Limit", explanation.limit_words.clone()));
-        lines.extend(lines::busy(survey, &explanation.usage));
+        lines.extend(busy::lines(survey, &explanation.usage));
     }
     lines.extend(lines::amiss(survey, need, run, None, explanation));
     if let (Some(sign), Some(run)) = (survey.record.stop(), run)
-        && !matches!(Decision::of(&run.evidence).reason, Reason::Flaw(_))
+        && !matches!(run.decision.reason, Reason::Flaw(_))
     {
         lines.push(("Stopped", Some(format!("early, to protect other clients: {sign}"))));
     }
@@ -58,7 +60,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     }
     lines.push(("Next", stacked(next_steps(survey, need, mode).into_iter().take(STEPS_MAX))));
     let sentence =
-        format!("{}{}.", lines::capitalised(result(mode)), latency(need, mode).unwrap_or_default());
+        format!("{}{}.", capitalised(result(mode)), latency(need, mode).unwrap_or_default());
     (vec![Block::group(vec![Block::Headline(headline), Block::Paragraph(sentence)])], lines)
 }
 
@@ -69,10 +71,18 @@ fn result(mode: &ModeVerdict) -> &str {
 /// Behind a backlog, latency only tells how long the run lasted.
 fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
     let run = mode.run.as_ref()?;
-    if matches!(Decision::of(&run.evidence).reason, Reason::Lag(_) | Reason::Flaw(_)) {
-        return None;
+    match run.decision.reason {
+        Reason::Lag(Lag::Producers(_)) if mode.outcome == Outcome::Inconclusive => {}
+        Reason::Lag(_) | Reason::Flaw(_) => return None,
+        _ => {}
     }
-    let p99 = mode.p99()?.marked_if(false).in_words();
+    let Some(p99) = mode.p99().map(|it| it.marked_if(false).in_words()) else {
+        return Some(format!(
+            "; p50 {} ms, worst {} ms",
+            number(run.p50_ms?),
+            number(run.worst_ms)
+        ));
+    };
     if let Some(read_ms) = need.end_to_end_p99_ms.and(run.end_to_end_p99_ms) {
         return Some(format!(
             "; p99 {p99} ms to the acknowledgement, and {} ms end to end",
@@ -143,7 +153,7 @@ fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
                 (0, format!("use {FAST}, which are as durable and held for {run_s:.0} s"))
             }
             (Change::Remedy(_), _) if effect.falls_short() => {
-                (1, format!("{}; the p99 would still be too high", lines::step(&words)))
+                (1, format!("{}; that removes the largest of several causes", lines::step(&words)))
             }
             (Change::Remedy(_), _) => (1, lines::step(&words)),
             (_, Effect::Tried(Outcome::Holds, run_s)) => {
@@ -151,9 +161,6 @@ fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
             }
             (_, Effect::Enough) => (2, format!("lower the load, and confirm it with {words}")),
             (Change::Need(_), _) if !effect.falls_short() && may_search => (3, search(1.0)),
-            (Change::Limit(_) | Change::EndToEndLimit(_), _) => {
-                (4, format!("if you can accept more latency, try {words}"))
-            }
             _ => return None,
         })
     }));

@@ -1,4 +1,5 @@
 mod drive;
+mod flat_out;
 mod releases;
 mod rolls;
 mod simulated;
@@ -19,7 +20,6 @@ use super::budget::Budget;
 use super::compare::compare;
 use super::estimate::Estimate;
 use super::findings::latency::Load;
-use super::limit::{Evidence, Limit};
 use super::need::Need;
 use super::plan::{Host, Plan, Sizes};
 use super::schedule::{Cost, LARGE_BUDGET, Schedule, Step};
@@ -319,71 +319,8 @@ fn few_rounds_give_no_range_and_more_narrow_it() {
     assert!(span(&drifting, 8) > span(&[0.9, 1.2, 1.0, 1.1], 8));
 }
 
-#[test]
-fn the_limit_follows_the_evidence() {
-    for (is_synced, shares, limit) in [
-        (true, [0.95, 0.1, 0.1, 0.05, 0.01, 0.99], Limit::Disk),
-        (true, [0.30, 0.3, 0.2, 0.20, 0.10, 0.90], Limit::Syncs),
-        (true, [0.20, 0.9, 0.1, 0.08, 0.02, 0.70], Limit::BrokerCpu),
-        (true, [0.20, 0.2, 0.9, 0.08, 0.02, 0.90], Limit::Driver),
-        (true, [0.50, 0.7, 0.9, 0.65, 0.25, 0.70], Limit::BrokerCpu),
-        (true, [0.30, 0.3, 0.2, 0.20, 0.10, 0.20], Limit::Unclear),
-        (false, [1.0, 0.9, 0.5, 0.70, 0.20, 0.30], Limit::BrokerCpu),
-        (false, [0.3, 0.3, 0.2, 0.20, 0.10, 0.90], Limit::Unclear),
-    ] {
-        let [of_disk, broker_thread, driver_thread, broker_cpus, driver_cpus, syncing] =
-            shares.map(Some);
-        let evidence = Evidence {
-            is_synced,
-            is_memory: false,
-            is_apart: false,
-            is_throttled: false,
-            of_disk,
-            writing_back: None,
-            draining: 0.0,
-            broker_thread,
-            driver_thread,
-            broker_cpus,
-            driver_cpus,
-            syncing,
-            in_transit: None,
-            machine_cpus: None,
-            other_cpus: 0.0,
-        };
-        assert_eq!(evidence.limit(), limit, "{evidence:?}");
-    }
-    let behind =
-        Evidence { writing_back: Some(0.4), broker_thread: Some(0.9), ..Evidence::default() };
-    assert_eq!(behind.limit(), Limit::WriteBack);
-    let draining = Evidence { draining: 0.35, ..behind };
-    assert_eq!(draining.limit(), Limit::BrokerCpu);
-    assert_eq!(Evidence { broker_thread: Some(0.1), ..draining }.limit(), Limit::WriteBack);
-    assert_eq!(Evidence { is_memory: true, ..behind }.limit(), Limit::BrokerCpu);
-    let starved = Evidence { broker_thread: Some(0.1), driver_thread: Some(1.0), ..behind };
-    assert_eq!(starved.limit(), Limit::Driver);
-    let under_quota = Evidence { driver_thread: Some(0.7), is_throttled: true, ..starved };
-    assert_eq!(under_quota.limit(), Limit::Driver);
-    assert_eq!(Evidence { is_throttled: false, ..under_quota }.limit(), Limit::WriteBack);
-    assert_eq!(Evidence { driver_thread: None, ..under_quota }.limit(), Limit::Unclear);
-    assert_eq!(Evidence::default().limit(), Limit::Unclear);
-    let halves = Evidence { broker_cpus: Some(0.5), driver_cpus: Some(0.4), ..Evidence::default() };
-    assert_eq!(halves.limit(), Limit::BrokerCpu);
-    assert_eq!(Evidence { is_apart: true, ..halves }.limit(), Limit::Unclear);
-    let by_kernel = Evidence {
-        is_synced: true,
-        syncing: Some(0.9),
-        driver_cpus: Some(0.1),
-        machine_cpus: Some(0.95),
-        ..halves
-    };
-    let beside = |other_cpus| Evidence {
-        machine_cpus: Some(0.6),
-        broker_thread: Some(0.5),
-        other_cpus,
-        ..by_kernel
-    };
-    assert_eq!([0.0, 0.35].map(|share| beside(share).limit()), [Limit::Syncs, Limit::Unclear]);
-    assert_eq!(by_kernel.limit(), Limit::BrokerCpu);
+pub(super) fn blank_record() -> Record {
+    Record::new(String::new(), 180.0, plan(&host(2, 2e8), BUDGET))
 }
 
 /// Two rounds of page-cache and direct-dsync, each with acks 1 and all, as the result of `part`.
@@ -408,7 +345,7 @@ fn screen_of(survey: &Survey) -> String {
 /// The first section of the details.
 fn figures_of(survey: &Survey) -> String {
     document::text(
-        &[screen::figures::section(survey, &questions::answer(survey))],
+        &[screen::figures::section(survey, &questions::answer(survey), false)],
         screen::DETAILS_WIDTH,
     )
 }
@@ -768,7 +705,7 @@ fn the_screen_gives_the_whole_outage_of_one_follower() {
         }
     });
     let summary = questions::answer(&survey);
-    let screen = document::text(&[screen::figures::section(&survey, &summary)], 80);
+    let screen = document::text(&[screen::figures::section(&survey, &summary, false)], 80);
     assert!(screen.contains("acks=all is held 115 ms (lag limit 80 ms).\n"), "{screen}");
     assert_says(&survey, &["the controller's share is 1.3 ms"]);
     assert!(!screen::details(&survey, &summary).contains("From the fetch with which"));

@@ -279,13 +279,15 @@ fn full_windows_are_the_producers_limit_if_the_load_did_not_slow_the_brokers() {
         (None, 7.0, Outcome::Inconclusive, ["too few were chosen", "--producers 8,"]),
         (Some(2), 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
         (None, 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
+        // So many would not fill their windows unless the brokers had slowed down.
+        (Some(80), 7.0, Outcome::Fails, ["The cluster fails", "40 ms on average, and 7.0 at best"]),
         // Even one request alone is over the limit.
         (None, 35.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
     ] {
         let mut survey =
             behind(ClientView { fastest_response_ms: Some(fastest_ms), ..ClientView::default() });
         survey.record.need.as_mut().unwrap().setup.producers.count = count;
-        let load = [("producers", 2), ("in_flight_max", 5)];
+        let load = [("producers", count.unwrap_or(2)), ("in_flight_max", 5)];
         survey.results[0]
             .workload
             .load

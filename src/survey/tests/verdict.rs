@@ -415,16 +415,26 @@ fn no_stage_of_the_judge_uses_a_later_one() {
         "wait",
         "windows",
         "lateness",
+        "fetch_cycle",
         "evidence",
         "outcome",
-        "cause",
-        "resource",
+        "shortfall",
+        "limits",
+        "decision",
+        "flat_out",
         "advice",
     ];
     let files = std::fs::read_dir("src/survey/judge").unwrap().count();
     assert_eq!(files, stages.len() + 1, "every file but mod.rs must be a stage");
     for (at, stage) in stages.iter().enumerate() {
-        let source = std::fs::read_to_string(format!("src/survey/judge/{stage}.rs")).unwrap();
+        let module = std::path::Path::new("src/survey/judge").join(stage);
+        let mut paths = match module.read_dir() {
+            Ok(entries) => entries.map(|entry| entry.unwrap().path()).collect(),
+            Err(_) => vec![module.with_extension("rs")],
+        };
+        paths.retain(|path| !path.ends_with("tests.rs"));
+        let source =
+            String::from_iter(paths.iter().map(|path| std::fs::read_to_string(path).unwrap()));
         for later in stages[at + 1..].iter().chain(&["findings", "questions", "screen"]) {
             assert!(!source.contains(&format!("{later}::")), "{stage} uses {later}");
         }

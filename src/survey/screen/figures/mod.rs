@@ -1,7 +1,7 @@
-//! The figures behind a screen, for the page and for `ackmark report`.
+//! The figures that a screen leaves out, for the page and for `ackmark report`.
 
 mod capacity;
-mod plain;
+pub(super) mod plain;
 mod verdict;
 
 use super::{WIDTH, labelled};
@@ -12,23 +12,15 @@ use crate::survey::rolls::Rolls;
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Summary, number};
 
-pub(in crate::survey) fn section(survey: &Survey, summary: &Summary) -> Block {
+pub(in crate::survey) fn section(survey: &Survey, summary: &Summary, is_page: bool) -> Block {
     let mut blocks = vec![Block::note(drive::heading(survey))];
     blocks.extend(match (&summary.verdict, &survey.record.capacity) {
-        (Some(verdict), Some(found)) => capacity::findings(survey, summary, (verdict, found)),
+        (Some(verdict), Some(found)) => capacity::findings(survey, verdict, found),
         (Some(verdict), None) => verdict::findings(survey, summary, verdict),
-        (None, _) => plain::findings(survey, &summary.findings),
+        (None, _) => plain::findings(survey, &summary.findings, is_page),
     });
     blocks.push(Block::Warnings(cautions::urgent(survey)));
     Block::section("Latency, throughput and drive: all figures", blocks)
-}
-
-/// What a drive that kept its speed may still do.
-fn untested(survey: &Survey) -> Option<String> {
-    let record = &survey.record;
-    let written = drive::gigabytes(record, record.drive.probes.last()?.written_bytes);
-    let is_open = !record.drive.is_memory && record.drive.slowdown().is_none();
-    is_open.then(|| format!("a write cache or burst credits beyond {written} GB"))
 }
 
 /// What is known of rolls that were not measured at their true size.

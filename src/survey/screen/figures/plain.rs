@@ -1,7 +1,7 @@
 //! All figures of a survey without a need.
 
-use super::{labelled, unmeasured_rolls, untested};
-use crate::analysis::report::document::Block;
+use super::{labelled, unmeasured_rolls};
+use crate::analysis::report::document::{Block, Table};
 use crate::analysis::report::stalls::{LATE_RECORDS, SHARES_WIDTH, pauses_text, shares_text};
 use crate::analysis::statistics::median::median;
 use crate::kafka::types::Acks;
@@ -12,74 +12,47 @@ use crate::survey::findings::latency::{Load, Writer};
 use crate::survey::findings::outages::Outages;
 use crate::survey::findings::stalls::Stalls;
 use crate::survey::judge::LATE_SHARE_MAX;
-use crate::survey::limit::Limit;
 use crate::survey::outage::Outage;
-use crate::survey::questions::{counted, drive, mode_label, preset, rate_text};
+use crate::survey::questions::{counted, drive, mode_label, preset};
 use crate::survey::screen::modes;
-use crate::survey::screen::plain::added_by_fsync;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::ZONE_RTT_MS;
 
-pub(super) fn findings(survey: &Survey, findings: &Findings) -> Vec<Block> {
+pub(in crate::survey) fn table(survey: &Survey, findings: &Findings) -> Table {
+    let (table, shown) = modes::table(survey, findings, &modes::ALL_COLUMNS, |it, _| it.text());
+    table.with_note(legend(findings, modes::tail_load(survey), &shown))
+}
+
+/// The page has the table at its top.
+pub(super) fn findings(survey: &Survey, findings: &Findings, is_page: bool) -> Vec<Block> {
     let record = &survey.record;
-    let headlines =
-        [cost(survey, findings), drive::slowdown(record).or_else(|| capacity(record, findings))];
     let load = modes::tail_load(survey);
     let mut rows = findings.latencies.iter().filter(|row| row.load == load);
     let deletions = rows.any(|row| row.tail.misses_deletions).then(|| "deletions".to_owned());
     let untested = deletions
         .into_iter()
-        .chain(untested(survey))
+        .chain(untested(record))
         .reduce(|first, second| format!("{first}; {second}"));
-    let (table, shown) = modes::table(survey, findings, &modes::ALL_COLUMNS, |it, _| it.text());
-    vec![
-        Block::group(headlines.into_iter().flatten().map(Block::Paragraph).collect()),
-        table.with_note(legend(findings, load, &shown)).into(),
-        labelled(vec![
-            ("Drive", drive::speeds(record)),
-            ("Slow", drive::slow_drives(record)),
-            ("Tail", findings.stalls.as_ref().map(stalls)),
-            ("Machine", findings.stalls.as_ref().and_then(pauses)),
-            ("Rolls", rolls(findings, load)),
-            ("Fast", preset::gain(survey, &findings.presets)),
-            ("Zones", zones(findings)),
-            ("Outage", outage(&findings.outages, record.outage())),
-            ("Scale", partitions(findings)),
-            ("Untested", untested),
-        ]),
-    ]
+    let mut blocks = Vec::from_iter((!is_page).then(|| Block::from(table(survey, findings))));
+    blocks.push(labelled(vec![
+        ("Drive", drive::speeds(record)),
+        ("Tail", findings.stalls.as_ref().map(stalls)),
+        ("Machine", findings.stalls.as_ref().and_then(pauses)),
+        ("Rolls", rolls(findings, load)),
+        ("Fast", preset::gain(survey, &findings.presets)),
+        ("Zones", zones(findings)),
+        ("Outage", outage(&findings.outages, record.outage())),
+        ("Scale", partitions(findings)),
+        ("Untested", untested),
+    ]));
+    blocks
 }
 
-/// Says whose cost it is, and gives the drive's own beside that of the highest load.
-fn cost(survey: &Survey, findings: &Findings) -> Option<String> {
-    let added = |load, writer| added_by_fsync(findings, load, writer);
-    let at_load = |load: Load| {
-        let time = added(load, Acks::All.into())?;
-        Some((load, format!("{time} at {}", rate_text(survey, load.slices()))))
-    };
-    let (loads, times): (Vec<_>, Vec<_>) = Load::MAIN.into_iter().filter_map(at_load).unzip();
-    let bare = added(*loads.last()?, Writer::Bare)
-        .map(|time| format!(", where it adds {time} to bare writes"));
-    Some(format!(
-        "To the p50 of acks=all on ackmark's brokers, fsync adds {}{}.",
-        times.join(" and "),
-        bare.unwrap_or_default()
-    ))
-}
-
-fn capacity(record: &Record, findings: &Findings) -> Option<String> {
-    let peak = findings.peak(Fsync)?;
-    let rate = peak.megabytes_per_s?;
-    let sum = match record.copies() {
-        1 => String::new(),
-        copies => format!(
-            " ({} on the drive, in {copies} copies)",
-            drive::megabytes(record, 1e6 * rate.value())
-        ),
-    };
-    let limit = peak.limit().filter(|limit| *limit != Limit::Unclear);
-    let limit = limit.map(|limit| format!(", limited by {}", limit.name())).unwrap_or_default();
-    Some(format!("fsync carries {} MB/s{sum}{limit}.", rate.text()))
+/// What a drive that kept its speed may still do.
+fn untested(record: &Record) -> Option<String> {
+    let written = drive::gigabytes(record, record.drive.probes.last()?.written_bytes);
+    let is_open = !record.drive.is_memory && record.drive.slowdown().is_none();
+    is_open.then(|| format!("a write cache or burst credits beyond {written} GB"))
 }
 
 fn legend(findings: &Findings, tail_load: Load, shown: &[Figure]) -> String {

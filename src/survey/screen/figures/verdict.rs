@@ -1,6 +1,6 @@
-//! All figures of a survey with a need.
+//! The further figures of a survey with a need.
 
-use super::{WIDTH, labelled, unmeasured_rolls, untested};
+use super::{WIDTH, labelled, unmeasured_rolls};
 use crate::analysis::report::document::{Block, Entry, Table};
 use crate::analysis::report::stalls::{pauses_text, shares_text};
 use crate::analysis::results::stalls::Cause;
@@ -8,19 +8,17 @@ use crate::config::units::show_size;
 use crate::kafka::types::cold::ColdSort;
 use crate::survey::cluster;
 use crate::survey::figure::Figure;
-use crate::survey::findings::brokers::culprit;
 use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun, Verdict};
 use crate::survey::judge::advice::Change;
-use crate::survey::judge::cause::Bottleneck;
+use crate::survey::judge::outcome::Reason;
 use crate::survey::judge::queues::Queue;
 use crate::survey::need::{Need, Outcome};
-use crate::survey::questions::verdict::{rebuild_text, sentence};
+use crate::survey::questions::verdict::rebuild_text;
 use crate::survey::questions::{counted, drive, preset, reasons, system};
+use crate::survey::screen::lines::{Line, stacked};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{Summary, number};
 use crate::survey::workloads::{Part, mode_named};
-
-type Line = (&'static str, Option<String>);
 
 pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) -> Vec<Block> {
     let record = &survey.record;
@@ -29,13 +27,8 @@ pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) ->
     modes.cold_sort_by_key(|mode| {
         (!need.is_decided_by(&mode.durability), mode.outcome != verdict.outcome)
     });
-    let mut top = vec![Block::Paragraph(summary.conclusion.clone())];
-    let Some(&mode) = modes.first() else { return top };
-    top.extend(system::against_control(record, verdict, mode).map(Block::paragraph));
-    top.push(Block::Paragraph(sentence(record, Part::Need, mode)));
-    // Each probe of a bursting volume begins with some credit, so its counters show a deeper fall.
-    let counted = mode.run.as_ref().and_then(|run| run.drive_sustained?.bandwidth());
-    top.extend(drive::slowdown_to(record, counted.unwrap_or(f64::INFINITY)).map(Block::Paragraph));
+    let Some(&mode) = modes.first() else { return Vec::new() };
+    let top = Vec::from_iter(system::against_control(record, verdict, mode).map(Block::paragraph));
     let mut lines = lines(survey, need, mode);
     lines.push(("Fast", preset::gain(survey, &summary.findings.presets)));
     let mut bottom = vec![labelled(lines)];
@@ -60,15 +53,13 @@ fn lines(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<Line> {
     let tried = mode.changes.iter().map(|(change, effect)| {
         format!("{}: {}", reasons::change(record, need, change), reasons::effect(*effect))
     });
-    let advice = tried.reduce(|above, line| format!("{above}.\n{line}")).or(mode.advice.clone());
-    let mut lines =
-        Vec::from_iter(cluster::lines(survey).into_iter().map(|(label, text)| (label, Some(text))));
+    let advice = stacked(tried).or(mode.advice.clone());
+    let mut lines = setting(survey);
     lines.extend([
         ("Symptom", run.and_then(|run| cause(run, need))),
         ("Try", advice),
         (if profile.shows_machine { "Machine" } else { "Driver" }, pauses),
     ]);
-    lines.push(("Client", system::producers(survey)));
     let control = run.and_then(|run| run.evidence.control);
     lines.push((
         "No broker",
@@ -80,15 +71,12 @@ fn lines(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<Line> {
             )
         }),
     ));
-    let unapplied = &need.setup.unapplied;
-    lines.push(("Not used", (!unapplied.is_empty()).then(|| unapplied.join(", "))));
     let rebuild =
         mode.during_rebuild.map(|_| format!("while a replica is copied: {}", rebuild_text(mode)));
     lines.extend([
         ("Consumer", run.map(end_to_end)),
-        ("Load", Some(load(record, need))),
+        ("Load", load(record, need)),
         ("Drive", run.and_then(sustained).or_else(|| drive::speeds(record))),
-        ("Slow", drive::slow_drives(record)),
         ("Wrote", run.map(written)),
         ("Rebuild", rebuild),
     ]);
@@ -96,29 +84,29 @@ fn lines(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<Line> {
     let is_open = mode.outcome != Outcome::Fails;
     let rolls = run.evidence.rolls.as_ref().filter(|rolls| is_open || rolls.is_shrunken());
     lines.push(("Rolls", rolls.and_then(unmeasured_rolls)));
-    if is_open {
-        let stalls = format!("a stall rarer than one in {:.0} s", run.rarest_stall_s);
-        let has_none = run.deletions_per_log.or(run.rolls_per_log).is_some_and(|count| count < 1.0);
-        lines.extend([
-            ("Untested", Some(stalls)),
-            ("", untested(survey)),
-            ("", has_none.then(|| "retention: the logs grew too slowly".into())),
-        ]);
-    }
-    lines.push(("Not seen", unseen(run, profile.shows_machine)));
+    lines.push(("Not seen", is_open.then(|| unseen(record, run))));
     lines
 }
 
-/// The queues that may have grown unnoticed.
-pub(super) fn unseen(run: &UnbrokenRun, shows_machine: bool) -> Option<String> {
-    let drives = match shows_machine {
-        true => "the drive's write-back",
-        false => "the cluster's drives, segment rolls, write-back and other load",
-    };
-    let queues =
-        [(run.evidence.drive, drives), (run.evidence.consumers, "whether consumers keep up")];
-    let unseen = queues.into_iter().filter(|(queue, _)| *queue == Queue::Unseen);
-    unseen.map(|(_, words)| words.to_owned()).reduce(|first, second| first + "; " + &second)
+/// The cluster and the producers, beyond what every screen says of them.
+pub(super) fn setting(survey: &Survey) -> Vec<Line> {
+    let mut lines =
+        Vec::from_iter(cluster::lines(survey).into_iter().map(|(label, text)| (label, Some(text))));
+    lines.retain(|(label, _)| !["Health", "Unloaded"].contains(label));
+    lines.push(("Client", system::producers(survey)));
+    lines
+}
+
+/// What the run cannot have met, beyond the screen's line "Untested".
+pub(super) fn unseen(record: &Record, run: &UnbrokenRun) -> String {
+    let stalls = format!("a stall rarer than one in {:.0} s", run.rarest_stall_s);
+    if !record.profile().shows_machine {
+        format!("the cluster's drives, segment rolls, write-back and other load; {stalls}")
+    } else if run.deletions_per_log.or(run.rolls_per_log).is_some_and(|count| count < 1.0) {
+        format!("{stalls}; retention, since the logs grew too slowly")
+    } else {
+        stalls
+    }
 }
 
 /// Says that a verdict on ackmark's brokers is none on Kafka, and how to get that.
@@ -130,11 +118,7 @@ fn for_kafka(survey: &Survey, need: &Need) -> Vec<Block> {
         let lead = format!("These were ackmark's brokers. For Apache Kafka{lack}:");
         return vec![Block::paragraph(lead), Block::Verbatim(command)];
     }
-    let how = if survey.is_on_hosts() { "ackmark drive" } else { "--system kafka" };
-    vec![Block::paragraph(format!(
-        "These were ackmark's brokers. For Kafka: {how} {}",
-        system::kafka_modes(need)
-    ))]
+    Vec::new()
 }
 
 fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVerdict]) -> Table {
@@ -196,16 +180,14 @@ fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVe
     )
 }
 
-/// The partitions, and what the need amounts to on a drive that replicas share.
-fn load(record: &Record, need: &Need) -> String {
+/// What the need amounts to on a drive that replicas share.
+fn load(record: &Record, need: &Need) -> Option<String> {
     let copies = record.copies();
-    let partitions = counted(record.partitions() as usize, "partition");
     let each = number(need.bytes_per_s / 1e6);
     let sum = drive::megabytes(record, need.bytes_per_s);
-    match copies > 1 && record.profile().shows_machine && !need.setup.producers.compresses() {
-        true => format!("{partitions}; {copies} copies of {each} MB/s are {sum} MB/s on one drive"),
-        false => format!("{partitions}; records of {}", show_size(need.record_bytes.into())),
-    }
+    let is_shared = copies > 1 && record.profile().shows_machine;
+    (is_shared && !need.setup.producers.compresses())
+        .then(|| format!("{copies} copies of {each} MB/s are {sum} MB/s on one drive"))
 }
 
 pub(super) fn end_to_end(run: &UnbrokenRun) -> String {
@@ -223,24 +205,15 @@ fn sustained(run: &UnbrokenRun) -> Option<String> {
     Some(format!("sustained {megabytes} MB/s in {writes} requests a second, by its counters"))
 }
 
-/// The shares of the records over the limit if stalls are the bottleneck, and otherwise its name.
+/// The shares of the records over the limit if they were in stalls, and otherwise the symptom.
 fn cause(run: &UnbrokenRun, need: &Need) -> Option<String> {
-    let cause = run.bottleneck?;
+    let symptom = run.decision.symptom.clone()?;
     let shares = &run.evidence.shares;
-    if cause == Bottleneck::Stalls(Cause::Unknown) && !need.system.profile().shows_machine {
-        let is_named = run.client_view.as_ref().and_then(culprit).is_some();
-        Some(
-            if is_named {
-                "stalls, mostly at one broker"
-            } else {
-                "stalls, whose cause a client cannot see"
-            }
-            .to_owned(),
-        )
-    } else if shares.main_cause().map(Bottleneck::Stalls) == Some(cause) {
-        shares_text(&format!("over {} ms", need.limit_ms()?), shares)
-    } else {
-        Some(reasons::cause(cause))
+    match shares.main_cause() {
+        None => Some(symptom),
+        _ if matches!(run.decision.reason, Reason::Lag(_)) => Some(symptom),
+        Some(Cause::Unknown) if !need.system.profile().shows_machine => Some(symptom),
+        Some(_) => shares_text(&format!("over {} ms", need.limit_ms()?), shares),
     }
 }
 

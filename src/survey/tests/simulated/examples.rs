@@ -10,7 +10,7 @@ use crate::survey::need::Need;
 use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
 use crate::survey::run::machine::Machine;
 use crate::survey::system::System::{self, Ackmark, Kafka};
-use crate::survey::tests::{assert_golden, verdict};
+use crate::survey::tests::{assert_golden, assert_says, unwrapped, verdict};
 use crate::survey::workloads::Part;
 
 pub(super) fn case(
@@ -28,7 +28,7 @@ pub(super) fn case(
 fn expect(case: &Case, outcome: Outcome, words: &str) -> Answer {
     let answer = case.run().unwrap();
     assert_eq!(answer.mode.outcome, outcome, "{}", answer.screen);
-    crate::survey::tests::assert_says(&answer.survey, &[words]);
+    assert!(unwrapped(&answer.screen).contains(words), "{words}\n{}", answer.screen);
     answer
 }
 
@@ -38,7 +38,7 @@ fn a_page_cache_load_is_judged_by_what_its_volume_sustains_after_a_burst() {
     for (megabytes, outcome) in [(33.0, Holds), (41.0, Inconclusive), (50.0, Fails)] {
         let case =
             case(world, Ackmark, "page-cache", megabytes, None).with("--set segment_bytes=1GiB");
-        let words = if outcome == Holds { "" } else { "sustained 125 MB/s" };
+        let words = if outcome == Holds { "" } else { "the drive sustained 125" };
         assert_golden(
             &format!("ackmark-{}", outcome.name()),
             &expect(&case, outcome, words).screen,
@@ -49,9 +49,10 @@ fn a_page_cache_load_is_judged_by_what_its_volume_sustains_after_a_burst() {
 #[test]
 fn a_busy_drive_is_at_its_limit_only_if_the_load_falls_behind() {
     let world = World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() };
-    let answer = expect(&case(world, Ackmark, "fsync", 260.0, Some(5.0)), Fails, "disk latency");
+    let answer =
+        expect(&case(world, Ackmark, "fsync", 260.0, Some(5.0)), Fails, "the drive's sync latency");
     assert_eq!(answer.mode.run.unwrap().drive_sustained, None);
-    expect(&case(world, Ackmark, "fsync", 400.0, Some(5.0)), Fails, "sustained 1000 MB/s");
+    expect(&case(world, Ackmark, "fsync", 400.0, Some(5.0)), Fails, "of its 1000 MB/s");
 }
 
 #[test]
@@ -72,6 +73,40 @@ fn a_drive_that_needs_a_deep_queue_gets_its_run() {
 }
 
 #[test]
+fn a_parallel_drive_that_is_always_busy_is_not_full() {
+    let world = World { bytes_per_s: 400e6, request_bytes_per_s: 5e6, ..World::default() };
+    let answer = expect(&case(world, Ackmark, "fsync", 20.0, None), Fails, "more --partitions");
+    assert_eq!(answer.mode.run.unwrap().drive_sustained, None);
+    assert_golden("ackmark-parallel-drive", &answer.screen);
+}
+
+#[test]
+fn containers_and_neighbours_are_named_only_where_the_records_waited_for_them() {
+    let usual = World::default();
+    for (world, outcome, words) in [
+        (World { write_limit_bytes_per_s: 12e6, ..usual }, Fails, "I/O limit of 12 MB/s"),
+        (World { write_limit_bytes_per_s: 4e6, ..usual }, Fails, "remove the cgroup's I/O limit"),
+        (World { cpu_quota: 0.06, ..usual }, Fails, "CPU quota of 0.060 CPUs"),
+        (World { writes_per_s: 250.0, background_share: 1.0, ..usual }, Fails, "the drive's IOPS"),
+        (World { other_cpu_share: 0.97, ..usual }, Inconclusive, "processes on these CPUs"),
+        (
+            World { bytes_per_s: 12e6, read_bytes_per_s: 50e6, ..usual },
+            Inconclusive,
+            "others read 50",
+        ),
+    ] {
+        expect(&case(world, Ackmark, "fsync", 6.0, Some(50.0)), outcome, words);
+    }
+}
+
+#[test]
+fn a_load_with_too_few_batches_for_a_p99_shows_its_median() {
+    let mut case = case(World::default(), Ackmark, "fsync", 0.02, None).with("--budget 30s");
+    case.need.as_mut().unwrap().linger_us = Some(800_000);
+    assert!(expect(&case, Holds, "the load; p50 ").mode.p99_ms.is_none());
+}
+
+#[test]
 fn a_cap_on_requests_is_named_beside_the_partitions_that_a_large_host_implies() {
     let on = |cpus| {
         let world = World { writes_per_s: 1_000.0, cpus, memory_bytes: 256e9, ..World::default() };
@@ -86,7 +121,7 @@ fn a_cap_on_requests_is_named_beside_the_partitions_that_a_large_host_implies() 
 #[test]
 fn slow_consumers_and_followers_fail_a_load_that_producers_do_not_feel() {
     let world = World { consumer_bytes_per_s: 8e6, ..World::default() };
-    expect(&case(world, Ackmark, "fsync", 10.0, Some(100.0)), Fails, "the consumers ended");
+    expect(&case(world, Ackmark, "fsync", 10.0, Some(100.0)), Fails, "The consumers ended");
     let mut case = case(
         World { follower_bytes_per_s: 8e6, ..World::default() },
         Ackmark,
@@ -95,7 +130,7 @@ fn slow_consumers_and_followers_fail_a_load_that_producers_do_not_feel() {
         Some(100.0),
     );
     case.need.as_mut().unwrap().acks = "1".to_owned();
-    expect(&case, Fails, "the followers fell behind");
+    expect(&case, Fails, "The followers fell behind");
 }
 
 #[test]
@@ -103,13 +138,17 @@ fn the_machine_is_blamed_only_if_fast_fails_too() {
     let world = World { bytes_per_s: 500e6, roll_hold: 1.0, cpus: 4.0, ..World::default() };
     let rolling =
         case(world, Kafka, "page-cache", 50.0, Some(20.0)).with("--set segment_bytes=256MiB");
-    let answer = expect(&rolling, Fails, "The machine could carry this load");
+    let answer = expect(&rolling, Fails, "lighter brokers passed the same test");
+    assert_says(&answer.survey, &["The machine could carry this load"]);
     assert_golden("kafka-fails", &answer.screen);
-    let capped =
-        expect(&rolling.with("--max-write 6GB --set segment_bytes=16MiB"), Fails, "is open");
+    let capped = expect(&rolling.with("--max-write 6GB --set segment_bytes=16MiB"), Fails, "");
+    assert_says(&capped.survey, &["is open"]);
     assert!(capped.survey.result(Part::Fast).is_none());
-    expect(&case(World::default(), Kafka, "fsync", 60.0, None), Fails, "Neither Kafka nor");
-    let own = expect(&case(world, Ackmark, "page-cache", 50.0, Some(20.0)), Fails, "fast: enough");
+    let full =
+        expect(&case(World::default(), Kafka, "fsync", 60.0, None), Fails, "failed here too");
+    assert_says(&full.survey, &["Neither Kafka nor"]);
+    let own =
+        expect(&case(world, Ackmark, "page-cache", 50.0, Some(20.0)), Fails, "as durable and held");
     assert_eq!(own.mode.run.unwrap().measured_s, 120.0);
     assert_golden("ackmark-rolls", &own.screen);
     for (mode, outcome) in [("fsync", Holds), ("page-cache", Inconclusive)] {
@@ -265,7 +304,7 @@ fn a_lighter_load_is_not_advised_for_a_drive_that_pauses_while_nearly_idle() {
     let world = World { pause_s: 0.4, period_s: 5.0, ..World::default() };
     let advises_less = |megabytes| {
         let case = case(world, Ackmark, "fsync", megabytes, Some(100.0));
-        let changes = expect(&case, Fails, "slow device").mode.changes;
+        let changes = expect(&case, Fails, "the drive, which pauses").mode.changes;
         changes.iter().any(|(change, _)| matches!(change, Change::Need(_)))
     };
     assert_eq!([0.5, 10.0].map(advises_less), [false, true]);

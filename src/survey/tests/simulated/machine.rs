@@ -24,6 +24,7 @@ use crate::harness::machine::cpu::examples::graviton;
 use crate::harness::machine::cpu::topology::Topology;
 use crate::harness::machine::host_facts::HostFacts;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
+use crate::harness::machine::samplers::write_limit::WriteLimits;
 use crate::harness::runner::remote::SharedHosts;
 use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::{Method, Reading, Repeats, WRITTEN_BACK_DRAIN};
@@ -116,12 +117,13 @@ impl Machine for Simulated {
         let environment = json!({
             "cpu": {"allowed_count": cpus as u32},
             "kernel": {"dirty_expire_centisecs": (100.0 * self.world.dirty_expiry_s) as u64},
+            "limits": {"cgroup_cpus": finite(self.world.cpu_quota)},
             "device": {"name": "sim0", "model": "simulated"},
             "filesystem": {"kind": "xfs", "total_bytes": free_bytes as u64},
         });
         vec![HostFacts {
             topology,
-            cpus,
+            cpus: cpus.min(self.world.cpu_quota),
             memory_bytes: memory_bytes as u64,
             environment,
             ..HostFacts::default()
@@ -130,7 +132,11 @@ impl Machine for Simulated {
 
     fn devices(&self) -> Result<Vec<Device>> {
         let each = [0, 1, 2].chunks(self.world.copies as usize);
-        Ok(each.map(|replicas| Device { replicas: replicas.into(), ..Device::default() }).collect())
+        let bytes_per_s = finite(self.world.write_limit_bytes_per_s);
+        let write_limits = WriteLimits { bytes_per_s, writes_per_s: None };
+        Ok(each
+            .map(|replicas| Device { replicas: replicas.into(), write_limits, ..Device::default() })
+            .collect())
     }
 
     fn written_bytes(&self) -> Option<f64> {
@@ -180,7 +186,8 @@ impl Machine for Simulated {
     fn write_bare(&self, load: &BareLoad, _: bool) -> Result<Slice> {
         let seconds = (load.warmup + load.duration).as_secs_f64();
         let rate_per_s = f64::from(load.records_per_s);
-        let world = World { cpus: UNLIMITED, round_trip_s: 0.0, ..self.world };
+        let world =
+            World { cpus: UNLIMITED, cpu_quota: UNLIMITED, round_trip_s: 0.0, ..self.world };
         let writes = Load {
             bytes_per_s: rate_per_s * load.record_bytes as f64,
             record_bytes: load.record_bytes as f64,
@@ -234,6 +241,10 @@ impl Machine for Simulated {
     fn open(&self, workload: Workload, method: Method) -> Result<Box<dyn Repeats>> {
         Ok(Box::new(Session::new(self, workload, method)))
     }
+}
+
+fn finite(limit: f64) -> Option<f64> {
+    (limit < UNLIMITED).then_some(limit)
 }
 
 /// Advances by `seconds`, or until `is_done`.

@@ -5,10 +5,12 @@ mod accounts;
 mod capacities;
 mod clusters;
 mod examples;
+mod given_topics;
 mod machine;
 mod model;
 mod observers;
 mod running;
+mod scheduler;
 mod worlds;
 
 use std::collections::BTreeMap;

@@ -67,6 +67,16 @@ pub(super) struct World {
     /// The shares of the records that the brokers refuse, and that they lose after acknowledging them.
     pub(super) refused_share: f64,
     pub(super) lost_share: f64,
+    /// What a control group allows: so many CPUs, and so much on each drive.
+    pub(super) cpu_quota: f64,
+    pub(super) write_limit_bytes_per_s: f64,
+    /// What another process reads from each drive. The speeds above are what it leaves.
+    pub(super) read_bytes_per_s: f64,
+    /// Other processes take this share of the CPUs, and a job of low priority that of their idle time.
+    pub(super) other_cpu_share: f64,
+    pub(super) background_share: f64,
+    /// Whether threads queue on the machine's other CPUs, outside our CPU set.
+    pub(super) has_crowded_host: bool,
 }
 
 impl Default for World {
@@ -99,6 +109,12 @@ impl Default for World {
             has_write_errors: false,
             refused_share: 0.0,
             lost_share: 0.0,
+            cpu_quota: UNLIMITED,
+            write_limit_bytes_per_s: UNLIMITED,
+            read_bytes_per_s: 0.0,
+            other_cpu_share: 0.0,
+            background_share: 0.0,
+            has_crowded_host: false,
         }
     }
 }
@@ -154,6 +170,9 @@ pub(super) struct Piece {
     pub(super) queued_s: f64,
     /// The CPU time that the brokers used.
     pub(super) cpu_s: f64,
+    /// How long a follower takes to store a fetch, and for the rest of its cycle.
+    pub(super) store_s: f64,
+    pub(super) fetch_s: f64,
     pub(super) waits_for_followers: bool,
     pub(super) is_paused: bool,
     pub(super) is_out_of_credit: bool,
@@ -181,6 +200,11 @@ impl World {
     pub(super) fn by_requests(&self, depth: f64, request_bytes: f64) -> f64 {
         (depth * self.request_bytes_per_s)
             .min(self.writes_per_s * request_bytes.min(REQUEST_BYTES_MAX))
+            .min(self.write_limit_bytes_per_s)
+    }
+
+    pub(super) fn usable_cpus(&self) -> f64 {
+        (self.cpus * (1.0 - self.other_cpu_share)).min(self.cpu_quota)
     }
 
     pub(super) fn hang_left_s(&self, now_s: f64) -> f64 {
@@ -295,7 +319,8 @@ impl<'a> Cluster<'a> {
 
         // What each stage can pass on, as a multiple of the load.
         let by_drive = if is_paused { 0.0 } else { speed / demand };
-        let by_cpus = world.cpus * if load.is_kafka { 40e6 } else { 80e6 } / load.bytes_per_s;
+        let by_cpus =
+            world.usable_cpus() * if load.is_kafka { 40e6 } else { 80e6 } / load.bytes_per_s;
         let cycle_bytes = load.partitions * GROUP_BYTES * if load.is_fast { 16.0 } else { 1.0 };
         let cycle_s = world.round_trip_s + if load.is_synced { world.sync_s } else { 0.0 };
         let by_followers = world.follower_bytes_per_s.min(cycle_bytes / cycle_s) / load.bytes_per_s;
@@ -380,7 +405,20 @@ impl<'a> Cluster<'a> {
 
         let waits = if load.waits_for_all && !load.is_fast { 2.0 } else { 1.3 };
         let cpu_s = 1e-4 / (1.0 - (1.0 / by_cpus).min(0.99));
-        let busy = if commits > 0.0 || is_paused { 1.0 } else { bytes_per_s / speed };
+        // A control group holds writes back before the drive sees them.
+        let is_throttled = bytes_per_s >= world.write_limit_bytes_per_s;
+        let busy = match commits > 0.0 {
+            _ if is_paused => 1.0,
+            true if is_throttled => (bytes_per_s / allowed + commits * world.sync_s).min(1.0),
+            true => 1.0,
+            false => bytes_per_s / speed,
+        };
+        // Followers that keep up fetch what has arrived since their last sync.
+        let full_cycle_s = cycle_bytes / load.bytes_per_s / replicated.max(EPSILON);
+        let full_store_s = world.sync_s + full_cycle_s * written * demand / speed;
+        let is_behind = from.time.min(self.load_s) - from.replicated > EPSILON;
+        let store_s = if is_behind && load.is_synced { full_store_s } else { commit_s };
+        let transfer_s = if is_behind { full_cycle_s - store_s } else { cpu_s };
         Piece {
             from,
             to: self.at,
@@ -390,7 +428,9 @@ impl<'a> Cluster<'a> {
             writes: (requests * commits).max(bytes_per_s / REQUEST_BYTES_MAX) * step_s,
             busy_s: busy * step_s,
             queued_s: step_s * if load.is_synced { commits * commit_s } else { busy * depth },
-            cpu_s: world.cpus * appended / by_cpus * step_s,
+            store_s,
+            fetch_s: transfer_s.max(world.round_trip_s),
+            cpu_s: world.usable_cpus() * appended / by_cpus * step_s,
             waits_for_followers: load.waits_for_all && appended >= by_followers,
             is_paused,
             is_out_of_credit: !has_credit,

@@ -6,12 +6,13 @@ use std::sync::LazyLock;
 use serde_json::json;
 
 use super::model::{FRAMING_BYTES, Piece, REQUEST_BYTES_MAX, SPREAD, World};
+use super::scheduler;
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::devices::{self, DeviceUse, TimeSeries};
 use crate::analysis::results::measured::{Measured, latency};
 use crate::analysis::results::periods::{Period, PeriodLatency};
 use crate::analysis::results::schema::{
-    Cell, Counts, Interval, Latency, Node, Repeat, StageBand, Status,
+    self, Cell, Counts, Interval, Latency, Repeat, StageBand, Status,
 };
 use crate::analysis::results::stalls::{Cause, Stall};
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
@@ -200,6 +201,9 @@ impl Trace {
         });
         cell.latency.acknowledged = latency(&measured.acknowledged);
         cell.counts = measured.counts;
+        let cpus = sum(&self.loaded().concat(), |piece| piece.cpu_s) / self.measured_s;
+        let (nodes, contamination) =
+            scheduler::report(&self.world, cpus, self.warmup_s + self.measured_s);
         cell.repeats.push(Repeat {
             repeat: measured.repeat,
             status: Status::Complete,
@@ -217,9 +221,9 @@ impl Trace {
             failovers: Vec::new(),
             check: None,
             group: None,
-            nodes: self.nodes(),
+            nodes,
             device: json!("unknown"),
-            contamination: json!({}),
+            contamination,
         });
         cell.periods = self.periods();
         cell.devices.clear();
@@ -258,21 +262,21 @@ impl Trace {
                 true => Stage::FollowerSync,
                 false => Stage::FetchWait,
             };
+            let mean = |(stage, seconds): (Stage, f64)| schema::Stage {
+                name: stage.name().to_owned(),
+                meaning: String::new(),
+                on_path: true,
+                uncertainty_ns: None,
+                latency: Latency { mean_ns: Some(1e9 * seconds), ..cell.latency.failed.clone() },
+            };
+            let Piece { store_s, fetch_s, .. } = *self.last();
+            cell.stages =
+                [(Stage::FollowerSync, store_s), (Stage::FetchTransfer, fetch_s)].map(mean).into();
             let percentile = "p99".to_owned();
             let mean_ns = [(stage.name().to_owned(), 1)].into();
             cell.stage_bands =
                 vec![StageBand { percentile, from_ns: 0, to_ns: 0, count: 1, mean_ns }];
         }
-    }
-
-    /// The model's load generator takes no CPU time.
-    fn nodes(&self) -> Vec<Node> {
-        let cpus = sum(&self.loaded().concat(), |piece| piece.cpu_s) / self.measured_s;
-        let node = |(name, cpus): (&str, f64)| Node {
-            name: name.to_owned(),
-            process: json!({"measured_cpus": cpus}),
-        };
-        [("broker-1", cpus), ("driver", 0.0)].map(node).into()
     }
 
     fn last(&self) -> &Piece {
@@ -361,6 +365,7 @@ impl Trace {
             measured_s: self.measured_s,
             written_bytes: sum(&all, bytes) as u64,
             writes: sum(&all, writes) as u64,
+            utilisation: Some(sum(&all, |piece| piece.busy_s) / faster as f64 / self.measured_s),
             queue_depth: Some(sum(&all, |piece| piece.queued_s) / self.measured_s),
             ..DeviceUse::default()
         };

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::Case;
 use super::machine::Met;
-use super::model::{Load, UNLIMITED, World};
+use super::model::{Load, REQUEST_BYTES_MAX, UNLIMITED, World};
 use crate::survey::need::{Need, Outcome};
 use crate::survey::run::SurveyError;
 use crate::survey::system::System;
@@ -82,6 +82,19 @@ impl Dice {
         need.record_bytes = self.perhaps(0.4, 64.0, 32_768.0).map_or(1024, |bytes| bytes as u32);
     }
 
+    /// Adds a container's limit, a neighbour or a parallel drive, which may or may not become the limit.
+    fn second_condition(&mut self, world: &mut World) {
+        match self.0.random_range(0..7) {
+            0 => world.cpu_quota = world.cpus * self.between(0.02, 0.9),
+            1 => world.write_limit_bytes_per_s = world.bytes_per_s * self.between(0.05, 4.0),
+            2 => world.read_bytes_per_s = world.bytes_per_s * self.between(0.02, 10.0),
+            3 => world.other_cpu_share = 1.0 - self.between(0.05, 0.9),
+            4 => world.background_share = self.between(0.5, 1.0),
+            5 => world.has_crowded_host = true,
+            _ => world.request_bytes_per_s = world.bytes_per_s / self.between(8.0, 128.0),
+        }
+    }
+
     /// Gives one world in twelve a fault under which no load holds, and returns the limit to be named.
     fn fault(&mut self, world: &mut World, need: &Need) -> Option<&'static str> {
         Some(match self.0.random_range(0..48) {
@@ -144,6 +157,14 @@ pub(super) fn draw(seed: u64) -> (Case, f64) {
     draw_with(seed, &mut |world, need| dice.complicate(world, need))
 }
 
+fn draw_with_second_condition(seed: u64) -> (Case, f64) {
+    let mut dice = Dice::new(!seed);
+    draw_with(seed, &mut |world, need| {
+        dice.complicate(world, need);
+        dice.second_condition(world);
+    })
+}
+
 fn draw_with(seed: u64, change: &mut dyn FnMut(&mut World, &mut Need)) -> (Case, f64) {
     let mut dice = Dice::new(seed);
     loop {
@@ -198,12 +219,23 @@ enum Count {
     FailingDecided,
     HoldsButListedUntested,
     WrongHolds,
-    RightLimit,
-    WrongLimit,
-    UnknownLimit,
+    /// The limit of a load that failed, or that fell short with an excuse.
+    Limit(Named),
+    LimitBesideCondition(Named),
+    TwoLimits,
 }
 
-const LIMITS: [&str; 9] = [
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Named {
+    Right,
+    Unknown,
+    Wrong,
+}
+
+const LIMITS: [&str; 12] = [
+    "cpu_quota",
+    "disk_limit",
+    "other_processes",
     "drive_bandwidth",
     "drive_iops",
     "drive_syncs",
@@ -223,7 +255,20 @@ fn eased(mut world: World, limit: &str) -> World {
             world.request_bytes_per_s = UNLIMITED;
         }
         "drive_iops" => world.writes_per_s = UNLIMITED,
-        "drive_syncs" => world.sync_s /= 100.0,
+        "drive_syncs" => {
+            world.sync_s /= 100.0;
+            world.request_bytes_per_s = UNLIMITED;
+        }
+        "cpu_quota" => world.cpu_quota = UNLIMITED,
+        "disk_limit" => world.write_limit_bytes_per_s = UNLIMITED,
+        "other_processes" => {
+            let gain = 1.0 + world.read_bytes_per_s / world.bytes_per_s;
+            world.bytes_per_s *= gain;
+            world.writes_per_s += world.read_bytes_per_s / REQUEST_BYTES_MAX;
+            world.request_bytes_per_s *= gain;
+            world.sync_s /= gain;
+            world.other_cpu_share = 0.0;
+        }
         "device" => world.pause_s = 0.0,
         "roll_flush" => world.roll_hold = 0.0,
         "cpus" => world.cpus *= 100.0,
@@ -237,21 +282,22 @@ fn eased(mut world: World, limit: &str) -> World {
 
 /// A limit is the model's if easing it raises the `capacity` by a tenth or to the need, or if the need
 /// would fail for it alone.
-fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Count {
+fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Named {
     let helps = carries(&eased(*world, named), need, need.bytes_per_s.min(1.1 * capacity));
     let alone = LIMITS.into_iter().filter(|other| *other != named).fold(*world, eased);
     match named {
-        "unknown" => Count::UnknownLimit,
+        "unknown" => Named::Unknown,
         _ if LIMITS.contains(&named) && (helps || !carries(&alone, need, need.bytes_per_s)) => {
-            Count::RightLimit
+            Named::Right
         }
-        _ => Count::WrongLimit,
+        _ => Named::Wrong,
     }
 }
 
 /// The counts that one world adds to.
 fn score(seed: u64, is_whole: bool) -> Vec<Count> {
-    let (case, factor) = draw(seed);
+    let has_condition = seed % 2 == 1;
+    let (case, factor) = if has_condition { draw_with_second_condition(seed) } else { draw(seed) };
     let mut case = Case { is_whole, ..case };
     let need = &case.need.clone().unwrap();
     let sound = case.world;
@@ -267,29 +313,34 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     let Some(mut answer) = run(&case) else {
         return [counts, vec![Count::RefusedForRoom]].concat();
     };
-    if answer.mode.outcome == Outcome::Fails {
-        counts.push(Count::Fails);
-        let named = answer.mode.explanation.as_ref().and_then(|it| it.limit.as_deref());
-        let capacity = need.bytes_per_s / factor;
+    let named = match &answer.mode.run {
+        Some(run) => run.decision.limits.iter().map(|limit| limit.name).collect(),
+        None if answer.mode.outcome != Outcome::Fails => Vec::new(),
         // A load that is not even run is far beyond the drive's speed, and its screen says so.
-        let named =
-            named.unwrap_or(if answer.mode.run.is_none() { "drive_bandwidth" } else { "unknown" });
-        let count = match fault {
-            Some(limit) if limit == named => Count::RightLimit,
-            Some(_) if factor < 1.0 && named != "unknown" => Count::WrongLimit,
-            _ => of_limit(&sound, need, capacity, named),
-        };
-        if count != Count::RightLimit {
-            let right = LIMITS
-                .iter()
-                .filter(|name| of_limit(&sound, need, capacity, name) == Count::RightLimit);
+        None if answer.screen.contains("I/O limit") => vec!["disk_limit"],
+        None => vec!["drive_bandwidth"],
+    };
+    let of_model = |name: &str| of_limit(&sound, need, need.bytes_per_s / factor, name);
+    let scores = named.iter().map(|name| match fault {
+        Some(limit) if limit == *name => Named::Right,
+        Some(_) if factor < 1.0 && *name != "unknown" => Named::Wrong,
+        _ => of_model(name),
+    });
+    if let Some(worst) = scores.max() {
+        if worst != Named::Right {
+            let right =
+                Vec::from_iter(LIMITS.into_iter().filter(|it| of_model(it) == Named::Right));
             eprintln!(
-                "{count:?} {named:?} for {:?} {fault:?}, seed {seed}\n{sound:?}\n{}",
-                Vec::from_iter(right),
+                "{worst:?} {named:?} for {right:?} {fault:?}, seed {seed}\n{sound:?}\n{}",
                 answer.screen
             );
         }
-        counts.push(count);
+        counts.push(Count::Limit(worst));
+        counts.extend(has_condition.then_some(Count::LimitBesideCondition(worst)));
+        counts.extend((named.len() > 1).then_some(Count::TwoLimits));
+    }
+    if answer.mode.outcome == Outcome::Fails {
+        counts.push(Count::Fails);
         counts.extend(fault.map(|_| Count::FailsUnderFault));
         if let (Some(flags), None) = (&answer.mode.sufficient_advice, fault) {
             counts.push(Count::AdviceCalledEnough);
@@ -381,8 +432,12 @@ fn check(seeds: Range<u64>, whole_every: u64) -> f64 {
     assert!(count(Count::HoldingDecided) >= 0.9 * holding);
     assert!(count(Count::FailingDecided) >= 0.9 * failing);
     assert!(count(Count::Decided) >= 0.9 * count(Count::FarFromLimit));
-    assert!(count(Count::RightLimit) >= 0.9 * count(Count::Fails));
-    assert!(count(Count::WrongLimit) <= 0.03 * count(Count::Fails));
+    for group in [Count::Limit, Count::LimitBesideCondition] {
+        let [right, unknown, wrong] =
+            [Named::Right, Named::Unknown, Named::Wrong].map(group).map(count);
+        assert!(right >= 0.9 * (right + unknown + wrong));
+        assert!(wrong <= 0.03 * (right + unknown + wrong));
+    }
     let advised = count(Count::AdviceCalledEnough);
     assert!(advised >= 0.5 * count(Count::Fails));
     assert!(count(Count::HoldsAfterAdvice) >= 0.9 * advised);

@@ -1,0 +1,111 @@
+//! A run's outcome with its limits. It is made once, and screens, reports and searches read it.
+
+use super::evidence::Evidence;
+use super::limits::{self, Limit, Recurs};
+use super::outcome::{self, Reason};
+use super::queues::{Lag, Queue, Remainder};
+use super::shortfall::Shortfall;
+use crate::analysis::results::stalls::Cause;
+use crate::survey::need::Outcome;
+use crate::survey::stored::Record;
+
+#[derive(Clone, Debug, Default)]
+pub(in crate::survey) struct Decision {
+    pub(in crate::survey) outcome: Outcome,
+    pub(in crate::survey) reason: Reason,
+    /// One or two rows with their words if the load fell short, and otherwise none.
+    pub(in crate::survey) limits: Vec<&'static Limit>,
+    pub(in crate::survey) sentence: Option<String>,
+    pub(in crate::survey) remedy: Option<String>,
+    /// The first row's name in the column "limited by".
+    pub(in crate::survey) label: &'static str,
+    /// Set if the load fell short, but perhaps not by the cluster's fault.
+    pub(in crate::survey) excuse: Option<String>,
+    /// `None` if the run neither fell short nor had a record over its limit.
+    pub(in crate::survey) symptom: Option<String>,
+    /// Whether another run would meet the same limit, however short this one was.
+    is_certain: bool,
+}
+
+impl Decision {
+    pub(in crate::survey) fn of(record: &Record, seen: &Evidence) -> Decision {
+        let (outcome, reason) = outcome::of(seen);
+        let without_limit = |outcome, reason| {
+            let is_late = seen.lateness.as_ref().is_some_and(|it| it.late.share() > 0.0);
+            let run = Shortfall { record, seen, reason: &Reason::LateShare };
+            Decision {
+                outcome,
+                reason,
+                symptom: is_late.then(|| run.symptom()),
+                ..Decision::default()
+            }
+        };
+        if outcome != Outcome::Fails {
+            return without_limit(outcome, reason);
+        }
+        let run = &Shortfall { record, seen, reason: &reason };
+        let limits = limits::of(run);
+        let excuse = limits.iter().find_map(|row| (row.excuse)(run));
+        // Records that ackmark could not send are neither late nor a backlog of the brokers.
+        if let Queue::Unclear(lag @ Lag::Remainder(Remainder::Unsent)) = seen.balance
+            && run.is_of_producers()
+            && seen.view.throttled_responses == 0
+            && excuse.is_none()
+        {
+            return without_limit(Outcome::Inconclusive, Reason::Lag(lag));
+        }
+        // One pause also makes a drive look slow, and the CPUs busy as they catch up.
+        let has_paused = seen.standstill.is_some() || seen.write_back_pause_s >= 1.0;
+        let sentences = limits.iter().map(|row| (row.sentence)(run));
+        Decision {
+            outcome: if excuse.is_some() { Outcome::Inconclusive } else { outcome },
+            sentence: sentences.reduce(|first, second| format!("{first}. Also {second}")),
+            remedy: limits
+                .iter()
+                .map(|row| (row.remedy)(run))
+                .filter(|it| !it.is_empty())
+                .reduce(joined),
+            label: (limits[0].label)(run),
+            symptom: Some((limits[0].symptom)(run)),
+            is_certain: limits.iter().any(|row| match row.recurs {
+                Recurs::Always => true,
+                Recurs::Perhaps => false,
+                Recurs::If(test) => !has_paused && test(run),
+            }),
+            excuse,
+            limits,
+            reason,
+        }
+    }
+
+    /// Whether the run met a limit which another run would meet too.
+    pub(in crate::survey) fn would_recur(&self, seen: &Evidence, is_whole: bool) -> bool {
+        let may_last = self.limits.iter().any(|row| matches!(row.recurs, Recurs::If(_)));
+        let has_lasted = may_last && seen.lateness.as_ref().is_some_and(|it| it.is_lasting);
+        let comes_with_rolls = seen.shares.main_cause() == Some(Cause::RollFlush);
+        self.is_certain || (is_whole && (has_lasted || comes_with_rolls))
+    }
+
+    /// Whether the load generator or its network may have held the load back.
+    pub(in crate::survey) fn is_driver_bound(&self) -> bool {
+        self.excuse.is_some() && self.limits.iter().any(|row| row.bounds_generator())
+    }
+
+    pub(in crate::survey) fn is_limited_by_producers(&self) -> bool {
+        self.limits.iter().any(|row| row.is_of_producers())
+    }
+
+    /// Whether the load kept up but missed its p99, on a drive that has the bandwidth for plain writes.
+    pub(in crate::survey) fn asks_for_control(&self, seen: &Evidence) -> bool {
+        let is_only_late = self.outcome == Outcome::Fails && self.reason == Reason::LateShare;
+        is_only_late && !seen.fills_drive && seen.read_wait().is_none()
+    }
+}
+
+/// Two remedies as one step. A choice that both begin with is said once.
+fn joined(first: String, second: String) -> String {
+    match second.split_once(", or ") {
+        Some((shared, rest)) if first.starts_with(shared) => format!("{first}, or {rest}"),
+        _ => format!("{first}; {second}"),
+    }
+}

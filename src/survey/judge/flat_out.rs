@@ -1,0 +1,115 @@
+//! Puts a round at full speed before the table of limits, as a load that fell behind.
+
+use super::decision::Decision;
+use super::evidence::{Evidence, Outside};
+use super::fetch_cycle::FetchCycle;
+use super::queues::{Lag, Queue};
+use super::usage::Usage;
+use super::wait::round_trip_ns;
+use super::{DRIVE_FULL, SATURATED};
+use crate::analysis::results::schema::{Cell, Repeat, RunResult};
+use crate::kafka::types::DurabilityMode::PageCache;
+use crate::survey::stored::{Record, Survey};
+
+/// A throttled thread counts as saturated from this share on. Its waits for a CPU are long, and the
+/// kernel counts each only when it ends. Fitted on starved processes.
+const SATURATED_UNDER_QUOTA: f64 = 0.5;
+/// Write-back has fallen behind if it takes this share of the time after the load has ended. Fitted on
+/// throttled disks.
+const WRITE_BACK_BOUND: f64 = 0.25;
+
+/// What one round showed; `None` where it could not be observed.
+#[derive(Clone, Debug, Default)]
+pub(in crate::survey) struct Round {
+    /// Over several machines, its CPU shares are what the run used of the busiest machine of each side.
+    pub(in crate::survey) usage: Usage,
+    pub(in crate::survey) driver_thread: Option<f64>,
+    /// The share of a single machine's CPUs that the run took, with the kernel threads that did its I/O.
+    pub(in crate::survey) machine_cpus: Option<f64>,
+    pub(in crate::survey) cycle: FetchCycle,
+    /// As in [`Evidence`].
+    pub(in crate::survey) sync_ms: f64,
+    pub(in crate::survey) round_trip_ms: f64,
+    /// Acknowledged bytes over what the disk writes alone.
+    pub(in crate::survey) of_disk: Option<f64>,
+    /// The share of a page-cache run that went to write-back after the load had ended.
+    pub(in crate::survey) writing_back: Option<f64>,
+    /// The part of that share in which the brokers still worked off the producers' backlog.
+    pub(in crate::survey) draining: f64,
+}
+
+impl Round {
+    /// Leaves the figures on the disk to the caller.
+    pub(in crate::survey) fn of(
+        survey: &Survey,
+        result: &RunResult,
+        cell: &Cell,
+        repeat: &Repeat,
+    ) -> Round {
+        let record = &survey.record;
+        let mut usage = Usage::of(record, result, cell, repeat);
+        let each = |role: &'static str, key: &'static str| {
+            let nodes = repeat.nodes.iter().filter(move |node| node.name.starts_with(role));
+            nodes.filter_map(move |node| node.process[key].as_f64())
+        };
+        let most = |role, key| each(role, key).reduce(f64::max);
+        let [brokers, generator] = ["broker", "driver"].map(|role| {
+            let used = each(role, "measured_cpus").reduce(|a, b| a + b);
+            most(role, "host_cpu_share").or(used.map(|cpus| cpus / usage.cpus))
+        });
+        if !usage.is_beside_load_generator {
+            let is_apart = most("driver", "host_cpu_share").is_some();
+            let own = brokers.zip(generator).map(|(a, b)| if is_apart { a.max(b) } else { a + b });
+            usage.busy = own.map(|share| (share + usage.other_processes).min(1.0));
+        }
+        let cycle = FetchCycle::of(result, cell, 1e6 * record.megabytes(repeat.achieved_per_s));
+        let is_synced = cell.factors.durability != PageCache.name();
+        // Earlier releases did not store the time of an idle sync, which then explains nothing.
+        let sync_ms = record.drive.sync_ms().or(Some(f64::MIN_POSITIVE)).filter(|_| is_synced);
+        Round {
+            driver_thread: most("driver", "busiest_thread_runnable"),
+            machine_cpus: most("broker", "machine_busy_share").map(|it| it - usage.other_processes),
+            usage: Usage { brokers, load_generator: generator, ..usage },
+            cycle,
+            sync_ms: sync_ms.unwrap_or(0.0),
+            round_trip_ms: round_trip_ns(survey) as f64 / 1e6,
+            ..Round::default()
+        }
+    }
+
+    pub(in crate::survey) fn judged(&self, record: &Record) -> Decision {
+        let usage = &self.usage;
+        let is_throttled = usage.throttled > SATURATED;
+        let bound =
+            |is_throttled| Some(if is_throttled { SATURATED_UNDER_QUOTA } else { SATURATED });
+        let is_driver_busy = self.driver_thread >= bound(is_throttled);
+        let is_broker_busy =
+            usage.broker_thread >= bound(is_throttled && usage.is_beside_load_generator);
+        let are_both_short = (is_broker_busy && is_driver_busy) || usage.are_cpus_saturated();
+        let is_driver_the_limit =
+            if are_both_short { usage.load_generator > usage.brokers } else { is_driver_busy };
+        // The probes of a drive that costs CPU time end where the CPUs do.
+        let is_starved = is_broker_busy || is_driver_busy || usage.busy_alone() >= Some(SATURATED);
+        // The driver's threads do the write-back, and a backlog of the producers may be the CPUs' doing.
+        let has_disk = !record.drive.is_memory;
+        let could_write_back = has_disk && !is_driver_busy && !is_throttled;
+        let excused = if is_starved { self.draining } else { 0.0 };
+        let has_lagged = could_write_back && self.writing_back >= Some(WRITE_BACK_BOUND + excused);
+        let drive_share = self.of_disk.filter(|_| has_disk);
+        let backlog = Queue::Grew(Lag::Acknowledged(0.0));
+        let evidence = Evidence {
+            producers: backlog,
+            drive: if has_lagged { backlog } else { Queue::Level },
+            fills_drive: drive_share >= Some(DRIVE_FULL) && !is_starved,
+            drive_share,
+            is_drive_throttled: record.drive.is_throttled(),
+            usage: usage.clone(),
+            cycle: self.cycle,
+            sync_ms: if has_disk { self.sync_ms } else { 0.0 },
+            round_trip_ms: self.round_trip_ms,
+            outside: Outside { is_driver_the_limit, ..Outside::default() },
+            ..Evidence::default()
+        };
+        Decision::of(record, &evidence)
+    }
+}

@@ -1,0 +1,197 @@
+//! The limits on CPU time, measured against what these processes may use.
+
+#[cfg(test)]
+use super::tests::{behind, cleared, late, on_cluster};
+use super::{Fact, Grade, Limit, MEASURED, NEIGHBOUR, Recurs, UNKNOWN, clients, drive, fact};
+use crate::analysis::results::stalls::Cause;
+use crate::survey::judge::SATURATED;
+use crate::survey::judge::shortfall::{Place, Shortfall};
+use crate::survey::judge::wait::Wait;
+use crate::survey::summary::{number, percent};
+
+pub(super) const ROWS: &[Limit] =
+    &[QUOTA, GENERATORS_QUOTA, CPUS, THREAD, CROWDED, OWN_BROKERS, NEIGHBOURS];
+
+/// A drive without counters yields only to CPUs that have next to no idle time. The value is a convention.
+const UNSEEN_DRIVE_SHARE: f64 = 0.97;
+
+pub(super) const SPENT_QUOTA: Fact = fact("the CPU quota was used up", |run| {
+    run.seen.usage.is_quota_spent() || run.stalls() == Some(Cause::CpuQuota)
+});
+pub(super) const SATURATED_CPUS: Fact =
+    fact("the CPUs were 80 % taken, or caused the stalls", |run| {
+        let is_saturated = run.shows_machine() && run.seen.usage.are_cpus_saturated();
+        is_saturated || run.pause() == Some(Cause::CpuContention)
+    });
+pub(super) const CROWDED_CPUS: Fact =
+    fact("the CPUs were half taken, and threads queued for them", |run| {
+        run.waited_at(Place::Cpus) && run.seen.usage.are_cpus_crowded()
+    });
+/// A lack of CPU time also keeps a drive's counters flat, and slows its probes.
+pub(super) const FULLER: Fact = fact("CPU time was scarcer", |run| {
+    let seen = run.seen;
+    let drive_share = seen.drive_share.unwrap_or(UNSEEN_DRIVE_SHARE);
+    let are_cpus_fuller = seen.usage.busy_alone() > Some(drive_share.max(SATURATED));
+    let is_throttled = SPENT_QUOTA.holds(run) && seen.sustained.is_none();
+    // Writes grow behind a backlog at the drive, so small ones show that it is elsewhere.
+    let is_short = SPENT_QUOTA.holds(run) || seen.usage.are_cpus_saturated();
+    let starves_drive = is_short && run.is_behind() && !drive::BYTES_FULL.holds(run);
+    (are_cpus_fuller || is_throttled || starves_drive)
+        && run.waited_at(Place::Cpus)
+        && !seen.drive.has_grown()
+});
+
+const CPUS: Limit = Limit {
+    name: "cpus",
+    label: |run| if run.seen.outside.is_driver_the_limit { "driver" } else { "broker CPU" },
+    place: Place::Cpus,
+    shown_by: SATURATED_CPUS,
+    ruled_out_by: &[SPENT_QUOTA, drive::FULLER],
+    sentence: |run| cpus(run, ""),
+    remedy: |_| "give the brokers more CPUs".into(),
+    // A sync's time includes that of its thread on a run queue.
+    symptom: |run| match run.seen.wait {
+        Some(Wait::Disk) if !run.is_of_reads() => run.delay(Some(Wait::Cpu)),
+        _ => run.symptom(),
+    },
+    recurs: Recurs::If(|run| {
+        run.seen.usage.are_cpus_saturated() || run.seen.usage.is_quota_spent()
+    }),
+    is_eased_by_fast: true,
+    #[cfg(test)]
+    example: || behind(|it| it.usage.busy = Some(0.95)),
+    ..MEASURED
+};
+
+const QUOTA: Limit = Limit {
+    name: "cpu_quota",
+    shown_by: SPENT_QUOTA,
+    ruled_out_by: &[drive::FULLER],
+    sentence: |run| {
+        let size = run.seen.usage.cpu_quota.map(|cpus| format!(" of {} CPUs", number(cpus)));
+        format!("the cgroup's CPU quota{}{}", size.unwrap_or_default(), sharers(run))
+    },
+    remedy: |_| Cause::CpuQuota.advice().into(),
+    #[cfg(test)]
+    example: || behind(|it| it.usage.throttled = 0.5),
+    ..CPUS
+};
+
+const GENERATORS_QUOTA: Limit = Limit {
+    grade: Grade::Client,
+    place: Place::Anywhere,
+    shown_by: fact("the CPU quota held the load generator up", SPENT_QUOTA.test),
+    ruled_out_by: &[],
+    explains: Some(|run, row| {
+        row.name == clients::GENERATOR.name || (row.name == UNKNOWN.name && !run.shows_machine())
+    }),
+    // Brokers in the same control group have failed for it too.
+    excuse: |run| {
+        (clients::GENERATOR.excuse)(run).filter(|_| !run.seen.usage.is_beside_load_generator)
+    },
+    #[cfg(test)]
+    example: || on_cluster(|it| it.usage.throttled = 0.5),
+    ..QUOTA
+};
+
+const THREAD: Limit = Limit {
+    name: "broker_thread",
+    shown_by: fact("a broker's thread was 80 % busy, or caused the stalls", |run| {
+        run.seen.usage.broker_thread >= Some(SATURATED) || run.pause() == Some(Cause::BrokerBusy)
+    }),
+    ruled_out_by: &[SPENT_QUOTA, SATURATED_CPUS, drive::FULLER],
+    sentence: |run| {
+        let share = run.seen.usage.broker_thread.map(percent);
+        let busy = share.map(|it| format!(", which ran or queued for a CPU {it} of the time"));
+        format!("a single thread of a broker{}{}", busy.unwrap_or_default(), drive::alone(run))
+    },
+    remedy: |run| match run.seen.system.profile().has_own_brokers {
+        true => "use more --shards (threads per broker) and --partitions".into(),
+        false => "use more --partitions, num.network.threads and num.replica.fetchers".into(),
+    },
+    #[cfg(test)]
+    example: || behind(|it| it.usage.broker_thread = Some(0.9)),
+    ..CPUS
+};
+
+const CROWDED: Limit = Limit {
+    grade: Grade::Likely,
+    shown_by: CROWDED_CPUS,
+    ruled_out_by: &[fact("a backlog waited for the syncs of a congested drive", |run| {
+        run.is_behind() && drive::CONGESTED.holds(run) && super::replication::waits_for_syncs(run)
+    })],
+    sentence: |run| cpus(run, ": threads had to queue for one, despite some idle time"),
+    #[cfg(test)]
+    example: || {
+        late(|it| {
+            it.usage.busy = Some(0.6);
+            it.usage.waiting = Some(0.5);
+        })
+    },
+    ..CPUS
+};
+
+const OWN_BROKERS: Limit = Limit {
+    name: "own_brokers",
+    shown_by: drive::CLEARED,
+    ruled_out_by: &[CROWDED_CPUS],
+    sentence: |run| format!("ackmark's own brokers{}", drive::alone(run)),
+    remedy: |_| "--system kafka --durability fsync, to see how Kafka does on this drive".into(),
+    symptom: UNKNOWN.symptom,
+    #[cfg(test)]
+    example: cleared,
+    ..CROWDED
+};
+
+const NEIGHBOURS: Limit = Limit {
+    place: Place::Cpus,
+    shown_by: fact("the brokers queued for CPUs of which others took a tenth", |run| {
+        let usage = &run.seen.usage;
+        let has_queued = usage.have_brokers_queued() || run.pause() == Some(Cause::CpuContention);
+        usage.have_others_used_cpus() && has_queued
+    }),
+    ruled_out_by: &[
+        SPENT_QUOTA,
+        fact("a timer kept its time while the load stood still", |run| {
+            run.is_behind() && run.seen.standstill.is_some_and(|it| it.had_cpus)
+        }),
+    ],
+    explains: Some(|run, row| match row.place {
+        Place::Cpus => true,
+        // Late wake-ups also make syncs look slow.
+        Place::Drive => {
+            row.grade == Grade::Likely && !run.is_behind() && !run.seen.outside.is_disk_bound
+        }
+        _ => {
+            row.name == UNKNOWN.name
+                || (row.name == clients::GENERATOR.name && CROWDED_CPUS.holds(run))
+        }
+    }),
+    sentence: |_| "other processes, behind which the brokers queued for a CPU".into(),
+    remedy: |_| "stop the other processes on these CPUs, and repeat".into(),
+    #[cfg(test)]
+    example: || {
+        behind(|it| {
+            it.usage.busy = Some(1.0);
+            it.usage.other_processes = 0.6;
+        })
+    },
+    ..NEIGHBOUR
+};
+
+fn sharers(run: &Shortfall<'_>) -> &'static str {
+    if run.seen.usage.is_beside_load_generator {
+        ", which three brokers and the load generator share"
+    } else if run.shows_machine() {
+        ""
+    } else {
+        ", which holds the load generator back"
+    }
+}
+
+fn cpus(run: &Shortfall<'_>, remark: &str) -> String {
+    let is_untested = run.seen.lateness.is_some() && run.seen.control.is_none();
+    let drive =
+        if is_untested { ". The drive alone was not tested".into() } else { drive::alone(run) };
+    format!("the CPUs{}{remark}{drive}", sharers(run))
+}

@@ -1,0 +1,390 @@
+//! The limits of the drive, and of the share of it that these processes get.
+
+#[cfg(test)]
+use super::tests::{SMALL_WRITES, behind, full, late, lost, stalled};
+use super::{Fact, Grade, Limit, MEASURED, NEIGHBOUR, Recurs, UNKNOWN, cpus, fact, replication};
+use crate::analysis::results::stalls::Cause;
+use crate::survey::judge::queues::Remainder;
+use crate::survey::judge::shortfall::{Place, Shortfall};
+use crate::survey::judge::wait::Wait;
+use crate::survey::judge::{DRIVE_CONGESTED, DRIVE_FULL, LATE_SHARE_MAX, SATURATED};
+use crate::survey::slices::OTHER_WRITES;
+use crate::survey::stored::Record;
+use crate::survey::summary::{number, percent};
+
+pub(super) const ROWS: &[Limit] = &[
+    ERRORS,
+    IGNORED_SYNCS,
+    IO_LIMIT,
+    BANDWIDTH,
+    IOPS,
+    IDLE_SYNCS,
+    CONGESTION,
+    LOADED_SYNCS,
+    IO_LIMIT_AS_DRIVE,
+    IOPS_AS_BANDWIDTH,
+    OTHER_WRITER,
+    NEIGHBOURS,
+];
+
+pub(in crate::survey) const FOR_IGNORED_SYNCS: &str =
+    "use a directory whose syncs reach the drive; in a container, mount a volume";
+/// A drive that is busy for less of the time is not what a synced load queues for. The value is a convention.
+const IDLE_UTILISATION: f64 = 0.3;
+/// A reader lengthens each wait once it takes this share of what the drive has left. The
+/// value is a convention.
+const READ_SHARE: f64 = 0.5;
+/// Writes have queued if they take so many times as long as a probe's. The value is a convention.
+const QUEUED_FACTOR: f64 = 10.0;
+
+pub(super) const BYTES_FULL: Fact = fact("the load needs 90 % of the drive's speed", |run| {
+    let seen = run.seen;
+    let needed = run.record.copies() as f64 * seen.stored_bytes_per_s * seen.usage.writes_per_byte;
+    let would_fit = seen.usage.drive_bytes_per_s_max > Some(needed) && !seen.drive.has_grown();
+    if would_fit && is_held_in_fetches(run) {
+        return false;
+    }
+    let is_at_speed = seen.sustained.is_some() && seen.drive_share >= Some(SATURATED);
+    let has_queued = match OUT_OF_REQUESTS.holds(run) {
+        true => is_at_speed,
+        false => {
+            seen.drive.has_grown() || (is_at_speed && run.is_behind() && !seen.waits_for_fetches)
+        }
+    };
+    seen.fills_drive || has_queued
+});
+const OUT_OF_REQUESTS: Fact = fact("small writes queued in the drive at a flat rate", |run| {
+    let is_capped = run.seen.is_at_request_cap && run.seen.sync_ms > 0.0;
+    (is_capped || run.seen.sustained.is_some_and(|limit| limit.is_of_requests()))
+        && !is_held_in_fetches(run)
+        && matches!(run.pause(), None | Some(Cause::Device | Cause::CpuContention))
+        && !run.waited_by_design()
+        && !run.seen.waits_for_fetches
+});
+const AT_IO_LIMIT: Fact =
+    fact("the cgroup's I/O limit was 90 % used, or caused the stalls", |run| {
+        run.seen.usage.write_limit_share() >= Some(DRIVE_FULL)
+            || run.pause() == Some(Cause::DiskLimit)
+    });
+pub(super) const FULLER: Fact = fact("the drive was full", |run| {
+    let is_full = [BYTES_FULL, OUT_OF_REQUESTS, AT_IO_LIMIT].iter().any(|fact| fact.holds(run));
+    is_full && run.waited_at(Place::Drive) && !cpus::FULLER.holds(run)
+});
+pub(super) const CONGESTED: Fact =
+    fact("the drive wrote 65 % of its speed, or large writes queued", |run| {
+        let is_near_speed = run.seen.drive_share >= Some(DRIVE_CONGESTED)
+            && (run.is_behind() || run.seen.sync_ms > 0.0);
+        is_near_speed || have_writes_queued(run)
+    });
+pub(super) const CLEARED: Fact =
+    fact("plain writes were fast enough", |run| run.seen.is_drive_cleared());
+/// A sync's time includes that of its thread on a run queue, so only the control can accuse the drive then.
+const LATE_WAKE_UPS: Fact = fact("late records also queued for a CPU", |run| {
+    !run.is_behind() && cpus::CROWDED_CPUS.holds(run)
+});
+
+const ERRORS: Limit = Limit {
+    name: "drive_errors",
+    grade: Grade::Reported,
+    shown_by: fact("a write-back failed", |run| run.loss() == Some(Remainder::WriteError)),
+    sentence: |_| "the drive, which reported write errors".into(),
+    remedy: |_| "read the kernel's log (dmesg), and check or replace the drive".into(),
+    recurs: Recurs::Always,
+    #[cfg(test)]
+    example: || lost(Remainder::WriteError),
+    ..MEASURED
+};
+
+const IGNORED_SYNCS: Limit = Limit {
+    name: "ignored_syncs",
+    shown_by: fact("syncs did not reach the drive", |run| run.loss() == Some(Remainder::Unsynced)),
+    sentence: |_| "the file system, which ignores fsync (as a `volatile` overlay does)".into(),
+    remedy: |_| FOR_IGNORED_SYNCS.into(),
+    #[cfg(test)]
+    example: || lost(Remainder::Unsynced),
+    ..ERRORS
+};
+
+const BANDWIDTH: Limit = Limit {
+    name: "drive_bandwidth",
+    label: |run| if run.seen.drive.lag().is_some() { "disk write-back" } else { "disk" },
+    place: Place::Drive,
+    shown_by: BYTES_FULL,
+    ruled_out_by: &[cpus::FULLER],
+    sentence: |run| bandwidth(run) + &late_alone(run),
+    remedy: |run| more_bandwidth(run.record).into(),
+    symptom: |_| "the drive's bandwidth".into(),
+    recurs: Recurs::If(|run| run.seen.sustained.is_some() || AT_IO_LIMIT.holds(run)),
+    #[cfg(test)]
+    example: || full(|_| {}),
+    ..MEASURED
+};
+
+const CONGESTION: Limit = Limit {
+    grade: Grade::Likely,
+    shown_by: CONGESTED,
+    ruled_out_by: &[CLEARED, LATE_WAKE_UPS, replication::SLOW_FETCHES],
+    symptom: UNKNOWN.symptom,
+    is_eased_by_fast: true,
+    #[cfg(test)]
+    example: || behind(|it| it.drive_share = Some(0.7)),
+    ..BANDWIDTH
+};
+
+const IOPS: Limit = Limit {
+    name: "drive_iops",
+    shown_by: OUT_OF_REQUESTS,
+    ruled_out_by: &[BYTES_FULL, cpus::FULLER],
+    sentence: |run| {
+        let plateau = run.seen.sustained.map(|limit| limit.writes_per_s);
+        let writes = number(plateau.or(run.seen.usage.drive_writes_per_s).unwrap_or(0.0));
+        format!(
+            "{}: it levelled off at {writes} writes a second{}",
+            its(run, "IOPS"),
+            late_alone(run)
+        )
+    },
+    remedy: |_| "get more IOPS, or use fewer --partitions: each has its own syncs".into(),
+    symptom: |_| "the drive's limit on requests a second (IOPS)".into(),
+    #[cfg(test)]
+    example: || late(|it| it.sustained = Some(SMALL_WRITES)),
+    ..BANDWIDTH
+};
+
+const IOPS_AS_BANDWIDTH: Limit = Limit {
+    shown_by: fact("the bandwidth was short, and halves with the size of the writes", |run| {
+        run.seen.is_capped_by_requests || run.seen.is_at_request_cap
+    }),
+    ruled_out_by: &[IO_LIMIT_AS_DRIVE.shown_by],
+    explains: Some(|_, row| row.name == BANDWIDTH.name),
+    sentence: |run| its(run, "IOPS") + ": with writes of 128 KiB it reaches only half its MB/s",
+    remedy: |_| "get more IOPS, or a drive for each broker".into(),
+    #[cfg(test)]
+    example: || full(|it| it.is_capped_by_requests = true),
+    ..IOPS
+};
+
+const IO_LIMIT: Limit = Limit {
+    name: "disk_limit",
+    shown_by: AT_IO_LIMIT,
+    ruled_out_by: &[],
+    sentence: |run| {
+        let limits = run.seen.usage.write_limits;
+        let bytes = limits.bytes_per_s.map(|most| format!("{} MB/s", number(most / 1e6)));
+        let writes = limits.writes_per_s.map(|most| format!("{most} IOPS"));
+        match bytes.into_iter().chain(writes).reduce(|first, second| first + " and " + &second) {
+            Some(amount) => format!("the cgroup's I/O limit of {amount}, and not the drive"),
+            None => {
+                "a cgroup's I/O limit, or something else that holds writes back above the drive"
+                    .into()
+            }
+        }
+    },
+    remedy: |_| Cause::DiskLimit.advice().into(),
+    symptom: UNKNOWN.symptom,
+    #[cfg(test)]
+    example: || stalled(Cause::DiskLimit),
+    ..BANDWIDTH
+};
+
+const IO_LIMIT_AS_DRIVE: Limit = Limit {
+    shown_by: fact("the drive seemed slow, but was near the cgroup's limit or idle", |run| {
+        let seen = run.seen;
+        let is_synced = seen.sync_ms > 0.0;
+        // A container cannot read the limits of the groups above its own.
+        let is_idle = seen.usage.drive_utilisation.is_some_and(|share| share < IDLE_UTILISATION);
+        let is_held_back = seen.is_drive_throttled
+            || (is_synced && is_idle && CONGESTED.holds(run) && run.is_behind());
+        let is_short = BYTES_FULL.holds(run) || CONGESTED.holds(run);
+        (is_short && is_held_back) || seen.usage.write_limit_share() >= Some(DRIVE_CONGESTED)
+    }),
+    explains: Some(|_, row| {
+        row.name == BANDWIDTH.name || (row.place == Place::Drive && row.grade == Grade::Likely)
+    }),
+    #[cfg(test)]
+    example: || full(|it| it.is_drive_throttled = true),
+    ..IO_LIMIT
+};
+
+const IDLE_SYNCS: Limit = Limit {
+    name: "drive_syncs",
+    label: |_| "disk syncs",
+    grade: Grade::Inherent,
+    shown_by: fact("the idle drive's syncs miss the limit, or fill the fetch cycle", |run| {
+        replication::is_idle_wait_too_long(run, run.seen.sync_ms)
+    }),
+    ruled_out_by: &[],
+    sentence: |run| {
+        let control = match fast_alone(run) {
+            Some(words) => format!(". A replicated write waits for several syncs; {words}"),
+            None => late_alone(run),
+        };
+        let times = [
+            (run.record.drive.sync_ms(), "before the load"),
+            (run.seen.cycle.sync_ms, "under load"),
+        ];
+        let times =
+            times.into_iter().filter_map(|(ms, when)| Some(format!(", {} ms {when}", number(ms?))));
+        its(run, "sync latency") + &String::from_iter(times) + &control
+    },
+    remedy: |_| "use a drive with faster syncs, such as NVMe with power-loss protection".into(),
+    recurs: Recurs::If(|run| run.seen.outside.is_always_late),
+    #[cfg(test)]
+    example: || late(|it| it.sync_ms = 10.0),
+    ..CONGESTION
+};
+
+const LOADED_SYNCS: Limit = Limit {
+    grade: Grade::Likely,
+    shown_by: fact("records or followers mostly waited for syncs", |run| match run.is_behind() {
+        true => replication::waits_for_syncs(run),
+        false => run.seen.wait == Some(Wait::Disk) || run.seen.is_drive_at_fault(),
+    }),
+    ruled_out_by: &[CONGESTED, CLEARED, LATE_WAKE_UPS],
+    remedy: |run| match run.is_behind() {
+        true => "use more --partitions, or a faster drive".into(),
+        false => more_bandwidth(run.record).into(),
+    },
+    #[cfg(test)]
+    example: || late(|it| it.wait = Some(Wait::Disk)),
+    ..IDLE_SYNCS
+};
+
+const OTHER_WRITER: Limit = Limit {
+    place: Place::Drive,
+    shown_by: fact("another writer caused the stalls", |run| {
+        run.pause() == Some(Cause::OtherWriter)
+    }),
+    sentence: |_| "other processes, which used the drive while the records waited for it".into(),
+    remedy: |_| "stop the other processes on this drive, or give the brokers their own".into(),
+    #[cfg(test)]
+    example: || stalled(Cause::OtherWriter),
+    ..NEIGHBOUR
+};
+
+const NEIGHBOURS: Limit = Limit {
+    shown_by: fact("the drive seemed slow while others wrote or read much of it", |run| {
+        has_writer(run) || has_reader(run)
+    }),
+    ruled_out_by: &[AT_IO_LIMIT],
+    explains: Some(|run, row| match row.place {
+        // A reader adds no dirty pages and no files, so the stalls of those keep their own row.
+        Place::Drive => {
+            has_writer(run)
+                || matches!(run.pause(), None | Some(Cause::Device))
+                || BYTES_FULL.holds(run)
+        }
+        // A follower's appends to the page cache wait behind another's dirty pages.
+        Place::Replication => row.grade == Grade::Likely && has_writer(run),
+        _ => row.name == UNKNOWN.name,
+    }),
+    #[cfg(test)]
+    example: || full(|it| it.usage.other_read_bytes_per_s = 60e6),
+    ..OTHER_WRITER
+};
+
+/// Only ackmark's followers show where their time went.
+fn is_held_in_fetches(run: &Shortfall<'_>) -> bool {
+    run.seen.cycle.syncing.is_some() && replication::SLOW_FETCHES.holds(run)
+}
+
+/// Whether the followers' writes took far longer than a probe's, as they do once a burst is spent.
+fn have_writes_queued(run: &Shortfall<'_>) -> bool {
+    let unqueued_ms = run.seen.sync_ms + run.record.drive.write_ms();
+    let is_slow = run.seen.cycle.sync_ms > Some(QUEUED_FACTOR * unqueued_ms);
+    run.is_behind() && replication::waits_for_syncs(run) && is_slow
+}
+
+fn has_writer(run: &Shortfall<'_>) -> bool {
+    let written = run.seen.usage.other_write_bytes_per_s;
+    let speed = run.record.lasting_disk_speed().unwrap_or(0.0);
+    // Less does not occupy a fast drive for long enough to move a p99, or to delay every record.
+    let share = if run.seen.outside.is_always_late { 1.0 } else { LATE_SHARE_MAX };
+    written > OTHER_WRITES.limit.max(share * speed)
+}
+
+fn has_reader(run: &Shortfall<'_>) -> bool {
+    let usage = &run.seen.usage;
+    let Some(left) = usage.drive_bytes_per_s_max else { return false };
+    let read = usage.other_read_bytes_per_s / run.record.devices.max(1) as f64;
+    if BYTES_FULL.holds(run) {
+        let needed = run.record.copies() as f64 * run.seen.stored_bytes_per_s;
+        return read > (needed - left).max((1.0 - DRIVE_FULL) * left);
+    }
+    let takes_requests = usage.drive_writes_per_s.is_some_and(|own| usage.other_reads_per_s > own);
+    let is_always_queued = usage.drive_utilisation >= Some(DRIVE_FULL) && run.pause().is_none();
+    read > READ_SHARE * left || (takes_requests && is_always_queued)
+}
+
+pub(in crate::survey) fn more_bandwidth(record: &Record) -> &'static str {
+    if record.drive.is_throttled() {
+        Cause::DiskLimit.advice()
+    } else if record.copies() > 1 {
+        "use a faster drive, or a drive for each broker"
+    } else {
+        "use a faster drive"
+    }
+}
+
+/// `the drive's IOPS`, or `the IOPS of sdb (broker 2)` if that one is slower than the others.
+fn its(run: &Shortfall<'_>, property: &str) -> String {
+    match Vec::from_iter(run.record.drive.slow_devices())[..] {
+        [(slow, _)] => format!("the {property} of {}", slow.label()),
+        _ => format!("the drive's {property}"),
+    }
+}
+
+fn bandwidth(run: &Shortfall<'_>) -> String {
+    let Shortfall { record, seen, .. } = run;
+    let own_share = seen.sustained.map_or(1.0, |it| it.own_bytes_per_s() / it.bytes_per_s);
+    let copies = record.copies();
+    let needed = copies as f64 * seen.stored_bytes_per_s;
+    let needs_most =
+        seen.usage.drive_bytes_per_s_max.is_some_and(|it| needed > DRIVE_CONGESTED * it);
+    let remark = match record.drive.amplification() {
+        written @ 2.0.. => format!("; it wrote {written} bytes for each byte of a file"),
+        _ if own_share < DRIVE_CONGESTED => {
+            format!(", of which the logs got only {}", percent(own_share))
+        }
+        _ if copies > 1 && needs_most => {
+            format!("; {copies} copies of the load need {} MB/s", number(needed / 1e6))
+        }
+        _ if seen.drive_share < Some(DRIVE_CONGESTED) && have_writes_queued(run) => {
+            ", which is lower for these synced writes than in its probes".to_owned()
+        }
+        _ => String::new(),
+    };
+    its(run, "bandwidth") + &remark
+}
+
+/// A sentence on the plain writes, if there were any.
+pub(super) fn alone(run: &Shortfall<'_>) -> String {
+    match fast_alone(run) {
+        Some(words) => format!(". The drive alone is fast enough: {words}"),
+        None => late_alone(run),
+    }
+}
+
+fn fast_alone(run: &Shortfall<'_>) -> Option<String> {
+    let control = run.seen.control.filter(|it| it.late_share <= LATE_SHARE_MAX)?;
+    Some(format!(
+        "without brokers, the same writes and syncs (for {} s) had a p99 of {} ms",
+        control.seconds,
+        number(control.p99_ms)
+    ))
+}
+
+/// The same sentence only if they missed the limit, since they may have missed rare stalls.
+pub(super) fn late_alone(run: &Shortfall<'_>) -> String {
+    let control = run.seen.control.filter(|it| it.late_share > LATE_SHARE_MAX);
+    let Some((control, lateness)) = control.zip(run.seen.lateness.as_ref()) else {
+        return String::new();
+    };
+    format!(
+        ". {} brokers, {} of the same writes and syncs (for {} s) took over {} ms",
+        if run.seen.is_drive_at_fault() { "Even without" } else { "Without" },
+        percent(control.late_share),
+        control.seconds,
+        lateness.limit_ms
+    )
+}

@@ -1,0 +1,206 @@
+//! The one table of limits, for runs at full speed, verdicts and capacities.
+//!
+//! A row applies if the records may have waited at its place, its evidence is there, and nothing rules
+//! it out. Those with the strongest grade of evidence are named. Their order in the table decides only
+//! which is named first. `docs/reference/limits.md` is generated from it.
+
+mod clients;
+mod cluster;
+mod cpus;
+mod drive;
+mod replication;
+mod stalls;
+#[cfg(test)]
+mod tests;
+
+pub(in crate::survey) use self::cluster::{BROKER, FETCH_QUOTA};
+pub(in crate::survey) use self::drive::{FOR_IGNORED_SYNCS, more_bandwidth};
+use super::DRIVE_CONGESTED;
+use super::shortfall::{Place, Shortfall};
+use super::wait::Wait;
+use crate::survey::summary::number;
+
+const TABLE: [&[Limit]; 6] =
+    [cluster::ROWS, clients::ROWS, drive::ROWS, cpus::ROWS, replication::ROWS, stalls::ROWS];
+const NAMED_MAX: usize = 2;
+
+type Test = fn(&Shortfall<'_>) -> bool;
+type Words = fn(&Shortfall<'_>) -> String;
+
+/// Something that a run can show.
+#[derive(Clone, Copy, Debug)]
+struct Fact {
+    #[cfg_attr(not(test), expect(dead_code, reason = "a test writes it into the manual"))]
+    words: &'static str,
+    test: Test,
+}
+
+const fn fact(words: &'static str, test: Test) -> Fact {
+    Fact { words, test }
+}
+
+impl Fact {
+    fn holds(&self, run: &Shortfall<'_>) -> bool {
+        (self.test)(run)
+    }
+}
+
+/// The strongest evidence comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Grade {
+    /// The kernel or the brokers said so.
+    Reported,
+    /// The load did not reach the brokers as planned, so it cannot have met their limit.
+    Client,
+    /// A resource was measured at its limit, or the records were seen to wait for it.
+    Measured,
+    /// The wait would be too long even on an idle machine.
+    Inherent,
+    /// The time went there, although nothing was full.
+    Likely,
+}
+
+/// Whether a search may take one failure at this limit as final.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Recurs {
+    Always,
+    Perhaps,
+    /// In a whole run that was late throughout, or in any run without a pause that passes this test.
+    If(Test),
+}
+
+/// One row. Several may share a name.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::survey) struct Limit {
+    /// Its name in `survey.json`, and in the column "limited by" of a run at full speed.
+    pub(in crate::survey) name: &'static str,
+    pub(super) label: fn(&Shortfall<'_>) -> &'static str,
+    grade: Grade,
+    place: Place,
+    shown_by: Fact,
+    ruled_out_by: &'static [Fact],
+    /// Set in a row that says why another row's resource was short. It is named only in that one's stead.
+    explains: Option<fn(&Shortfall<'_>, &Limit) -> bool>,
+    pub(super) sentence: Words,
+    /// It is empty if nothing is known to help.
+    pub(super) remedy: Words,
+    pub(super) symptom: Words,
+    /// Why the shortfall may not be the cluster's, which leaves the verdict open.
+    pub(super) excuse: fn(&Shortfall<'_>) -> Option<String>,
+    pub(super) recurs: Recurs,
+    /// The preset `fast` saves syncs, fetch cycles, allocation and bursts of write-back, but writes no less.
+    pub(super) is_eased_by_fast: bool,
+    /// Whether a lighter load would meet it just the same.
+    pub(super) ignores_load: Test,
+    #[cfg(test)]
+    example: fn() -> super::evidence::Evidence,
+}
+
+/// It is named if no row applies, and has the defaults of all rows.
+const UNKNOWN: Limit = Limit {
+    name: "unknown",
+    label: |_| "unclear",
+    grade: Grade::Likely,
+    place: Place::Anywhere,
+    shown_by: fact("no other row applies", |_| true),
+    ruled_out_by: &[],
+    explains: None,
+    sentence: ruled_out,
+    remedy: |run| match run.seen.wait {
+        Some(Wait::Window) => {
+            "save the brokers requests with a larger --batch-size and --linger".into()
+        }
+        _ if run.shows_machine() => String::new(),
+        _ => "repeat while you watch the brokers' CPUs, disks and network".into(),
+    },
+    symptom: |run| run.symptom(),
+    excuse: |_| None,
+    recurs: Recurs::Perhaps,
+    is_eased_by_fast: true,
+    ignores_load: |run| run.loss().is_some() || run.has_failed_over(),
+    #[cfg(test)]
+    example: || tests::behind(|_| {}),
+};
+
+const MEASURED: Limit = Limit {
+    grade: Grade::Measured,
+    recurs: Recurs::If(|_| false),
+    is_eased_by_fast: false,
+    ..UNKNOWN
+};
+
+/// The part that the rows on other processes share.
+const NEIGHBOUR: Limit = Limit {
+    name: "other_processes",
+    excuse: |_| Some("it fell short while other processes used the machine".into()),
+    ..MEASURED
+};
+
+impl Limit {
+    fn applies(&self, run: &Shortfall<'_>) -> bool {
+        run.waited_at(self.place)
+            && self.shown_by.holds(run)
+            && !self.ruled_out_by.iter().any(|fact| fact.holds(run))
+    }
+
+    /// Whether the load generator could not offer the load, for another reason than a passing one.
+    pub(super) fn bounds_generator(&self) -> bool {
+        self.grade == Grade::Client && !matches!(self.recurs, Recurs::Perhaps)
+    }
+
+    pub(in crate::survey) fn is_of_producers(&self) -> bool {
+        self.name == clients::PRODUCERS.name
+    }
+}
+
+fn rows() -> impl Iterator<Item = &'static Limit> {
+    TABLE.into_iter().flatten()
+}
+
+/// The one or two rows that explain `run`.
+pub(super) fn of(run: &Shortfall<'_>) -> Vec<&'static Limit> {
+    let (mut found, explaining): (Vec<&Limit>, Vec<&Limit>) =
+        rows().filter(|row| row.applies(run)).partition(|row| row.explains.is_none());
+    match found.iter().map(|row| row.grade).min() {
+        Some(strongest) => found.retain(|row| row.grade == strongest),
+        None => found.push(&UNKNOWN),
+    }
+    let mut named: Vec<&'static Limit> = Vec::new();
+    for row in found {
+        let is_behind_it = |other: &&Limit| other.explains.is_some_and(|test| test(run, row));
+        let causes = Vec::from_iter(explaining.iter().copied().filter(is_behind_it));
+        for row in if causes.is_empty() { vec![row] } else { causes } {
+            if named.len() < NAMED_MAX && named.iter().all(|known| known.name != row.name) {
+                named.push(row);
+            }
+        }
+    }
+    // What leaves the verdict open must be dealt with first.
+    named.sort_by_key(|row| (row.excuse)(run).is_none());
+    named
+}
+
+fn ruled_out(run: &Shortfall<'_>) -> String {
+    let seen = run.seen;
+    if !run.shows_machine() {
+        let times = seen.response_ms.zip(seen.view.fastest_response_ms).map(|(mean, least)| {
+            format!(
+                ". Responses took {} ms on average, and {} at best",
+                number(mean),
+                number(least)
+            )
+        });
+        let lead =
+            "not visible to a client. No quota throttled the load, and no single broker stood out";
+        return lead.to_owned() + &times.unwrap_or_default();
+    }
+    let has_cpus = seen.usage.busy.is_some() && !seen.usage.are_cpus_saturated();
+    let has_bandwidth = seen.drive_share.is_some_and(|share| share < DRIVE_CONGESTED);
+    let spare = match (has_cpus, has_bandwidth) {
+        (true, true) => ". Neither the CPUs nor the drive's bandwidth was used up",
+        (true, false) => ". The CPUs were not used up",
+        (false, true) => ". The drive's bandwidth was not used up",
+        (false, false) => "",
+    };
+    format!("not found{spare}")
+}

@@ -1,0 +1,190 @@
+//! The limits between the leaders and their followers.
+
+#[cfg(test)]
+use super::tests::{behind, late, read_late, unseen_followers};
+use super::{Fact, Grade, Limit, MEASURED, Recurs, UNKNOWN, clients, cpus, fact};
+use crate::survey::judge::lateness::ReadWait;
+use crate::survey::judge::outcome::Reason;
+use crate::survey::judge::queues::Lag;
+use crate::survey::judge::shortfall::{Place, Shortfall};
+use crate::survey::judge::wait::Wait;
+use crate::survey::summary::number;
+
+pub(super) const ROWS: &[Limit] =
+    &[DISTANCE, DISTANCE_UNDER_LOAD, NETWORK, FETCHERS, HIGH_WATERMARK, FOLLOWERS_OR_CONSUMERS];
+
+pub(super) const FOR_DISTANCE: &str = "put less distance between the nodes";
+/// A wait of this share of a fetch cycle limits it alone. Fitted on throttled disks and links.
+const MOST: f64 = 0.6;
+/// A sync and a round trip are both named if each is this share of their sum.
+const PART: f64 = 1.0 - MOST;
+/// The consumers' lag has then risen over several periods of ten seconds.
+pub(super) const IF_LAG_ROSE: Recurs =
+    Recurs::If(|run| run.seen.consumers.has_grown() && run.seen.flaw.is_none());
+
+pub(super) const UNSEEN_FOLLOWERS: Fact =
+    fact("Kafka's followers may have lagged under acks=1", |run| {
+        run.is_behind() && run.shows_machine() && run.seen.may_followers_lag()
+    });
+pub(super) const SLOW_FETCHES: Fact =
+    fact("followers fell behind, and not in their syncs", |run| {
+        let has_lagged = matches!(run.reason, Reason::Lag(Lag::Followers | Lag::LeftIsr));
+        (has_lagged || (run.is_behind() && run.seen.waits_for_fetches)) && !waits_for_syncs(run)
+    });
+const IN_TRANSIT: Fact = fact("transfers between hosts took most of the time", |run| {
+    run.seen.wait == Some(Wait::Transfer)
+        || (run.is_behind() && run.seen.cycle.in_transit >= Some(MOST))
+});
+const LONG_CYCLE: Fact = fact("round trips and loaded syncs fill the fetch cycle", |run| {
+    fills_loaded_cycle(run, run.seen.round_trip_ms)
+});
+
+const DISTANCE: Limit = Limit {
+    name: "distance",
+    label: |_| "network",
+    grade: Grade::Inherent,
+    place: Place::Replication,
+    shown_by: fact(
+        "round trips between the nodes miss the limit, or fill the fetch cycle",
+        |run| {
+            let has_waited = !run.is_behind() && run.seen.wait == Some(Wait::Distance);
+            has_waited || is_idle_wait_too_long(run, run.seen.round_trip_ms)
+        },
+    ),
+    ruled_out_by: &[clients::LINGER.shown_by],
+    sentence: |run| {
+        let effect = if run.is_behind() {
+            "a follower needs one for each fetch"
+        } else {
+            "a write needs up to three"
+        };
+        let ms = number(run.seen.round_trip_ms);
+        format!("the distance: a round trip between the nodes takes {ms} ms, and {effect}")
+    },
+    remedy: |run| match run.is_behind() {
+        true => format!("use more --partitions, or {FOR_DISTANCE}"),
+        false => FOR_DISTANCE.into(),
+    },
+    recurs: Recurs::If(|run| run.seen.outside.is_always_late),
+    is_eased_by_fast: true,
+    ignores_load: |run| !run.is_behind() && run.waited_by_design(),
+    #[cfg(test)]
+    example: || late(|it| it.round_trip_ms = 20.0),
+    ..MEASURED
+};
+
+const DISTANCE_UNDER_LOAD: Limit = Limit {
+    grade: Grade::Likely,
+    shown_by: LONG_CYCLE,
+    ruled_out_by: &[],
+    #[cfg(test)]
+    example: || {
+        behind(|it| {
+            it.round_trip_ms = 60.0;
+            it.cycle.sync_ms = Some(30.0);
+            it.cycle.fill_ms = Some(100.0);
+        })
+    },
+    ..DISTANCE
+};
+
+pub(super) const NETWORK: Limit = Limit {
+    name: "network",
+    shown_by: IN_TRANSIT,
+    ruled_out_by: &[cpus::CROWDED_CPUS, LONG_CYCLE],
+    sentence: |_| "the network: requests spent most of their time in transit".into(),
+    remedy: |_| "use a faster network".into(),
+    #[cfg(test)]
+    example: || behind(|it| it.cycle.in_transit = Some(0.9)),
+    ..DISTANCE_UNDER_LOAD
+};
+
+const FETCHERS: Limit = Limit {
+    name: "replication",
+    shown_by: SLOW_FETCHES,
+    ruled_out_by: &[cpus::CROWDED_CPUS, LONG_CYCLE, IN_TRANSIT],
+    sentence: |_| "the replication between the brokers: the followers fetch too slowly".into(),
+    remedy: |_| FOR_FETCHERS.into(),
+    recurs: IF_LAG_ROSE,
+    #[cfg(test)]
+    example: || behind(|it| it.waits_for_fetches = true),
+    ..NETWORK
+};
+
+const HIGH_WATERMARK: Limit = Limit {
+    name: "high_watermark",
+    grade: Grade::Inherent,
+    place: Place::Consumers,
+    shown_by: fact("records were acknowledged in time and committed late", |run| {
+        !run.is_behind() && run.seen.read_wait() != Some(ReadWait::Fetches)
+    }),
+    sentence: |run| {
+        let doubt = if run.seen.read_wait() == Some(ReadWait::Either) { "probably " } else { "" };
+        format!(
+            "{doubt}the followers. Even under acks=1, consumers get a record only once the ISR has \
+             it (the high watermark), and {}",
+            late_commits(run).0
+        )
+    },
+    remedy: |run| late_commits(run).1.into(),
+    #[cfg(test)]
+    example: || read_late(ReadWait::HighWatermark),
+    ..MEASURED
+};
+
+const FOLLOWERS_OR_CONSUMERS: Limit = Limit {
+    grade: Grade::Inherent,
+    place: Place::Consumers,
+    shown_by: UNSEEN_FOLLOWERS,
+    ruled_out_by: &[fact("syncs and round trips fill the fetch cycle", |run| {
+        is_idle_wait_too_long(run, run.seen.sync_ms + run.seen.round_trip_ms)
+    })],
+    sentence: |_| {
+        "the followers or the consumers. Under acks=1, a client cannot tell which were slow".into()
+    },
+    remedy: |_| "repeat with --acks all, which tells slow followers from slow consumers".into(),
+    #[cfg(test)]
+    example: unseen_followers,
+    ..UNKNOWN
+};
+
+const FOR_FETCHERS: &str =
+    "check the network between the brokers, or use more --partitions and replica fetchers";
+
+/// Whether an idle sync and a round trip together explain the run, and `part_ms` is much of their sum.
+pub(super) fn is_idle_wait_too_long(run: &Shortfall<'_>, part_ms: f64) -> bool {
+    let seen = run.seen;
+    let sum_ms = seen.sync_ms + seen.round_trip_ms;
+    let is_too_long =
+        if run.is_behind() { seen.cycle.is_filled_by(sum_ms) } else { seen.is_slow_when_idle() };
+    run.shows_machine() && is_too_long && part_ms >= PART * sum_ms
+}
+
+/// The same for a backlog, with the time that the followers' syncs took in it.
+fn fills_loaded_cycle(run: &Shortfall<'_>, part_ms: f64) -> bool {
+    let Some(sync_ms) = run.seen.cycle.sync_ms else { return false };
+    let sum_ms = sync_ms + run.seen.round_trip_ms;
+    run.is_behind() && run.seen.cycle.is_filled_by(sum_ms) && part_ms >= PART * sum_ms
+}
+
+pub(super) fn waits_for_syncs(run: &Shortfall<'_>) -> bool {
+    let cycle = &run.seen.cycle;
+    let is_part = cycle.sync_ms.is_some_and(|ms| fills_loaded_cycle(run, ms));
+    !run.seen.waits_for_fetches
+        && run.seen.sync_ms > 0.0
+        && (cycle.syncing >= Some(MOST) || is_part)
+}
+
+/// Why the high watermark was late, and what acts on that.
+fn late_commits(run: &Shortfall<'_>) -> (String, &'static str) {
+    match &run.seen.lateness {
+        _ if run.seen.is_distant() => {
+            (format!("a round trip takes {} ms", number(run.seen.round_trip_ms)), FOR_DISTANCE)
+        }
+        Some(it) if it.p50_ms < Some(it.limit_ms) => (
+            format!("at times that took up to {} ms", number(it.worst_ms)),
+            "look for pauses of the followers, and check the network between the brokers",
+        ),
+        _ => ("that was slow all along".into(), FOR_FETCHERS),
+    }
+}

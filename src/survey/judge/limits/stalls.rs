@@ -1,0 +1,89 @@
+//! The limits that the samples of the stalls name. Their names and remedies are those of the causes.
+
+#[cfg(test)]
+use super::tests::{behind, stalled};
+use super::{Grade, Limit, MEASURED, drive, fact};
+use crate::analysis::results::stalls::Cause;
+use crate::survey::judge::shortfall::{Place, Shortfall};
+use crate::survey::summary::number;
+
+/// The row of a cause, with what it waits for in an operator's words.
+macro_rules! stall {
+    ($cause:ident, $kind:ident, $words:literal) => {
+        Limit {
+            name: Cause::$cause.name(),
+            shown_by: fact("it caused the stalls", |run| run.pause() == Some(Cause::$cause)),
+            sentence: |run| sentence(run, $words),
+            #[cfg(test)]
+            example: || stalled(Cause::$cause),
+            ..$kind
+        }
+    };
+}
+
+pub(super) const ROWS: &[Limit] = &[
+    HUNG,
+    DEVICE,
+    stall!(Checkpoint, OF_DRIVE, "the drive, while the journal is copied into the segments"),
+    stall!(Discard, OF_FILES, "the drive, which pauses to discard (TRIM) deleted segments"),
+    stall!(SegmentWait, OF_FILES, "the drive, which is slow to provide new segment files"),
+    stall!(RollFlush, OF_FILES, "the segment size: appends wait while a full segment is flushed"),
+    stall!(WriteBack, OF_FILES, "the kernel's write-back of dirty pages, which blocks appends"),
+    stall!(FileSystem, OF_FILES, "the file system, which blocks appends from time to time"),
+    stall!(BrokerStopped, OUTSIDE, "something stopped a broker's process from time to time"),
+    stall!(FileSystemFrozen, OUTSIDE, "something froze the file system from time to time"),
+    stall!(MachinePaused, OUTSIDE, "the hypervisor, which pauses this machine from time to time"),
+    stall!(CpuStolen, STALL, "the hypervisor, which takes CPUs away from time to time"),
+    stall!(Memory, STALL, "a lack of memory"),
+    stall!(IsrChange, STALL, "changes of the ISR"),
+    stall!(Failover, STALL, "leader failovers"),
+];
+
+/// Derived: below this share of a drive's speed, half the load shortens its stalls by under 3 %.
+const IDLE_SHARE: f64 = 0.05;
+
+const STALL: Limit = Limit { ruled_out_by: &[drive::FULLER], remedy, ..MEASURED };
+const OUTSIDE: Limit = Limit { ignores_load: |_| true, ..STALL };
+const OF_DRIVE: Limit = Limit { place: Place::Drive, ..STALL };
+const OF_FILES: Limit = Limit { is_eased_by_fast: true, ..OF_DRIVE };
+
+const DEVICE: Limit = Limit {
+    ignores_load: |run| {
+        let idle = IDLE_SHARE * run.record.lasting_disk_speed().unwrap_or(0.0);
+        run.seen.has_drive_hung() || (!run.is_behind() && run.seen.carried_bytes_per_s < idle)
+    },
+    ..stall!(Device, OF_DRIVE, "the drive, which pauses from time to time")
+};
+
+const HUNG: Limit = Limit {
+    grade: Grade::Reported,
+    place: Place::Anywhere,
+    shown_by: fact("the drive completed nothing for seconds", |run| {
+        run.is_behind() && run.loss().is_none() && run.seen.has_drive_hung()
+    }),
+    ruled_out_by: &[],
+    #[cfg(test)]
+    example: || behind(|it| it.write_back_pause_s = 10.0),
+    ..DEVICE
+};
+
+fn sentence(run: &Shortfall<'_>, cause: &str) -> String {
+    let length = match (&run.seen.lateness, run.seen.standstill) {
+        (Some(late), _) => format!("; records waited up to {} ms", number(late.worst_ms)),
+        (_, Some(still)) => format!("; nothing was acknowledged for at least {} s", still.seconds),
+        (None, None) => String::new(),
+    };
+    format!("{cause}{length}{}", drive::late_alone(run))
+}
+
+fn remedy(run: &Shortfall<'_>) -> String {
+    let words = match run.stalls().unwrap_or(Cause::Unknown) {
+        Cause::FileSystem if !run.seen.system.profile().has_own_brokers => {
+            "try another file system"
+        }
+        Cause::CpuStolen => Cause::MachinePaused.advice(),
+        Cause::RollFlush => "lower segment_bytes (Kafka's log.segment.bytes) with --set",
+        cause => cause.advice(),
+    };
+    words.to_owned()
+}

@@ -1,0 +1,121 @@
+//! The lines on what was busy: the CPUs, the drive and the network.
+
+use super::lines::{Line, stacked};
+use crate::survey::judge::usage::Usage;
+use crate::survey::judge::wait::round_trip_ns;
+use crate::survey::stored::{Record, Survey};
+use crate::survey::summary::{number, percent};
+
+/// A smaller share of the CPUs is not worth its words, and neither is the second of a drive's bytes.
+const CPU_SHARE_SHOWN: f64 = 0.02;
+const DRIVE_SHARE_SHOWN: f64 = 0.15;
+/// Derived: a synced write adds two partial blocks, and a few in the file system's journal.
+const OVERHEAD_BYTES_MAX: f64 = 32_768.0;
+
+pub(super) fn lines(survey: &Survey, usage: &Usage) -> Vec<Line> {
+    let record = &survey.record;
+    let generator = usage
+        .load_generator
+        .map(|share| format!("the load generator used {} of one CPU", percent(share * usage.cpus)));
+    if let Some(cluster) = &record.cluster {
+        let hidden = match cluster.round_trip_ms.map(number) {
+            Some(ms) => {
+                format!("the brokers are {ms} ms away; their CPUs and drives are not visible")
+            }
+            None => "the brokers' CPUs and drives are not visible from here".to_owned(),
+        };
+        return vec![("Usage", stacked(generator.into_iter().chain([hidden])))];
+    }
+    if !survey.is_on_hosts() {
+        return vec![("CPUs", cpus(usage)), ("Drive", drive(record, usage))];
+    }
+    let brokers = usage
+        .brokers
+        .map(|share| format!("the busiest broker used {} of its host's", percent(share)));
+    let network = format!(
+        "{} MB/s to the leaders, and twice that to their followers; round trips of up to {} ms",
+        number(usage.sent_bytes_per_s / 1e6),
+        number(round_trip_ns(survey) as f64 / 1e6)
+    );
+    vec![
+        ("CPUs", stacked(brokers.into_iter().chain(generator))),
+        ("Drive", drive(record, usage)),
+        ("Network", Some(network)),
+    ]
+}
+
+fn cpus(usage: &Usage) -> Option<String> {
+    let busy = usage.busy?;
+    let own = [("brokers", usage.brokers?), ("load generator", usage.load_generator?)];
+    let rest = busy - own[0].1 - own[1].1 - usage.stolen;
+    let others = [("others", rest), ("steal", usage.stolen)];
+    let shown =
+        own.into_iter().chain(others.into_iter().filter(|(_, share)| *share >= CPU_SHARE_SHOWN));
+    let parts = Vec::from_iter(shown.map(|(name, share)| format!("{name} {:.0} %", 100.0 * share)));
+    let remark = match usage.cpu_quota {
+        Some(quota) if quota < usage.cpus => {
+            let used = percent((usage.used_cpus() / quota).min(1.0));
+            Some(format!("the run used {used} of its quota of {} CPUs", number(quota)))
+        }
+        _ if usage.are_cpus_saturated() => None,
+        _ if usage.are_cpus_crowded() => Some(format!(
+            "some thread was queued for a CPU {} of the time",
+            percent(usage.waiting?)
+        )),
+        _ if usage.is_idle_time_taken() => {
+            Some("the brokers seldom had to wait for the others".to_owned())
+        }
+        _ => None,
+    };
+    stacked([format!("{:.0} % busy: {}", 100.0 * busy, parts.join(", "))].into_iter().chain(remark))
+}
+
+fn drive(record: &Record, usage: &Usage) -> Option<String> {
+    let megabytes = |bytes: f64| number(bytes / 1e6);
+    let speed = usage.drive_bytes_per_s_max?;
+    let most = megabytes(speed);
+    let Some(written) = usage.drive_bytes_per_s else {
+        return Some(format!("can write {most} MB/s; its counters are not visible"));
+    };
+    let copies = record.copies() as f64 * usage.writes_per_byte.max(1.0);
+    let ours = (written - usage.other_write_bytes_per_s).max(0.0);
+    let sent = copies * usage.sent_bytes_per_s;
+    let logs = sent.min(ours);
+    let subject = match &usage.drive {
+        Some(name) if record.devices > 1 => format!("on {name}, the busiest, the load took"),
+        _ => format!("{copies:.0} copies of the load took"),
+    };
+    let others = usage.other_write_bytes_per_s + usage.other_read_bytes_per_s;
+    let is_shared = others > DRIVE_SHARE_SHOWN * speed;
+    let share = match record.drive.limiting().and_then(|it| it.write_limits.bytes_per_s) {
+        Some(limit) if record.drive.is_throttled() => {
+            format!("of the {} MB/s allowed", megabytes(limit))
+        }
+        // The probes found only what the others left.
+        _ if is_shared => "MB/s".to_owned(),
+        // A burst or a deep queue can beat the probes.
+        _ if logs > speed => format!("MB/s, where plain writes get {most}"),
+        _ => format!("of its {most} MB/s"),
+    };
+    let mut parts = vec![format!("{subject} {} {share}", megabytes(logs))];
+    if logs < sent / 2.0 {
+        parts.push("the rest is still in the page cache".to_owned());
+    } else if ours - logs > DRIVE_SHARE_SHOWN * ours {
+        let rest = megabytes(ours - logs);
+        parts.push(match ours - logs <= OVERHEAD_BYTES_MAX * usage.drive_writes_per_s? {
+            true => format!("padding and metadata took {rest}, and shrink under load"),
+            false => format!("other writes took {rest}"),
+        });
+    }
+    for (verb, bytes) in
+        [("wrote", usage.other_write_bytes_per_s), ("read", usage.other_read_bytes_per_s)]
+    {
+        if bytes > DRIVE_SHARE_SHOWN * written.max(1e6) {
+            parts.push(format!("others {verb} {}", megabytes(bytes)));
+        }
+    }
+    let utilisation =
+        usage.drive_utilisation.map(|share| format!(", %util\u{a0}{:.0}", 100.0 * share));
+    parts.push(format!("{:.0} IOPS{}", usage.drive_writes_per_s?, utilisation.unwrap_or_default()));
+    Some(parts.join("; "))
+}
