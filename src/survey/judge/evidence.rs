@@ -210,9 +210,9 @@ impl Evidence {
         let counters = usage.drive_bytes_per_s.zip(usage.drive_writes_per_s);
         let is_at_request_cap = counters.is_some_and(|(bytes, writes)| {
             // The counters also have the requests of other writers.
-            let is_own =
-                copies * run.writes_per_byte() * usage.sent_bytes_per_s >= SATURATED * bytes;
-            is_own && record.drive.is_at_request_cap(bytes / copies, writes / copies)
+            let is_own = usage.log_bytes_per_s >= Some(SATURATED * bytes);
+            let stored = (bytes / copies).min(counted.unwrap_or(f64::INFINITY));
+            is_own && record.drive.is_at_request_cap(stored, writes / copies)
         });
         let account = Account::of(run);
         Evidence {

@@ -23,8 +23,12 @@ const QUEUED_SHARE: f64 = 0.2;
 const QUEUED_PART: f64 = 0.75;
 /// Writes that exceed a limit by this factor are not subject to it, like write-back in version 1.
 const UNTHROTTLED_SHARE: f64 = 1.3;
-/// A quota that holds the processes back for this share of the time limits them. The value is a convention.
+/// A quota limits the processes if it holds them back for this share of the time, or at all while they
+/// use the second share of it. Both are conventions.
 const THROTTLED_SHARE: f64 = 0.1;
+const QUOTA_USED: f64 = 0.9;
+/// Derived: a synced write adds two partial blocks, and a few in the file system's journal.
+const OVERHEAD_BYTES_MAX: f64 = 32_768.0;
 
 /// CPU figures are shares of all `cpus`. Each figure is null where it was not seen.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -65,6 +69,8 @@ pub(in crate::survey) struct Usage {
     pub(in crate::survey) drive_bytes_per_s_max: Option<f64>,
     /// How often a journal, zero-fill or the file system has each byte of a log written.
     pub(in crate::survey) writes_per_byte: f64,
+    /// What the logs on that drive were given, with all copies.
+    pub(in crate::survey) log_bytes_per_s: Option<f64>,
     /// The batches that the producers sent.
     pub(in crate::survey) sent_bytes_per_s: f64,
 }
@@ -117,6 +123,13 @@ impl Usage {
             cell.devices.iter().filter(is_of_brokers).max_by(|a, b| {
                 a.utilisation.unwrap_or(0.0).total_cmp(&b.utilisation.unwrap_or(0.0))
             });
+        let sent_bytes_per_s = repeat.counts.sent_batch_bytes as f64 / repeat.measured_s.max(1e-3);
+        // Far behind its load, a run is still acknowledging the records of its warm-up.
+        let given = sent_bytes_per_s.max(
+            repeat.achieved_per_s * cell.factors.record_bytes as f64 / cell.compression_ratio(),
+        );
+        let writes_per_byte =
+            record.drive.amplification() * writes_per_byte(has_journal(cell), is_zero_filled(cell));
         Usage {
             cpus,
             brokers,
@@ -141,9 +154,9 @@ impl Usage {
             drive_bytes_per_s_max: record
                 .lasting_disk_speed()
                 .map(|speed| speed * record.copies() as f64 * record.drive.amplification()),
-            writes_per_byte: record.drive.amplification()
-                * writes_per_byte(has_journal(cell), is_zero_filled(cell)),
-            sent_bytes_per_s: repeat.counts.sent_batch_bytes as f64 / repeat.measured_s.max(1e-3),
+            log_bytes_per_s: Some(given * writes_per_byte * record.copies() as f64),
+            writes_per_byte,
+            sent_bytes_per_s,
         }
     }
 
@@ -190,7 +203,7 @@ impl Usage {
 
     /// Throttled time is a share of all CPUs, which understates a small quota on a large machine.
     pub(super) fn is_quota_spent(&self) -> bool {
-        let is_used = self.cpu_quota.is_some_and(|quota| self.used_cpus() >= SATURATED * quota);
+        let is_used = self.cpu_quota.is_some_and(|quota| self.used_cpus() >= QUOTA_USED * quota);
         self.throttled >= THROTTLED_SHARE || (self.throttled > 0.0 && is_used)
     }
 
@@ -205,8 +218,14 @@ impl Usage {
         (share < UNTHROTTLED_SHARE).then_some(share)
     }
 
-    /// The share of its bandwidth that the drive wrote.
-    pub(in crate::survey) fn drive_share(&self) -> Option<f64> {
-        Some(self.drive_bytes_per_s? / self.drive_bytes_per_s_max?)
+    /// The most that padding and metadata can add to the drive's bytes in a second.
+    pub(in crate::survey) fn overhead_max(&self) -> f64 {
+        OVERHEAD_BYTES_MAX * self.drive_writes_per_s.unwrap_or(0.0)
+    }
+
+    /// The share of its bandwidth that the drive wrote for the load.
+    pub(super) fn drive_share(&self) -> Option<f64> {
+        let own = self.drive_bytes_per_s?.min(self.log_bytes_per_s? + self.overhead_max());
+        Some(own / self.drive_bytes_per_s_max?)
     }
 }

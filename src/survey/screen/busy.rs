@@ -9,8 +9,6 @@ use crate::survey::summary::{number, percent};
 /// A smaller share of the CPUs is not worth its words, and neither is the second of a drive's bytes.
 const CPU_SHARE_SHOWN: f64 = 0.02;
 const DRIVE_SHARE_SHOWN: f64 = 0.15;
-/// Derived: a synced write adds two partial blocks, and a few in the file system's journal.
-const OVERHEAD_BYTES_MAX: f64 = 32_768.0;
 
 pub(super) fn lines(survey: &Survey, usage: &Usage) -> Vec<Line> {
     let record = &survey.record;
@@ -79,7 +77,7 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
     };
     let copies = record.copies() as f64 * usage.writes_per_byte.max(1.0);
     let ours = (written - usage.other_write_bytes_per_s).max(0.0);
-    let sent = copies * usage.sent_bytes_per_s;
+    let sent = usage.log_bytes_per_s.unwrap_or(copies * usage.sent_bytes_per_s);
     let logs = sent.min(ours);
     let subject = match &usage.drive {
         Some(name) if record.devices > 1 => format!("on {name}, the busiest, the load took"),
@@ -102,7 +100,7 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
         parts.push("the rest is still in the page cache".to_owned());
     } else if ours - logs > DRIVE_SHARE_SHOWN * ours {
         let rest = megabytes(ours - logs);
-        parts.push(match ours - logs <= OVERHEAD_BYTES_MAX * usage.drive_writes_per_s? {
+        parts.push(match ours - logs <= usage.overhead_max() {
             true => format!("padding and metadata took {rest}, and shrink under load"),
             false => format!("other writes took {rest}"),
         });

@@ -117,9 +117,7 @@ const THREAD: Limit = Limit {
 const CROWDED: Limit = Limit {
     grade: Grade::Likely,
     shown_by: CROWDED_CPUS,
-    ruled_out_by: &[fact("a backlog waited for the syncs of a congested drive", |run| {
-        run.is_behind() && drive::CONGESTED.holds(run) && super::replication::waits_for_syncs(run)
-    })],
+    ruled_out_by: &[drive::OWN_SYNCS],
     sentence: |run| cpus(run, ": threads had to queue for one, despite some idle time"),
     #[cfg(test)]
     example: || {

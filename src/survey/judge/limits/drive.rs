@@ -7,7 +7,7 @@ use crate::analysis::results::stalls::Cause;
 use crate::survey::judge::queues::Remainder;
 use crate::survey::judge::shortfall::{Place, Shortfall};
 use crate::survey::judge::wait::Wait;
-use crate::survey::judge::{DRIVE_CONGESTED, DRIVE_FULL, LATE_SHARE_MAX, SATURATED};
+use crate::survey::judge::{DRIVE_CONGESTED, DRIVE_FULL, LATE_SHARE_MAX, MARGIN, SATURATED};
 use crate::survey::slices::OTHER_WRITES;
 use crate::survey::stored::Record;
 use crate::survey::summary::{number, percent};
@@ -82,6 +82,14 @@ pub(super) const CLEARED: Fact =
 const LATE_WAKE_UPS: Fact = fact("late records also queued for a CPU", |run| {
     !run.is_behind() && cpus::CROWDED_CPUS.holds(run)
 });
+
+pub(super) const OWN_SYNCS: Fact =
+    fact("a backlog waited for syncs that the drive explains", |run| {
+        let is_as_probed = slowdown(run).is_some_and(|factor| factor <= MARGIN);
+        run.is_behind()
+            && replication::waits_for_syncs(run)
+            && (is_as_probed || CONGESTED.holds(run))
+    });
 
 const ERRORS: Limit = Limit {
     name: "drive_errors",
@@ -196,7 +204,12 @@ const IO_LIMIT_AS_DRIVE: Limit = Limit {
         let is_held_back = seen.is_drive_throttled
             || (is_synced && is_idle && CONGESTED.holds(run) && run.is_behind());
         let is_short = BYTES_FULL.holds(run) || CONGESTED.holds(run);
-        (is_short && is_held_back) || seen.usage.write_limit_share() >= Some(DRIVE_CONGESTED)
+        let allowed = seen.usage.write_limits.bytes_per_s.unwrap_or(0.0);
+        let has_own_limit =
+            is_synced && seen.sustained.is_some_and(|it| it.bytes_per_s < SATURATED * allowed);
+        !has_own_limit
+            && ((is_short && is_held_back)
+                || seen.usage.write_limit_share() >= Some(DRIVE_CONGESTED))
     }),
     explains: Some(|_, row| {
         row.name == BANDWIDTH.name || (row.place == Place::Drive && row.grade == Grade::Likely)
@@ -240,7 +253,12 @@ const LOADED_SYNCS: Limit = Limit {
         true => replication::waits_for_syncs(run),
         false => run.seen.wait == Some(Wait::Disk) || run.seen.is_drive_at_fault(),
     }),
-    ruled_out_by: &[CONGESTED, CLEARED, LATE_WAKE_UPS],
+    ruled_out_by: &[
+        CONGESTED,
+        CLEARED,
+        LATE_WAKE_UPS,
+        fact("the load stood still", |run| run.seen.standstill.is_some()),
+    ],
     remedy: |run| match run.is_behind() {
         true => "use more --partitions, or a faster drive".into(),
         false => more_bandwidth(run.record).into(),
@@ -288,10 +306,14 @@ fn is_held_in_fetches(run: &Shortfall<'_>) -> bool {
     run.seen.cycle.syncing.is_some() && replication::SLOW_FETCHES.holds(run)
 }
 
+/// The time that a follower took to store a fetch, over that of a probe's write and a sync.
+fn slowdown(run: &Shortfall<'_>) -> Option<f64> {
+    Some(run.seen.cycle.sync_ms? / (run.seen.sync_ms + run.record.drive.write_ms()))
+}
+
 /// Whether the followers' writes took far longer than a probe's, as they do once a burst is spent.
 fn have_writes_queued(run: &Shortfall<'_>) -> bool {
-    let unqueued_ms = run.seen.sync_ms + run.record.drive.write_ms();
-    let is_slow = run.seen.cycle.sync_ms > Some(QUEUED_FACTOR * unqueued_ms);
+    let is_slow = slowdown(run) > Some(QUEUED_FACTOR);
     run.is_behind() && replication::waits_for_syncs(run) && is_slow
 }
 

@@ -419,6 +419,13 @@ impl<'a> Cluster<'a> {
         let is_behind = from.time.min(self.load_s) - from.replicated > EPSILON;
         let store_s = if is_behind && load.is_synced { full_store_s } else { commit_s };
         let transfer_s = if is_behind { full_cycle_s - store_s } else { cpu_s };
+        // Behind a backlog each log has a whole group in the drive, whose requests wait together.
+        let is_full = is_behind && written >= by_drive && speed >= allowed;
+        let in_flight = match load.is_synced {
+            true if is_full => logs * GROUP_BYTES / REQUEST_BYTES_MAX,
+            true => commits * commit_s,
+            false => busy * depth,
+        };
         Piece {
             from,
             to: self.at,
@@ -427,7 +434,7 @@ impl<'a> Cluster<'a> {
             bytes: bytes_per_s * step_s,
             writes: (requests * commits).max(bytes_per_s / REQUEST_BYTES_MAX) * step_s,
             busy_s: busy * step_s,
-            queued_s: step_s * if load.is_synced { commits * commit_s } else { busy * depth },
+            queued_s: step_s * in_flight,
             store_s,
             fetch_s: transfer_s.max(world.round_trip_s),
             cpu_s: world.usable_cpus() * appended / by_cpus * step_s,
