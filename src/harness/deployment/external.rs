@@ -47,11 +47,11 @@ pub struct External {
     required_settings: BTreeMap<String, String>,
     topics: RunTopics,
     /// The existing topic that gets the load. It is never among `topics`, which are deleted.
-    given_topic: Option<String>,
+    given_topic: Option<Box<str>>,
     assignment: Vec<Vec<BrokerId>>,
     /// The error and the message with which it refused to validate the run's first topic.
     refusal: Option<(ErrorCode, Option<String>)>,
-    pub(crate) load: ExternalLoad,
+    pub(crate) load: Box<ExternalLoad>,
 }
 
 /// How one run's driver treats the cluster.
@@ -105,7 +105,7 @@ impl External {
             given_topic: None,
             assignment: Vec::new(),
             refusal: None,
-            load: ExternalLoad::default(),
+            load: Box::default(),
         }
     }
 
@@ -162,7 +162,7 @@ impl External {
         self.load.end_offsets = Some(topic.logs().map(|log| log.end).collect());
         External {
             left_out: settings,
-            given_topic: Some(topic.name.clone()),
+            given_topic: Some(topic.name.as_str().into()),
             assignment: topic.partitions.iter().map(|it| it.replicas.clone()).collect(),
             ..self
         }
@@ -269,7 +269,9 @@ impl External {
 
     /// The given topic, or the full name of one that the run is about to create. The run id makes that unique.
     pub(crate) fn topic(&self, name: &str, run_id: &str) -> String {
-        self.given_topic.clone().unwrap_or_else(|| self.topics.add(&format!("{name}-{run_id}")))
+        self.given_topic()
+            .map(str::to_owned)
+            .unwrap_or_else(|| self.topics.add(&format!("{name}-{run_id}")))
     }
 
     /// The broker that the run first connected to.

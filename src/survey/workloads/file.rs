@@ -205,6 +205,11 @@ impl<'a> File<'a> {
         };
         file.set("shards", plan.shards);
         file.set("pin", plan.pin);
+        let batch_bytes = record.record_bytes() as usize + BATCH_OVERHEAD_BYTES;
+        // This limit is that of ackmark's brokers. Kafka keeps its own.
+        if batch_bytes > Cluster::message_bytes_max().default && !record.profile().has_control {
+            file.set("message_bytes_max", units::show_size(batch_bytes as u64));
+        }
         file.lasts(plan.slice_ms / 4, plan.slice_ms);
         file
     }
@@ -420,11 +425,6 @@ impl<'a> File<'a> {
 
     fn need(&mut self, record: &Record, need: &Need, modes: &[DurabilityMode]) {
         self.paced(modes, need.records_per_s(), &[&need.acks], need.linger());
-        let batch_bytes = need.record_bytes as usize + BATCH_OVERHEAD_BYTES;
-        // This limit is that of ackmark's brokers. Kafka keeps its own.
-        if batch_bytes > Cluster::message_bytes_max().default && !record.profile().has_control {
-            self.set("message_bytes_max", units::show_size(batch_bytes as u64));
-        }
         self.producers = producers::count(record, need);
         self.keys.extend(self.producers.map(|count| ("producers", count.to_string())));
         if !record.profile().has_own_brokers || need.setup.producers.client != Client::Java {
