@@ -3,7 +3,7 @@
 //!
 //! Each replica has a thread that receives and one that writes, so a commit group is whatever arrived
 //! during the previous write. Acknowledgements pass through memory, which favours the reference. A
-//! log is one file unless it has [`Load::rolls`]. Synced and direct files are fallocated.
+//! log is one file unless it has [`Load::rolls`]. Segments, and synced or direct files, are fallocated.
 
 pub(crate) mod rolls;
 
@@ -124,7 +124,8 @@ impl Load {
         let allocated = self.rolls.map_or(allocated, |rolls| rolls.segment_bytes);
         let create = |_| -> io::Result<Replica> {
             let (directory, mode) = (directory.to_owned(), self.mode);
-            let new_file = move || create_file(&directory, mode, allocated);
+            let is_segment = self.rolls.is_some();
+            let new_file = move || create_file(&directory, mode, allocated, is_segment);
             let log = new_file()?;
             let roller = self.rolls.map(|it| Roller::start(it, new_file)).transpose()?;
             let mut memory = AlignedBytes::zeroed(WINDOW_BYTES + READ_BYTES_MAX);
@@ -324,7 +325,12 @@ impl Load {
 }
 
 /// The file is unlinked, so closing it deletes it.
-fn create_file(directory: &Path, mode: DurabilityMode, allocated: u64) -> io::Result<File> {
+fn create_file(
+    directory: &Path,
+    mode: DurabilityMode,
+    allocated: u64,
+    is_segment: bool,
+) -> io::Result<File> {
     let flags = match mode {
         DurabilityMode::DirectDsync => libc::O_DIRECT | libc::O_DSYNC,
         mode if mode.is_direct() => libc::O_DIRECT,
@@ -339,6 +345,9 @@ fn create_file(directory: &Path, mode: DurabilityMode, allocated: u64) -> io::Re
     if mode.is_synced() || mode.is_direct() {
         fallocate(&file, FallocateFlags::empty(), 0, allocated.max(1))?;
         file.sync_all()?;
+    } else if is_segment {
+        // A broker reserves its segments too. Appends would otherwise wait while write-back allocates.
+        fallocate(&file, FallocateFlags::KEEP_SIZE, 0, allocated.max(1))?;
     }
     Ok(file)
 }
