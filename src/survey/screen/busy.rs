@@ -92,7 +92,9 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
         // The probes found only what the others left.
         _ if is_shared => "MB/s".to_owned(),
         // A burst or a deep queue can beat the probes.
-        _ if logs > speed => format!("MB/s, where plain writes get {most}"),
+        _ if logs > speed && megabytes(logs) != most => {
+            format!("MB/s, where plain writes get {most}")
+        }
         _ => format!("of its {most} MB/s"),
     };
     let mut parts = vec![format!("{subject} {} {share}", megabytes(logs))];

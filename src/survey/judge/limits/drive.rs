@@ -196,23 +196,11 @@ const IO_LIMIT: Limit = Limit {
 };
 
 const IO_LIMIT_AS_DRIVE: Limit = Limit {
-    shown_by: fact("the drive seemed slow, but was near the cgroup's limit or idle", |run| {
-        let seen = run.seen;
-        let is_synced = seen.sync_ms > 0.0;
-        // A container cannot read the limits of the groups above its own.
-        let is_idle = seen.usage.drive_utilisation.is_some_and(|share| share < IDLE_UTILISATION);
-        let is_held_back = seen.is_drive_throttled
-            || (is_synced && is_idle && CONGESTED.holds(run) && run.is_behind());
-        let is_short = BYTES_FULL.holds(run) || CONGESTED.holds(run);
-        let allowed = seen.usage.write_limits.bytes_per_s.unwrap_or(0.0);
-        let has_own_limit =
-            is_synced && seen.sustained.is_some_and(|it| it.bytes_per_s < SATURATED * allowed);
-        !has_own_limit
-            && ((is_short && is_held_back)
-                || seen.usage.write_limit_share() >= Some(DRIVE_CONGESTED))
-    }),
-    explains: Some(|_, row| {
-        row.name == BANDWIDTH.name || (row.place == Place::Drive && row.grade == Grade::Likely)
+    shown_by: fact("the drive seemed slow, but was near the cgroup's limit or idle", is_held_back),
+    explains: Some(|run, row| {
+        let is_of_syncs =
+            row.name == IDLE_SYNCS.name && (row.grade == Grade::Likely || is_idle(run));
+        row.name == BANDWIDTH.name || is_of_syncs
     }),
     #[cfg(test)]
     example: || full(|it| it.is_drive_throttled = true),
@@ -300,6 +288,28 @@ const NEIGHBOURS: Limit = Limit {
     example: || full(|it| it.usage.other_read_bytes_per_s = 60e6),
     ..OTHER_WRITER
 };
+
+fn is_idle(run: &Shortfall<'_>) -> bool {
+    let utilisation = run.seen.usage.drive_utilisation;
+    run.seen.sync_ms > 0.0 && utilisation.is_some_and(|share| share < IDLE_UTILISATION)
+}
+
+/// Whether the writes waited above the drive.
+fn is_held_back(run: &Shortfall<'_>) -> bool {
+    let seen = run.seen;
+    let allowed = seen.usage.write_limits.bytes_per_s.unwrap_or(0.0);
+    let is_drive_slower = seen.sustained.is_some_and(|it| it.bytes_per_s < SATURATED * allowed);
+    if is_drive_slower && seen.sync_ms > 0.0 {
+        return false;
+    }
+    let is_as_probed = seen.is_drive_throttled && (BYTES_FULL.holds(run) || CONGESTED.holds(run));
+    // A limit also counts flushes and requests that are merged later, so the drive sees only a part.
+    let share_min = if is_idle(run) { IDLE_UTILISATION } else { DRIVE_CONGESTED };
+    let is_near_limit = seen.usage.write_limit_share() >= Some(share_min);
+    // A container cannot read the limits of the groups above its own.
+    let is_hidden = is_idle(run) && run.is_behind() && CONGESTED.holds(run);
+    is_as_probed || is_near_limit || is_hidden
+}
 
 /// Only ackmark's followers show where their time went.
 fn is_held_in_fetches(run: &Shortfall<'_>) -> bool {

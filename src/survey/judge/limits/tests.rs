@@ -150,6 +150,18 @@ fn an_idle_drive_is_not_full() {
 }
 
 #[test]
+fn slow_syncs_of_an_idle_drive_are_those_of_a_limit_on_requests() {
+    let mut evidence = late(|it| it.sync_ms = 7.5);
+    evidence.usage.drive_bytes_per_s = Some(3e6);
+    evidence.usage.drive_writes_per_s = Some(90.0);
+    evidence.usage.write_limits.writes_per_s = Some(150.0);
+    for (utilisation, limit) in [(0.01, "disk_limit"), (1.0, "drive_syncs")] {
+        evidence.usage.drive_utilisation = Some(utilisation);
+        assert_eq!(named(&evidence), (Fails, vec![limit]));
+    }
+}
+
+#[test]
 fn no_number_of_producers_makes_up_for_the_distance() {
     let mut evidence = on_cluster(|it| it.wait = Some(Wait::Distance));
     evidence.few_producers = Some(FewProducers { are_the_users: false, ..FEW_PRODUCERS });

@@ -38,6 +38,7 @@ use crate::survey::run::machine::Machine;
 
 /// The model's drive pauses once in this time, and so stands for the broker that is away.
 const PERIOD_S: f64 = 1e5;
+const CLIENT_CPUS: u32 = 4;
 const COMMIT_S: f64 = 0.002;
 const BATCH_BYTES: f64 = 15_360.0;
 const SEND_BUFFER_BYTES: f64 = 102_400.0;
@@ -406,8 +407,9 @@ impl Remote for Running {
         let mut session = machine.open(workload, method)?;
         session.repeat(&AtomicBool::new(false), &|_| {})?;
         let mut result = session.result().unwrap();
+        // The model reports on the brokers' machine, and a client sees only its own.
+        result.environment["cpu"]["allowed_count"] = CLIENT_CPUS.into();
         let measured = &mut result.cells[0];
-        // The model reports on the brokers' machine, which a client does not see.
         measured.repeats[0].contamination = json!({});
         measured.devices.clear();
         measured.repeats[0].nodes.clear();
