@@ -88,7 +88,7 @@ impl Usage {
         cell: &Cell,
         repeat: &Repeat,
     ) -> Usage {
-        let cpus = result.environment["cpu"]["allowed_count"].as_f64().unwrap_or(1.0);
+        let cpus = result.environment["cpu"]["allowed_count"].as_f64().unwrap_or(1.0).max(1.0);
         let load_s = repeat.measured_s + cell.warmup_s().unwrap_or(0.0);
         let each = |role: &'static str, key: &'static str| {
             let nodes = repeat.nodes.iter().filter(move |node| node.name.starts_with(role));
@@ -139,7 +139,7 @@ impl Usage {
             stolen,
             busy,
             waiting: queued_share(cell, repeat),
-            throttled: (THROTTLED.amount(seen) / 1e6 / cpus / load_s).min(1.0),
+            throttled: (THROTTLED.amount(seen) / 1e6 / cpus / load_s.max(1e-3)).min(1.0),
             broker_thread: each("broker", "busiest_thread_runnable").reduce(f64::max),
             broker_queued: each("broker", "thread_queued_max").reduce(f64::max),
             cpu_quota: result.environment["limits"]["cgroup_cpus"].as_f64(),
