@@ -90,7 +90,7 @@ class Results(unittest.TestCase):
             figure_lines(str(figure)),
             [("a", "2.00 (1.00-9.00, 3 rounds), undecided", "2.000 ms / 1.000 ms")],
         )
-        self.assertFalse(figure.is_met())
+        self.assertTrue(figure.is_met(), "the median sets the exit status")
 
     def test_a_round_without_a_percentile_counts_where_it_cannot_move_the_median(self) -> None:
         latency_ms = script("bench_storage.py")["latency_ms"]
