@@ -37,12 +37,6 @@ use super::survey::producers::Inherited;
 use super::workloads::Overrides;
 use super::{signals, survey};
 
-/// These two flags are also the survey's, where they mean more.
-const DURABILITY_HELP: &str =
-    "page-cache, or fsync for a topic with flush.messages=1 [default: page-cache]";
-const PARTITIONS_HELP: &str =
-    "Partitions of the topic [default: one for each broker, or those of --topic]";
-
 /// Judge an existing Kafka cluster with --need, or run a workload against it
 ///
 /// With --need, one topic gets that load, and the verdict is that of `ackmark survey`.
@@ -51,8 +45,6 @@ const PARTITIONS_HELP: &str =
 /// The topics that a run creates are deleted when it ends or is interrupted. A run takes at most half
 /// of the free space that the brokers report.
 #[derive(Debug, Args)]
-#[command(mut_arg("durability", |it| it.help(DURABILITY_HELP).value_name("MODE").hide_possible_values(true)))]
-#[command(mut_arg("partitions", |it| it.help(PARTITIONS_HELP)))]
 pub struct DriveArguments {
     /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
     #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
