@@ -4,10 +4,11 @@ use clap::{Args, ValueEnum};
 
 use crate::analysis::results::schema;
 use crate::config::workload;
+use crate::survey::stored;
 
 use super::exit::{Exit, Failure};
 
-/// Print the JSON Schema of workload files or of results
+/// Print the JSON Schema of workload files, results or surveys
 ///
 /// An editor with a TOML language server (taplo, Even Better TOML) checks and completes a workload
 /// whose first line is "#:schema PATH", PATH being where the printed schema was saved.
@@ -24,6 +25,8 @@ enum Subject {
     Workload,
     /// result.json
     Result,
+    /// survey.json, which has the answer of a survey, a verdict or a search
+    Survey,
 }
 
 /// `ackmark schema`
@@ -31,6 +34,7 @@ pub fn run(arguments: &SchemaArguments) -> Result<Exit, Failure> {
     let schema = match arguments.what {
         Subject::Workload => workload::json_schema(),
         Subject::Result => schema::json_schema(),
+        Subject::Survey => stored::json_schema(),
     };
     super::print(&format!("{schema:#}\n"))?;
     Ok(Exit::Done)

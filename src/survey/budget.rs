@@ -3,6 +3,7 @@
 //! The lengths follow from the request alone, so that equal requests give comparable results. Only
 //! a cap on writes or very slow syncs make them depend on the drive.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::need::Need;
@@ -84,7 +85,7 @@ pub(super) struct Budget {
 }
 
 /// How `--max-write` limits the runs of a verdict.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct WriteCap {
     pub(super) bytes: f64,
     /// What all replicas are planned to write in a second of such a run.

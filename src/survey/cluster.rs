@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::existing::blind::{self, BlindSpot};
@@ -15,7 +16,7 @@ use super::workloads::Part;
 use crate::analysis::results::client_view::{BrokerEvent, ClientView};
 use crate::analysis::results::culprit::broker_names;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Cluster {
     /// The servers as the user named them.

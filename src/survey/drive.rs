@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -27,7 +28,7 @@ const SLOW_SHARE: f64 = 0.8;
 const SLOW_SYNC_FACTOR: f64 = 2.0;
 
 /// Speeds are those of the slowest replica while all three write.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct Drive {
     /// The first broker's host, as a result describes it.
@@ -53,7 +54,7 @@ pub(super) struct Drive {
 }
 
 /// One drive under the brokers.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Device {
     /// The kernel's name for it, if it has one.
     pub(super) name: Option<String>,
@@ -81,14 +82,14 @@ impl Device {
     }
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Sample {
     /// What the whole survey had written until then.
     pub(super) written_bytes: f64,
     pub(super) bytes_per_s: f64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub(super) struct Slowdown {
     pub(super) from_bytes_per_s: f64,
     pub(super) to_bytes_per_s: f64,

@@ -1,5 +1,6 @@
 //! A figure from its rounds, and the range in which another survey's figure is expected.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(super) use crate::analysis::statistics::biweight::ROUNDS_MIN;
@@ -10,7 +11,7 @@ use crate::analysis::statistics::{in_quadrature, repeat_factor};
 /// that `too_noisy` in `survey.json` follows.
 pub(super) const SPAN_MAX: f64 = 3.0;
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Estimate {
     /// A biweight mean of rounds, a mean or a quantile.
     #[serde(rename = "median")]

@@ -1,5 +1,6 @@
 //! A measured value with its range and the marks that qualify it.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::estimate::Estimate;
@@ -8,18 +9,21 @@ use super::summary::number;
 /// A reader ranks two figures that differ by this factor. The value is a convention.
 const RANKED_FROM: f64 = 1.25;
 
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug, Serialize, JsonSchema)]
 pub(super) struct Figure {
     #[serde(flatten)]
     pub(super) estimate: Estimate,
+    #[schemars(default)]
     pub(super) too_noisy: bool,
     /// Whether its cell ran otherwise than its label says.
+    #[schemars(default)]
     pub(super) marked: bool,
     /// Whether one or two stalls decide it. Only the tail of an unbroken run has this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) few_stalls: Option<bool>,
     /// Whether the true value is higher, because records were never acknowledged.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(default)]
     pub(super) lower_bound: bool,
 }
 

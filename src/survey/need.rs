@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::budget::VERDICT_S_MIN;
@@ -28,7 +29,7 @@ const BATCHES_MIN: f64 = 1_000.0;
 /// Up to this rate every record is a request of its own.
 const UNBATCHED_PER_S_MAX: u64 = 2_000;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Need {
     /// It counts the value of each record once, before compression.
     pub(crate) bytes_per_s: f64,
@@ -51,7 +52,9 @@ pub(crate) struct Need {
 }
 
 /// Outcomes are ordered from best to worst.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Outcome {
     Holds,
@@ -71,7 +74,7 @@ impl Outcome {
 }
 
 /// An outcome that is known without a run.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Finding {
     pub(super) outcome: Outcome,
     pub(super) reason: String,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{Plan, REPLICAS};
@@ -16,7 +17,7 @@ pub(super) const LEAD_MS: u16 = 30;
 const POINTS: u64 = 150;
 
 /// The followers' absence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Outage {
     pub(super) lag_ms: u16,
     pub(super) away_ms: u16,
@@ -40,7 +41,7 @@ impl Outage {
 }
 
 /// The first outage of one repeat under `acks=1`. Times are in ms from the start of the load.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Timeline {
     pub(super) paused_ms: f64,
     pub(super) resumed_ms: f64,
@@ -49,7 +50,7 @@ pub(super) struct Timeline {
     pub(super) points: Vec<Point>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Point {
     pub(super) at_ms: f64,
     /// Records so far.

@@ -2,6 +2,7 @@
 //!
 //! The rule looks only at what was seen of the host meanwhile, never at the slice's latency.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -62,7 +63,7 @@ pub(super) const LATE_TIMER: Cause = Cause {
 pub(super) const CAUSES: [Cause; 5] = [OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLED, LATE_TIMER];
 
 /// A repeat of a cell, a run of the bare writer, or a trial of the search.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Slice {
     pub(super) durability: String,
     pub(super) rate_per_s: f64,

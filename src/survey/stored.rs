@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use schemars::JsonSchema;
+use schemars::generate::SchemaSettings;
 use serde::{Deserialize, Serialize};
 
 use super::budget::WriteCap;
@@ -38,8 +40,23 @@ const FAILING_RUN_FILE: &str = "failing-run.json";
 const RECORD_BYTES_MAX: u64 = 64 << 20;
 const VERSION: u32 = 1;
 
+/// A survey, a verdict or a capacity. `summary` has the answers, and the other keys what they rest on.
+#[derive(Serialize, JsonSchema)]
+#[schemars(title = "ackmark survey")]
+struct Document<'a> {
+    #[serde(flatten)]
+    record: &'a Record,
+    summary: &'a Summary,
+}
+
+/// The JSON Schema (draft 7) of `survey.json`. It requires only the keys that every release wrote, and
+/// tolerates unknown ones.
+pub(crate) fn json_schema() -> serde_json::Value {
+    SchemaSettings::draft07().into_generator().into_root_schema_for::<Document>().to_value()
+}
+
 /// What a survey knows beyond its results.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Record {
     pub(super) survey_version: u32,
     pub(super) started_at: String,
@@ -116,17 +133,18 @@ pub(crate) struct Record {
     pub(super) write_cap: Option<WriteCap>,
     /// A verdict from slices is shown as it was stored, since no rule here can judge them.
     #[serde(default, skip_serializing)]
+    #[schemars(skip)]
     pub(super) summary: StoredSummary,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct ControlWrites {
     pub(super) slice: Slice,
     pub(super) seconds: f64,
 }
 
 /// Where a survey's tails, throughputs and verdict come from.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Method {
     /// Each on a new topic, in the releases that did not record a method.
@@ -355,12 +373,6 @@ impl Survey {
         summary: &Summary,
         workloads: &[(&str, String)],
     ) -> Result<PathBuf, WriteError> {
-        #[derive(Serialize)]
-        struct Document<'a> {
-            #[serde(flatten)]
-            record: &'a Record,
-            summary: &'a Summary,
-        }
         self.record.results.clear();
         for result in &self.results {
             let stored = folder::write(out, time, result)?;

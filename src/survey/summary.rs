@@ -1,5 +1,6 @@
 //! The findings of a survey as the sentences and tables that the page shows and `survey.json` stores.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::drive::Slowdown;
@@ -9,7 +10,7 @@ use super::findings::verdict::Verdict;
 use super::workloads::Part;
 use crate::analysis::report::document::{self, Bar, Block};
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Summary {
     pub(super) host: String,
     pub(super) setup: String,
@@ -20,6 +21,7 @@ pub(crate) struct Summary {
     /// The runs' own warnings, for the page.
     pub(super) warnings: Vec<String>,
     /// The verdict in a sentence, or how to get one.
+    #[schemars(default)]
     pub(super) conclusion: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) verdict: Option<Verdict>,
@@ -29,7 +31,7 @@ pub(crate) struct Summary {
     pub(super) findings: Findings,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 pub(super) struct Section {
     pub(super) question: &'static str,
     pub(super) answers: Vec<String>,
@@ -37,15 +39,17 @@ pub(super) struct Section {
     pub(super) method: String,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Table {
     /// Stable between surveys, as are column and row labels.
     pub(super) id: &'static str,
     pub(super) title: String,
+    #[schemars(with = "Vec<String>")]
     pub(super) columns: Vec<Column>,
     pub(super) rows: Vec<Row>,
     /// The main tables come first on the page, and are compared between surveys.
     #[serde(rename = "on_screen")]
+    #[schemars(default)]
     pub(super) is_main: bool,
 }
 
@@ -80,13 +84,13 @@ impl Column {
     }
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Row {
     pub(super) label: String,
     pub(super) entries: Vec<Entry>,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub(super) enum Entry {
     Figure(Figure),

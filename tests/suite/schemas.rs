@@ -1,9 +1,10 @@
-//! What `ackmark schema` prints is what workloads and results are, and is what `docs/schema` holds;
+//! What `ackmark schema` prints fits workloads, results and surveys, and is what `docs/schema` holds;
 //! what else the program says of itself: completions, manual pages, its version.
 //! `UPDATE_EXPECT=1` rewrites `docs/schema`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 use expect_test::expect_file;
 use jsonschema::Validator;
@@ -39,15 +40,18 @@ fn read(file: &Path) -> Option<Value> {
     }
 }
 
-fn files(folder: &str) -> Vec<std::path::PathBuf> {
+fn entries(folder: impl AsRef<Path>) -> impl Iterator<Item = PathBuf> {
     let entries = std::fs::read_dir(folder).expect("part of the repository");
-    let files = entries.map(|entry| entry.expect("a readable folder").path());
-    files.filter(|file| file.is_file()).collect()
+    entries.map(|entry| entry.expect("a readable folder").path())
+}
+
+fn files(folder: &str) -> Vec<PathBuf> {
+    entries(folder).filter(|file| file.is_file()).collect()
 }
 
 #[test]
 fn the_schemas_are_published_as_printed() {
-    for subject in ["workload", "result"] {
+    for subject in ["workload", "result", "survey"] {
         let published = format!("docs/schema/{subject}.schema.json");
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(published);
         expect_file![file].assert_eq(&ackmark(&["schema", subject]));
@@ -132,6 +136,46 @@ fn results_fit_their_schema() {
         assert!(validator.is_valid(&result), "unknown keys are tolerated");
         result["cells"][0]["counts"]["due_records"] = Value::String("many".to_owned());
         assert!(!validator.is_valid(&result));
+    }
+}
+
+/// The `survey.json` in `folder`, which must fit its schema.
+pub(crate) fn valid_survey(folder: &Path) -> Value {
+    static VALIDATOR: LazyLock<Validator> = LazyLock::new(|| validator("survey"));
+    let survey = read(&folder.join("survey.json")).expect("JSON");
+    let complaints = complaints(&VALIDATOR, &survey);
+    assert!(complaints.is_empty(), "{}: {complaints:#?}", folder.display());
+    survey
+}
+
+#[test]
+fn every_released_survey_fits_its_schema() {
+    let releases = entries("fixtures/releases").filter(|release| release.is_dir());
+    let folders = releases.flat_map(entries).map(|kind| kind.join("survey/stored"));
+    let folders = Vec::from_iter(folders.filter(|folder| folder.exists()));
+    assert!(folders.len() >= 21, "{folders:#?}");
+    for folder in folders {
+        valid_survey(&folder);
+    }
+}
+
+#[test]
+fn a_survey_may_have_an_unknown_key_but_no_wrong_value() {
+    let validator = validator("survey");
+    let mut survey = valid_survey(Path::new("fixtures/releases/656da782/capacities/survey/stored"));
+    survey["from_the_future"] = Value::Bool(true);
+    assert!(validator.is_valid(&survey));
+    for pointer in [
+        "/summary/verdict/outcome",
+        "/summary/verdict/modes/0/p99_ms/median",
+        "/summary/sections/0/tables",
+        "/capacity/holds_bytes_per_s",
+        "/capacity/ended_by",
+        "/need/setup/producers/compression",
+    ] {
+        let mut wrong = survey.clone();
+        *wrong.pointer_mut(pointer).expect(pointer) = Value::from("perhaps");
+        assert!(!validator.is_valid(&wrong), "{pointer}");
     }
 }
 

@@ -55,6 +55,7 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     let stored = |name: &str| {
         fs::read_dir(root.join("results").join(name)).unwrap().next().unwrap().unwrap().path()
     };
+    crate::schemas::valid_survey(&stored("survey"));
     let result = folder::load(&stored("survey-half")).unwrap();
     let workload = Workload::from_file(&stored("survey").join("survey-half.toml")).unwrap();
     assert_eq!((result.status, result.cells.len()), (Status::Complete, workload.cells().len()));
@@ -161,7 +162,7 @@ fn verdict(options: &str) -> (Output, String, tempfile::TempDir) {
 }
 
 fn stored(survey: &str) -> serde_json::Value {
-    serde_json::from_slice(&fs::read(format!("{survey}/survey.json")).unwrap()).unwrap()
+    crate::schemas::valid_survey(survey.as_ref())
 }
 
 #[test]

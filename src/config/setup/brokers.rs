@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::config::units::{self, Scalar};
@@ -26,7 +27,7 @@ pub(crate) const DAY_MS: u64 = 86_400_000;
 const BATCH_OVERHEAD_BYTES: u64 = 128;
 
 /// A log is synced at whichever of these comes first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Flushing {
     pub(crate) messages: Option<u64>,
     pub(crate) interval_ms: Option<u64>,

@@ -6,12 +6,13 @@ pub(crate) mod brokers;
 pub(crate) mod keys;
 pub(crate) mod producers;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::brokers::Flushing;
 use self::producers::Producers;
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Setup {
     pub(crate) producers: Producers,

@@ -13,6 +13,7 @@ pub(super) mod trial;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::bracket::Bracket;
@@ -28,12 +29,12 @@ use crate::analysis::results::schema::RunResult;
 const VAGUE: f64 = 2.0;
 
 /// `--need max`
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Goal {
     pub(crate) up_to_bytes_per_s: Option<f64>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Capacity {
     #[serde(flatten)]
     pub(super) goal: Goal,
@@ -62,14 +63,14 @@ pub(super) struct Capacity {
 }
 
 /// A load that was ended, or not begun, for the sake of a cluster's other clients.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Stop {
     pub(super) bytes_per_s: f64,
     pub(super) sign: Sign,
 }
 
 /// Why a search tried no further load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum End {
     /// The load that holds and the load that fails are close together.

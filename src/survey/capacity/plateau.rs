@@ -1,6 +1,7 @@
 //! Loads that differ widely and miss the limit with about the same p99. A lighter load hardly helps
 //! there, so the time is better spent on what a looser limit would allow.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::trial::Trial;
@@ -12,7 +13,7 @@ const GROWTH_MAX: f64 = 0.25;
 pub(super) const WIDE_SPAN: f64 = 15.0;
 pub(super) const NARROW_SPAN: f64 = 3.9;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Plateau {
     /// The lowest and the highest value of each.
     pub(in crate::survey) bytes_per_s: (f64, f64),
@@ -22,7 +23,7 @@ pub(in crate::survey) struct Plateau {
 }
 
 /// A second search, under a limit above the plateau.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Looser {
     pub(in crate::survey) p99_ms: f64,
     pub(in crate::survey) holds_bytes_per_s: Option<f64>,

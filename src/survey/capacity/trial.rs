@@ -1,5 +1,6 @@
 //! What the judge made of one load, as far as the search needs it.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::client_view::ClientView;
@@ -11,7 +12,7 @@ use crate::survey::judge::queues::Queue;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::reasons::Explanation;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(in crate::survey) struct Trial {
     pub(in crate::survey) durability: String,

@@ -1,5 +1,6 @@
 //! Finds the brokers whose partitions were late, from what each acknowledged as a leader.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::client_view::LeaderRecords;
@@ -7,7 +8,7 @@ pub(in crate::survey) use crate::analysis::results::culprit::{Culprit, culprit};
 use crate::analysis::results::culprit::{GAP, LATE_SHARE_MAX, late_share};
 
 /// The leaders that stand out. A slow follower may be at fault: see [`culprit`].
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct LateBrokers {
     pub(in crate::survey) brokers: Vec<i32>,
     /// The late records among those that they acknowledged, and the same for the other brokers.

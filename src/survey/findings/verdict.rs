@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::brokers::LateBrokers;
@@ -37,7 +38,7 @@ use crate::survey::workloads::{Part, mode_named};
 /// cases. Derived from the Poisson distribution.
 const STALLS_EXPECTED: f64 = 3.0;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Verdict {
     pub(in crate::survey) need: Need,
     /// The worst among the modes that the need names.
@@ -51,7 +52,7 @@ pub(crate) struct Verdict {
     pub(in crate::survey) fast: Vec<ModeVerdict>,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct ModeVerdict {
     pub(in crate::survey) durability: String,
     pub(in crate::survey) outcome: Outcome,
@@ -83,7 +84,7 @@ pub(in crate::survey) struct ModeVerdict {
     is_marked: bool,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct UnbrokenRun {
     pub(in crate::survey) measured_s: f64,
     /// The records over the limit, with the bounds that decide.
@@ -132,7 +133,7 @@ pub(in crate::survey) struct UnbrokenRun {
     pub(in crate::survey) decision: Decision,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Rebuilt {
     pub(in crate::survey) outcome: Outcome,
     pub(in crate::survey) p99_ms: Option<f64>,

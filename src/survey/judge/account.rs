@@ -3,6 +3,7 @@
 //! It counts, where the other rules infer from rates. What cannot be observed is no remainder, and
 //! neither is a retry that succeeded.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::BACKLOG_S_MIN;
@@ -17,7 +18,7 @@ use crate::survey::need::asked_mode;
 const OTHER_LOGS_BYTES: f64 = 1e6;
 
 /// Where the records of a run went that did not get through.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(in crate::survey) struct Account {
     pub(in crate::survey) due_records: u64,

@@ -3,6 +3,7 @@
 //! An idle volume saves up a burst, and a shallow queue leaves a parallel drive idle, so a short probe
 //! can be wrong either way. The end of a backlog has neither fault.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::SATURATED;
@@ -22,7 +23,7 @@ const SMALL_REQUEST_BYTES: f64 = 65_536.0;
 const QUEUED_SYNCS: f64 = 2.0;
 
 /// The rates of one drive at its limit.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Sustained {
     pub(in crate::survey) bytes_per_s: f64,
     pub(in crate::survey) writes_per_s: f64,

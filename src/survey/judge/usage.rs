@@ -1,5 +1,6 @@
 //! How busy the CPUs and the drive were during a run.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::SATURATED;
@@ -31,7 +32,7 @@ const QUOTA_USED: f64 = 0.9;
 const OVERHEAD_BYTES_MAX: f64 = 32_768.0;
 
 /// CPU figures are shares of all `cpus`. Each figure is null where it was not seen.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(in crate::survey) struct Usage {
     pub(in crate::survey) cpus: f64,
@@ -81,6 +82,12 @@ pub(in crate::survey) fn queued_share(cell: &Cell, repeat: &Repeat) -> Option<f6
     Some((repeat.contamination["cpu_pressure_us"].as_f64()? / 1e6 / load_s).min(1.0))
 }
 
+/// The figure `key` of each process whose name begins with `role`.
+pub(super) fn process_figures(repeat: &Repeat, role: &'static str, key: &'static str) -> impl Iterator<Item = f64> {
+    let nodes = repeat.nodes.iter().filter(move |node| node.name.starts_with(role));
+    nodes.filter_map(move |node| node.process[key].as_f64())
+}
+
 impl Usage {
     pub(in crate::survey) fn of(
         record: &Record,
@@ -90,10 +97,7 @@ impl Usage {
     ) -> Usage {
         let cpus = result.environment["cpu"]["allowed_count"].as_f64().unwrap_or(1.0).max(1.0);
         let load_s = repeat.measured_s + cell.warmup_s().unwrap_or(0.0);
-        let each = |role: &'static str, key: &'static str| {
-            let nodes = repeat.nodes.iter().filter(move |node| node.name.starts_with(role));
-            nodes.filter_map(move |node| node.process[key].as_f64())
-        };
+        let each = |role, key| process_figures(repeat, role, key);
         let is_on_hosts = result.environment["hosts"].is_array();
         let brokers = match is_on_hosts {
             true => {

@@ -1,5 +1,6 @@
 //! Puts the judge's decision and advice into words. Nothing reads them back.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::preset;
@@ -17,7 +18,7 @@ use crate::survey::summary::{number, percent};
 use crate::survey::{budget, segments};
 
 /// What the screen says of a run. A search keeps one for each load, since it stores only two of its runs.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(in crate::survey) struct Explanation {
     pub(in crate::survey) result: String,

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::drives::DriveSet;
@@ -12,7 +13,7 @@ pub(super) const BYTES: &str = "wbps";
 pub(super) const REQUESTS: &str = "wiops";
 
 /// Each is null where no limit is visible.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct WriteLimits {
     pub(crate) bytes_per_s: Option<f64>,
     pub(crate) writes_per_s: Option<f64>,
