@@ -38,6 +38,12 @@ PARTS ?=
 # Holds Apache Kafka's jars, which `make kafka` fetches.
 KAFKA ?= target/kafka
 
+# What `make image` builds, and with what. BASE_IMAGE replaces the Dockerfile's base.
+IMAGE ?= ackmark:0.1.0
+CONTAINER_TOOL ?= $(shell command -v podman >/dev/null && ! docker info >/dev/null 2>&1 && echo podman || echo docker)
+# Holds etcd, kube-apiserver, kube-controller-manager and kubectl for `make image-check`.
+KUBERNETES ?= target/kubernetes/bin
+
 CARGO ?= cargo
 ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
@@ -158,7 +164,7 @@ results: build kafka $(WEED)
 results-plan:
 	@$(MEASURE) --list $(ONLY)
 
-# generate the tables in results/ and the README from the published results
+# generate the tables and screens of the docs from the published results and the golden files
 doc-tables: build
 	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
 	scripts/calibrate/published.py
@@ -220,7 +226,7 @@ soak-driver: build
 	scripts/soak_driver.py --ackmark $(ACKMARK) --data "$(DATA)"
 
 ## Lints and packaging
-.PHONY: check check-sources fix lint-scripts compat check-features deploy-check dist install-check clean
+.PHONY: check check-sources fix lint-scripts compat check-features deploy-check image image-check dist install-check clean
 
 # check format, lints and documentation; changes nothing
 check:
@@ -261,9 +267,25 @@ compat:
 check-features:
 	$(CARGO) check --no-default-features
 
-# validate docs/deploy/kubernetes.yaml against Kubernetes' schemas
+# validate the manifests in docs/deploy against Kubernetes' schemas
 deploy-check:
 	scripts/deploy_check.sh
+
+# build a container image with Docker or Podman: IMAGE=NAME, BASE_IMAGE=NAME
+image: build
+	install -D --strip $(ACKMARK) target/image/ackmark
+	$(CONTAINER_TOOL) build --file Dockerfile --tag "$(IMAGE)" --build-arg PROGRAM=ackmark \
+		$(if $(BASE_IMAGE),--build-arg "BASE_IMAGE=$(BASE_IMAGE)") target/image
+
+# run the container guide and its Jobs: PARTS="admission surveys verdicts stops" (six minutes); needs root
+image-check: image kafka $(KUBERNETES)/kube-apiserver
+	PATH="$(abspath $(KUBERNETES)):$$PATH" scripts/image/check.py --image "$(IMAGE)" --tool "$(CONTAINER_TOOL)" \
+		--kafka "$(KAFKA)" --data "$(DATA)" $(if $(PARTS),--parts $(PARTS))
+
+target/kubernetes/bin/kube-apiserver:
+	@command -v micromamba >/dev/null || { echo "installing Kubernetes needs micromamba; or set KUBERNETES=/path/to/bin" >&2; exit 1; }
+	micromamba create --yes --prefix "$(CURDIR)/target/kubernetes" --override-channels --channel conda-forge \
+		kubernetes-server kubernetes-client etcd
 
 # pack the program, manual pages and completions into target/dist
 dist: build

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Holds docs/deploy/kubernetes.yaml against the schemas that Kubernetes publishes, as the Python package
+# Holds the manifests in docs/deploy against the schemas that Kubernetes publishes, as the Python package
 # kubernetes-validate brings them. Without the package registry it says that it was skipped.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 place=target/deploy-check
 if ! { python3 -m venv "$place" && "$place/bin/pip" install --disable-pip-version-check --quiet \
     kubernetes-validate==1.37.0; }; then
-    echo "!!! SKIPPED: docs/deploy/kubernetes.yaml was not held against Kubernetes' schemas !!!" >&2
+    echo "!!! SKIPPED: docs/deploy was not held against Kubernetes' schemas !!!" >&2
     exit 0
 fi
-"$place/bin/kubernetes-validate" --strict docs/deploy/kubernetes.yaml
+"$place/bin/kubernetes-validate" --strict docs/deploy/*.yaml

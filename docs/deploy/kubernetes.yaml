@@ -1,6 +1,6 @@
 # A controller, three brokers on local volumes, and a load that measures them.
-# docs/guides/run-on-several-hosts.md
-# says how it is used. Every broker is on a node of its own, and is in the rack of that node's name.
+# docs/guides/run-in-a-container.md says how it is used.
+# Every broker is on a node of its own, and is in the rack of that node's name.
 apiVersion: v1
 kind: Namespace
 metadata:
