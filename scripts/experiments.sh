@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs experiments: scripts/experiments.sh NAME... ; each NAME is described in docs/experiments.md and one
+# Runs experiments: scripts/experiments.sh NAME... ; each NAME is described in docs/findings/experiments.md and one
 # or more workloads, NAME.toml and NAME-*.toml. Results replace the ones in results/experiments,
 # packed; those of a quick run go to target/quick-experiments.
 # From the environment: ACKMARK (the program), DATA (where brokers keep their data), QUICK=1.

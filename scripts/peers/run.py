@@ -1,7 +1,7 @@
 """Runs clients that nobody here wrote against ackmark's brokers and against Apache Kafka's.
 
 Each check of `checks.py` is a client and a feature, tried on both systems in a process of its own that
-may take 90 seconds. docs/compatibility.md holds the outcome: a check that passed there and fails now on
+may take 90 seconds. docs/reference/clients.md holds the outcome: a check that passed there and fails now on
 ackmark is an error; UPDATE_EXPECT=1 writes the page anew. Called by scripts/peers/run.sh.
 """
 

@@ -1,21 +1,27 @@
 //! Every link of the manual leads somewhere, as does every page that help, a message or a comment
 //! names.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Where pages and their names are. `fixtures/releases` has the messages of released programs.
 const ROOTS: &str = "README.md ARCHITECTURE.md CHANGELOG.md Makefile action.yml .fuzz/README.md \
-    fuzz/README.md results/README.md results/calibration docs fixtures scripts src templates tests";
+    fuzz/README.md results/README.md results/calibration docs fixtures scripts src templates tests \
+    Dockerfile";
 
-/// The pages that releases had in `docs`, each with the anchors that messages and READMEs named.
-const RELEASED: &str = "calibration capacity checking-a-cluster compatibility design \
-    experiments#what-do-the-min-isr-gate-and-the-controller-wait-cost glossary kafka-api \
-    kafka-verdicts metrics operations#restoring-the-controllers \
-    performance#what-could-the-drive-do regression-testing#cron regression-testing#github-actions \
-    results#late-records results#observed-factors stalls storage surveys testing \
-    troubleshooting#io_uring-is-forbidden-or-missing upgrading verdicts \
-    vs-kafka#what-does-fsync-cost-kafka workloads";
+/// The pages that have moved, and that a released program names in what it prints or stores.
+const FORWARDED: [&str; 6] = [
+    // The shipped workloads name these.
+    "docs/experiments.md",
+    "docs/vs-kafka.md",
+    // Errors and stored warnings name these.
+    "docs/operations.md#restoring-the-controllers",
+    "docs/troubleshooting.md",
+    // `ackmark schema result` names these.
+    "docs/results.md",
+    "docs/stalls.md",
+];
 
 /// The text files at or below `path`, except this one.
 fn texts(path: &Path) -> Vec<(PathBuf, String)> {
@@ -102,11 +108,14 @@ fn every_link_and_named_page_leads_somewhere() {
 }
 
 #[test]
-fn released_pages_and_anchors_remain() {
-    for released in RELEASED.split_whitespace() {
-        let (name, section) = released.split_once('#').unwrap_or((released, ""));
-        assert!(resolves_from_root(&format!("docs/{name}.md#{section}")), "{released}");
+fn exactly_the_pages_that_released_programs_name_are_forwarded() {
+    let mut expected = BTreeSet::from(["docs/README.md", "docs/upgrading.md"].map(PathBuf::from));
+    for target in FORWARDED {
+        assert!(resolves_from_root(target), "{target}");
+        expected.extend(target.split('#').next().map(PathBuf::from));
     }
+    let paths = fs::read_dir("docs").unwrap().map(|entry| entry.unwrap().path());
+    assert_eq!(BTreeSet::from_iter(paths.filter(|path| is_page(path))), expected);
 }
 
 #[test]
