@@ -16,7 +16,7 @@ from harness import Row
 ROOT = Path(__file__).resolve().parents[2]
 STORED = ROOT / "results/calibration"
 TABLES = STORED / "README.md"
-PAGES = [TABLES, ROOT / "docs/findings/calibration.md"]
+PAGES = [TABLES, ROOT / "docs/findings/calibration.md", ROOT / "docs/findings/fsync.md"]
 BLOCK = re.compile(r"^<!-- (\w+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 SUMMARY = "summary"
 HEAD = "| Condition | Truth | Reported | Target |\n|---|---|---|---|"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generate the tables of results/README.md and the README's screen from the published results.
+"""Generate the tables and screens of the docs from the published results and the golden files.
 
 A table stands between the lines `<!-- NAME -->` and `<!-- end -->`. ACKMARK names the program.
 """
@@ -26,15 +26,21 @@ from stored import (
     provenance,
 )
 
-PAGES = [ROOT / "README.md", ROOT / "results/README.md"]
-BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n(.*?)^<!-- end -->$", re.MULTILINE | re.DOTALL)
+PAGES = [
+    ROOT / "README.md",
+    ROOT / "results/README.md",
+    ROOT / "docs/findings/fsync.md",
+    ROOT / "docs/guides/find-a-capacity.md",
+    ROOT / "docs/guides/measure-a-drive.md",
+]
+# The table `null` on the page about fsync is the calibration's.
+BLOCK = re.compile(r"(?ms)^<!-- (?!null |end )([\w-]+) -->\n(.*?)^<!-- end -->$")
 MISSING = "No result is published yet.\n"
 
 # The result folders of each table, and its rows.
 TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "default": ("baselines/*/default baselines/default", rows.durability_modes),
     "engines": ("experiments/engines", rows.engines),
-    "gate": ("experiments/isr-events-[134]-*", rows.gate),
     "zone-rtt": ("experiments/zone-rtt*", rows.distances),
     "last-replica-standing": ("experiments/last-replica-standing-*", rows.last_replica_standing),
     "unclean-recovery": ("experiments/unclean-recovery-*", rows.unclean_recovery),
@@ -52,7 +58,11 @@ STORAGE = {"loaded-partitions": "storage/*-partitions"}
 # Commands whose output is shown as printed.
 VERBATIM = ["survey", "request", "clients", "stream", "memory-stream", "tail-stream"]
 EVENTS = "isr-events"
-NAMES = [EVENTS, *TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
+HEADLINE = "survey-headline"
+MEASURED = [EVENTS, HEADLINE, *TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
+# The guides quote these golden files, so their wording is the program's.
+SCREENS = ["ackmark-iops", "capacity"]
+NAMES = [*MEASURED, *SCREENS]
 
 
 def markdown(table: Iterable[dict[str, object]]) -> str:
@@ -112,8 +122,21 @@ def verbatim(folder: Path) -> str:
     return text
 
 
+def headline(folder: Path) -> str:
+    """The first paragraph of a survey's screen."""
+    screen = (folder / OUTPUT).read_text().split("\n", 2)[2].strip("\n")
+    paragraph, _, _ = screen.partition("\n\n")
+    return f"```text\n{paragraph}\n```\n"
+
+
 def render(name: str, results: Path) -> str | None:
     """The text of a block, or None without a result for it."""
+    if name in SCREENS:
+        screen = (ROOT / f"fixtures/golden/survey/{name}.txt").read_text()
+        return f"```text\n{screen}```\n"
+    if name == HEADLINE:
+        folder = results / plan.SURVEY
+        return headline(folder) if folder.exists() else None
     if name == EVENTS:
         return events(results)
     if name in STORAGE:
@@ -130,8 +153,6 @@ def render(name: str, results: Path) -> str | None:
     if not loaded:
         return None
     caption = provenance(*loaded)
-    if name == "gate":
-        caption = caption.replace("1 repeat", "medians of the events in one run")
     return markdown(row for result in loaded for row in rows_of(result)) + caption + ".\n"
 
 

@@ -273,7 +273,7 @@ def main() -> int:
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     failures = measure(steps, options, stage)
-    for name in doc_tables.NAMES:
+    for name in doc_tables.MEASURED:
         if table := doc_tables.render(name, stage):
             print(f"\n== {name}\n{table}", end="")
     done = sum((stage / step.name).exists() for step in everything)

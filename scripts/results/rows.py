@@ -18,20 +18,6 @@ CAVEATS = {
 # What an experiment that takes the partition offline is bound to observe.
 OUTAGE = ("rate", "consumer", "followers")
 NANOSECONDS = {"ns": 1, "us": 1e3, "ms": 1e6, "s": 1e9}
-# By `hwm_gate` and `isr_wait`.
-RULES = {
-    ("kip966", "controller"): "KIP-966",
-    ("legacy", "controller"): "no min-ISR gate",
-    ("kip966", "none"): "no wait",
-}
-# The summary's rows, by workload: its controller, and the rules that differ in each event.
-ONE, TWO = "one follower stops", "two followers stop"
-DIES = f"{ONE} and the active controller dies"
-GATE_ROWS: dict[str, tuple[str, dict[str, list[str]]]] = {
-    "isr-events-1-followers": ("no linger", {ONE: [], TWO: ["no min-ISR gate"]}),
-    "isr-events-3-failover": ("no linger", {DIES: ["no wait"]}),
-    "isr-events-4-distance": ("Kafka's linger, 2 ms away", {ONE: ["no wait"]}),
-}
 
 
 def distinctive_words(result: Json, cell: Json) -> list[str]:
@@ -164,43 +150,6 @@ def isr_medians(cell: Json) -> Json:
     """By interval; empty if the ISR never changed."""
     intervals = cell.get("isr", {}).get("intervals", [])
     return {it["name"]: it["latency"]["percentiles_ns"].get("p50") for it in intervals}
-
-
-def outage_time(outages: list[Json], part: str, key: str) -> str:
-    """The median as in a report: it needs most outages, and is a lower bound unless most ended."""
-    values = [it[part][key] / 1e6 for it in outages if it.get(part)]
-    ms = median(values)
-    if ms is None or 2 * len(values) <= len(outages):
-        return "-"
-    is_open = part != "causes" and 2 * sum(it["recovered"] for it in outages) <= len(outages)
-    return f"{'>=' * is_open}{ms:.{int(0.05 <= ms < 9.95)}f}"
-
-
-def gate(result: Json) -> Rows:
-    """The summary of the table of events: fsync, with and without each rule."""
-    controller, events = GATE_ROWS[result["workload"]["name"]]
-    table: dict[tuple[str, str], dict[str, object]] = {}
-    for cell in result["cells"]:
-        factors = cell["factors"]
-        rules = RULES.get((factors["hwm_gate"], factors["isr_wait"]))
-        if not rules or factors["durability"] != "fsync":
-            continue
-        windows = cell.get("steady_state", {}).get("windows", [])
-        outages = [it for window in windows for it in window.get("outages", [])]
-        for event in events.keys() & {it["event"] for it in outages}:
-            if rules not in ["KIP-966", *events[event]]:
-                continue
-            alike = [it for it in outages if it["event"] == event]
-            labels: dict[str, object] = {"Event": event, "Controller": controller, "Rules": rules}
-            row = table.setdefault((event, rules), labels)
-            writes = outage_time(alike, "writes", "held_ns") + caveat(cell, OUTAGE)
-            row[f"`acks={factors['acks']}` writes"] = writes
-            if factors["acks"] == "all":
-                row["Of that: finding a controller"] = outage_time(alike, "causes", "queue_ns")
-                row["its commit"] = outage_time(alike, "causes", "commit_ns")
-            else:
-                row["`acks=1` reads"] = outage_time(alike, "reads", "held_ns")
-    yield from (table[key] for key in sorted(table))
 
 
 def distances(result: Json) -> Rows:

@@ -168,6 +168,13 @@ class Results(unittest.TestCase):
         self.assertIn("```text\n  a\nb\n```\n\nA CPU, commit 0123456.\n", readme)
         self.assertIn("](results/published/experiments/survey/survey.png)", readme)
 
+    def test_the_page_on_fsync_quotes_the_headline_of_the_readmes_survey(self) -> None:
+        folder = self.folder / plan.SURVEY
+        folder.mkdir(parents=True)
+        (folder / OUTPUT).write_text("ackmark\n$ it\n\nfsync adds\n7 years.\n\nthe table\n")
+        page = doc_tables.regenerated(ROOT / "docs/findings/fsync.md", self.folder)
+        self.assertIn("```text\nfsync adds\n7 years.\n```\n", page)
+
     def test_a_staged_survey_keeps_the_results_of_its_workloads(self) -> None:
         names = ("survey/now/survey.html", "survey-light/now/result.json")
         out = self.folder / "out"
@@ -237,18 +244,6 @@ class Results(unittest.TestCase):
             self.assertLess((folder / RESULT).stat().st_size, (whole / RESULT).stat().st_size)
             report = subprocess.check_output([program(), "report", folder], text=True)
             self.assertIn(NOTE, " ".join(report.split()))
-
-    def test_the_readmes_figures_on_the_gate_are_those_of_the_report(self) -> None:
-        folders = [PUBLISHED / "experiments" / name for name in rows.GATE_ROWS]
-        report = subprocess.check_output([program(), "report", *folders], text=True)
-        table = [row for folder in folders for row in rows.gate(load(folder))]
-        self.assertEqual(len(table), 7)
-        for row in table:
-            _, _, rules, writes, reads, all_writes, queue, commit = (
-                re.escape(str(it).partition(" (")[0].replace("min-ISR ", "")) for it in row.values()
-            )
-            line = rf"{rules} {writes} {reads} \S+ {all_writes}( \S+){{6}} {queue} {commit} "
-            self.assertRegex(" ".join(report.split()), line)
 
     def test_an_experiment_that_was_not_measured_keeps_its_result(self) -> None:
         kept = self.folder / "results/experiments/kept"
