@@ -52,7 +52,8 @@ BROWSER_FLAGS = (
     "--window-size=1100,560",
 )
 # The README has the answers as text, so its picture shows latency against throughput.
-CHARTS_ONLY = "<style>main>:not(:nth-child(2 of :has(>.gallery))){display:none}</style>"
+CHART = "Latency against throughput"
+CHART_ONLY = "<style>main>:not(:has(>#chart)){display:none}</style>"
 
 
 class NotMeasured(Exception):
@@ -154,6 +155,12 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
     return status
 
 
+def chart_page(page: str) -> str:
+    """Hides the other sections. Their number and order depend on what the survey measured."""
+    marked = page.replace(f"<h2>{CHART}</h2>", f'<h2 id="chart">{CHART}</h2>', 1)
+    return marked.replace("</head>", f"{CHART_ONLY}</head>", 1)
+
+
 def run_survey(options: argparse.Namespace, out: Path) -> int:
     """Keeps the survey's screen, its results, and a picture of one chart."""
     if not shutil.which(options.chromium):
@@ -169,8 +176,11 @@ def run_survey(options: argparse.Namespace, out: Path) -> int:
     pages = list(out.parent.glob("run/survey/*/survey.html"))
     if status < 0 or not pages:
         raise NotMeasured(f"ackmark ended with status {status}")
+    page = pages[0].read_text()
+    if f"<h2>{CHART}</h2>" not in page and not options.quick:
+        raise NotMeasured(f"its page has no section {CHART!r}")
     charts = out.parent / "charts.html"
-    charts.write_text(pages[0].read_text().replace("</head>", f"{CHARTS_ONLY}</head>", 1))
+    charts.write_text(chart_page(page))
     # A survey refers to the results of its workloads, which are stored beside it.
     (out.parent / "run").rename(out / SURVEY_FOLDER)
     browser = [options.chromium, *BROWSER_FLAGS, f"--user-data-dir={out.parent}/browser"]

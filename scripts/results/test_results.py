@@ -175,6 +175,12 @@ class Results(unittest.TestCase):
         page = doc_tables.regenerated(ROOT / "docs/findings/fsync.md", self.folder)
         self.assertIn("```text\nfsync adds\n7 years.\n```\n", page)
 
+    def test_the_pictures_chart_is_found_on_a_surveys_page(self) -> None:
+        survey = ROOT / "fixtures/releases/f01d27b8/surveys/survey/stored"
+        page = self.folder / "page.html"
+        subprocess.check_output([program(), "report", survey, f"--html={page}"])
+        self.assertRegex(measure.chart_page(page.read_text()), r'<section>\s*<h2 id="chart">')
+
     def test_a_staged_survey_keeps_the_results_of_its_workloads(self) -> None:
         names = ("survey/now/survey.html", "survey-light/now/result.json")
         out = self.folder / "out"
