@@ -13,7 +13,9 @@ use crate::analysis::results::folder::{self, WriteError};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{omb, percentiles};
 use crate::runtime::measure::atomic_file;
-use crate::survey::stored::{Survey, is_survey};
+use crate::survey::need::Outcome;
+use crate::survey::shares::whole::{self, StoredShare};
+use crate::survey::stored::{Record, Survey, is_survey};
 use crate::survey::{page, questions, screen};
 
 use super::exit::{Exit, Failure};
@@ -21,7 +23,8 @@ use super::exit::{Exit, Failure};
 /// Show results as tables or as a self-contained HTML report
 #[derive(Debug, Args)]
 pub struct ReportArguments {
-    /// Result folders (results/NAME/TIME) or result.json files
+    /// Result folders (results/NAME/TIME) or result.json files. The survey folders of all shares of a load
+    /// (drive --share) give the verdict on the whole: exit status 1 if it fails, 5 if it is inconclusive
     #[arg(value_name = "RESULT", required = true)]
     results: Vec<PathBuf>,
 
@@ -45,11 +48,15 @@ pub struct ReportArguments {
 
 /// `ackmark report`
 pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
-    if let ReportArguments { hgrm: None, omb: None, bars: false, results, html } = arguments
-        && let [path] = &results[..]
-        && is_survey(path)
-    {
-        return report_survey(path, html.as_deref());
+    if let ReportArguments { hgrm: None, omb: None, bars: false, results, html } = arguments {
+        if results.iter().any(|path| is_share(path)) {
+            return report_shares(results, html.as_deref());
+        }
+        if let [path] = &results[..]
+            && is_survey(path)
+        {
+            return report_survey(path, html.as_deref());
+        }
     }
     let load = |path: &PathBuf| folder::load(path).map_err(|error| Failure::usage(&error));
     let results: Vec<RunResult> =
@@ -92,6 +99,52 @@ fn report_survey(path: &Path, html: Option<&Path>) -> Result<Exit, Failure> {
     let mut parts = vec![screen::render(&survey, &summary), screen::details(&survey, &summary)];
     parts.extend(survey.results.iter().map(on_terminal));
     super::print(&parts.join("\n")).map(|()| Exit::Done)
+}
+
+fn is_share(path: &Path) -> bool {
+    is_survey(path) && Record::load(path).is_ok_and(|record| record.share().is_some())
+}
+
+/// The verdict on the whole load. A lone share's own figures follow it.
+fn report_shares(paths: &[PathBuf], html: Option<&Path>) -> Result<Exit, Failure> {
+    let shares = load_shares(paths)?;
+    let whole = whole::join(&shares)
+        .map_err(|error| Failure::unusable(format!("a share has a damaged histogram: {error}")))?;
+    let summary = questions::answer(&whole);
+    if let Some(file) = html {
+        deliver(file, &page::render(&whole, &summary))?;
+    } else {
+        let mut parts = vec![screen::render(&whole, &summary)];
+        if let [StoredShare { survey, .. }] = &shares[..] {
+            parts.push("The figures below are those of this share alone.\n".to_owned());
+            parts.push(screen::details(survey, &questions::answer(survey)));
+            parts.extend(survey.results.iter().map(on_terminal));
+        } else if !whole.results.is_empty() {
+            parts.push(screen::details(&whole, &summary));
+        }
+        super::print(&parts.join("\n"))?;
+    }
+    Ok(match summary.verdict.map(|verdict| verdict.outcome).unwrap_or_default() {
+        Outcome::Holds => Exit::Done,
+        Outcome::Fails => Exit::Short,
+        Outcome::Inconclusive => Exit::Inconclusive,
+    })
+}
+
+/// A share that was killed has stored nothing, so its folder is absent or empty. It counts as missing.
+fn load_shares(paths: &[PathBuf]) -> Result<Vec<StoredShare>, Failure> {
+    let mut shares = Vec::new();
+    for path in paths {
+        if !path.exists() || path.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
+            super::say(&format!("{}: no share is stored there", path.display()));
+            continue;
+        }
+        let survey = Survey::load(path).map_err(|error| Failure::usage(&error))?;
+        let share = StoredShare::new(survey)
+            .map_err(|problem| Failure::unusable(format!("{}: {problem}", path.display())))?;
+        shares.push(share);
+    }
+    Ok(shares)
 }
 
 pub(super) fn deliver(file: &Path, page: &str) -> Result<Exit, Failure> {

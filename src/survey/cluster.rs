@@ -9,12 +9,16 @@ use super::existing::blind::{self, BlindSpot};
 use super::existing::connections::ConnectionLimit;
 use super::existing::harm::Sign;
 use super::findings::brokers::{Culprit, culprit};
+use super::need::Need;
 use super::questions::{counted, mode_label};
+use super::shares::Share;
+use super::shares::whole::ShareFigures;
 use super::stored::Survey;
 use super::summary::number;
 use super::workloads::Part;
 use crate::analysis::results::client_view::{BrokerEvent, ClientView};
 use crate::analysis::results::culprit::broker_names;
+use crate::kafka::types::striping::Stripe;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -37,6 +41,8 @@ pub(crate) struct Cluster {
     pub(crate) connection_limit: Option<ConnectionLimit>,
     /// Set if fewer producers ran for that reason.
     pub(crate) producers_max: Option<u32>,
+    /// Set if fewer threads ran for that reason.
+    pub(crate) threads_max: Option<u32>,
     /// The consumers' connections to each broker, and the number that its distance asks for.
     pub(crate) fetch_connections: u32,
     pub(crate) fetch_connections_wanted: u32,
@@ -53,9 +59,31 @@ pub(crate) struct Cluster {
     /// Whether no consumer ran, since the login may not read the topic.
     pub(crate) lacks_read: bool,
     pub(crate) blind_spots: Vec<BlindSpot>,
+    /// Set if other processes ran the rest of the load.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) share: Option<Share>,
+    /// The load of all shares together.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) whole_need: Option<Need>,
+    /// The least and the most by which a share began late on the controller's clock, if that was shown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) start_offset_ms: Option<[i64; 2]>,
+    /// Empty unless the survey was joined from shares.
+    #[serde(skip)]
+    pub(crate) shares: Vec<ShareFigures>,
 }
 
 impl Cluster {
+    /// The number of processes that load it together.
+    pub(super) fn share_count(&self) -> u32 {
+        self.share.map_or(1, |share| share.count)
+    }
+
+    /// The partitions of its topic that this process loads.
+    pub(super) fn stripe(&self) -> Stripe {
+        self.share.filter(|_| self.given_topic.is_some()).map(Share::stripe).unwrap_or_default()
+    }
+
     /// The given topic's name and the topic's settings; `None` if the user chose neither.
     pub(crate) fn topic_description(&self) -> Option<String> {
         let settings = self.topic_settings.iter().map(|(key, value)| format!("{key}={value}"));

@@ -3,7 +3,7 @@
 //!
 //! [`plan`] sizes the load, [`workloads`] writes it as TOML, [`budget`] sets the length of the
 //! unbroken runs and [`schedule`] fills the rest with rounds. [`run`] measures and [`stored`] saves;
-//! only these two and [`existing`], which loads a running cluster, do I/O.
+//! only these two do I/O, with [`existing`] and [`shares`], which load a running cluster.
 //! [`findings`] computes every [`figure`] once. Medians are an [`estimate`] of
 //! the undisturbed [`slices`]; a [`tail`], a throughput and the [`judge`]'s verdict
 //! on a [`need`] come from unbroken runs. [`questions`] arranges the findings in the tables of a
@@ -22,6 +22,7 @@ pub(crate) mod existing;
 mod figure;
 mod findings;
 mod footprint;
+mod generator;
 mod judge;
 mod memory;
 pub(crate) mod need;
@@ -38,6 +39,7 @@ pub(crate) mod schedule;
 pub(crate) mod screen;
 mod segments;
 pub(crate) mod settings;
+pub(crate) mod shares;
 mod slices;
 pub(crate) mod stored;
 pub(crate) mod summary;

@@ -20,6 +20,8 @@ use super::need::{Finding, Need};
 use super::outage::{Outage, Timeline};
 use super::page;
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
+use super::shares::Share;
+use super::shares::whole::ShareFigures;
 use super::slices::Slice;
 use super::summary::Summary;
 use super::system::{Profile, System};
@@ -248,6 +250,15 @@ impl Record {
         self.cluster.as_ref()?.stop.as_ref()
     }
 
+    pub(crate) fn share(&self) -> Option<Share> {
+        self.cluster.as_ref()?.share
+    }
+
+    /// The shares that it was joined from, if it was.
+    pub(super) fn shares(&self) -> &[ShareFigures] {
+        self.cluster.as_ref().map_or(&[], |cluster| &cluster.shares)
+    }
+
     pub(super) fn limits_reads(&self) -> bool {
         self.need.as_ref().is_some_and(|need| need.end_to_end_p99_ms.is_some())
     }
@@ -293,6 +304,12 @@ impl Record {
         let default =
             self.cluster.as_ref().map_or(self.plan.partitions(), |cluster| cluster.brokers);
         self.need.as_ref().and_then(|need| need.partitions).unwrap_or(default)
+    }
+
+    /// A share loads only some partitions of a given topic.
+    pub(super) fn loaded_partitions(&self) -> u32 {
+        let stripe = self.cluster.as_ref().map(Cluster::stripe).unwrap_or_default();
+        stripe.part_of(self.partitions() as usize) as u32
     }
 
     /// What the disks write alone for each replica, without syncs.

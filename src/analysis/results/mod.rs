@@ -14,6 +14,7 @@ pub(crate) mod capacity;
 pub(crate) mod client_marks;
 pub(crate) mod client_view;
 pub mod clocks;
+pub(crate) mod concurrent;
 pub(crate) mod culprit;
 pub mod curve;
 pub mod described;

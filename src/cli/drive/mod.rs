@@ -1,6 +1,8 @@
 //! `ackmark drive`: the load alone, against a cluster that runs elsewhere.
 //! [`crate::survey::existing`] plans, runs and watches it.
 
+mod help;
+mod sharing;
 mod topic;
 
 use std::net::ToSocketAddrs;
@@ -24,9 +26,12 @@ use crate::survey::existing::{DriveError, Question, Remote, briefing, verdict};
 use crate::survey::need::Need;
 use crate::survey::plan::Sizes;
 use crate::survey::run::{Options, SurveyRun};
+use crate::survey::shares::Share;
+use crate::survey::shares::timetable::{self, Timetable};
 use crate::survey::system::System;
 use crate::survey::{settings, stored};
 
+use self::sharing::ShareFlags;
 use self::topic::TopicFlags;
 use super::access::AccessArguments;
 use super::exit::{Exit, Failure};
@@ -37,6 +42,9 @@ use super::survey::producers::Inherited;
 use super::workloads::Overrides;
 use super::{signals, survey};
 
+/// A share that must wait longer than this for its turn first checks its flags against the cluster.
+const UNCHECKED_WAIT_MAX: Duration = Duration::from_secs(5);
+
 /// Judge an existing Kafka cluster with --need, or run a workload against it
 ///
 /// With --need, one topic gets that load, and the verdict is that of `ackmark survey`.
@@ -45,10 +53,11 @@ use super::{signals, survey};
 /// The topics that a run creates are deleted when it ends or is interrupted. A run takes at most half
 /// of the free space that the brokers report.
 #[derive(Debug, Args)]
+#[command(mut_arg("durability", help::durability), mut_arg("partitions", help::partitions))]
 pub struct DriveArguments {
     /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
     #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
-    #[arg(conflicts_with_all = ["NeedFlags", "ProducerFlags", "TopicFlags", "budget", "max_write", "driver_threads", "not_in_use"])]
+    #[arg(conflicts_with_all = ["NeedFlags", "ProducerFlags", "TopicFlags", "ShareFlags", "budget", "max_write", "driver_threads", "not_in_use"])]
     workload: Option<PathBuf>,
     #[command(flatten)]
     overrides: Overrides,
@@ -86,9 +95,12 @@ pub struct DriveArguments {
     /// The most that all replicas together may write [default: 250GB]
     #[arg(long, value_name = "SIZE", value_parser = flags::size)]
     max_write: Option<u64>,
-    /// Threads that the producers share; without --producers, each is one producer [default: by the cores]
+    /// Threads that the producers share; without --producers, each is one producer. Unless it is given, the load
+    /// gets as many of the usable cores as its rate and codec need [default: by the cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
+    #[command(flatten)]
+    sharing: ShareFlags,
 }
 
 /// A list in which no server resolves is a usage error.
@@ -120,16 +132,26 @@ pub fn run(mut arguments: DriveArguments) -> Result<Exit, Failure> {
             _ => DriveError::Failed(failure.message),
         })
     };
+    let share = arguments.sharing.share();
+    if share.is_some() && arguments.need.is_search() {
+        return Err(Failure::unusable(
+            "--need max: must be a fixed rate with --share, since a search stays on one machine"
+                .to_owned(),
+        ));
+    }
+    let now = SystemTime::now();
     let conduct = Conduct {
         choice: arguments.topic.choice(&arguments.topic_config).map_err(Failure::unusable)?,
         topics,
         keeps_topics: arguments.keep_topics,
         is_in_use: !arguments.not_in_use,
+        timetable: share.map(|share| Timetable::new(share, now)),
         stop,
         say: &super::say,
         show: &show,
     };
-    let command = DriveCommand { arguments, conduct, time: time::folder_name(SystemTime::now()) };
+    let time = share.map_or_else(|| time::folder_name(now), Share::folder_name);
+    let command = DriveCommand { arguments, conduct, time };
     match &arguments.workload {
         Some(file) => command.run_workload(file),
         None => command.judge(),
@@ -168,6 +190,13 @@ impl DriveCommand<'_> {
         let shown = options.goal.and_then(|goal| goal.up_to_bytes_per_s).filter(|_| *dry_run);
         let need = &Need { bytes_per_s: shown.unwrap_or(need.bytes_per_s), ..need.clone() };
         let question = Question { need, options, replication, budget: *budget };
+        if let Some(times) = self.conduct.timetable {
+            times.share.check(need).map_err(Failure::unusable)?;
+            self.tell([briefing::share(times.share, need)])?;
+            if !dry_run {
+                self.await_turn(times, &servers, &access, &question)?;
+            }
+        }
         self.on_cluster(servers, access, |cluster, target| {
             self.tell(briefing::quotas(target, need, *dry_run))?;
             let (planned, plan) = match target.prepare(&question).map_err(failure)? {
@@ -191,10 +220,32 @@ impl DriveCommand<'_> {
         })
     }
 
+    /// Nothing is created or kept open meanwhile. A wrong login or topic shows before a long wait.
+    fn await_turn(
+        &self,
+        times: Timetable,
+        servers: &str,
+        access: &Access,
+        question: &Question<'_>,
+    ) -> Result<(), Failure> {
+        if times.turn_at > SystemTime::now() + UNCHECKED_WAIT_MAX {
+            let cluster = self.read_cluster(servers, access.clone())?;
+            let target = self.target(&cluster, servers.to_owned(), true);
+            match target.prepare(question).map_err(failure)? {
+                Prepared::Planned(planned) => planned.1.check_space().map_err(failure)?,
+                Prepared::Known(known) => self.tell([would_not_run(&known)])?,
+            }
+        }
+        if timetable::wait_until(times.turn_at, &self.conduct.stop) {
+            return Ok(());
+        }
+        let message = "interrupted before --start-at; nothing was sent".to_owned();
+        Err(Failure { exit: Exit::Interrupted, message })
+    }
+
     fn without_load(&self, cluster: &RealCluster<'_>, known: SurveyRun) -> Result<Exit, Failure> {
         if self.arguments.dry_run {
-            let reason = known.survey.foregone_reason().unwrap_or_default();
-            self.tell([format!("The load would not be run: {reason}.")])?;
+            self.tell([would_not_run(&known)])?;
             return Ok(Exit::Done);
         }
         self.tell(cluster.found().unreachable.iter().map(|(_, error)| error.to_string()))?;
@@ -310,6 +361,16 @@ impl DriveCommand<'_> {
         Ok(())
     }
 
+    fn read_cluster(&self, servers: &str, access: Access) -> Result<RealCluster<'_>, Failure> {
+        RealCluster::read(servers, access, self.conduct.clone())
+            .map_err(|error| Failure::failed(&error))
+    }
+
+    fn target<'a>(&self, cluster: &'a dyn Remote, servers: String, is_dry_run: bool) -> Target<'a> {
+        Target::new(cluster, servers, self.conduct.choice.clone(), is_dry_run)
+            .for_share(self.conduct.share())
+    }
+
     /// Reads the cluster, does `work` on it, and deletes the topics whatever happened. `work` stores its
     /// result first, since the clean-up may be slow, or be interrupted.
     fn on_cluster(
@@ -318,10 +379,8 @@ impl DriveCommand<'_> {
         access: Access,
         work: impl FnOnce(&RealCluster<'_>, &Target<'_>) -> Result<Exit, Failure>,
     ) -> Result<Exit, Failure> {
-        let cluster = RealCluster::read(&servers, access, self.conduct.clone())
-            .map_err(|error| Failure::failed(&error))?;
-        let target =
-            Target::new(&cluster, servers, self.conduct.choice.clone(), self.arguments.dry_run);
+        let cluster = self.read_cluster(&servers, access)?;
+        let target = self.target(&cluster, servers, self.arguments.dry_run);
         self.tell(briefing::warnings(&target, self.conduct.topics.prefix()))?;
         if self.arguments.dry_run {
             self.tell(briefing::inventory(cluster.found()))?;
@@ -364,6 +423,10 @@ impl DriveCommand<'_> {
         }
         cleanup.left.iter().for_each(|(name, reason)| super::say(&not_deleted(name, reason)));
     }
+}
+
+fn would_not_run(known: &SurveyRun) -> String {
+    format!("The load would not be run: {}.", known.survey.foregone_reason().unwrap_or_default())
 }
 
 fn end_dry_run(plan: &Plan) -> Result<Exit, Failure> {

@@ -45,13 +45,13 @@ pub(in crate::cli) struct NeedFlags {
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     end_to_end_p99: Option<Duration>,
     /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync. Kafka has only
-    /// page-cache and fsync, and drive takes one of them [default: fsync] [default for Kafka: page-cache]
+    /// page-cache and fsync [default: fsync] [default for Kafka: page-cache]
     #[arg(long, value_name = "MODES", value_delimiter = ',')]
     #[arg(ignore_case = true, requires = "need")]
     #[arg(value_parser = mode_parser())]
     durability: Vec<String>,
     /// Partitions that the load is spread over. The three brokers have --shards each [default: one for
-    /// each shard] [default for drive: one for each broker]
+    /// each shard]
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: Option<u32>,
@@ -209,6 +209,10 @@ impl NeedFlags {
             _ => return Ok(modes),
         };
         Err(Failure::unusable(format!("--durability {}: must be {allowed}", modes.join(","))))
+    }
+
+    pub(in crate::cli) fn is_search(&self) -> bool {
+        self.need == Some(Wanted::Max)
     }
 
     /// Whether the user chose the modes.

@@ -9,7 +9,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::kafka::types::cold::ColdSort;
-use crate::kafka::types::{BrokerId, DurabilityMode, ErrorCode};
+use crate::kafka::types::striping::Stripe;
+use crate::kafka::types::{BrokerId, DurabilityMode, ErrorCode, MonotonicTime};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::endpoint::{Endpoint, METADATA_DELAY};
@@ -70,6 +71,12 @@ pub(crate) struct ExternalLoad {
     pub(crate) skips_reads: bool,
     /// Whether a record that is not ackmark's ends the load.
     pub(crate) is_exclusive: bool,
+    /// The partitions of an existing topic that get the load.
+    pub(crate) stripe: Stripe,
+    /// If set, the warm-up begins then or never, and no record precedes it.
+    pub(crate) start_at: Option<MonotonicTime>,
+    /// Whether the load goes on however far it falls behind.
+    pub(crate) outlasts_backlog: bool,
 }
 
 impl External {

@@ -1,4 +1,35 @@
-//! Divides a topic's partitions among threads: a broker's shards, or the driver's producers.
+//! Divides a topic's partitions among a broker's shards, the driver's threads, or several drivers.
+
+/// The items whose number is `index` modulo `count`. The default has all of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Stripe {
+    pub(crate) index: usize,
+    pub(crate) count: usize,
+}
+
+impl Default for Stripe {
+    fn default() -> Stripe {
+        Stripe { index: 0, count: 1 }
+    }
+}
+
+impl Stripe {
+    pub(crate) fn contains(self, item: usize) -> bool {
+        item % self.count == self.index
+    }
+
+    /// How many of `total` items it has. The parts of all stripes add up to `total`.
+    #[inline]
+    pub(crate) fn part_of(self, total: usize) -> usize {
+        total / self.count + usize::from(self.index < total % self.count)
+    }
+
+    /// The number of its item at `position`.
+    #[inline]
+    pub(crate) fn item(self, position: usize) -> usize {
+        position * self.count + self.index
+    }
+}
 
 /// Which of `threads` serves `partition`, if leaders are placed round robin on `brokers`.
 ///
@@ -17,6 +48,16 @@ fn greatest_common_divisor(one: usize, other: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stripes_have_each_item_once() {
+        for (count, total) in [(1, 5), (3, 3), (3, 7), (4, 2)] {
+            for stripe in (0..count).map(|index| Stripe { index, count }) {
+                let listed = (0..stripe.part_of(total)).map(|position| stripe.item(position));
+                assert!(listed.eq((0..total).filter(|item| stripe.contains(*item))), "{stripe:?}");
+            }
+        }
+    }
 
     /// A broker follows what its neighbours lead, so its followers are spread as well.
     #[test]

@@ -136,16 +136,19 @@ impl TopicClient<'_> {
         }
     }
 
-    /// Writes `batch` to the first partition.
-    pub(crate) fn write(&self, batch: &Bytes) -> Result<(), ClientError> {
+    /// Writes `batch` to `partition`.
+    pub(crate) fn write(&self, partition: i32, batch: &Bytes) -> Result<(), ClientError> {
         retried(|| {
             let metadata = self.bootstrap()?.metadata(Some(vec![self.topic_name()]))?;
             let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-            let id = partitions.find(|it| it.partition_index == 0).map(|it| it.leader_id);
+            let id = partitions.find(|it| it.partition_index == partition).map(|it| it.leader_id);
             let leader = metadata.brokers.iter().find(|broker| Some(broker.node_id) == id);
-            let leader = leader.ok_or_else(|| self.refused(0, ErrorCode::LeaderNotAvailable))?;
-            let partitions =
-                vec![ProducePartition { partition: PartitionId(0), records: batch.clone() }];
+            let leader =
+                leader.ok_or_else(|| self.refused(partition, ErrorCode::LeaderNotAvailable))?;
+            let partitions = vec![ProducePartition {
+                partition: PartitionId(partition),
+                records: batch.clone(),
+            }];
             let request = ProduceRequest {
                 transactional_id: None,
                 acks: -1,

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 
 use crate::kafka::types::{MonotonicTime, PartitionId};
+use crate::load::driver::accumulator::{self, Bodies};
 use crate::load::driver::consumer;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::fetched::Fetched;
@@ -35,6 +36,9 @@ use crate::runtime::measure::evidence::LoadEvidence;
 
 /// How often a thread checks whether the others are ready or have finished.
 const POLL: Duration = Duration::from_millis(1);
+
+/// A thread leaves its set-up this long before a given start. From then on it sleeps until the start.
+const START_LEAD: Duration = Duration::from_millis(250);
 
 /// How often to check the stop flag, report progress and retry connections.
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -74,6 +78,8 @@ pub(super) struct CellRun<'a> {
     trackers: Trackers,
     fetched: Fetched,
     recorder: Recorder,
+    /// They wait here until the load begins.
+    bodies: Option<Bodies>,
     encoders: Option<Encoders>,
     times: Option<Times>,
     unready: Option<View>,
@@ -135,6 +141,7 @@ impl<'a> CellRun<'a> {
             trackers: Trackers::new(role, spec.partitions),
             fetched: Fetched::new(spec, &role.shared.topic),
             recorder,
+            bodies: accumulator::prepare(role, spec.warmup + spec.duration),
             encoders: None,
             times: None,
             unready: None,
@@ -163,6 +170,7 @@ impl<'a> CellRun<'a> {
         let mut outcome = self.recorder.finish(at, asked_records_per_s, interrupted);
         merge::limit_to_delivered(self.spec, &mut outcome, &consumer);
         let mut producer = self.producers.evidence();
+        producer.reuse = self.encoders.as_ref().map(Encoders::reuse).unwrap_or_default();
         producer.lacks_write_permission =
             self.metadata.as_ref().is_some_and(MetadataClient::lacks_write_permission);
         let evidence = LoadEvidence { producer, consumer, waits, ..LoadEvidence::default() };
@@ -192,6 +200,7 @@ impl<'a> CellRun<'a> {
         if let Some(leaders) = self.recorder.leaders(PartitionId(0)) {
             leaders.learned(view.leaders.first().copied().flatten(), now);
         }
+        self.role.shared.topic.restrict(&mut view);
         let whole = self.role.shared.recipe.is_some().then(|| view.clone());
         self.role.restrict(&mut view);
         if let Some(fetchers) = &mut self.fetchers {
@@ -392,6 +401,9 @@ impl<'a> CellRun<'a> {
             return self.fail(error);
         }
         let shared = &*self.role.shared;
+        if shared.start_at.is_some_and(|at| now > at) {
+            return self.fail(DriverError::Stopped);
+        }
         if self.metadata.is_none()
             && (self.role.creates_topic() || shared.has_topic.load(Ordering::Acquire))
         {
@@ -420,9 +432,22 @@ impl<'a> CellRun<'a> {
             }
         }
         self.poll_at = self.setup_until.is_none().then(|| now.plus(POLL));
-        if let Some(&at) = shared.began.get() {
-            self.begin(at);
+        match shared.began.get() {
+            Some(&at) if at <= now.plus(START_LEAD) => self.begin(at),
+            Some(_) => self.read_while_waiting(io, now),
+            None => {}
         }
+    }
+
+    /// The consumers read before a given start, so that a foreign record keeps the load from beginning.
+    fn read_while_waiting(&mut self, io: &mut dyn Io, now: MonotonicTime) {
+        let Some((fetchers, metadata)) = self.fetchers.as_mut().zip(self.metadata.as_mut()) else {
+            return;
+        };
+        if fetchers.take_is_stale() {
+            metadata.refresh(now);
+        }
+        fetchers.pump(io, |partition| self.trackers.local[partition].next_offset(), now);
     }
 
     /// A failed TLS handshake or login ends the cell at once. Other failures are retried with new
@@ -480,7 +505,7 @@ impl<'a> CellRun<'a> {
     fn begin(&mut self, at: MonotonicTime) {
         let Times { measured_from, load_until, .. } =
             *self.times.insert(Times::new(at, self.spec.warmup, self.spec));
-        self.encoders = Some(Encoders::new(self.spec, self.role, at));
+        self.encoders = Some(Encoders::new(self.spec, self.role, at, self.bodies.take()));
         self.producers.begin(at);
         self.recorder.begin(measured_from);
         self.fetched.begin(measured_from..load_until);

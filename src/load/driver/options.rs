@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::config::workload::{ConsumerThread, LaterLoad, LingerScope, Load, Partitioner};
-use crate::kafka::types::BrokerId;
+use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::load::client::gauges::LoadGauges;
 use crate::load::client::write_limit::WriteLimit;
 use crate::load::driver::load::LoadMode;
@@ -50,6 +50,10 @@ pub(crate) struct Options {
     /// The consumers' connections to each broker. Each thread has at least one, and at most one for each
     /// partition.
     pub(crate) fetch_connections: usize,
+    /// Whether independent producers may send a body of compressed samples more than once.
+    pub(crate) may_reuse_bodies: bool,
+    /// If set, the warm-up begins then. A cell that is not connected by then stops and sends nothing.
+    pub(crate) start_at: Option<MonotonicTime>,
 }
 
 impl Default for Options {
@@ -73,6 +77,8 @@ impl Default for Options {
             gauges: None,
             backs_off: false,
             fetch_connections: 1,
+            may_reuse_bodies: false,
+            start_at: None,
         }
     }
 }

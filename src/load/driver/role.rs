@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::kafka::types::striping::thread_of;
+use crate::kafka::types::striping::{Stripe, thread_of};
 use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::load::client::gauges::LoadGauges;
 use crate::load::client::write_limit::WriteLimit;
@@ -47,6 +47,7 @@ pub(super) struct Shared {
     pub(super) gauges: Option<Arc<LoadGauges>>,
     pub(super) backs_off: bool,
     pub(super) fetch_connections: usize,
+    pub(super) start_at: Option<MonotonicTime>,
     warmup_ns: Arc<AtomicU64>,
     connecting: AtomicUsize,
 }
@@ -59,8 +60,10 @@ impl Shared {
 
     /// Each thread calls this once, when its connections are up; the last one starts the load.
     pub(super) fn connected(&self, now: MonotonicTime) {
-        if self.connecting.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.began.get_or_init(|| now.plus(BEGIN_PAUSE));
+        let earliest = now.plus(BEGIN_PAUSE);
+        let start = self.start_at.unwrap_or(earliest);
+        if self.connecting.fetch_sub(1, Ordering::AcqRel) == 1 && earliest <= start {
+            self.began.get_or_init(|| start);
         }
     }
 }
@@ -71,7 +74,7 @@ impl Shared {
 pub(super) struct Role {
     pub(super) rank: usize,
     pub(super) ranks: usize,
-    brokers: usize,
+    pub(super) brokers: usize,
     pub(super) produces: bool,
     pub(super) consumes: bool,
 
@@ -98,6 +101,7 @@ impl Role {
             write_limit: options.write_limit.clone(),
             gauges: options.gauges.clone(),
             backs_off: options.backs_off,
+            start_at: options.start_at,
             fetch_connections: options.fetch_connections.div_ceil(ranks),
             has_topic: AtomicBool::new(options.topic.exists()),
             topic: Arc::clone(&options.topic),
@@ -133,7 +137,7 @@ impl Role {
     }
 
     pub(super) fn rank_of(&self, partition: usize) -> usize {
-        thread_of(partition, self.ranks, self.brokers)
+        thread_of(partition / self.shared.topic.stripe.count, self.ranks, self.brokers)
     }
 
     /// The numbers of this thread's producers within the cell.
@@ -147,7 +151,7 @@ impl Role {
 
     /// This thread's part of `total`; the parts of all ranks add up to it.
     pub(super) fn part_of(&self, total: usize) -> usize {
-        total / self.ranks + usize::from(self.rank < total % self.ranks)
+        Stripe { index: self.rank, count: self.ranks }.part_of(total)
     }
 
     /// Removes the leaders of other threads' partitions, so that nothing is sent to or for them.

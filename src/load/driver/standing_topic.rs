@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use crate::kafka::types::Offset;
+use crate::kafka::types::striping::Stripe;
+use crate::load::driver::metadata::View;
 
 /// The state that a cell passes to the next one on the same topic.
 #[derive(Debug, Default)]
@@ -12,21 +14,31 @@ pub(crate) struct StandingTopic {
     end_offsets: Vec<AtomicI64>,
     /// Where it ended before the first cell, if it existed by then.
     first_offsets: Vec<i64>,
+    /// The partitions that the cells write and read. Other processes load the rest.
+    pub(super) stripe: Stripe,
 }
 
 impl StandingTopic {
     pub(crate) fn new(partitions: u32) -> StandingTopic {
         let end_offsets = (0..partitions).map(|_| AtomicI64::new(0)).collect();
-        StandingTopic { exists: AtomicBool::new(false), end_offsets, first_offsets: Vec::new() }
+        StandingTopic { end_offsets, ..StandingTopic::default() }
     }
 
     /// A topic that exists already, and holds records up to these offsets.
-    pub(crate) fn ending_at(offsets: &[i64]) -> StandingTopic {
+    pub(crate) fn ending_at(offsets: &[i64], stripe: Stripe) -> StandingTopic {
         let end_offsets = offsets.iter().copied().map(AtomicI64::new).collect();
         StandingTopic {
             exists: AtomicBool::new(true),
             end_offsets,
             first_offsets: offsets.to_vec(),
+            stripe,
+        }
+    }
+
+    /// Removes the leaders outside the stripe, so that nothing is sent to them.
+    pub(super) fn restrict(&self, view: &mut View) {
+        for (partition, leader) in view.leaders.iter_mut().enumerate() {
+            *leader = leader.filter(|_| self.stripe.contains(partition));
         }
     }
 

@@ -1,5 +1,7 @@
 //! What `drive` says of a cluster and of its own plan before it writes.
 
+use std::time::Duration;
+
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
@@ -18,6 +20,8 @@ use crate::load::client::inspection::Inspection;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::Need;
 use crate::survey::run::existing::PlannedVerdict;
+use crate::survey::shares::Share;
+use crate::survey::summary::number;
 
 /// Further topics of other runs are only counted.
 const LEFTOVERS_NAMED: usize = 3;
@@ -45,7 +49,7 @@ pub(crate) fn warnings(target: &Target<'_>, prefix: &str) -> Vec<String> {
     );
     lines.extend(shared_address(found));
     match &found.topics {
-        Some(topics) => lines.extend(leftovers(&topics.names, prefix)),
+        Some(topics) => lines.extend(leftovers(&topics.names, prefix, cluster.share)),
         None => lines
             .push("The cluster did not list its topics, so their health is unknown.".to_owned()),
     }
@@ -69,14 +73,16 @@ fn shared_address(found: &Inspection) -> Option<String> {
     })
 }
 
-pub(super) fn is_of_a_run(topic: &str, prefix: &str) -> bool {
-    let end = topic.get(topic.len().saturating_sub(Hyphenated::LENGTH)..);
-    topic.starts_with(prefix) && end.is_some_and(|id| Uuid::try_parse(id).is_ok())
+/// The id of the run that created `topic`, if one did.
+pub(super) fn run_id_of(topic: &str, prefix: &str) -> Option<Uuid> {
+    let end = topic.get(topic.len().saturating_sub(Hyphenated::LENGTH)..)?;
+    Uuid::try_parse(end).ok().filter(|_| topic.starts_with(prefix))
 }
 
-fn leftovers(topics: &[String], prefix: &str) -> Option<String> {
-    let mut names =
-        Vec::from_iter(topics.iter().map(String::as_str).filter(|name| is_of_a_run(name, prefix)));
+fn leftovers(topics: &[String], prefix: &str, share: Option<Share>) -> Option<String> {
+    let is_of_other_run = |id| !share.is_some_and(|share| share.runs_with(id));
+    let is_left = |name: &&str| run_id_of(name, prefix).is_some_and(is_of_other_run);
+    let mut names = Vec::from_iter(topics.iter().map(String::as_str).filter(is_left));
     names.sort_unstable();
     let (named, others) = names.split_at(names.len().min(LEFTOVERS_NAMED));
     let more =
@@ -88,6 +94,20 @@ fn leftovers(topics: &[String], prefix: &str) -> Option<String> {
             named.join(", ")
         )
     })
+}
+
+/// What `share` runs of the `whole` load, and when.
+pub(crate) fn share(share: Share, whole: &Need) -> String {
+    let wait = match share.time_left() {
+        Some(left) => format!("in {}", show_duration(Duration::from_secs(left.as_secs()))),
+        None => "which has passed".to_owned(),
+    };
+    format!(
+        "This is {share}: {} of {} MB/s, from {}, {wait}. Free space and connections must suffice for all shares.",
+        number(share.part_of(whole).bytes_per_s / 1e6),
+        number(whole.bytes_per_s / 1e6),
+        share.start_in_words(),
+    )
 }
 
 /// The brokers and the defaults, which a dry run lists.
@@ -129,13 +149,14 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     if let (None, Some(settings)) = (&plan.given, &plan.topic_description) {
         lines.push(format!("Topic settings: {settings}."));
     }
-    for (partition, replicas) in (0..counts[0]).zip(external.assignment()).take(PARTITIONS_LISTED) {
+    let placed = (0..counts[0] as usize).zip(external.assignment());
+    let mut loaded = placed.filter(|(partition, _)| external.load.stripe.contains(*partition));
+    for (partition, replicas) in loaded.by_ref().take(PARTITIONS_LISTED) {
         let ids = Vec::from_iter(replicas.iter().map(|id| id.0));
         lines.push(format!("Partition {partition}: {}.", broker_names(&ids)));
     }
-    let placed = external.assignment().len().min(counts[0] as usize);
-    if placed > PARTITIONS_LISTED {
-        lines.push(format!("Partitions from {PARTITIONS_LISTED} on are not listed."));
+    if let Some((partition, _)) = loaded.next() {
+        lines.push(format!("Partitions from {partition} on are not listed."));
     }
     if plan.unbroken.is_some() {
         let count = Clients::of(workload, external.load.fetch_connections as u32).connections();
@@ -282,8 +303,17 @@ mod tests {
     fn only_topics_with_the_prefix_and_a_run_id_are_leftovers() {
         let of_run = |name| format!("{name}-{}", Uuid::nil());
         let mut topics = vec!["team.orders".to_owned(), of_run("other.cell-0-0")];
-        assert_eq!(leftovers(&topics, "team."), None);
+        assert_eq!(leftovers(&topics, "team.", None), None);
         topics.push(of_run("team.cell-0-0"));
-        assert!(leftovers(&topics, "team.").unwrap().contains(&format!(": {}. ", topics[2])));
+        assert!(leftovers(&topics, "team.", None).unwrap().contains(&format!(": {}. ", topics[2])));
+    }
+
+    #[test]
+    fn the_topic_of_another_share_is_a_leftover_only_for_a_later_run() {
+        let share = |index, start_at_ms| Share { index, count: 2, start_at_ms };
+        let topics = [format!("team.cell-0-{}", share(0, 5_000).new_run_id())];
+        assert_eq!(leftovers(&topics, "team.", Some(share(1, 5_000))), None);
+        assert!(leftovers(&topics, "team.", Some(share(1, 6_000))).is_some());
+        assert!(leftovers(&topics, "team.", None).is_some());
     }
 }

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Remote;
@@ -31,7 +32,7 @@ const FETCH_CONNECTIONS_MAX: u32 = 256;
 const RECOUNT_PAUSE: Duration = Duration::from_secs(1);
 const COUNTS_MAX: usize = 5;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct ConnectionLimit {
     pub(crate) broker: i32,
     /// The new connections that it answered at one time.
@@ -89,6 +90,18 @@ impl Clients {
     /// The free connections that a broker needs for these clients and for others.
     pub(super) fn room_needed(self) -> u32 {
         self.connections() * SPARE_DIVISOR / (SPARE_DIVISOR - 1)
+    }
+
+    /// Gives up threads, which take connections of their own, until all clients fit `limit`.
+    pub(super) fn with_fewer_threads(
+        mut self,
+        limit: ConnectionLimit,
+        threads_min: u32,
+    ) -> Clients {
+        while self.threads > threads_min && self.room_needed() > limit.answered {
+            self.threads -= 1;
+        }
+        self
     }
 
     /// The most of these clients that fit `limit`, with no fewer than `producers_min`.
@@ -175,6 +188,12 @@ mod tests {
         assert_eq!(within(32, 16), Some((16, 2)));
         assert_eq!(within(14, 16), None);
         assert_eq!(within(9, 1), None);
+        let threaded = Clients { threads: 8, ..wanted };
+        let limit = ConnectionLimit { broker: 1, answered: wanted.room_needed() };
+        assert_eq!(
+            [1, 8].map(|least| threaded.with_fewer_threads(limit, least)),
+            [wanted, threaded]
+        );
         assert_eq!(
             Clients { further_subscriptions: 4, ..wanted }.connections(),
             wanted.connections() + 8

@@ -18,6 +18,7 @@ use crate::load::client::blocking::ClientError;
 use crate::load::client::given_topic::{LogFacts, TopicFacts};
 use crate::load::client::inspection::Inspection;
 use crate::load::client::rights::Operation;
+use crate::survey::questions::counted;
 
 const BATCH_LIMIT_KEY: &str = "max.message.bytes";
 /// Derived: a batch with one large record has a header of 61 bytes, and the record 11 of its own.
@@ -131,6 +132,17 @@ pub(super) fn check(
         return check_search(topic, question, found);
     };
     Err(problem.to_owned())
+}
+
+pub(super) fn check_shares(topic: &TopicFacts, shares: u32) -> Result<(), String> {
+    let partitions = topic.partitions.len();
+    if partitions >= shares as usize {
+        return Ok(());
+    }
+    Err(format!(
+        "it has {}: must have at least one for each of the {shares} shares",
+        counted(partitions, "partition")
+    ))
 }
 
 fn check_flags(topic: &TopicFacts, question: &Question<'_>) -> Result<(), String> {

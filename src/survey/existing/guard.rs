@@ -27,18 +27,20 @@ pub(super) struct SpaceGuard {
 
 struct Allowances {
     limit: Arc<WriteLimit>,
+    /// The number of processes that divide each allowance.
+    shares: u64,
     /// Each volume, with the count of sent bytes at which it may reach its reserve.
     volumes: Mutex<Vec<(Volume, u64)>>,
 }
 
 impl Allowances {
-    fn new(volumes: &[Volume], stop: Arc<AtomicBool>) -> Allowances {
+    fn new(volumes: &[Volume], shares: u64, stop: Arc<AtomicBool>) -> Allowances {
         let volumes = Vec::from_iter(
-            volumes.iter().map(|volume| (volume.clone(), room(volume, volume.free_bytes))),
+            volumes.iter().map(|volume| (volume.clone(), room(volume, volume.free_bytes) / shares)),
         );
         let limit = Arc::new(WriteLimit::new(stop));
         limit.set(least(&volumes));
-        Allowances { limit, volumes: Mutex::new(volumes) }
+        Allowances { limit, shares, volumes: Mutex::new(volumes) }
     }
 
     /// Takes a reading that was requested when the producers had sent `sent_bytes`.
@@ -49,7 +51,7 @@ impl Allowances {
             && let Some((volume, allowed)) =
                 volumes.iter_mut().find(|(volume, _)| volume.directories.contains(&directory))
         {
-            *allowed = sent_bytes.saturating_add(room(volume, reading.free_bytes));
+            *allowed = sent_bytes.saturating_add(room(volume, reading.free_bytes) / self.shares);
             self.limit.set(least(&volumes));
         }
     }
@@ -78,11 +80,12 @@ impl SpaceGuard {
         access: &Access,
         brokers: &[LiveBroker],
         volumes: &[Volume],
+        shares: u32,
         stop: Arc<AtomicBool>,
         blind: &BlindSpots,
     ) -> io::Result<SpaceGuard> {
         let mut threads = Periodic::default();
-        let allowances = Arc::new(Allowances::new(volumes, stop));
+        let allowances = Arc::new(Allowances::new(volumes, shares.into(), stop));
         for broker in brokers.iter().filter(|broker| broker.log_dirs.is_ok()) {
             let access = access.clone();
             let endpoint = broker.endpoint.clone();
@@ -135,7 +138,10 @@ mod tests {
         let silent: &[(u64, Option<u64>)] = &[(249, None), (1, None)];
         let with_retention = &[(200, Some(900)), (199, Some(900)), (199, None), (1, Some(900))];
         let with_neighbour = &[(1, Some(600)), (1, Some(500))];
-        for steps in [silent, with_retention, with_neighbour] {
+        let as_one_of_five = &[(49, Some(700)), (19, None), (1, None)];
+        for (steps, shares) in
+            [(silent, 1), (with_retention, 1), (with_neighbour, 1), (as_one_of_five, 5)]
+        {
             let volume = |id, free_bytes| Volume {
                 directories: vec![(id, "/d".to_owned())],
                 free_bytes,
@@ -143,7 +149,8 @@ mod tests {
                 copies_max: 2,
             };
             let stop = Arc::new(AtomicBool::new(false));
-            let allowances = Allowances::new(&[volume(1, 9_000), volume(2, 1_000)], stop.clone());
+            let allowances =
+                Allowances::new(&[volume(1, 9_000), volume(2, 1_000)], shares, stop.clone());
             for &(bytes, free) in steps {
                 assert_eq!((stop.load(Relaxed), allowances.reason()), (false, None), "{steps:?}");
                 allowances.limit.count(bytes);

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::survey::questions::counted;
@@ -18,7 +19,7 @@ pub(super) const BACKLOG_S: f64 = 1.0;
 /// A high watermark advances by whole fetches, so its lag is compared over this time.
 const LAG_WINDOW_S: f64 = 3.0;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(crate) enum Sign {
     /// It answered old connections, but no new one.

@@ -68,6 +68,8 @@ pub(crate) enum DriveError {
 pub(crate) struct Loaded {
     pub(crate) result: RunResult,
     pub(crate) stop: Option<Sign>,
+    /// How late a share began on the controller's clock, at least and at most.
+    pub(crate) start_offset_ms: Option<[i64; 2]>,
 }
 
 /// All that planning and judging ask of a running cluster.

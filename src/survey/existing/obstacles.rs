@@ -6,6 +6,7 @@ use crate::config::workload::Workload;
 use crate::load::client::given_topic::TopicFacts;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::{Need, Outcome};
+use crate::survey::shares::Share;
 
 /// A verdict that needs no run: its outcome, the reason and the advice.
 pub(super) type Obstacle = (Outcome, String, String);
@@ -15,6 +16,17 @@ fn unreachable(brokers: &[i32]) -> Obstacle {
     let reason = format!("{names} stopped, died or cannot be reached from here");
     let advice = format!("check the process and the advertised.listeners of {names}");
     (Outcome::Inconclusive, reason, advice)
+}
+
+/// Set if the start of `share` has passed.
+pub(super) fn of_start(share: Share) -> Option<Obstacle> {
+    share.time_left().is_none().then(|| not_ready(share))
+}
+
+pub(super) fn not_ready(share: Share) -> Obstacle {
+    let reason = format!("it was not ready by {}, and sent nothing", share.start_in_words());
+    let advice = "repeat all shares with a later --start-at, and check the machines' clocks";
+    (Outcome::Inconclusive, reason, advice.to_owned())
 }
 
 /// Set if not all partitions of `topic` are in sync and were read.

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::blind::{BlindSpot, BlindSpots};
-use super::briefing::is_of_a_run;
+use super::briefing::run_id_of;
 use super::harm::IsrBaseline;
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
@@ -41,7 +41,7 @@ impl OtherTopics {
     }
 
     pub(super) fn contains(&self, topic: &str) -> bool {
-        !is_of_a_run(topic, &self.own_prefix) && self.given.as_deref() != Some(topic)
+        run_id_of(topic, &self.own_prefix).is_none() && self.given.as_deref() != Some(topic)
     }
 
     /// The number of their partitions that have become under-replicated.

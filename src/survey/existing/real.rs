@@ -33,8 +33,12 @@ use crate::load::client::rights::Operation;
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin, request_deletion};
 use crate::load::driver::mark;
 use crate::survey::capacity::End;
+use crate::survey::shares::Share;
+use crate::survey::shares::timetable::{self, Timetable};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// A controller that does not show its clock must not make a share late.
+const CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Connections are opened in waves that double up to this size. A Kafka listener queues only 50.
 const WAVE_MAX: usize = 16;
 
@@ -46,9 +50,17 @@ pub(crate) struct Conduct<'a> {
     pub(crate) keeps_topics: bool,
     /// Whether a verdict's load ends at a sign that other clients suffer.
     pub(crate) is_in_use: bool,
+    /// Set if the load is a share of a larger one.
+    pub(crate) timetable: Option<Timetable>,
     pub(crate) stop: Arc<AtomicBool>,
     pub(crate) say: &'a dyn Fn(&str),
     pub(crate) show: &'a dyn Fn(&Workload) -> Result<Live, DriveError>,
+}
+
+impl Conduct<'_> {
+    pub(crate) fn share(&self) -> Option<Share> {
+        self.timetable.map(|times| times.share)
+    }
 }
 
 pub(crate) struct RealCluster<'a> {
@@ -78,7 +90,7 @@ impl<'a> RealCluster<'a> {
         access: Access,
         conduct: Conduct<'a>,
     ) -> Result<RealCluster<'a>, ClientError> {
-        let run_id = Uuid::new_v4().to_string();
+        let run_id = conduct.share().map_or_else(Uuid::new_v4, Share::new_run_id).to_string();
         let given = conduct.choice.given();
         let new_name = conduct.topics.validated_name(&run_id);
         let topic = given.map_or(RunTopic::New(&new_name), RunTopic::Given);
@@ -112,9 +124,16 @@ impl<'a> RealCluster<'a> {
             return Ok(guard);
         }
         let stop = Arc::clone(&self.conduct.stop);
-        let guard =
-            SpaceGuard::start(&self.access, &self.found.brokers, &plan.volumes, stop, &self.blind)
-                .map_err(RunError::Thread)?;
+        let shares = self.conduct.share().map_or(1, |share| share.count);
+        let guard = SpaceGuard::start(
+            &self.access,
+            &self.found.brokers,
+            &plan.volumes,
+            shares,
+            stop,
+            &self.blind,
+        )
+        .map_err(RunError::Thread)?;
         Ok(self.guard.get_or_init(|| guard))
     }
 
@@ -124,13 +143,30 @@ impl<'a> RealCluster<'a> {
         let load = WatchedLoad {
             gauges: Arc::clone(gauges),
             records_per_s: matrix.pacings[0].rate_per_s().unwrap_or(1) as f64,
-            partitions: matrix.partitions[0],
+            partitions: plan.external.load.stripe.part_of(matrix.partitions[0] as usize) as u32,
             allowed_s: method.p99_limit.unwrap_or(plan.workload.load.linger).as_secs_f64(),
             others: self.others.clone(),
             is_in_use: self.conduct.is_in_use,
             blind: self.blind.clone(),
         };
         Watcher::start(&self.access, &self.found, load).map(Some).map_err(RunError::Thread)
+    }
+
+    /// Waits for the other shares' turns, and sets the start of `plan`. An interrupt ends the wait.
+    fn line_up(&self, times: Timetable, plan: &mut Plan) {
+        timetable::wait_until(times.connect_at, &self.conduct.stop);
+        let records_per_s = plan.workload.matrix.pacings[0].rate_per_s().unwrap_or(1);
+        let load = &mut plan.external.load;
+        load.start_at = Some(timetable::first_due(times.share, records_per_s));
+        // With one seed, all shares would turn to the same broker at the same time.
+        load.seed_offset = load.seed_offset.wrapping_add(times.share.index.into());
+        // A share that gives up relieves the others, so it does that only for other clients' sake.
+        load.outlasts_backlog = !self.conduct.is_in_use;
+    }
+
+    fn start_offset_ms(&self) -> Option<[i64; 2]> {
+        let mut client = Client::bootstrap(&self.access, &self.servers(), CLOCK_TIMEOUT).ok()?;
+        timetable::start_offset_ms(&mut client)
     }
 
     /// A run id names its topics, so the id of the last load selects the topic that it left.
@@ -216,7 +252,8 @@ impl Remote for RealCluster<'_> {
     }
 
     fn write_keyless(&self, name: &str) -> Result<(), ClientError> {
-        self.topic_client(name).write(&mark::keyless_batch())
+        let partition = self.conduct.share().map_or(0, |share| share.index as i32);
+        self.topic_client(name).write(partition, &mark::keyless_batch())
     }
 
     fn blind_spots(&self) -> Vec<BlindSpot> {
@@ -260,7 +297,12 @@ impl Remote for RealCluster<'_> {
         (partitions > 0).then_some(Sign::UnderReplicated { partitions })
     }
 
-    fn load(&self, plan: Plan) -> Result<Loaded, DriveError> {
+    fn load(&self, mut plan: Plan) -> Result<Loaded, DriveError> {
+        let mut start_offset_ms = None;
+        if let Some(times) = self.conduct.timetable {
+            self.line_up(times, &mut plan);
+            start_offset_ms = self.start_offset_ms();
+        }
         let guard = self.guard(&plan)?;
         let live = (self.conduct.show)(&plan.workload)?;
         let gauges = Arc::new(LoadGauges::new(
@@ -305,7 +347,7 @@ impl Remote for RealCluster<'_> {
         if let Some(reason) = guard.reason() {
             explain_stop(&mut result, &reason);
         }
-        Ok(Loaded { result, stop })
+        Ok(Loaded { result, stop, start_offset_ms })
     }
 
     fn delete_topics(&self) {

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::connections::{Clients, Room, consumers_for};
+use super::connections::{Clients, ConnectionLimit, Room, consumers_for};
 use super::given::{self, Terms};
 use super::obstacles::{self, Obstacle};
 use super::space::{self, Placement, Retention, SEGMENT_KEY, TopicLoad, Volume, size};
@@ -29,6 +29,7 @@ use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::counted;
 use crate::survey::run::SurveyRun;
 use crate::survey::run::existing::{PlannedVerdict, RunLength};
+use crate::survey::shares::Share;
 
 /// The records of a topic that is left behind expire after this time, and sooner if it cannot be deleted.
 const EXPIRY: Duration = Duration::from_secs(3_600);
@@ -69,6 +70,7 @@ pub(crate) struct Plan {
     pub(super) given: Option<TopicFacts>,
     /// Only results that agree in it form a series.
     pub(super) topic_description: Option<String>,
+    /// They are planned for all shares, so that each keeps to its part of the free space.
     pub(super) volumes: Vec<Volume>,
     /// What all replicas may store before a volume has lost half of its free space.
     pub(super) room_bytes: f64,
@@ -122,6 +124,12 @@ impl<'a> Target<'a> {
             terms: Cell::default(),
             has_taken_keyless_record: Cell::default(),
         }
+    }
+
+    /// The same for one `share` of the load. Questions still describe the whole.
+    pub(crate) fn for_share(mut self, share: Option<Share>) -> Target<'a> {
+        self.cluster.share = share;
+        self
     }
 
     /// The quotas on the producers of `need` and on its consumers; `None` if they are not shown.
@@ -207,6 +215,8 @@ impl<'a> Target<'a> {
         let read = || -> Result<TopicFacts, DriveError> {
             let topic = self.remote.read_topic(name)?;
             given::check(&topic, question, self.found).map_err(|problem| refusal(name, problem))?;
+            given::check_shares(&topic, self.cluster.share_count())
+                .map_err(|problem| refusal(name, problem))?;
             Ok(topic)
         };
         let mut topic = read()?;
@@ -238,14 +248,17 @@ impl<'a> Target<'a> {
         let load = &verdict.workload().load;
         let has_keys =
             matches!(load.partitioner, Partitioner::KeyRandom | Partitioner::KeyRoundRobin);
+        // A share fills its partitions as fast as this multiple of its load would fill all.
+        let partitions = topic.partitions.len();
+        let scale = partitions as f64 / cluster.stripe().part_of(partitions) as f64;
         let terms = match self.terms.get() {
             // The other producers fill it too, and its limit may have been lowered.
             Some(Terms::Mixed) if given::shows_sizes(&topic) => {
-                Terms::for_mixing(&topic, verdict.copy_bytes(), has_keys)
+                Terms::for_mixing(&topic, scale * verdict.copy_bytes(), has_keys)
             }
             Some(admitted) => admitted,
             None if mixes_records => {
-                Terms::for_mixing(&topic, verdict.copy_bytes_max(question), has_keys)
+                Terms::for_mixing(&topic, scale * verdict.copy_bytes_max(question), has_keys)
             }
             None => Terms::Exclusive,
         };
@@ -295,16 +308,20 @@ impl<'a> Target<'a> {
     ) -> Plan {
         external.load.fetch_connections = cluster.fetch_connections as usize;
         external.load.skips_reads = cluster.lacks_read;
-        let assignment = external.assignment();
+        let stripe = cluster.stripe();
+        external.load.stripe = stripe;
+        let lists = external.assignment().iter().skip(stripe.index).step_by(stripe.count);
+        let assignment = &Vec::from_iter(lists.cloned());
         let replicas =
             assignment.iter().map(Vec::len).fold(workload.cluster.replication_factor, usize::max);
         let seconds = (workload.load.warmup + workload.load.duration).as_secs_f64();
-        let partitions = workload.matrix.partitions[0];
+        let partitions = stripe.part_of(workload.matrix.partitions[0] as usize) as u32;
         let load = TopicLoad { partitions, bytes_per_s: verdict.copy_bytes_per_s, seconds };
         let stored =
             space::stored_bytes(&[load], self.retention(&workload, &external, given.as_ref()));
         let placement = Placement::Topic { partitions: partitions as usize, assignment };
-        let volumes = space::plan(&self.found.brokers, replicas, stored, placement);
+        let stored_by_all = f64::from(cluster.share_count()) * stored;
+        let volumes = space::plan(&self.found.brokers, replicas, stored_by_all, placement);
         let readers = if cluster.lacks_read { 0 } else { workload.load.subscriptions };
         let mut announcement =
             vec![briefing::cost(load, stored, replicas, readers, given.as_ref())];
@@ -339,13 +356,18 @@ impl<'a> Target<'a> {
             .quotas(need)
             .map(|all| all.into_iter().map(|(key, quota)| (key, quota.value)).collect());
         let unfitted = plan(cluster, need)?;
+        // A share that is late must not take connections from those that are running.
+        if !self.is_dry_run {
+            obstacle = obstacle.or_else(|| obstacles::of_start(cluster.share?));
+        }
         if cluster.lacks_read {
             obstacle = obstacle.or_else(|| obstacles::without_reads(need, unfitted.workload()));
         }
         if obstacle.is_none()
             && let Some((workload, _)) = unfitted.load()
         {
-            obstacle = self.fit_clients(cluster, need, &workload)?;
+            obstacle =
+                self.fit_clients(cluster, need, &workload, options.sizes.driver_threads.is_some())?;
         }
         let mut verdict = plan(cluster, need)?;
         // Neither the cluster's defaults nor the room that more producers take start a new series.
@@ -364,8 +386,11 @@ impl<'a> Target<'a> {
         cluster: &mut Cluster,
         need: &Need,
         workload: &Workload,
+        are_threads_given: bool,
     ) -> Result<Option<Obstacle>, ClientError> {
-        let partitions = workload.matrix.partitions[0];
+        let shares = cluster.share_count();
+        let need = &cluster.share.map_or_else(|| need.clone(), |share| share.part_of(need));
+        let partitions = cluster.stripe().part_of(workload.matrix.partitions[0] as usize) as u32;
         let leaders = partitions.min(cluster.brokers);
         cluster.fetch_connections_wanted =
             consumers_for(need.bytes_per_s / f64::from(leaders), self.found.round_trip());
@@ -374,23 +399,29 @@ impl<'a> Target<'a> {
         let wanted = Clients::of(workload, cluster.fetch_connections);
         if !self.is_dry_run {
             cluster.connection_limit =
-                self.room.borrow_mut().limit_below(wanted.room_needed(), self.remote)?;
+                self.room.borrow_mut().limit_below(shares * wanted.room_needed(), self.remote)?;
         }
         let Some(limit) = cluster.connection_limit else { return Ok(None) };
         let least = need.setup.producers.count.unwrap_or(1);
-        if let Some(fitted) = wanted.within(limit, least) {
+        let own = ConnectionLimit { answered: limit.answered / shares, ..limit };
+        let threads_min = if are_threads_given { wanted.threads } else { 1 };
+        if let Some(fitted) = wanted.with_fewer_threads(own, threads_min).within(own, least) {
+            cluster.threads_max = (fitted.threads < wanted.threads).then_some(fitted.threads);
             cluster.producers_max =
                 (fitted.producers < wanted.producers).then_some(fitted.producers);
             cluster.fetch_connections = fitted.consumers;
             return Ok(None);
         }
-        let needed = Clients { producers: least, consumers: 1, ..wanted }.room_needed();
+        let wanted = Clients { threads: threads_min, ..wanted };
+        let needed = shares * Clients { producers: least, consumers: 1, ..wanted }.room_needed();
         let reason = format!(
             "{limit}, and a load of {} needs {needed} to leave room for other clients",
-            counted(least as usize, "producer")
+            counted((shares * least) as usize, "producer")
         );
-        let advice = match wanted.within(limit, 1) {
-            Some(fewer) => format!("use --producers {}, or {}", fewer.producers, limit.advice()),
+        let advice = match wanted.within(own, 1) {
+            Some(fewer) => {
+                format!("use --producers {}, or {}", shares * fewer.producers, limit.advice())
+            }
             None => limit.advice(),
         };
         Ok(Some((Outcome::Inconclusive, reason, advice)))

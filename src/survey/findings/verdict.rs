@@ -29,6 +29,7 @@ use crate::survey::judge::queues::Run;
 use crate::survey::need::{Finding, Need, Outcome, asked_mode};
 use crate::survey::questions::reasons::{self, Explanation};
 use crate::survey::rolls::Rolls;
+use crate::survey::shares::whole;
 use crate::survey::slices::Slice;
 use crate::survey::stored::{Method, Record, Survey};
 use crate::survey::tail::Tail;
@@ -283,7 +284,8 @@ fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trial
         return unrun;
     };
 
-    let evidence = Evidence::of(survey, run, &tail);
+    let mut evidence = Evidence::of(survey, run, &tail);
+    whole::add_queues(record, &mut evidence);
     let decision = Decision::of(record, &evidence);
     let (changes, next) = match decision.outcome {
         Outcome::Fails => (advice::to_hold(record, &evidence, &decision, trials), None),

@@ -55,7 +55,11 @@ fn doubts<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) ->
         if let Some(brief) = cause.foreign
             && (is_common || unbroken().any(|repeat| is_hit(&repeat.contamination)))
         {
-            let place = survey.record.cluster.as_ref().map_or("", |_| "on this machine, ");
+            let place = match &survey.record.cluster {
+                None => "",
+                Some(cluster) if cluster.shares.is_empty() => "on this machine, ",
+                Some(_) => "on a share's machine, ",
+            };
             cautions.push(format!("{place}{brief}{}", culprit(cause, &all)));
         }
     }

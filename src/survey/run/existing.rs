@@ -40,18 +40,24 @@ pub(crate) struct PlannedVerdict {
     /// The workload whose series in a history it continues.
     usual: Option<Workload>,
     overload: Option<Overload>,
+    /// The threads that a survey of this machine would have. They name the series.
+    threads_by_cores: u8,
     /// What one replica of all partitions stores in a second.
     pub(crate) copy_bytes_per_s: f64,
 }
 
 impl PlannedVerdict {
+    /// A share of `cluster` runs its part of the `whole` load.
     pub(crate) fn new(
-        cluster: Cluster,
-        need: &Need,
+        mut cluster: Cluster,
+        whole: &Need,
         options: &Options,
         time: Duration,
         length: RunLength,
     ) -> Result<PlannedVerdict, SurveyError> {
+        let share = cluster.share;
+        cluster.whole_need = share.map(|_| whole.clone());
+        let need = &share.map_or_else(|| whole.clone(), |share| share.part_of(whole));
         let step_s = match length {
             RunLength::WholeBudget => None,
             RunLength::Step { seconds } => Some(seconds),
@@ -59,7 +65,7 @@ impl PlannedVerdict {
         let cap_bytes = options.cluster_write_bytes_max();
         let budget =
             Budget::new(Cost { seconds: time.as_secs_f64(), bytes: cap_bytes }, &[Step::Need]);
-        // Only the driver runs on this machine, so only its threads are taken from the plan.
+        // Only the driver runs on this machine, so the plan only names the series.
         let host = sizing::describe(&[HostFacts::size()], u64::MAX, &Drive::default(), options);
         let plan = Plan::new(&host, &budget, options.sizes);
         let mut record = Record {
@@ -70,14 +76,21 @@ impl PlannedVerdict {
             settings: options.settings.clone(),
             ..Record::new(time::rfc3339(SystemTime::now()), budget.total.seconds, plan)
         };
+        if options.sizes.driver_threads.is_none() {
+            producers::size_threads(&mut record, need, host.cpus);
+        }
         let copy_bytes_per_s = stored_bytes_per_s(need, &record);
-        let run_bytes_per_s = f64::from(record.replicas()) * copy_bytes_per_s;
+        // Every share must arrive at the same length, and keep to its part of the cap.
+        let whole_bytes_per_s = share.map_or(copy_bytes_per_s, |share| {
+            f64::from(share.count) * stored_bytes_per_s(&share.heaviest_part_of(whole), &record)
+        });
+        let run_bytes_per_s = f64::from(record.replicas()) * whole_bytes_per_s;
         let run_s =
             step_s.or(budget.run_s(Step::Need, 1, run_bytes_per_s, 0.0)).unwrap_or(VERDICT_S_MIN);
         if step_s.is_none() {
             feasible::admits(
                 &mut record,
-                need,
+                whole,
                 run_s,
                 WriteCap { bytes: cap_bytes, run_bytes_per_s, fixed_bytes: 0.0 },
             );
@@ -90,7 +103,15 @@ impl PlannedVerdict {
         if record.cluster.as_ref().is_some_and(|cluster| cluster.given_topic.is_some()) {
             workload.cluster.retention_bytes = None;
         }
-        Ok(PlannedVerdict { record, text, workload, usual: None, overload, copy_bytes_per_s })
+        Ok(PlannedVerdict {
+            record,
+            text,
+            workload,
+            usual: None,
+            threads_by_cores: plan.driver_threads,
+            overload,
+            copy_bytes_per_s,
+        })
     }
 
     /// Keeps it in the series of `usual`, from which it differs only in what was not the user's choice.
@@ -132,6 +153,10 @@ impl PlannedVerdict {
         self.record.cluster.get_or_insert_default().blind_spots = spots;
     }
 
+    pub(crate) fn note_start_offset(&mut self, offset_ms: Option<[i64; 2]>) {
+        self.record.cluster.get_or_insert_default().start_offset_ms = offset_ms;
+    }
+
     /// What to run and how; `None` if the verdict is known without it.
     pub(crate) fn load(&self) -> Option<(Workload, Method)> {
         let method = Method {
@@ -168,7 +193,12 @@ impl PlannedVerdict {
                 repeats.map(|it| self.workload.load.warmup.as_secs_f64() + it.measured_s).sum();
             let planned_bytes = f64::from(self.record.replicas()) * self.copy_bytes_per_s * load_s;
             self.record.written_bytes = self.overload.map(|_| planned_bytes as u64);
-            producers::continue_series(&self.record, result);
+            producers::continue_unsized_series(&self.record, self.threads_by_cores, result);
+            // A share meets the load of the others, so it continues no series of a lone run.
+            if let Some(share) = self.record.share() {
+                let topic = result.topic().map(|topic| format!("{topic}, ")).unwrap_or_default();
+                result.mark_topic(format!("{topic}{share}"));
+            }
             if let Some(usual) = &self.usual {
                 result.continue_cluster_series_of(&described::workload(usual));
             }

@@ -12,9 +12,10 @@ const DRIVE_SHARE_SHOWN: f64 = 0.15;
 
 pub(super) fn lines(survey: &Survey, usage: &Usage) -> Vec<Line> {
     let record = &survey.record;
+    let subject = if record.shares().is_empty() { "load generator" } else { "busiest share" };
     let generator = usage
         .load_generator
-        .map(|share| format!("the load generator used {} of one CPU", percent(share * usage.cpus)));
+        .map(|share| format!("the {subject} used {} of one CPU", percent(share * usage.cpus)));
     if let Some(cluster) = &record.cluster {
         let hidden = match cluster.round_trip_ms.map(number) {
             Some(ms) => {

@@ -80,7 +80,7 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
         parts.push("no fsync".to_owned());
     }
     parts.extend(cluster::tested(survey));
-    parts.push(counted(record.partitions() as usize, "partition"));
+    parts.push(counted(record.loaded_partitions() as usize, "partition"));
     parts.push(counted(record.replicas() as usize, "replica"));
     let result = survey.result(Part::Need);
     let producers = result.and_then(|it| it.workload.load.get("producers")?.as_u64());
@@ -179,6 +179,11 @@ pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
         ));
     }
     parts.extend(record.cluster.as_ref().and_then(|it| it.unreached_in_words()));
+    if record.shares().len() > 1 && record.shares().iter().any(|share| !share.is_clock_known) {
+        parts.push(
+            "whether the shares' clocks agreed, since the controller's was hidden".to_owned(),
+        );
+    }
     if run.evidence.followers == Queue::Unseen && record.replicas() > 1 {
         parts.push("whether followers keep up".to_owned());
     }

@@ -9,6 +9,7 @@ pub(super) mod figures;
 mod lines;
 mod modes;
 mod plain;
+mod shares;
 mod verdict;
 
 use super::questions::{cautions, isr, labelled_runs};

@@ -1,7 +1,7 @@
 //! The screen of a survey with a need.
 
-use super::busy;
 use super::lines::{self, Line, stacked};
+use super::{busy, shares};
 use crate::analysis::report::document::Block;
 use crate::kafka::types::cold::ColdSort;
 use crate::survey::findings::verdict::{ModeVerdict, Verdict};
@@ -19,10 +19,11 @@ const FAST: &str = "the brokers' fastest settings (--set\u{a0}preset=fast)";
 pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Line>) {
     let need = &verdict.need;
     let headline = format!(
-        "{}: {} MB/s{}.",
+        "{}: {} MB/s{}{}.",
         verdict.outcome.name().to_uppercase(),
         number(need.bytes_per_s / 1e6),
-        lines::p99_limit(need)
+        lines::p99_limit(need),
+        shares::scope(&survey.record)
     );
     let mut deciding =
         Vec::from_iter(verdict.modes.iter().filter(|mode| need.is_decided_by(&mode.durability)));
@@ -36,8 +37,10 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     let tested = lines::tested(survey, need, &mode.durability);
     let mut lines = vec![match run {
         Some(run) => ("Tested", Some(format!("{tested}, for {:.0} s", run.measured_s))),
+        None if !survey.record.shares().is_empty() => ("Planned", Some(tested)),
         None => (if survey.results.is_empty() { "Not run" } else { "Tested" }, Some(tested)),
     }];
+    lines.push(shares::line(&survey.record));
     if let Some(explanation) = explanation {
         lines.push(("Limit", explanation.limit_words.clone()));
         lines.extend(busy::lines(survey, &explanation.usage));
@@ -61,7 +64,10 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     lines.push(("Next", stacked(next_steps(survey, need, mode).into_iter().take(STEPS_MAX))));
     let sentence =
         format!("{}{}.", capitalised(result(mode)), latency(need, mode).unwrap_or_default());
-    (vec![Block::group(vec![Block::Headline(headline), Block::Paragraph(sentence)])], lines)
+    let mut blocks =
+        vec![Block::group(vec![Block::Headline(headline), Block::Paragraph(sentence)])];
+    blocks.extend(shares::table(survey, verdict.outcome));
+    (blocks, lines)
 }
 
 fn result(mode: &ModeVerdict) -> &str {
@@ -129,7 +135,15 @@ fn tried_in_vain(mode: &ModeVerdict) -> Option<String> {
 
 /// The best comes first.
 fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
+    if let Some(share) = survey.record.share().filter(|_| survey.record.foregone.is_none()) {
+        return vec![shares::next_step(share)];
+    }
     let search = |factor: f64| match survey.record.cluster {
+        // A search stays on one machine.
+        Some(_) if !survey.record.shares().is_empty() => {
+            let direction = if mode.outcome == Outcome::Holds { "higher" } else { "lower" };
+            format!("to find the highest load, repeat all shares with a {direction} --need")
+        }
         Some(_) => format!(
             "find the highest load with --need\u{a0}max --up-to\u{a0}{}MB/s",
             number(factor * need.bytes_per_s / 1e6)

@@ -4,6 +4,7 @@
 mod foreign;
 mod given_topic;
 mod in_use;
+mod shares;
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -262,8 +263,7 @@ fn a_need_gets_a_verdict_from_one_topic_that_is_deleted() {
             == serde_json::json!([])
     });
     let mut stored = fs::read_dir(folder.path().join("results/survey")).unwrap();
-    let record = fs::read(stored.next().unwrap().unwrap().path().join("survey.json")).unwrap();
-    let record: serde_json::Value = serde_json::from_slice(&record).unwrap();
+    let record = crate::schemas::valid_survey(&stored.next().unwrap().unwrap().path());
     let leaders =
         record["summary"]["verdict"]["modes"][0]["run"]["client_view"]["leaders"].as_array();
     let records = leaders.unwrap().iter().map(|leader| leader["records"].as_u64().unwrap());

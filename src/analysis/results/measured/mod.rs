@@ -127,8 +127,8 @@ pub fn cell(
             .find_map(|repeat| repeat.power_loss_doubt.clone()),
         status: status(status_reason.is_some()),
         status_reason,
-        counts: total_counts(repeats),
-        errors: total_errors(repeats),
+        counts: total_counts(repeats.iter().map(|repeat| repeat.counts)),
+        errors: total_errors(repeats.iter().flat_map(|repeat| &repeat.errors)),
         rate: rate(workload, planned, repeats),
         samples: schema::Samples::Records,
         latency: schema::CellLatency {
@@ -326,28 +326,28 @@ fn failover(repeats: &[Measured]) -> Vec<schema::FailoverInterval> {
     FailoverInterval::ALL.into_iter().filter_map(interval).collect()
 }
 
-fn total_counts(repeats: &[Measured]) -> schema::Counts {
-    repeats.iter().map(|repeat| repeat.counts).fold(schema::Counts::default(), |sum, one| {
-        schema::Counts {
-            due_records: sum.due_records + one.due_records,
-            sent_records: sum.sent_records + one.sent_records,
-            sent_batches: sum.sent_batches + one.sent_batches,
-            sent_batch_bytes: sum.sent_batch_bytes + one.sent_batch_bytes,
-            acknowledged_records: sum.acknowledged_records + one.acknowledged_records,
-            acknowledged_batches: sum.acknowledged_batches + one.acknowledged_batches,
-            acknowledged_value_bytes: sum.acknowledged_value_bytes + one.acknowledged_value_bytes,
-            failed_records: sum.failed_records + one.failed_records,
-            unanswered_records: sum.unanswered_records + one.unanswered_records,
-            unsent_records: sum.unsent_records + one.unsent_records,
-            resent_batches: sum.resent_batches + one.resent_batches,
-            consumed_records: sum.consumed_records + one.consumed_records,
-        }
+pub(super) fn total_counts(all: impl Iterator<Item = schema::Counts>) -> schema::Counts {
+    all.fold(schema::Counts::default(), |sum, one| schema::Counts {
+        due_records: sum.due_records + one.due_records,
+        sent_records: sum.sent_records + one.sent_records,
+        sent_batches: sum.sent_batches + one.sent_batches,
+        sent_batch_bytes: sum.sent_batch_bytes + one.sent_batch_bytes,
+        acknowledged_records: sum.acknowledged_records + one.acknowledged_records,
+        acknowledged_batches: sum.acknowledged_batches + one.acknowledged_batches,
+        acknowledged_value_bytes: sum.acknowledged_value_bytes + one.acknowledged_value_bytes,
+        failed_records: sum.failed_records + one.failed_records,
+        unanswered_records: sum.unanswered_records + one.unanswered_records,
+        unsent_records: sum.unsent_records + one.unsent_records,
+        resent_batches: sum.resent_batches + one.resent_batches,
+        consumed_records: sum.consumed_records + one.consumed_records,
     })
 }
 
-fn total_errors(repeats: &[Measured]) -> BTreeMap<String, schema::ErrorCount> {
+pub(super) fn total_errors<'a>(
+    all: impl Iterator<Item = (&'a String, &'a schema::ErrorCount)>,
+) -> BTreeMap<String, schema::ErrorCount> {
     let mut errors: BTreeMap<String, schema::ErrorCount> = BTreeMap::new();
-    for (name, count) in repeats.iter().flat_map(|repeat| &repeat.errors) {
+    for (name, count) in all {
         let sum = errors.entry(name.clone()).or_default();
         sum.batches += count.batches;
         sum.records += count.records;

@@ -62,6 +62,8 @@ impl BlockRun<'_, '_> {
             options.gauges.clone_from(&external.load.gauges);
             options.fetch_connections = external.load.fetch_connections;
             options.backs_off = true;
+            options.may_reuse_bodies = true;
+            options.start_at = external.load.start_at;
         }
         if workload.has_distance() || self.run.deployment.hosts().is_some() {
             options.assignment = assignment(&workload.cluster);
@@ -193,13 +195,15 @@ impl BlockRun<'_, '_> {
         spec: &CellSpec,
         options: Options,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
-        let (cutoff, mut overload) = (self.cutoff.or(self.method().cutoff), self.method().overload);
+        let mut cutoff = self.cutoff.or(self.method().cutoff);
+        let mut overload = self.method().overload;
         let BlockRun { run: Run { progress, stop, slices, .. }, system, cpu, watch, .. } = self;
         let deadline = Instant::now() + REGISTER_TIMEOUT;
         let bootstrap = system.bootstrap();
         let mut spec = spec.clone();
         if let System::External(external) = &*system {
             spec.topic_configs = external.topic_settings(&spec.topic_configs);
+            cutoff.take_if(|_| external.load.outlasts_backlog);
         }
         if options.gauges.as_ref().is_some_and(|gauges| gauges.take_stop()) {
             return Err(DriverError::Stopped.into());

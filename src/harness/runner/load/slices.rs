@@ -215,14 +215,20 @@ impl BlockRun<'_, '_> {
             return Ok(());
         }
         for cell in &block.cells {
+            let external = match &self.system {
+                System::External(external) => Some(&external.load),
+                _ => None,
+            };
             if let Some(slices) = &mut self.run.slices {
-                let end_offsets = match &self.system {
-                    System::External(external) => external.load.end_offsets.as_deref(),
-                    _ => None,
-                };
-                let topic = end_offsets
-                    .map_or_else(|| StandingTopic::new(cell.partitions), StandingTopic::ending_at);
+                let existing = external.and_then(|load| {
+                    Some(StandingTopic::ending_at(load.end_offsets.as_ref()?, load.stripe))
+                });
+                let topic = existing.unwrap_or_else(|| StandingTopic::new(cell.partitions));
                 slices.topics.insert(cell.index, Arc::new(topic));
+            }
+            // Such a cell creates its topic itself, and the replicas find it during the wait.
+            if external.is_some_and(|load| load.start_at.is_some()) {
+                continue;
             }
             let least = WARM_UP_RECORDS * f64::from(cell.partitions) / WARM_UP.as_secs_f64();
             let (rate_per_s, duration) = match (self.system.audited(), cell.pacing.rate_per_s()) {

@@ -11,6 +11,7 @@ mod model;
 mod observers;
 mod running;
 mod scheduler;
+mod shares;
 mod worlds;
 
 use std::collections::BTreeMap;

@@ -438,7 +438,7 @@ impl Remote for Running {
                 Some(5e9 * request_s * by_producers / most);
         }
         self.loads.borrow_mut().push((bytes_per_s, stop.clone()));
-        Ok(Loaded { result, stop })
+        Ok(Loaded { result, stop, start_offset_ms: None })
     }
 
     fn delete_topics(&self) {

@@ -1,0 +1,162 @@
+//! Merges unbroken runs that loaded one cluster at the same time into what a verdict reads of one run.
+//!
+//! Counts and rates add up, histograms are merged, and of each observation the worst counts. The result
+//! is never stored: it has no stages, and describes the machine of the busiest load generator.
+
+mod series;
+mod views;
+
+use std::collections::BTreeSet;
+
+use super::measured::{self, total_counts, total_errors};
+use super::observed::Observation;
+use super::schema::{Cell, CellLatency, Latency, Rate, Repeat, RunResult, Status};
+use super::stalls::Pauses;
+use super::steady::{SteadyState, SteadyWindow};
+use crate::kafka::types::cold::ColdSort;
+use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
+
+/// There must be at least one run, and each must have a cell with a repeat.
+pub(crate) fn merge(runs: &[&RunResult], has_one_topic: bool) -> Result<RunResult, HistogramError> {
+    let cpus = |run: &RunResult| run.cells[0].client_view().and_then(|view| view.driver_cpus);
+    let busiest =
+        runs.iter().fold(runs[0], |most, run| if cpus(run) > cpus(most) { run } else { most });
+    let cells = Vec::from_iter(runs.iter().map(|run| &run.cells[0]));
+    let mut whole = RunResult {
+        cells: vec![cell(&cells, has_one_topic)?],
+        warnings: distinct(runs.iter().flat_map(|run| &run.warnings)),
+        ..busiest.clone()
+    };
+    for key in ["producers", "threads"] {
+        let counts = runs.iter().filter_map(|run| run.workload.load.get(key)?.as_u64());
+        whole.workload.load.insert(key.to_owned(), counts.sum::<u64>().into());
+    }
+    Ok(whole)
+}
+
+fn cell(cells: &[&Cell], has_one_topic: bool) -> Result<Cell, HistogramError> {
+    let merged = |of: fn(&CellLatency) -> &Latency| latency(cells.iter().map(|it| of(&it.latency)));
+    let latency = CellLatency {
+        acknowledged: merged(|it| &it.acknowledged)?,
+        committed: merged(|it| &it.committed)?,
+        consumed: merged(|it| &it.consumed)?,
+        acknowledged_service: merged(|it| &it.acknowledged_service)?,
+        schedule_lag: merged(|it| &it.schedule_lag)?,
+        failed: merged(|it| &it.failed)?,
+    };
+    let repeat = repeat(&Vec::from_iter(cells.iter().map(|cell| &cell.repeats[0])))?;
+    let total = |of: fn(&Rate) -> f64| cells.iter().map(|cell| of(&cell.rate)).sum();
+    let windows = cells.iter().filter_map(|cell| cell.steady_state.as_ref()?.windows.first());
+    let windows = vec![window(&Vec::from_iter(windows), has_one_topic)?];
+    Ok(Cell {
+        status: repeat.status,
+        status_reason: repeat.status_reason.clone(),
+        counts: repeat.counts,
+        errors: repeat.errors.clone(),
+        rate: Rate {
+            asked_per_s: cells.iter().map(|cell| cell.rate.asked_per_s).sum(),
+            achieved_per_s: total(|rate| rate.achieved_per_s),
+            achieved_value_bytes_per_s: total(|rate| rate.achieved_value_bytes_per_s),
+            replicated_value_bytes_per_s: total(|rate| rate.replicated_value_bytes_per_s),
+        },
+        latency,
+        repeats: vec![repeat],
+        warnings: distinct(cells.iter().flat_map(|cell| &cell.warnings)),
+        observed: worst_observations(cells),
+        steady_state: cells[0].steady_state.clone().map(|state| SteadyState { windows, ..state }),
+        periods: series::periods(cells),
+        stages: Vec::new(),
+        stage_bands: Vec::new(),
+        readers: None,
+        ..cells[0].clone()
+    })
+}
+
+/// The whole load lasted until the first of its parts ended.
+fn repeat(repeats: &[&Repeat]) -> Result<Repeat, HistogramError> {
+    let all = || repeats.iter().copied();
+    let measured_s = all().map(|it| it.measured_s).fold(f64::INFINITY, f64::min);
+    let partial = all().find(|it| it.status == Status::Partial);
+    Ok(Repeat {
+        measured_s,
+        achieved_per_s: all().map(|it| series::rate_until(it, measured_s)).sum(),
+        counts: total_counts(all().map(|it| it.counts)),
+        errors: total_errors(all().flat_map(|it| &it.errors)),
+        acknowledged: latency(all().map(|it| &it.acknowledged))?,
+        committed: latency(all().map(|it| &it.committed))?,
+        consumed: latency(all().map(|it| &it.consumed))?,
+        intervals: series::seconds(all().flat_map(|it| &it.intervals)),
+        ..partial.unwrap_or(repeats[0]).clone()
+    })
+}
+
+/// A stored histogram lacks the batches, the overflow and the exact extremes, which stand beside it.
+fn latency<'a>(parts: impl Iterator<Item = &'a Latency>) -> Result<Latency, HistogramError> {
+    let parts = Vec::from_iter(parts);
+    let total = |of: fn(&Latency) -> u64| parts.iter().map(|part| of(part)).sum();
+    let merged = histogram(parts.iter().filter_map(|it| it.histogram_v2_deflate_base64.as_ref()))?;
+    let count: u64 = total(|it| it.count);
+    let sums_ns = parts.iter().filter_map(|it| Some(it.mean_ns? * it.count as f64));
+    Ok(Latency {
+        count,
+        overflow_count: total(|it| it.overflow_count),
+        clock_anomaly_count: total(|it| it.clock_anomaly_count),
+        min_ns: parts.iter().filter_map(|it| it.min_ns).min(),
+        mean_ns: (count > 0).then(|| sums_ns.sum::<f64>() / count as f64),
+        max_ns: parts.iter().filter_map(|it| it.max_ns).max(),
+        ..measured::latency(&merged.with_event_count(total(Latency::events)))
+    })
+}
+
+fn histogram<'a>(
+    stored: impl Iterator<Item = &'a String>,
+) -> Result<LatencyHistogram, HistogramError> {
+    let mut merged = LatencyHistogram::new();
+    for text in stored {
+        merged.merge(&LatencyHistogram::from_base64(text)?);
+    }
+    Ok(merged)
+}
+
+/// A stall of the cluster is listed once for each run that met it, with that run's records.
+fn window(windows: &[&SteadyWindow], has_one_topic: bool) -> Result<SteadyWindow, HistogramError> {
+    let all = || windows.iter().copied();
+    let mut whole = SteadyWindow {
+        warmup_s: all().map(|it| it.warmup_s).fold(0.0, f64::max),
+        client_view: views::merge(all().filter_map(|it| it.client_view.as_ref()), has_one_topic),
+        consumed_intervals: series::seconds(all().flat_map(|it| &it.consumed_intervals)),
+        stall_threshold_ns: all().filter_map(|it| it.stall_threshold_ns).min(),
+        stall_count: all().map(|it| it.stall_count).sum(),
+        stalls: all().flat_map(|it| &it.stalls).cloned().collect(),
+        ..SteadyWindow::default()
+    };
+    whole.stalls.cold_sort_by_key(|stall| stall.at_us);
+    for (cause, records) in all().flat_map(|it| &it.unlisted_late_records) {
+        *whole.unlisted_late_records.entry(cause.clone()).or_default() += records;
+    }
+    if let Some(pauses) = all().map(|it| it.pauses.as_ref()).collect::<Option<Vec<_>>>() {
+        let unpaused = histogram(pauses.iter().map(|it| &it.unpaused_histogram_v2_deflate_base64))?;
+        whole.pauses = Some(Pauses {
+            watched_ns: pauses.iter().map(|it| it.watched_ns).sum(),
+            paused_ns: pauses.iter().map(|it| it.paused_ns).sum(),
+            unpaused_histogram_v2_deflate_base64: unpaused.to_base64(),
+        });
+    }
+    Ok(whole)
+}
+
+fn worst_observations(cells: &[&Cell]) -> Vec<Observation> {
+    let mut worst: Vec<Observation> = Vec::new();
+    for seen in cells.iter().flat_map(|cell| &cell.observed) {
+        match worst.iter_mut().find(|known| known.factor == seen.factor) {
+            Some(known) if seen.verdict > known.verdict => known.clone_from(seen),
+            Some(_) => {}
+            None => worst.push(seen.clone()),
+        }
+    }
+    worst
+}
+
+fn distinct<'a>(warnings: impl Iterator<Item = &'a String>) -> Vec<String> {
+    BTreeSet::from_iter(warnings).into_iter().cloned().collect()
+}

@@ -1,0 +1,57 @@
+//! Merges the seconds and periods of concurrent runs. These are stored without histograms, so their
+//! percentiles are estimates. They tell when records were late, and never how many.
+
+use crate::analysis::results::periods::{Period, PeriodLatency};
+use crate::analysis::results::schema::{Cell, Interval, Repeat};
+use crate::analysis::statistics::median::median;
+use crate::kafka::types::cold::ColdSort;
+
+/// Each second has the median of the runs' medians, and the highest of their tails.
+pub(super) fn seconds<'a>(all: impl Iterator<Item = &'a Interval>) -> Vec<Interval> {
+    let mut all = Vec::from_iter(all.copied());
+    all.cold_sort_by_key(|interval| interval.second);
+    let merged = |same: &[Interval]| Interval {
+        second: same[0].second,
+        records: same.iter().map(|it| it.records).sum(),
+        p50_ns: median(same.iter().filter_map(|it| Some(it.p50_ns? as f64))).map(|ns| ns as u64),
+        p99_ns: same.iter().filter_map(|it| it.p99_ns).max(),
+        max_ns: same.iter().filter_map(|it| it.max_ns).max(),
+    };
+    all.chunk_by(|a, b| a.second == b.second).map(merged).collect()
+}
+
+/// The rate of `repeat` in its first `length_s`. It may have caught up once the other runs had ended.
+pub(super) fn rate_until(repeat: &Repeat, length_s: f64) -> f64 {
+    let seconds = length_s as u64;
+    if repeat.measured_s <= length_s || seconds == 0 {
+        return repeat.achieved_per_s;
+    }
+    let within = repeat.intervals.iter().filter(|it| it.second < seconds);
+    within.map(|it| it.records as f64).sum::<f64>() / seconds as f64
+}
+
+/// The periods that all runs have, with the highest of each percentile.
+pub(super) fn periods(cells: &[&Cell]) -> Vec<Period> {
+    let mut whole = cells[0].periods.clone();
+    for cell in &cells[1..] {
+        whole.truncate(cell.periods.len());
+        for (period, other) in whole.iter_mut().zip(&cell.periods) {
+            period.length_s = period.length_s.max(other.length_s);
+            period.failed_records += other.failed_records;
+            period.consumed_records += other.consumed_records;
+            add(&mut period.acknowledged, &other.acknowledged);
+            add(&mut period.schedule_lag, &other.schedule_lag);
+            add(&mut period.consumed, &other.consumed);
+        }
+    }
+    whole
+}
+
+fn add(whole: &mut PeriodLatency, part: &PeriodLatency) {
+    whole.count += part.count;
+    whole.histogram_v2_deflate_base64 = None;
+    for (name, ns) in &part.ns {
+        let highest = whole.ns.entry(name.clone()).or_default();
+        *highest = (*highest).max(*ns);
+    }
+}

@@ -1,0 +1,73 @@
+//! What the screen of a verdict says if it is that of one share of a load, or of all shares together.
+
+use super::lines::Line;
+use crate::analysis::report::document::{Block, Entry, Table};
+use crate::analysis::results::schema::Latency;
+use crate::survey::need::Outcome;
+use crate::survey::shares::Share;
+use crate::survey::stored::{Record, Survey};
+use crate::survey::summary::number;
+use crate::survey::workloads::Part;
+
+const PERCENTILES: [&str; 4] = ["p50", "p90", "p99", "p99.9"];
+
+/// The end of the headline.
+pub(super) fn scope(record: &Record) -> String {
+    match (record.share(), record.shares().len()) {
+        (Some(share), _) => format!(", as {share}"),
+        (None, count @ 2..) if record.foregone.is_none() => format!(", from {count} shares"),
+        (None, _) => String::new(),
+    }
+}
+
+pub(super) fn line(record: &Record) -> Line {
+    let words = record.cluster.as_ref().and_then(|cluster| {
+        let share = cluster.share?;
+        Some(format!(
+            "one of {} that were to offer {} MB/s together from {}. This is no verdict on the whole",
+            share.count,
+            number(cluster.whole_need.as_ref()?.bytes_per_s / 1e6),
+            share.start_in_words(),
+        ))
+    });
+    ("Share", words)
+}
+
+/// Advice from one share's figures would not fit flags that describe the whole.
+pub(super) fn next_step(share: Share) -> String {
+    format!(
+        "judge the whole with ackmark report on the folders of all shares: OUT/survey/{}*",
+        share.folder_prefix()
+    )
+}
+
+/// The percentiles of each share, and those of their merged histograms.
+pub(super) fn table(survey: &Survey, outcome: Outcome) -> Option<Block> {
+    let record = &survey.record;
+    if record.shares().is_empty() {
+        return None;
+    }
+    let mut table = Table::new(&["share"])
+        .words(&["verdict"])
+        .numbers(&["MB/s"])
+        .group("ms", &PERCENTILES)
+        .group("ms", &["worst"]);
+    let mut push = |label: String, outcome: Outcome, acknowledged: Option<(f64, &Latency)>| {
+        let mut entries = vec![Entry::from(label), outcome.name().into()];
+        if let Some((records_per_s, latency)) = acknowledged {
+            entries.push(number(record.megabytes(records_per_s)).into());
+            let percentiles = PERCENTILES.map(|name| latency.percentiles_ns.get(name).copied());
+            let times = percentiles.into_iter().chain([latency.max_ns]);
+            entries.extend(times.map(|ns| Entry::from(ns.map(|ns| number(ns as f64 / 1e6)))));
+        }
+        table.push(entries);
+    };
+    for share in record.shares() {
+        let acknowledged = share.acknowledged.as_ref().map(|(rate, latency)| (*rate, latency));
+        push(share.index.to_string(), share.outcome, acknowledged);
+    }
+    if let Some(whole) = survey.cells(Part::Need).first().and_then(|cell| cell.repeats.first()) {
+        push("all".to_owned(), outcome, Some((whole.achieved_per_s, &whole.acknowledged)));
+    }
+    Some(table.into())
+}

@@ -1,0 +1,126 @@
+//! One load from several machines. Each process runs a share of it, and none knows of the others.
+//!
+//! They have only their flags in common, so whatever they must agree on follows from those. [`timetable`]
+//! says when a share does what. Afterwards [`roll_call`] checks that the stored shares are those of one
+//! run, and [`whole`] joins them into one survey for the judge.
+
+mod roll_call;
+pub(crate) mod timetable;
+pub(crate) mod whole;
+
+use std::fmt;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::need::Need;
+use crate::analysis::results::time;
+use crate::config::workload::PRODUCERS_MAX;
+use crate::kafka::types::striping::Stripe;
+
+/// The most shares of one load. The value is a convention.
+pub(crate) const SHARES_MAX: u32 = 1_000;
+
+/// One of the processes that run a load together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LoadShare")]
+pub(crate) struct Share {
+    /// Its number, from 0.
+    pub(crate) index: u32,
+    /// The number of all shares.
+    pub(crate) count: u32,
+    /// When all of them begin their warm-up, in milliseconds of the Unix epoch.
+    pub(crate) start_at_ms: u64,
+}
+
+impl fmt::Display for Share {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "share {} of {}", self.index, self.count)
+    }
+}
+
+impl Share {
+    pub(super) fn stripe(self) -> Stripe {
+        Stripe { index: self.index as usize, count: self.count.max(1) as usize }
+    }
+
+    pub(super) fn start(self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_millis(self.start_at_ms)
+    }
+
+    pub(super) fn start_in_words(self) -> String {
+        time::rfc3339(self.start())
+    }
+
+    /// `None` once the start has passed.
+    pub(crate) fn time_left(self) -> Option<Duration> {
+        self.start().duration_since(SystemTime::now()).ok()
+    }
+
+    /// All shares can store their results below one directory.
+    pub(crate) fn folder_name(self) -> String {
+        format!("{}{}-of-{}", self.folder_prefix(), self.index, self.count)
+    }
+
+    pub(super) fn folder_prefix(self) -> String {
+        format!("{}-share-", time::folder_name(self.start()))
+    }
+
+    /// A random id that begins with the start, by which the shares know each other's topics.
+    pub(super) fn new_run_id(self) -> Uuid {
+        let random = Uuid::new_v4();
+        let (_, second, third, rest) = random.as_fields();
+        Uuid::from_fields(self.start_at_ms as u32, second, third, rest)
+    }
+
+    pub(super) fn runs_with(self, run_id: Uuid) -> bool {
+        run_id.as_fields().0 == self.start_at_ms as u32
+    }
+
+    /// Refuses a load that would leave any of the shares without work.
+    pub(crate) fn check(self, whole: &Need) -> Result<(), String> {
+        let count = self.count;
+        if let Some(producers) = named_producers(whole).filter(|producers| *producers < count) {
+            return Err(format!(
+                "--producers {producers}: must be at least {count}, since the {count} shares divide them"
+            ));
+        }
+        let records_per_s = whole.records_per_s();
+        if records_per_s < u64::from(count) {
+            return Err(format!(
+                "--need: that is {records_per_s} records/s: must be at least {count}/s for {count} shares"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Its part of the records and of `--producers`. The first shares take the remainders.
+    pub(super) fn part_of(self, whole: &Need) -> Need {
+        let stripe = self.stripe();
+        let records_per_s = stripe.part_of(whole.records_per_s() as usize);
+        let mut part = whole.clone();
+        part.bytes_per_s = records_per_s as f64 * f64::from(whole.record_bytes);
+        if let Some(count) = named_producers(whole) {
+            part.setup.producers.count = Some(stripe.part_of(count as usize).max(1) as u32);
+        }
+        part
+    }
+
+    /// A part that writes no less than that of any share, however many producers its machine chooses.
+    pub(super) fn heaviest_part_of(self, whole: &Need) -> Need {
+        let mut part = Share { index: 0, ..self }.part_of(whole);
+        if named_producers(whole).is_none() {
+            part.setup.producers.count = Some(PRODUCERS_MAX);
+            part.setup.producers.is_one_per_thread = false;
+        }
+        part
+    }
+}
+
+/// A number that follows from `--driver-threads` is that of one machine.
+fn named_producers(need: &Need) -> Option<u32> {
+    let producers = &need.setup.producers;
+    producers.count.filter(|_| !producers.is_one_per_thread)
+}

@@ -1,0 +1,140 @@
+//! Whether stored shares are all those of one load, and ran at the same time. These rules do no I/O.
+
+use serde_json::{Value, json};
+
+use super::named_producers;
+use super::whole::StoredShare;
+use crate::analysis::results::schema::Status;
+use crate::survey::need::Finding;
+use crate::survey::summary::number;
+
+/// Derived: it is half of the shortest warm-up, so that every share measures under the whole load.
+const SKEW_MS_MAX: i64 = 500;
+const FOR_ONE_RUN: &str = "name the folders of one run, whose shares all had the same flags";
+const FOR_REPEAT: &str = "repeat all shares";
+
+/// Why `shares` say nothing of the whole load, if they do not. There is at least one.
+pub(super) fn objection(shares: &[StoredShare]) -> Option<Finding> {
+    other_start(shares)
+        .or_else(|| difference(shares, asked))
+        .or_else(|| attendance(shares))
+        .or_else(|| shares.iter().find_map(unfinished))
+        .or_else(|| difference(shares, measured))
+        .or_else(|| skew(shares))
+}
+
+fn other_start(shares: &[StoredShare]) -> Option<Finding> {
+    let first = shares.iter().map(|it| it.share).min_by_key(|share| share.start_at_ms)?;
+    let last = shares.iter().map(|it| it.share).max_by_key(|share| share.start_at_ms)?;
+    let apart_ms = last.start_at_ms - first.start_at_ms;
+    let reason = format!(
+        "the shares are out of step: the --start-at of share {} is {} s after that of share {}",
+        last.index,
+        number(apart_ms as f64 / 1e3),
+        first.index
+    );
+    (apart_ms > 0).then(|| Finding::inconclusive(reason).advising(FOR_ONE_RUN))
+}
+
+/// What the user asked for, without what may differ between the machines.
+fn asked(stored: &StoredShare) -> Value {
+    let mut need = stored.whole_need.clone();
+    need.setup.producers.count = named_producers(&need);
+    need.setup.producers.is_one_per_thread = false;
+    need.setup.producers.payload_file = None;
+    need.setup.producers.client_id = None;
+    need.setup.unapplied.clear();
+    json!({
+        "their number": stored.share.count,
+        "need": need,
+        "settings": stored.survey.record.settings,
+        "--topic": stored.cluster.given_topic,
+    })
+}
+
+/// What only a share that has run shows.
+fn measured(stored: &StoredShare) -> Value {
+    let result = stored.survey.results.first();
+    json!({
+        "the cluster's id": result.map(|it| &it.environment["cluster"]["id"]),
+        "their length": result.map(|it| it.workload.load.get("duration")),
+        "--replication-factor": stored.cluster.replication_factor,
+        "--min-isr": stored.cluster.min_isr,
+        "topic_settings": stored.cluster.topic_settings,
+    })
+}
+
+fn difference(shares: &[StoredShare], facts: fn(&StoredShare) -> Value) -> Option<Finding> {
+    let (first, others) = shares.split_first()?;
+    let expected = facts(first);
+    others.iter().find_map(|other| {
+        let words = first_difference("", &expected, &facts(other))?;
+        let reason =
+            format!("shares {} and {} differ in {words}", first.share.index, other.share.index);
+        Some(Finding::inconclusive(reason).advising(FOR_ONE_RUN))
+    })
+}
+
+/// `need.p99_ms: 20.0 and 50.0`
+fn first_difference(path: &str, one: &Value, other: &Value) -> Option<String> {
+    let (Value::Object(own), Value::Object(others)) = (one, other) else {
+        return (one != other).then(|| format!("{path}: {one} and {other}"));
+    };
+    own.keys().chain(others.keys()).find_map(|key| {
+        let inner = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
+        first_difference(&inner, &one[key], &other[key])
+    })
+}
+
+fn attendance(shares: &[StoredShare]) -> Option<Finding> {
+    let count = shares.first()?.share.count;
+    let with = |is_wrong: fn(usize) -> bool, state: &str| {
+        let copies = |index: u32| shares.iter().filter(|it| it.share.index == index).count();
+        let wrong = (0..count).filter(|index| is_wrong(copies(*index)));
+        match &Vec::from_iter(wrong.map(|index| index.to_string()))[..] {
+            [] => None,
+            [only] => Some(format!("share {only} of {count} is {state}")),
+            several => Some(format!("shares {} of {count} are {state}", several.join(", "))),
+        }
+    };
+    let clauses = [with(|copies| copies == 0, "missing"), with(|copies| copies > 1, "doubled")];
+    let reason =
+        clauses.into_iter().flatten().reduce(|one, other| format!("{one}, and {other}"))?;
+    let advice =
+        "name each share's folder once; if a share was killed or ran twice, repeat all shares";
+    Some(Finding::inconclusive(reason).advising(advice))
+}
+
+/// A share that was stopped to protect the cluster has finished, and the judge has rules for that.
+fn unfinished(stored: &StoredShare) -> Option<Finding> {
+    let StoredShare { share, verdict, .. } = stored;
+    let Some((run, repeat)) = verdict.run.as_ref().zip(stored.repeat()) else {
+        let finding =
+            Finding::inconclusive(format!("{share} measured nothing: {}", verdict.reason));
+        return Some(finding.advising(verdict.advice.as_deref().unwrap_or(FOR_REPEAT)));
+    };
+    let was_stopped = stored.cluster.stop.is_some() || run.evidence.producers.has_grown();
+    let is_explained = was_stopped && repeat.status == Status::Complete;
+    if is_explained || stored.planned_s().is_some_and(|planned_s| repeat.measured_s >= planned_s) {
+        return None;
+    }
+    let why = repeat.status_reason.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
+    let reason =
+        format!("{share} is out of step: it ended after {} s{why}", number(run.measured_s));
+    Some(Finding::inconclusive(reason).advising(FOR_REPEAT))
+}
+
+/// Only the skew that the readings prove counts.
+fn skew(shares: &[StoredShare]) -> Option<Finding> {
+    let offsets =
+        || shares.iter().filter_map(|it| Some((it.cluster.start_offset_ms?, it.share.index)));
+    let (early_ms, early) = offsets().map(|([_, most], index)| (most, index)).min()?;
+    let (late_ms, late) = offsets().map(|([least, _], index)| (least, index)).max()?;
+    let skew_ms = late_ms.saturating_sub(early_ms);
+    let reason = format!(
+        "the shares are out of step: by the controller's clock, share {late} began {} s after share {early}",
+        number(skew_ms as f64 / 1e3)
+    );
+    let advice = "synchronise the machines' clocks, and repeat all shares";
+    (skew_ms > SKEW_MS_MAX).then(|| Finding::inconclusive(reason).advising(advice))
+}

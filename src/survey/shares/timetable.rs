@@ -1,0 +1,98 @@
+//! When a share prepares, connects and begins.
+//!
+//! Each share counts the free connections that all of them need. They take turns at that, and connect
+//! their clients only after the last turn, so that none counts against another.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, SystemTime};
+
+use super::Share;
+use crate::kafka::types::MonotonicTime;
+use crate::load::client::blocking::Client;
+use crate::runtime::measure::clock;
+
+/// A share holds no connection and no topic for longer than this before its start.
+const PREPARATION_MAX: Duration = Duration::from_secs(60);
+/// This time is kept for creating the topic and connecting. The value is a convention.
+const CONNECTING_MIN: Duration = Duration::from_secs(10);
+/// The turns take this part of the rest.
+const TURNS_SHARE: f64 = 0.75;
+const POLL: Duration = Duration::from_millis(50);
+/// The controller's clock is read this often, and the fastest reading counts.
+const CLOCK_READINGS: usize = 3;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timetable {
+    pub(crate) share: Share,
+    /// When it reads the cluster and plans.
+    pub(crate) turn_at: SystemTime,
+    /// When it creates its topic and connects its clients.
+    pub(crate) connect_at: SystemTime,
+}
+
+impl Timetable {
+    pub(crate) fn new(share: Share, now: SystemTime) -> Timetable {
+        let preparation =
+            share.start().duration_since(now).unwrap_or_default().min(PREPARATION_MAX);
+        let first_turn_at = share.start() - preparation;
+        let turns = preparation.saturating_sub(CONNECTING_MIN).mul_f64(TURNS_SHARE);
+        Timetable {
+            share,
+            turn_at: first_turn_at + turns * share.index / share.count,
+            connect_at: first_turn_at + turns,
+        }
+    }
+}
+
+/// Returns false if `stop` was set first. It follows a wall clock that is set meanwhile.
+pub(crate) fn wait_until(time: SystemTime, stop: &AtomicBool) -> bool {
+    while !stop.load(Ordering::Relaxed) {
+        let Ok(left) = time.duration_since(SystemTime::now()) else { return true };
+        thread::sleep(left.min(POLL));
+    }
+    false
+}
+
+/// When the first of its `records_per_s` is due. The shares interleave their records as the producers of
+/// one process do, or all would send at the same instants.
+pub(in crate::survey) fn first_due(share: Share, records_per_s: u64) -> MonotonicTime {
+    let gap = Duration::from_secs(1).div_f64(records_per_s as f64);
+    let delay = gap * share.index / share.count;
+    share.time_left().map_or(MonotonicTime::ZERO, |left| clock::now().plus(left + delay))
+}
+
+/// The least and the most by which the active controller's clock is ahead of this machine's, and so by
+/// which a share starts late on it. `None` if the cluster does not show that clock.
+pub(in crate::survey) fn start_offset_ms(client: &mut Client) -> Option<[i64; 2]> {
+    let mut readings = Vec::new();
+    for _ in 0..CLOCK_READINGS {
+        let sent_ms = clock::wall_ms();
+        let quorum = client.quorum().ok()?;
+        let leader = quorum.voters.iter().find(|voter| voter.id == quorum.leader)?;
+        let shown_ms = leader.last_fetch_timestamp_ms?;
+        readings.push([shown_ms - clock::wall_ms(), shown_ms - sent_ms]);
+    }
+    readings.into_iter().min_by_key(|[least, most]| most - least)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    #[test]
+    fn shares_take_turns_in_the_last_minute_unless_time_is_short() {
+        let before_start = |index, now_s| {
+            let share = Share { index, count: 3, start_at_ms: 1_000_000 };
+            let times = Timetable::new(share, UNIX_EPOCH + Duration::from_secs(now_s));
+            [times.turn_at, times.connect_at]
+                .map(|at| share.start().duration_since(at).unwrap().as_secs_f64())
+        };
+        assert_eq!(before_start(0, 0), [60.0, 22.5]);
+        assert_eq!(before_start(2, 500), [35.0, 22.5]);
+        assert_eq!(before_start(2, 992), [8.0, 8.0]);
+        assert_eq!(before_start(2, 2_000), [0.0, 0.0]);
+    }
+}

@@ -1,0 +1,164 @@
+//! Joins the stored shares of a load into the survey that one process would have had.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{SHARES_MAX, Share, roll_call};
+use crate::analysis::results::concurrent;
+use crate::analysis::results::schema::{Latency, Repeat};
+use crate::config::units::duration_from_str;
+use crate::kafka::types::cold::ColdSort;
+use crate::runtime::measure::histogram::HistogramError;
+use crate::survey::cluster::Cluster;
+use crate::survey::findings::verdict::ModeVerdict;
+use crate::survey::judge::evidence::Evidence;
+use crate::survey::judge::queues::Queue;
+use crate::survey::need::{Need, Outcome};
+use crate::survey::questions;
+use crate::survey::slices::disturbance;
+use crate::survey::stored::{Record, Survey};
+use crate::survey::workloads::Part;
+
+/// What one share stored, and the verdict on its own part.
+pub(crate) struct StoredShare {
+    pub(crate) survey: Survey,
+    pub(super) share: Share,
+    pub(super) cluster: Cluster,
+    pub(super) whole_need: Need,
+    pub(super) verdict: ModeVerdict,
+}
+
+/// What the whole keeps of each share.
+#[derive(Clone, Debug)]
+pub(crate) struct ShareFigures {
+    pub(in crate::survey) index: u32,
+    pub(in crate::survey) outcome: Outcome,
+    /// The records that were acknowledged in a second, and their latency; `None` if it measured nothing.
+    pub(in crate::survey) acknowledged: Option<(f64, Latency)>,
+    pub(in crate::survey) is_clock_known: bool,
+    /// Those of its producers, followers and consumers.
+    queues: [Queue; 3],
+}
+
+impl StoredShare {
+    /// The error says why `survey` is not that of a share.
+    pub(crate) fn new(survey: Survey) -> Result<StoredShare, String> {
+        let cluster = survey.record.cluster.clone().unwrap_or_default();
+        let Some((share, whole_need)) = cluster.share.zip(cluster.whole_need.clone()) else {
+            return Err("must be a run with --share, like the others".to_owned());
+        };
+        if share.index >= share.count || share.count > SHARES_MAX {
+            return Err(format!(
+                "cluster.share = {}/{}: must be I/N with I below N, and N up to {SHARES_MAX}",
+                share.index, share.count
+            ));
+        }
+        let modes = questions::answer(&survey).verdict.map(|verdict| verdict.modes);
+        let verdict = modes.into_iter().flatten().next().unwrap_or_default();
+        Ok(StoredShare { survey, share, cluster, whole_need, verdict })
+    }
+
+    pub(super) fn repeat(&self) -> Option<&Repeat> {
+        self.survey.cells(Part::Need).first()?.repeats.first()
+    }
+
+    pub(super) fn planned_s(&self) -> Option<f64> {
+        let duration = self.survey.result(Part::Need)?.workload.load.get("duration")?;
+        Some(duration_from_str(duration.as_str()?).ok()?.as_secs_f64())
+    }
+
+    fn figures(&self) -> ShareFigures {
+        let evidence = self.verdict.run.as_ref().map(|run| &run.evidence);
+        ShareFigures {
+            index: self.share.index,
+            outcome: self.verdict.outcome,
+            acknowledged: self.repeat().map(|it| (it.achieved_per_s, it.acknowledged.clone())),
+            is_clock_known: self.cluster.start_offset_ms.is_some(),
+            queues: evidence
+                .map(|it| [it.producers, it.followers, it.consumers])
+                .unwrap_or_default(),
+        }
+    }
+}
+
+/// The survey of the whole load. There must be at least one share.
+pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
+    let first = &shares[0];
+    let has_one_topic = first.cluster.given_topic.is_some();
+    let topics = if has_one_topic { 1 } else { first.share.count };
+    let partitions = first.survey.record.partitions().saturating_mul(topics);
+    let notes = BTreeSet::from_iter(shares.iter().flat_map(|it| &it.survey.record.notes));
+    let record = Record {
+        started_at: first.share.start_in_words(),
+        need: Some(Need { partitions: Some(partitions), ..first.whole_need.clone() }),
+        cluster: Some(cluster(shares)),
+        foregone: roll_call::objection(shares),
+        notes: notes.into_iter().cloned().collect(),
+        results: Vec::new(),
+        ..first.survey.record.clone()
+    };
+    if record.foregone.is_some() {
+        return Ok(Survey { record, results: Vec::new() });
+    }
+    let runs = Vec::from_iter(shares.iter().filter_map(|it| it.survey.result(Part::Need)));
+    let mut result = concurrent::merge(&runs, has_one_topic)?;
+    result.cells[0].factors.partitions = partitions;
+    result.cells[0].repeats[0].contamination = worst_contamination(shares);
+    Ok(Survey { record, results: vec![result] })
+}
+
+/// The cluster with all that any share found amiss.
+fn cluster(shares: &[StoredShare]) -> Cluster {
+    let all = || shares.iter().map(|it| &it.cluster);
+    let measured_s = |share: &StoredShare| share.repeat().map_or(0.0, |repeat| repeat.measured_s);
+    let stopped = shares.iter().filter(|it| it.cluster.stop.is_some());
+    let first_stopped = stopped.min_by(|a, b| measured_s(a).total_cmp(&measured_s(b)));
+    let with_few_consumers = all().find(|it| it.fetch_connections < it.fetch_connections_wanted);
+    let mut figures = Vec::from_iter(shares.iter().map(StoredShare::figures));
+    figures.cold_sort_by_key(|share| share.index);
+    Cluster {
+        share: None,
+        shares: figures,
+        stop: first_stopped.and_then(|it| it.cluster.stop.clone()),
+        round_trip_ms: all().filter_map(|it| it.round_trip_ms).reduce(f64::max),
+        connection_limit: all().filter_map(|it| it.connection_limit).min_by_key(|it| it.answered),
+        producers_max: all().filter_map(|it| it.producers_max).min(),
+        lacks_read: all().any(|it| it.lacks_read),
+        under_replicated_partitions: all()
+            .map(|it| it.under_replicated_partitions)
+            .fold(0, usize::max),
+        fenced: union(all().map(|it| &it.fenced)),
+        unreachable: union(all().map(|it| &it.unreachable)),
+        blind_spots: union(all().map(|it| &it.blind_spots)),
+        ..with_few_consumers.unwrap_or(&shares[0].cluster).clone()
+    }
+}
+
+fn union<'a, T: Copy + Ord + 'a>(lists: impl Iterator<Item = &'a Vec<T>>) -> Vec<T> {
+    Vec::from_iter(BTreeSet::from_iter(lists.flatten().copied()))
+}
+
+fn worst_contamination(shares: &[StoredShare]) -> Value {
+    let all = shares.iter().filter_map(|it| Some(&it.repeat()?.contamination));
+    all.max_by(|a, b| disturbance(a, true).total_cmp(&disturbance(b, true)))
+        .cloned()
+        .unwrap_or_default()
+}
+
+/// A queue that grew in one share grew in the whole, however small it is beside the load of all.
+pub(in crate::survey) fn add_queues(record: &Record, whole: &mut Evidence) {
+    let gravity = |queue: Queue| match queue {
+        Queue::Level | Queue::Unseen => 0,
+        Queue::Unclear(_) => 1,
+        Queue::Grew(_) => 2,
+    };
+    for share in record.shares() {
+        let merged = [&mut whole.producers, &mut whole.followers, &mut whole.consumers];
+        for (merged, own) in merged.into_iter().zip(share.queues) {
+            if gravity(own) > gravity(*merged) {
+                *merged = own;
+            }
+        }
+    }
+}

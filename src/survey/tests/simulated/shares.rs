@@ -1,0 +1,178 @@
+//! Shares of one load on simulated running clusters, and the verdict on all of them.
+
+use std::time::Duration;
+
+use super::clusters::{HEALTHY, need, options, target};
+use super::running::{Conditions, Running};
+use crate::analysis::results::measured::latency;
+use crate::analysis::results::schema::{INTERRUPTED, Repeat, Status};
+use crate::runtime::measure::histogram::LatencyHistogram;
+use crate::survey::cluster::Cluster;
+use crate::survey::existing::connections::Clients;
+use crate::survey::existing::target::{Plan, Prepared};
+use crate::survey::existing::topic::Replication;
+use crate::survey::existing::{Question, verdict};
+use crate::survey::need::{Need, Outcome};
+use crate::survey::run::Options;
+use crate::survey::run::existing::PlannedVerdict;
+use crate::survey::shares::Share;
+use crate::survey::shares::whole::{StoredShare, join};
+use crate::survey::stored::Survey;
+use crate::survey::{questions, screen};
+
+/// It lies centuries ahead, and a simulated cluster does not wait for it.
+const START_AT_MS: u64 = 1 << 44;
+const WRITE_BYTES_MAX: u64 = 5_000_000_000;
+
+fn share(index: u32, count: u32) -> Option<Share> {
+    Some(Share { index, count, start_at_ms: START_AT_MS })
+}
+
+fn planned(cluster: &Running, need: &Need, share: Option<Share>) -> (PlannedVerdict, Plan) {
+    let options = &Options { write_bytes_max: Some(WRITE_BYTES_MAX), ..options(need, false) };
+    let budget = Duration::from_secs(60);
+    let question = Question { need, options, replication: Replication::default(), budget };
+    match target(cluster, false).for_share(share).prepare(&question).unwrap() {
+        Prepared::Planned(both) => *both,
+        Prepared::Known(known) => panic!("{:?}", known.survey.foregone_reason()),
+    }
+}
+
+fn run(conditions: Conditions, need: &Need, share: Option<Share>) -> Survey {
+    let cluster = Running::new(conditions);
+    let (verdict, plan) = planned(&cluster, need, share);
+    verdict::run(&target(&cluster, false).for_share(share), verdict, plan).unwrap().survey
+}
+
+fn healthy(need: &Need, count: u32) -> Vec<Survey> {
+    (0..count).map(|index| run(HEALTHY, need, share(index, count))).collect()
+}
+
+#[track_caller]
+fn assert_whole(shares: Vec<Survey>, outcome: Outcome, words: &str) -> Survey {
+    let whole =
+        join(&Vec::from_iter(shares.into_iter().map(|it| StoredShare::new(it).unwrap()))).unwrap();
+    let summary = questions::answer(&whole);
+    let screen = Vec::from_iter(screen::render(&whole, &summary).split_whitespace()).join(" ");
+    assert!(
+        summary.verdict.unwrap().outcome == outcome && screen.contains(words),
+        "{words}: {screen}"
+    );
+    whole
+}
+
+fn cluster(survey: &mut Survey) -> &mut Cluster {
+    survey.record.cluster.as_mut().unwrap()
+}
+
+fn repeat(survey: &mut Survey) -> &mut Repeat {
+    &mut survey.results[0].cells[0].repeats[0]
+}
+
+#[test]
+fn the_records_and_producers_of_all_shares_are_those_of_one_process() {
+    for producers in [None, Some(7)] {
+        let mut need = need(10.0);
+        need.setup.producers.count = producers;
+        let sizes = |share| {
+            let workload = planned(&Running::new(HEALTHY), &need, share).1.workload;
+            (workload.matrix.pacings[0].rate_per_s().unwrap(), workload.later_load().producers)
+        };
+        let parts = (0..3).map(|index| sizes(share(index, 3)));
+        assert_eq!(parts.reduce(|a, b| (a.0 + b.0, a.1 + b.1)), Some(sizes(None)));
+    }
+}
+
+#[test]
+fn shares_at_any_distance_run_equally_long_within_their_part_of_the_cap() {
+    let need = Need { record_bytes: 100, ..need(30.0) };
+    let lengths = [(0, 1e-4), (1, 0.02), (2, 0.3)].map(|(index, round_trip_s)| {
+        let cluster = Running::new(Conditions { round_trip_s, ..HEALTHY });
+        let (verdict, plan) = planned(&cluster, &need, share(index, 3));
+        let written = plan.workload.cluster.replication_factor as f64 * verdict.copy_bytes();
+        assert!(written <= WRITE_BYTES_MAX as f64 / 3.0, "{written}");
+        plan.workload.load.duration
+    });
+    assert_eq!(lengths, [lengths[0]; 3]);
+}
+
+#[test]
+fn shares_together_leave_a_quarter_of_the_free_connections() {
+    let taken = (0..3).map(|index| {
+        let cluster = Running::new(Conditions { free_connections: 36, ..HEALTHY });
+        let plan = planned(&cluster, &need(30.0), share(index, 3)).1;
+        Clients::of(&plan.workload, plan.external.load.fetch_connections as u32).connections()
+    });
+    assert_eq!(taken.sum::<u32>(), 27);
+}
+
+#[test]
+fn the_merged_histogram_decides_and_not_the_worst_share() {
+    for (late_records, outcome, p99_ms) in
+        [(1_500, Outcome::Holds, 10), (6_000, Outcome::Fails, 300)]
+    {
+        let mut shares = healthy(&Need { p99_ms: Some(100.0), ..need(6.0) }, 3);
+        for (survey, late_records) in shares.iter_mut().zip([0, late_records, 0]) {
+            let mut histogram = LatencyHistogram::new();
+            histogram.record_n_ns(10_100_000, 100_000 - late_records);
+            histogram.record_n_ns(300_500_000, late_records);
+            repeat(survey).acknowledged = latency(&histogram.with_event_count(10_000));
+        }
+        repeat(&mut shares[1]).intervals.iter_mut().for_each(|it| it.max_ns = Some(300_500_000));
+        let mut whole = assert_whole(shares, outcome, " 1 fails ");
+        let merged = &repeat(&mut whole).acknowledged;
+        assert_eq!((merged.count, merged.events()), (300_000, 30_000));
+        assert_eq!(merged.percentiles_ns["p99"] / 1_000_000, p99_ms);
+    }
+}
+
+#[test]
+fn a_quota_that_stops_one_of_many_shares_fails_the_whole() {
+    let need = need(20.0);
+    let mut shares = healthy(&need, 10);
+    shares[4] = run(Conditions { quota_bytes_per_s: 1.8e6, ..HEALTHY }, &need, share(4, 10));
+    assert!(shares[4].record.stop().is_some());
+    assert_whole(shares, Outcome::Fails, "quota");
+}
+
+#[test]
+fn only_all_shares_of_one_run_in_step_give_a_verdict() {
+    type Change = fn(&mut Vec<Survey>);
+    let changes: [(Change, &str); 9] = [
+        (|all| drop(all.remove(1)), "Share 1 of 3 is missing"),
+        (|all| all.push(run(HEALTHY, &need(6.0), share(2, 3))), "Share 2 of 3 is doubled"),
+        (|all| cluster(&mut all[2]).share = share(2, 4), "differ in their number: 3 and 4"),
+        (|all| all[1] = run(HEALTHY, &need(9.0), share(1, 3)), "differ in need.bytes_per_s"),
+        (|all| all[1].results[0].environment["cluster"]["id"] = "b".into(), "the cluster's id"),
+        (|all| cluster(&mut all[0]).share.as_mut().unwrap().start_at_ms += 1, "out of step"),
+        (
+            |all| cluster(&mut all[2]).start_offset_ms = Some([9_010, 9_020]),
+            "share 2 began 2.0 s after",
+        ),
+        (|all| all[0].results.clear(), "Share 0 of 3 measured nothing"),
+        (|all| interrupt(repeat(&mut all[1])), "ended after 20 s (interrupted)"),
+    ];
+    // The controller's own clock may be wrong, and a slow reading of it proves no skew.
+    let in_step = || {
+        let mut shares = healthy(&need(6.0), 3);
+        for (survey, offset) in
+            shares.iter_mut().zip([[7_000, 7_010], [6_000, 9_000], [7_300, 7_310]])
+        {
+            cluster(survey).start_offset_ms = Some(offset);
+        }
+        shares
+    };
+    assert_whole(in_step(), Outcome::Holds, "HOLDS: 6.0 MB/s, from 3 shares");
+    assert_whole(healthy(&need(6.0), 3), Outcome::Holds, "whether the shares' clocks agreed");
+    for (change, words) in changes {
+        let mut shares = in_step();
+        change(&mut shares);
+        assert_whole(shares, Outcome::Inconclusive, words);
+    }
+}
+
+fn interrupt(repeat: &mut Repeat) {
+    repeat.measured_s = 20.0;
+    repeat.status = Status::Partial;
+    repeat.status_reason = Some(INTERRUPTED.to_owned());
+}
