@@ -70,7 +70,11 @@ def schema_names(path: str, node: Any, definitions: dict[str, Any]) -> Iterator[
 
 
 def schemas(program: Program) -> Iterator[str]:
-    for kind, name in (("key", "workload"), ("json", "result")):
+    subjects = [("key", "workload"), ("json", "result")]
+    # Releases up to 656da782 have no schema of surveys.
+    if "survey" in program.output("schema", "--help"):
+        subjects.append(("json", "survey"))
+    for kind, name in subjects:
         schema = json.loads(program.output("schema", name))
         yield from schema_names(f"{kind} {name}", schema, schema.get("definitions", {}))
 
