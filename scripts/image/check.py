@@ -139,7 +139,10 @@ class Check:
                 set_phase(pods_of(CLUSTER_JOB)[index], "Succeeded")
             self.guide.assign("pod")
             self.guide.run("kubectl debug")
-        with self.start("none", *arguments_of(get("pod", "ackmark-results"))) as copy:
+        # kubectl replaces the container's security context in the copy.
+        with self.start(
+            "none", "--read-only", *arguments_of(get("pod", "ackmark-results"))
+        ) as copy:
             command = self.guide.words_after("--", "kubectl exec")
             report = output(self.tool, "exec", copy.id, *command)
         print(report)

@@ -74,7 +74,7 @@ def arguments_of(pod: Json) -> list[str]:
         f"--stop-timeout={spec['terminationGracePeriodSeconds']}",
         *(f"--cap-drop={it}" for it in security["capabilities"]["drop"]),
     ]
-    if security["readOnlyRootFilesystem"]:
+    if security.get("readOnlyRootFilesystem"):
         flags.append("--read-only")
     if not security["allowPrivilegeEscalation"]:
         flags.append("--security-opt=no-new-privileges")
