@@ -4,7 +4,7 @@ use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use uuid::Uuid;
 
@@ -15,7 +15,7 @@ use super::harm::Sign;
 use super::other_topics::OtherTopics;
 use super::target::Plan;
 use super::topic::TopicChoice;
-use super::watcher::{WatchedLoad, Watcher, answer_timeout, knock};
+use super::watcher::{self, WatchedLoad, Watcher, answer_timeout, knock};
 use super::{DriveError, Loaded, Remote, given};
 use crate::analysis::results::schema::{INTERRUPTED, RunResult};
 use crate::config::workload::Workload;
@@ -154,7 +154,8 @@ impl<'a> RealCluster<'a> {
 
     /// Waits for the other shares' turns, and sets the start of `plan`. An interrupt ends the wait.
     fn line_up(&self, times: Timetable, plan: &mut Plan) {
-        timetable::wait_until(times.connect_at, &self.conduct.stop);
+        let connect_at = times.connection_time(SystemTime::now(), watcher::INTERVAL);
+        timetable::wait_until(connect_at, &self.conduct.stop);
         let records_per_s = plan.workload.matrix.pacings[0].rate_per_s().unwrap_or(1);
         let load = &mut plan.external.load;
         load.start_at = Some(timetable::first_due(times.share, records_per_s));

@@ -68,6 +68,10 @@ pub(super) fn table(survey: &Survey, outcome: Outcome) -> Option<Block> {
     }
     if let Some(whole) = survey.cells(Part::Need).first().and_then(|cell| cell.repeats.first()) {
         push("all".to_owned(), outcome, Some((whole.achieved_per_s, &whole.acknowledged)));
+        if whole.counts.acknowledged_records < whole.counts.due_records {
+            table =
+                table.with_note("These times leave out the records that were never acknowledged.");
+        }
     }
     Some(table.into())
 }

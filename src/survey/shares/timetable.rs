@@ -18,6 +18,8 @@ const PREPARATION_MAX: Duration = Duration::from_secs(60);
 const CONNECTING_MIN: Duration = Duration::from_secs(10);
 /// The turns take this part of the rest.
 const TURNS_SHARE: f64 = 0.75;
+/// A share waits for its phase only if this many intervals are left. The value is a convention.
+const PHASED_INTERVALS_MIN: u128 = 6;
 const POLL: Duration = Duration::from_millis(50);
 /// The controller's clock is read this often, and the fastest reading counts.
 const CLOCK_READINGS: usize = 3;
@@ -27,8 +29,8 @@ pub(crate) struct Timetable {
     pub(crate) share: Share,
     /// When it reads the cluster and plans.
     pub(crate) turn_at: SystemTime,
-    /// When it creates its topic and connects its clients.
-    pub(crate) connect_at: SystemTime,
+    /// When the last turn has ended.
+    connect_at: SystemTime,
 }
 
 impl Timetable {
@@ -41,6 +43,23 @@ impl Timetable {
             share,
             turn_at: first_turn_at + turns * share.index / share.count,
             connect_at: first_turn_at + turns,
+        }
+    }
+
+    /// When it creates its topic, connects, and begins to probe the brokers once in each `interval`. Each
+    /// share has a phase of its own, since the probes of all at one instant would delay records.
+    pub(in crate::survey) fn connection_time(
+        self,
+        now: SystemTime,
+        interval: Duration,
+    ) -> SystemTime {
+        let Timetable { share, connect_at, .. } = self;
+        let earliest = connect_at.max(now);
+        let last_probe_at = share.start() - interval * share.index / share.count;
+        let left = last_probe_at.duration_since(earliest).unwrap_or_default();
+        match left.as_nanos() / interval.as_nanos() {
+            count @ PHASED_INTERVALS_MIN.. => last_probe_at - interval * count as u32,
+            _ => earliest,
         }
     }
 }
@@ -94,5 +113,22 @@ mod tests {
         assert_eq!(before_start(2, 500), [35.0, 22.5]);
         assert_eq!(before_start(2, 992), [8.0, 8.0]);
         assert_eq!(before_start(2, 2_000), [0.0, 0.0]);
+    }
+
+    #[test]
+    fn shares_probe_out_of_phase_unless_that_could_make_them_late() {
+        let waits_ms = |now_ms| {
+            let now = UNIX_EPOCH + Duration::from_millis(now_ms);
+            [0, 1, 2, 3].map(|index| {
+                let times = Timetable::new(Share { index, count: 4, start_at_ms: 10_000 }, now);
+                times
+                    .connection_time(now, Duration::from_millis(400))
+                    .duration_since(now)
+                    .unwrap()
+                    .as_millis()
+            })
+        };
+        assert_eq!(waits_ms(2_000), [0, 300, 200, 100]);
+        assert_eq!(waits_ms(9_000), [0; 4]);
     }
 }
