@@ -18,6 +18,7 @@ from random import Random
 
 import agreement
 import answers
+import bodies
 import capacities
 import costs
 import culprits
@@ -34,6 +35,7 @@ import margins
 import producers
 import published
 import replay
+import shares
 import stalls
 import tails
 import verdicts
@@ -56,7 +58,9 @@ PARTS = {
     "cluster": kafka.check_drive,
     "culprits": culprits.check,
     "producers": producers.check,
+    "bodies": bodies.check,
     "crowds": producers.check_crowds,
+    "shares": shares.check,
     "capacities": capacities.check,
     "gate": gate.check,
 }
@@ -133,7 +137,9 @@ def main() -> int:
             "cluster",
             "culprits",
             "producers",
+            "bodies",
             "crowds",
+            "shares",
             "capacities",
         }.intersection(parts)
     )

@@ -1,7 +1,4 @@
-"""Checks --hosts on three network namespaces, and zone_rtt against a delay that is not ackmark's.
-
-This file runs itself in new namespaces, which end with it, and passes its rows out as lines of JSON.
-"""
+"""Checks --hosts on three network namespaces, and zone_rtt against a delay that is not ackmark's."""
 
 import argparse
 import json
@@ -10,13 +7,13 @@ import shutil
 import socket
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from statistics import median
 
-from harness import Harness, NotMeasuredError, Row
+from harness import Harness, Row
+from namespaces import address, connect, rows_of, run, within
 
 TRIALS = ["survey", "verdict", "delay"]
 HOSTS = (1, 2, 3)
@@ -36,19 +33,6 @@ acks = ["all"]
 durability = ["page-cache"]
 rate = [{rate}]
 """
-
-
-def address(host: int) -> str:
-    return f"10.99.0.{host}"
-
-
-def within(host: int) -> list[str]:
-    return ["ip", "netns", "exec", f"host{host}"]
-
-
-def run(*commands: str) -> None:
-    for command in commands:
-        subprocess.run(command.split(), check=True, stdin=subprocess.DEVNULL, stdout=sys.stderr)
 
 
 def echo() -> None:
@@ -79,17 +63,8 @@ class Lab:
     def __init__(self, ackmark: Path) -> None:
         self.ackmark = ackmark
         self.daemons: list[subprocess.Popen[bytes]] = []
-        run("mount -t tmpfs none /run", "mkdir /run/sshd", "ip link set lo up")
-        run("ip link add name switch up type bridge")
-        for host in (*HOSTS, DRIVER):
-            run(
-                f"ip netns add host{host}",
-                f"ip link add port{host} type veth peer name eth0 netns host{host}",
-                f"ip link set port{host} master switch up",
-                f"ip -n host{host} addr add {address(host)}/24 dev eth0",
-                f"ip -n host{host} link set eth0 up",
-                f"ip -n host{host} link set lo up",
-            )
+        connect([*HOSTS, DRIVER])
+        run("mkdir /run/sshd")
         for key in ("host", "user"):
             subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
         root = Path.cwd()
@@ -203,16 +178,8 @@ def add_arguments(group: argparse._ArgumentGroup) -> None:
 
 
 def check(harness: Harness) -> Iterator[Row]:
-    command = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-    command += [sys.executable, __file__, str(Path(harness.ackmark).resolve())]
-    command += [harness.options.budget or "100s", str(harness.options.delay_ms)]
-    with (
-        tempfile.TemporaryDirectory(prefix="ackmark-hosts-", dir=harness.data.resolve()) as folder,
-        subprocess.Popen(command + harness.chosen(TRIALS), cwd=folder, stdout=subprocess.PIPE) as lab,
-    ):
-        yield from (Row(*json.loads(line)) for line in lab.stdout or [])
-    if lab.returncode:
-        raise NotMeasuredError(f"the lab ended with status {lab.returncode}")
+    budget = harness.options.budget or "100s"
+    return rows_of(harness, __file__, budget, str(harness.options.delay_ms), *harness.chosen(TRIALS))
 
 
 def main() -> None:
