@@ -4,7 +4,7 @@ use super::decision::Decision;
 use super::evidence::{Evidence, Outside};
 use super::fetch_cycle::FetchCycle;
 use super::queues::{Lag, Queue};
-use super::usage::Usage;
+use super::usage::{Usage, process_figures};
 use super::wait::round_trip_ns;
 use super::{DRIVE_FULL, SATURATED};
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
@@ -48,18 +48,18 @@ impl Round {
     ) -> Round {
         let record = &survey.record;
         let mut usage = Usage::of(record, result, cell, repeat);
-        let each = |role: &'static str, key: &'static str| {
-            let nodes = repeat.nodes.iter().filter(move |node| node.name.starts_with(role));
-            nodes.filter_map(move |node| node.process[key].as_f64())
-        };
+        let each = |role, key| process_figures(repeat, role, key);
         let most = |role, key| each(role, key).reduce(f64::max);
-        let [brokers, generator] = ["broker", "driver"].map(|role| {
-            let used = each(role, "measured_cpus").reduce(|a, b| a + b);
-            most(role, "host_cpu_share").or(used.map(|cpus| cpus / usage.cpus))
-        });
+        let used =
+            each("broker", "measured_cpus").reduce(|a, b| a + b).map(|cpus| cpus / usage.cpus);
+        let brokers = match usage.is_beside_load_generator {
+            true => usage.brokers,
+            false => most("broker", "host_cpu_share").or(used),
+        };
+        let generator = most("driver", "host_cpu_share").or(usage.load_generator);
         if !usage.is_beside_load_generator {
             let is_apart = most("driver", "host_cpu_share").is_some();
-            let own = brokers.zip(generator).map(|(a, b)| if is_apart { a.max(b) } else { a + b });
+            let own = brokers.zip(generator).map(|(a, b)| busiest_machine(a, b, is_apart));
             usage.busy = own.map(|share| (share + usage.other_processes).min(1.0));
         }
         let cycle = FetchCycle::of(result, cell, 1e6 * record.megabytes(repeat.achieved_per_s));
@@ -111,5 +111,21 @@ impl Round {
             ..Evidence::default()
         };
         Decision::of(record, &evidence)
+    }
+}
+
+/// The share of its CPUs that the run took of the busiest machine.
+fn busiest_machine(brokers: f64, generator: f64, are_apart: bool) -> f64 {
+    if are_apart { brokers.max(generator) } else { brokers + generator }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shares_of_separate_machines_do_not_add_up() {
+        assert!(busiest_machine(0.5, 0.45, false) >= SATURATED);
+        assert!(busiest_machine(0.5, 0.45, true) < SATURATED);
     }
 }

@@ -83,7 +83,11 @@ pub(in crate::survey) fn queued_share(cell: &Cell, repeat: &Repeat) -> Option<f6
 }
 
 /// The figure `key` of each process whose name begins with `role`.
-pub(super) fn process_figures(repeat: &Repeat, role: &'static str, key: &'static str) -> impl Iterator<Item = f64> {
+pub(super) fn process_figures(
+    repeat: &Repeat,
+    role: &'static str,
+    key: &'static str,
+) -> impl Iterator<Item = f64> {
     let nodes = repeat.nodes.iter().filter(move |node| node.name.starts_with(role));
     nodes.filter_map(move |node| node.process[key].as_f64())
 }

@@ -57,6 +57,8 @@ fn a_late_write_back_is_the_disks_unless_cpu_time_explains_it() {
     starved.usage.throttled = 0.9;
     let decision = starved.judged(&blank_record());
     assert_eq!((decision.label, decision.limits[0].name), ("driver", "cpu_quota"));
+    starved.driver_thread = Some(0.1);
+    assert_eq!(starved.judged(&blank_record()).limits[0].name, "cpu_quota");
 }
 
 #[test]

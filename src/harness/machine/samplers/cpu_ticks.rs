@@ -43,12 +43,15 @@ impl CpuTicks {
         }
         sum
     }
+
+    fn mean_idle_time(self) -> Option<Duration> {
+        Duration::from_secs_f64(self.idle as f64 / TICKS_PER_S).checked_div(self.cpus)
+    }
 }
 
 /// How long this process's CPUs have been idle on average, waits for I/O included.
 pub(crate) fn idle_time() -> Option<Duration> {
-    let ticks = CpuTicks::read();
-    Duration::from_secs_f64(ticks.idle as f64 / TICKS_PER_S).checked_div(ticks.cpus)
+    CpuTicks::read().mean_idle_time()
 }
 
 #[cfg(test)]
@@ -62,5 +65,6 @@ mod tests {
         assert_eq!(CpuTicks::parse(stat, &[0]), confined);
         let renumbered = CpuTicks { cpus: 2, user: 503, idle: 140, elsewhere: 0 };
         assert_eq!(CpuTicks::parse(stat, &[6, 7]), renumbered);
+        assert_eq!(renumbered.mean_idle_time(), Some(Duration::from_millis(700)));
     }
 }
