@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::budget::Budget;
@@ -85,7 +86,7 @@ pub(crate) struct Sizes {
 }
 
 /// Everything that the workloads are generated from. Surveys with equal plans can be compared.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Plan {
     pub(super) shards: u8,
     pub(super) driver_threads: u8,

@@ -1,9 +1,11 @@
 //! How many independent producers a verdict runs, and the sentence that describes them.
 
+use super::generator::Work;
 use super::need::Need;
 use super::plan::REPLICAS;
 use super::questions::counted;
 use super::settings;
+use super::shares::Share;
 use super::stored::Record;
 use super::summary::number;
 use crate::analysis::results::schema::{Cell, RunResult, Workload};
@@ -40,6 +42,38 @@ fn threads(record: &Record) -> u32 {
     u32::from(record.plan.driver_threads).min(record.partitions())
 }
 
+/// Sizes the threads of a verdict on a running cluster to its load, and to the `cpus` that it may use.
+pub(super) fn size_threads(record: &mut Record, need: &Need, cpus: f64) -> Work {
+    // The producers that the load needs do not depend on this machine.
+    record.plan.driver_threads = 1;
+    let producers = count(record, need).unwrap_or(1);
+    let is_sticky = record.settings.get("partitioner").is_none_or(|name| name == "sticky");
+    let work = Work::of(need, producers, if is_sticky { 1 } else { record.partitions() });
+    let most = record.cluster.as_ref().and_then(|cluster| cluster.threads_max);
+    record.plan.driver_threads = work.threads(cpus.min(most.unwrap_or(u32::MAX).into()));
+    work
+}
+
+/// Keeps a result with threads from [`size_threads`] in the series of `by_cores`, the number that the
+/// machine's cores alone give. The loads of a search differ in their threads, so all or none are marked:
+/// all if they may have fewer, which alone could lower a capacity.
+pub(super) fn continue_unsized_series(
+    record: &Record,
+    by_cores: u8,
+    is_search: bool,
+    result: &mut RunResult,
+) {
+    let Some(need) = &record.need else { return };
+    let mut usual = record.clone();
+    usual.plan.driver_threads = by_cores;
+    let producers = count(&usual, need).unwrap_or(1);
+    let differs = result.continue_series_of_unsized_threads(producers.min(by_cores.into()));
+    if (is_search && by_cores > 1) || (!is_search && differs) {
+        result.mark_sized_threads();
+    }
+    continue_series(&usual, result);
+}
+
 /// The round trips from the producers to the brokers and between those, as far as they are known.
 pub(super) fn round_trips_s(record: &Record) -> (f64, f64) {
     let zone_s = settings::duration(&record.settings, "zone_rtt").unwrap_or_default().as_secs_f64();
@@ -54,21 +88,25 @@ pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
         return producers.are_independent().then(|| producers.count.unwrap_or(threads(record)));
     }
     let (client_trip_s, replica_trip_s) = round_trips_s(record);
+    // A share runs its part of the producers that the whole load would get.
+    let share = record.share().map(Share::stripe).unwrap_or_default();
     let demand = Demand {
-        batches_per_s: need.batches_per_s(),
+        batches_per_s: share.count as f64 * need.batches_per_s(),
         linger_s: need.linger().as_secs_f64(),
         limit_s: need.limit_ms().map(|ms| ms / 1e3),
-        partitions: record.partitions(),
+        partitions: record.loaded_partitions(),
         brokers: record.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers),
         client_trip_s,
         replica_trip_s,
     };
-    let chosen = enough_for(producers, demand).max(threads(record));
+    let chosen =
+        (share.part_of(enough_for(producers, demand) as usize) as u32).max(threads(record));
     let most = record.cluster.as_ref().and_then(|cluster| cluster.producers_max);
-    // Nobody asked for a number that follows from the threads.
-    let room =
-        if producers.is_one_per_thread { QUEUES_MAX / demand.partitions.max(1) } else { u32::MAX };
-    producers.count.map(|count| count.min(room)).or(Some(chosen.min(most.unwrap_or(u32::MAX))))
+    if producers.is_count_named() {
+        return producers.count;
+    }
+    let unnamed = producers.count.unwrap_or(chosen.min(most.unwrap_or(u32::MAX)));
+    Some(unnamed.min(QUEUES_MAX / record.partitions().max(1)))
 }
 
 /// Only `--producers` makes their number part of a history's series.

@@ -1,5 +1,6 @@
 //! The brokers that a verdict is about.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::plan::DEFAULT_SEGMENT_MIB;
@@ -8,7 +9,9 @@ use super::segments::MIB;
 /// The default of `log.segment.bytes`.
 pub(crate) const KAFKA_SEGMENT_BYTES: u64 = 1 << 30;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum, JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum System {
     #[default]
@@ -33,6 +36,7 @@ pub(super) struct Profile {
     /// The load also runs on ackmark's brokers.
     pub(super) has_control: bool,
     pub(super) page_title: &'static str,
+    /// What helps a late load generator beside more threads.
     pub(super) for_late_driver: &'static str,
 }
 
@@ -43,7 +47,7 @@ const ACKMARK: Profile = Profile {
     shows_machine: true,
     has_control: false,
     page_title: "What replicated writes cost on this machine",
-    for_late_driver: "use more --driver-threads, or brokers on other --hosts",
+    for_late_driver: "brokers on other --hosts",
 };
 const KAFKA: Profile = Profile {
     workload_name: "survey-kafka",
@@ -52,7 +56,7 @@ const KAFKA: Profile = Profile {
     shows_machine: true,
     has_control: true,
     page_title: "Does Apache Kafka carry this load on this machine?",
-    for_late_driver: "use more --driver-threads, or `ackmark drive` from an idle machine",
+    for_late_driver: "`ackmark drive` from an idle machine",
 };
 const EXISTING: Profile = Profile {
     workload_name: "survey-cluster",

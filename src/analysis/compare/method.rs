@@ -1,7 +1,9 @@
 //! Changes of the way in which logs are stored, records are batched or a survey measures. They
 //! move figures without being regressions.
 
-use crate::analysis::results::client_marks::{APPLICATION_SETTINGS, RECORD_WINDOW};
+use crate::analysis::results::client_marks::{
+    APPLICATION_SETTINGS, RECORD_WINDOW, REUSED_BODIES, SIZED_THREADS,
+};
 use crate::analysis::results::method::SIZED_LINGER;
 use crate::analysis::results::schema::{Cell, RunResult};
 
@@ -12,6 +14,8 @@ pub(super) const PRODUCERS: &str = "independent producers";
 pub(super) const LINGER: &str = ", linger of ";
 pub(super) const CLIENT: &str = ", client ";
 pub(super) const RECORDS: &str = ", window in records";
+pub(super) const BODIES: &str = ", compressed bodies reused";
+pub(super) const THREADS: &str = ", threads sized to the load";
 pub(super) const APPLICATION: &str = ", the application's settings";
 
 /// Layout, preparation and batching of `cell`; `None` if they are not known or [`original`].
@@ -29,6 +33,8 @@ pub(crate) fn of(cell: &Cell) -> Option<String> {
     method.extend(cell.observation("client").map(|client| format!("{CLIENT}{}", client.asked)));
     method.extend(cell.observation(RECORD_WINDOW).map(|_| RECORDS));
     method.extend(cell.observation(APPLICATION_SETTINGS).map(|_| APPLICATION));
+    method.extend(cell.observation(REUSED_BODIES).map(|_| BODIES));
+    method.extend(cell.observation(SIZED_THREADS).map(|_| THREADS));
     (method != original(&cell.name)).then_some(method)
 }
 
@@ -157,6 +163,27 @@ mod tests {
         reread.workload = base.workload.clone();
         let same = upgrade::aligned(&base, &reread);
         assert_eq!(upgrade::moved_since(&same, &same.cells[0], &reread.cells[0]), None);
+    }
+
+    #[test]
+    fn reused_bodies_and_sized_threads_are_comparable_and_excused_once() {
+        let mut base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        base.workload.load.insert("threads".to_owned(), json!(1));
+        let (mut reused, mut sized, mut same) = (base.clone(), base.clone(), base.clone());
+        let mark =
+            json!({ "factor": REUSED_BODIES, "asked": "", "verdict": "confirmed", "detail": "" });
+        reused.cells[0].observed.push(serde_json::from_value(mark).unwrap());
+        sized.workload.load.insert("threads".to_owned(), json!(4));
+        assert!(sized.continue_series_of_unsized_threads(1));
+        sized.mark_sized_threads();
+        assert!(!same.continue_series_of_unsized_threads(1));
+        let excused = Some(upgrade::Moved::Latencies);
+        for (new, expected) in [(&reused, excused), (&sized, excused), (&same, None)] {
+            assert_eq!(obstacles(&base, new), obstacles(&base, &base));
+            let moved =
+                |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
+            assert_eq!([&base, new].map(moved), [expected, None]);
+        }
     }
 
     #[test]

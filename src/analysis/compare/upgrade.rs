@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use super::method::{self, APPLICATION, BROKER_LINGER, CLIENT, LINGER, PRODUCERS, RECORDS};
+use super::method::{
+    self, APPLICATION, BODIES, BROKER_LINGER, CLIENT, LINGER, PRODUCERS, RECORDS, THREADS,
+};
 use crate::analysis::results::method::PAYLOAD_DIGEST;
 use crate::analysis::results::schema::{Cell, RunResult};
 
@@ -53,7 +55,7 @@ pub(crate) fn moved(before: &str, after: &str, knew_linger_scope: bool) -> Optio
     } else if has_gained(RECORDS) {
         // A smaller window may no longer carry the rate.
         Some(Moved::All)
-    } else if has_gained(PRODUCERS) || has_gained(CLIENT) || has_gained(LINGER) {
+    } else if [PRODUCERS, CLIENT, LINGER, BODIES, THREADS].into_iter().any(has_gained) {
         Some(Moved::Latencies)
     } else {
         (has_gained(BROKER_LINGER) && !knew_linger_scope).then_some(Moved::All)

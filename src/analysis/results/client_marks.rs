@@ -7,6 +7,10 @@ use super::schema::RunResult;
 pub(crate) const RECORD_WINDOW: &str = "record_window";
 /// The observation of a cell whose producers' settings were read by the rules of their application.
 pub(crate) const APPLICATION_SETTINGS: &str = "producer_settings";
+/// The observation of a cell whose producers sent compressed bodies more than once.
+pub(crate) const REUSED_BODIES: &str = "compressed_bodies";
+/// The observation of a cell whose load gave it other threads than its machine's cores alone would.
+pub(crate) const SIZED_THREADS: &str = "sized_threads";
 
 impl RunResult {
     pub(crate) fn mark_application_settings(&mut self) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::client_marks::SIZED_THREADS;
 use super::observed::{Observation, Verdict};
 use super::schema::{Cell, RunResult, Workload};
 use crate::config::units::show_duration;
@@ -88,6 +89,30 @@ impl RunResult {
     pub(crate) fn continue_series_of_threads(&mut self, threads: u32) {
         self.environment[SERIES_SETTINGS]["producers"] = Value::Null;
         self.environment[SERIES_SETTINGS]["threads"] = threads.into();
+    }
+
+    /// Keeps a result whose threads were sized to its load in the series of so many `threads`. Returns
+    /// whether its own differ.
+    pub(crate) fn continue_series_of_unsized_threads(&mut self, threads: u32) -> bool {
+        let differs = self.workload.load.get("threads").is_some_and(|own| *own != threads);
+        if differs {
+            self.environment[SERIES_SETTINGS]["threads"] = threads.into();
+        }
+        differs
+    }
+
+    pub(crate) fn mark_sized_threads(&mut self) {
+        let Some(own) = self.workload.load.get("threads") else { return };
+        for cell in &mut self.cells {
+            cell.observed.push(Observation {
+                factor: SIZED_THREADS.to_owned(),
+                asked: own.to_string(),
+                observed: Some(own.to_string()),
+                observed_ns: None,
+                verdict: Verdict::Confirmed,
+                detail: "their number follows from the load, the codec and the CPUs".to_owned(),
+            });
+        }
     }
 
     /// Matches this result only with those whose topic has the same `description`.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::config::workload::{Client, Codec, Samples};
@@ -27,7 +28,7 @@ pub(crate) const BATCH_HEADER_BYTES: f64 = 61.0;
 pub(crate) const FRAMING_BYTES: f64 = 10.0;
 
 /// What the user left open is `None`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Producers {
     pub(crate) client: Client,
@@ -60,6 +61,11 @@ pub(crate) struct Producers {
 }
 
 impl Producers {
+    /// Whether the user gave their number, and not only that of the threads.
+    pub(crate) fn is_count_named(&self) -> bool {
+        self.count.is_some() && !self.is_one_per_thread
+    }
+
     pub(crate) fn compresses(&self) -> bool {
         self.compression != Codec::None
     }

@@ -39,6 +39,17 @@ pub(super) fn decompress(body: &[u8], compression: Compression) -> Option<Vec<u8
     })
 }
 
+/// `batch` without its compression.
+#[cfg(test)]
+pub(crate) fn decompressed(batch: &[u8]) -> bytes::Bytes {
+    let header = parse_batch(batch).unwrap();
+    let plain = decompress(&batch[HEADER_BYTES..], header.compression().unwrap()).unwrap();
+    let mut builder = super::BatchBuilder::default();
+    builder.start(header.base_timestamp_ms);
+    let compressor = super::Compressor::new(Compression::None, false);
+    builder.finish_with_body(&plain, header.record_count, &compressor, None)
+}
+
 /// What `read` takes from the front of `body`, or more.
 fn decode(
     mut body: &[u8],

@@ -25,6 +25,8 @@ pub use batch::{
 pub(crate) use batch::{renumber, split_at_crc};
 pub use batches::{Batches, batches};
 pub use builder::BatchBuilder;
+#[cfg(test)]
+pub(crate) use compressed::decompressed;
 pub(crate) use compressed::first_value;
 pub(crate) use compressor::Compressor;
 pub use error::BatchError;

@@ -3,7 +3,7 @@
 //! `fetcher` owns the connections, `tracker` matches batches to what was sent, and `recorder`
 //! records the times.
 //!
-//! Hot path: no allocation per record; only each batch's first record is looked at.
+//! Hot path: no allocation per record; at most each batch's first record is looked at.
 
 use crate::kafka::record::{self, BatchHeader};
 use crate::kafka::types::{MonotonicTime, PartitionId};
@@ -41,24 +41,25 @@ pub fn take_in(
         for batch in record::batches(chunk) {
             // Stop at an incomplete or invalid batch; the next fetch requests it again.
             let Ok((header, range)) = batch else { return skipped };
-            match mark::of(&chunk[range]) {
-                Some(oldest) if oldest.seed == seed => {
-                    on_batch(
-                        recorder,
-                        tracker,
-                        partition.partition,
-                        &header,
-                        oldest.sequence,
-                        received,
-                    );
-                }
-                other if header.end_offset() > tracker.next_offset() => {
-                    skipped.records += u64::from(header.record_count.unsigned_abs());
-                    skipped.has_foreign |= other.is_none();
-                    tracker.skip_to(header.end_offset());
-                }
-                _ => {}
+            if header.end_offset() <= tracker.next_offset() {
+                continue;
             }
+            let batch = &chunk[range];
+            let first_sequence = match tracker.labels.is_used() {
+                true => tracker.labels.take(&header, batch, seed).map(|it| it.first_sequence),
+                false => mark::of(batch).filter(|it| it.seed == seed).map(|it| it.sequence),
+            };
+            if let Some(first_sequence) = first_sequence {
+                on_batch(recorder, tracker, partition.partition, &header, first_sequence, received);
+                continue;
+            }
+            // A duplicate has the cell's mark, but no label is left for it.
+            let other = mark::of(batch);
+            if other.is_none_or(|mark| mark.seed != seed) {
+                skipped.records += u64::from(header.record_count.unsigned_abs());
+                skipped.has_foreign |= other.is_none();
+            }
+            tracker.skip_to(header.end_offset());
         }
     }
     skipped

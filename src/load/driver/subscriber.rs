@@ -1,7 +1,7 @@
 //! An extra subscription: a consumer of the whole topic with its own connections and thread.
 //!
-//! It takes each record's intended send time from the payload. One with a backlog disconnects when
-//! the measured part begins and resumes when the drain does.
+//! It takes each record's intended send time from the payload, or from the label of a reused body. One
+//! with a backlog disconnects when the measured part begins and resumes when the drain does.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,12 +16,14 @@ use crate::kafka::wire::FetchPartitionResponse;
 use crate::load::client::logged_in::LoggedIn;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::fetcher::Fetchers;
+use crate::load::driver::labels::Labels;
 use crate::load::driver::metadata::{MetadataClient, View};
 use crate::load::driver::payload;
 use crate::load::driver::run::limits;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
 use crate::load::driver::tap::{Collected, Tap};
+use crate::load::driver::trackers::{Inbox, Produced};
 use crate::runtime::engine::{App, ConnectionId, Event, Io, LoopOptions, delayed};
 use crate::runtime::measure::catch_up::NEVER;
 use crate::runtime::measure::histogram::LatencyHistogram;
@@ -57,8 +59,12 @@ pub(crate) struct Received {
     pub(crate) expired_records: u64,
 }
 
-/// Reads on the calling thread until [`Shared::end`] is met.
-pub(crate) fn subscribe(shared: &Shared<'_>, has_backlog: bool) -> Result<Received, DriverError> {
+/// Reads as subscriber `number` on the calling thread until [`Shared::end`] is met.
+pub(crate) fn subscribe(
+    shared: &Shared<'_>,
+    number: usize,
+    has_backlog: bool,
+) -> Result<Received, DriverError> {
     let spec = shared.spec;
     let start = |partition| Position {
         next: shared.topic.end_offset(partition),
@@ -72,6 +78,8 @@ pub(crate) fn subscribe(shared: &Shared<'_>, has_backlog: bool) -> Result<Receiv
         view: None,
         fetchers: Fetchers::new(&spec.topic, spec.request_timeout),
         positions: (0..spec.partitions as usize).map(start).collect(),
+        inbox: shared.tap.inboxes().get(number),
+        labels: (0..spec.partitions).map(|_| Labels::default()).collect(),
         fetch_at: MonotonicTime::ZERO,
         now: MonotonicTime::ZERO,
         measured_from: NEVER,
@@ -115,6 +123,8 @@ struct Subscriber<'a> {
     view: Option<View>,
     fetchers: Fetchers,
     positions: Vec<Position>,
+    inbox: Option<&'a Inbox>,
+    labels: Vec<Labels>,
     /// The pace allows no fetch before this.
     fetch_at: MonotonicTime,
     now: MonotonicTime,
@@ -125,8 +135,18 @@ struct Subscriber<'a> {
 }
 
 impl Subscriber<'_> {
-    /// Drops what was measured if the measured part has moved.
+    /// Applies the producers' announcements, and drops what was measured if the measured part has moved.
     fn follow_load(&mut self) {
+        while let Some((partition, produced)) = self.inbox.and_then(Inbox::pop) {
+            let labels = &mut self.labels[partition];
+            match produced {
+                Produced::Labelled(label) => labels.add(label),
+                Produced::Acknowledged { first_sequence, end } => {
+                    labels.acknowledged(first_sequence, end)
+                }
+                Produced::Sent { .. } => {}
+            }
+        }
         let from = self.shared.tap.measured_from();
         if std::mem::replace(&mut self.measured_from, from) != from {
             self.received.latency.clear();
@@ -137,10 +157,11 @@ impl Subscriber<'_> {
     fn on_metadata(&mut self, io: &mut dyn Io, frame: BytesMut, at: MonotonicTime) {
         let Some(metadata) = &mut self.metadata else { return };
         // After an error the request is repeated: brokers come and go under faults.
-        let Ok(Some(view)) = metadata.on_frame(frame, at) else { return };
+        let Ok(Some(mut view)) = metadata.on_frame(frame, at) else { return };
         if view.leaders.contains(&None) {
             metadata.refresh(at);
         }
+        self.shared.topic.restrict(&mut view);
         self.view = Some(view);
         self.connect(io);
     }
@@ -174,6 +195,7 @@ impl Subscriber<'_> {
             {
                 self.received.expired_records += log_start.0.abs_diff(position.next.0);
                 position.next = log_start;
+                self.labels[partition.0 as usize].expire(log_start);
             }
         }
     }
@@ -197,21 +219,32 @@ impl Subscriber<'_> {
                         self.received.backlog_bytes += range.len() as u64;
                     }
                 }
-                self.record_latency(&header, &chunk[range], at);
+                self.record_latency(index, &header, &chunk[range], at);
             }
         }
         position.is_behind &= target.is_none_or(|target| position.next < target);
         self.positions[index] = position;
     }
 
-    fn record_latency(&mut self, header: &BatchHeader, batch: &[u8], at: MonotonicTime) {
+    fn record_latency(
+        &mut self,
+        partition: usize,
+        header: &BatchHeader,
+        batch: &[u8],
+        at: MonotonicTime,
+    ) {
         let (seed, from) = (self.shared.spec.seed, self.measured_from);
         let due = |value: &[u8]| {
             let header = payload::parse_header(value).ok()?;
             (header.seed == seed && header.intended >= from).then_some(header.intended)
         };
         let latency = &mut self.received.latency;
-        if let Ok(records) = record::records(batch) {
+        if self.labels[partition].is_used() {
+            let label = self.labels[partition].take(header, batch, seed);
+            if let Some(dues) = label.and_then(|label| label.dues.within(from, NEVER)) {
+                latency.record_batch(dues.iter(), at);
+            }
+        } else if let Ok(records) = record::records(batch) {
             // Of the user's sample records, only the first of a batch has a header.
             let mut latest = None;
             let dues = records.filter_map(|record| {

@@ -10,6 +10,7 @@ use crate::kafka::types::MonotonicTime;
 use crate::kafka::types::cold::ColdSort;
 use crate::load::driver::outcome::{CellOutcome, Interval};
 use crate::load::driver::timeline::Slicer;
+use crate::load::driver::trackers::Inbox;
 use crate::runtime::measure::catch_up::{Impact, NEVER, Window};
 use crate::runtime::measure::dues::Dues;
 use crate::runtime::measure::periods::{PERIOD, PeriodSamples, buckets};
@@ -27,6 +28,8 @@ pub(crate) struct Tap {
     pub(crate) drained_until: OnceLock<MonotonicTime>,
     pub(crate) stalls: Arc<Finders>,
     collected: Mutex<Collected>,
+    /// One for each subscriber. They are written only if the cell reuses bodies.
+    inboxes: OnceLock<Vec<Inbox>>,
     /// Set if the consumers' latency is wanted by the second. Each thread adds its own seconds.
     pub(crate) consumed_seconds: Option<Mutex<Vec<Interval>>>,
 }
@@ -41,6 +44,15 @@ pub(crate) struct Collected {
 impl Tap {
     pub(crate) fn new(has_backlog: bool) -> Tap {
         Tap { has_backlog, ..Tap::default() }
+    }
+
+    /// Call this before the load and its subscribers start.
+    pub(crate) fn expect_subscribers(&self, count: usize) {
+        self.inboxes.get_or_init(|| (0..count).map(|_| Inbox::new()).collect());
+    }
+
+    pub(super) fn inboxes(&self) -> &[Inbox] {
+        self.inboxes.get().map_or(&[], Vec::as_slice)
     }
 
     /// [`NEVER`] before the load begins.

@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 
 use crate::kafka::types::{ClockId, HighWatermarkStep, MonotonicTime, Offset};
+use crate::load::driver::labels::Labels;
 use crate::runtime::measure::clock;
 use crate::runtime::measure::clocks::Clocks;
 use crate::runtime::measure::dues::Dues;
@@ -34,6 +35,7 @@ pub struct Tracker {
     next_offset: Offset,
     acknowledged_end: Offset,
     sent: VecDeque<Sent>,
+    pub(super) labels: Labels,
     steps: VecDeque<HighWatermarkStep>,
     clock: ClockId,
     /// Whether a leader has reported a high watermark trace on a usable clock.
@@ -58,6 +60,7 @@ impl Tracker {
             next_offset: Offset::ZERO,
             acknowledged_end: Offset::ZERO,
             sent: VecDeque::new(),
+            labels: Labels::default(),
             steps: VecDeque::new(),
             clock: clock::clock_id(),
             is_traced: false,
@@ -160,6 +163,7 @@ impl Tracker {
         if !self.is_overtaken {
             self.restart();
         }
+        self.labels.expire(log_start);
         self.skip_to(log_start);
     }
 

@@ -8,21 +8,26 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crossbeam::queue::SegQueue;
 
 use crate::kafka::types::{Acks, MonotonicTime, Offset};
+use crate::load::driver::labels::Label;
 use crate::load::driver::role::Role;
 use crate::load::driver::tracker::Tracker;
 use crate::runtime::measure::dues::Dues;
 
 /// What happened to a batch.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Produced {
+    Labelled(Label),
     Sent { first_sequence: u64, dues: Dues, at: MonotonicTime },
-    Acknowledged { end: Offset },
+    Acknowledged { first_sequence: u64, end: Offset },
 }
+
+/// Announcements, each after its partition.
+pub(super) type Inbox = SegQueue<(usize, Produced)>;
 
 /// A queue from producer threads to one consumer thread.
 #[derive(Debug)]
 pub(super) struct Handover {
-    queue: SegQueue<(usize, Produced)>,
+    queue: Inbox,
     /// The threads that may still announce something.
     writers: AtomicUsize,
 }
@@ -56,6 +61,10 @@ impl Trackers {
     }
 
     pub(super) fn announce(&mut self, partition: usize, produced: Produced) {
+        let shared = &self.role.shared;
+        if shared.recipe.as_ref().is_some_and(|recipe| recipe.reuses_bodies) {
+            shared.tap.inboxes().iter().for_each(|it| it.push((partition, produced.clone())));
+        }
         match &self.role.shared.handovers[..] {
             [] => self.apply(partition, produced),
             handovers => handovers[self.role.rank_of(partition)].queue.push((partition, produced)),
@@ -77,7 +86,11 @@ impl Trackers {
                 Produced::Sent { first_sequence, dues, at } => {
                     tracker.sent(first_sequence, dues, at)
                 }
-                Produced::Acknowledged { end } => tracker.acknowledged(end),
+                Produced::Labelled(label) => tracker.labels.add(label),
+                Produced::Acknowledged { first_sequence, end } => {
+                    tracker.labels.acknowledged(first_sequence, end);
+                    tracker.acknowledged(end);
+                }
             }
         }
     }

@@ -95,6 +95,14 @@ pub(crate) struct ProducerEvidence {
     pub(crate) first_loss: Option<(MonotonicTime, i16)>,
     /// The shortest time from a send to its acknowledgement, warm-up and drain included.
     pub(crate) fastest_response: Option<Duration>,
+    pub(crate) reuse: Reuse,
+}
+
+/// The batches of a cell that reuses compressed bodies, warm-up included. Other cells count none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Reuse {
+    pub(crate) batches: u64,
+    pub(crate) reused_batches: u64,
 }
 
 impl ProducerEvidence {
@@ -106,6 +114,8 @@ impl ProducerEvidence {
     pub(crate) fn merge(&mut self, other: ProducerEvidence) {
         self.first_loss = self.first_loss.into_iter().chain(other.first_loss).min();
         self.sockets += other.sockets;
+        self.reuse.batches += other.reuse.batches;
+        self.reuse.reused_batches += other.reuse.reused_batches;
         self.used_per_leader.extend(other.used_per_leader);
         self.requests += other.requests;
         self.window_full += other.window_full;

@@ -92,16 +92,17 @@ impl Clients {
         self.connections() * SPARE_DIVISOR / (SPARE_DIVISOR - 1)
     }
 
-    /// Gives up threads, which take connections of their own, until all clients fit `limit`.
-    pub(super) fn with_fewer_threads(
-        mut self,
+    /// As [`Clients::within`]. Threads take connections too, but give way only after the producers that
+    /// they can spare.
+    pub(super) fn within_threads(
+        self,
         limit: ConnectionLimit,
+        producers_min: u32,
         threads_min: u32,
-    ) -> Clients {
-        while self.threads > threads_min && self.room_needed() > limit.answered {
-            self.threads -= 1;
-        }
-        self
+    ) -> Option<Clients> {
+        (threads_min..=self.threads).rev().find_map(|threads| {
+            Clients { threads, ..self }.within(limit, producers_min.max(threads))
+        })
     }
 
     /// The most of these clients that fit `limit`, with no fewer than `producers_min`.
@@ -188,12 +189,18 @@ mod tests {
         assert_eq!(within(32, 16), Some((16, 2)));
         assert_eq!(within(14, 16), None);
         assert_eq!(within(9, 1), None);
-        let threaded = Clients { threads: 8, ..wanted };
-        let limit = ConnectionLimit { broker: 1, answered: wanted.room_needed() };
-        assert_eq!(
-            [1, 8].map(|least| threaded.with_fewer_threads(limit, least)),
-            [wanted, threaded]
-        );
+        let threaded = |answered, producers_min, threads_min| {
+            let limit = ConnectionLimit { broker: 1, answered };
+            let fitted = Clients { threads: 4, ..wanted }.within_threads(
+                limit,
+                producers_min,
+                threads_min,
+            )?;
+            Some((fitted.producers, fitted.threads))
+        };
+        assert_eq!(threaded(32, 1, 1), Some((4, 4)));
+        assert_eq!(threaded(32, 16, 1), Some((16, 1)));
+        assert_eq!(threaded(32, 16, 4), None);
         assert_eq!(
             Clients { further_subscriptions: 4, ..wanted }.connections(),
             wanted.connections() + 8

@@ -405,7 +405,7 @@ impl<'a> Target<'a> {
         let least = need.setup.producers.count.unwrap_or(1);
         let own = ConnectionLimit { answered: limit.answered / shares, ..limit };
         let threads_min = if are_threads_given { wanted.threads } else { 1 };
-        if let Some(fitted) = wanted.with_fewer_threads(own, threads_min).within(own, least) {
+        if let Some(fitted) = wanted.within_threads(own, least, threads_min) {
             cluster.threads_max = (fitted.threads < wanted.threads).then_some(fitted.threads);
             cluster.producers_max =
                 (fitted.producers < wanted.producers).then_some(fitted.producers);

@@ -3,6 +3,7 @@
 use super::MARGIN;
 use super::queues::Run;
 use super::wait::windows_were_full;
+use crate::analysis::results::client_marks::RECORD_WINDOW;
 use crate::analysis::results::culprit::culprit;
 use crate::config::workload::PRODUCERS_MAX;
 use crate::kafka::types::SystemKind;
@@ -35,7 +36,7 @@ impl FewProducers {
         // Kafka serves the requests of a connection one at a time, so each also waits for those before it.
         let is_serial = cell.factors.system == SystemKind::Kafka.name() && !is_in_transit;
         let mut queued = if is_serial { setting("in_flight_max")? } else { 1.0 };
-        if cell.observation("record_window").is_some() {
+        if cell.observation(RECORD_WINDOW).is_some() {
             // Such a producer has about one batch of each partition in flight.
             let brokers = record.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers);
             queued = queued.min(record.partitions().div_ceil(brokers.max(1)).into());
@@ -59,7 +60,7 @@ impl FewProducers {
             return None;
         }
         let mut linger_ms = None;
-        let are_the_users = need.setup.producers.count.is_some();
+        let are_the_users = need.setup.producers.is_count_named();
         let p99_ns = service.percentiles_ns.get("p99").copied();
         let least = if run.producers().has_grown() {
             // No other choice of producers would meet a limit that single requests miss.

@@ -17,12 +17,17 @@ use crate::survey::existing::Question;
 use crate::survey::existing::blind::BlindSpot;
 use crate::survey::existing::harm::Sign;
 use crate::survey::footprint::batch_bytes;
+use crate::survey::generator::Work;
 use crate::survey::need::{self, Finding, Need};
 use crate::survey::plan::Plan;
 use crate::survey::producers;
 use crate::survey::schedule::{Cost, Step};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{ALL_MODES, Part, Site};
+
+/// A light load consumes on its producers' thread, which saves wake-ups. Reading a fetch may then delay a
+/// send by some 30 us, which is negligible only beside this linger.
+const ONE_THREAD_LINGER_MIN: Duration = Duration::from_millis(2);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RunLength {
@@ -41,7 +46,9 @@ pub(crate) struct PlannedVerdict {
     usual: Option<Workload>,
     overload: Option<Overload>,
     /// The threads that a survey of this machine would have. They name the series.
-    threads_by_cores: u8,
+    /// `None` if the user chose the threads.
+    threads_by_cores: Option<u8>,
+    has_one_thread: bool,
     /// What one replica of all partitions stores in a second.
     pub(crate) copy_bytes_per_s: f64,
 }
@@ -76,9 +83,10 @@ impl PlannedVerdict {
             settings: options.settings.clone(),
             ..Record::new(time::rfc3339(SystemTime::now()), budget.total.seconds, plan)
         };
-        if options.sizes.driver_threads.is_none() {
-            producers::size_threads(&mut record, need, host.cpus);
-        }
+        let work = (options.sizes.driver_threads.is_none())
+            .then(|| producers::size_threads(&mut record, need, host.cpus));
+        let has_one_thread = work.is_some_and(Work::leaves_time_to_consume)
+            && need.linger() >= ONE_THREAD_LINGER_MIN;
         let copy_bytes_per_s = stored_bytes_per_s(need, &record);
         // Every share must arrive at the same length, and keep to its part of the cap.
         let whole_bytes_per_s = share.map_or(copy_bytes_per_s, |share| {
@@ -108,7 +116,8 @@ impl PlannedVerdict {
             text,
             workload,
             usual: None,
-            threads_by_cores: plan.driver_threads,
+            threads_by_cores: work.map(|_| plan.driver_threads),
+            has_one_thread,
             overload,
             copy_bytes_per_s,
         })
@@ -161,6 +170,7 @@ impl PlannedVerdict {
     pub(crate) fn load(&self) -> Option<(Workload, Method)> {
         let method = Method {
             overload: self.overload,
+            has_one_thread: self.has_one_thread,
             times_reads: self.record.limits_reads(),
             late_limit: Part::Need.late_limit(&self.record),
             p99_limit: crate::survey::tail::p99_limit(&self.record),
@@ -193,7 +203,15 @@ impl PlannedVerdict {
                 repeats.map(|it| self.workload.load.warmup.as_secs_f64() + it.measured_s).sum();
             let planned_bytes = f64::from(self.record.replicas()) * self.copy_bytes_per_s * load_s;
             self.record.written_bytes = self.overload.map(|_| planned_bytes as u64);
-            producers::continue_unsized_series(&self.record, self.threads_by_cores, result);
+            match self.threads_by_cores {
+                Some(threads) => producers::continue_unsized_series(
+                    &self.record,
+                    threads,
+                    self.overload.is_some(),
+                    result,
+                ),
+                None => producers::continue_series(&self.record, result),
+            }
             // A share meets the load of the others, so it continues no series of a lone run.
             if let Some(share) = self.record.share() {
                 let topic = result.topic().map(|topic| format!("{topic}, ")).unwrap_or_default();

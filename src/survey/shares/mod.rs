@@ -8,6 +8,7 @@ mod roll_call;
 pub(crate) mod timetable;
 pub(crate) mod whole;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -94,6 +95,17 @@ impl Share {
             ));
         }
         Ok(())
+    }
+
+    /// Refuses `settings` with so few keys that the shares would spread one over several partitions.
+    pub(crate) fn check_keys(self, settings: &BTreeMap<String, String>) -> Result<(), String> {
+        let count = self.count;
+        match settings.get("key_count").and_then(|text| text.parse::<u32>().ok()) {
+            Some(keys) if keys < count => Err(format!(
+                "--set key_count={keys}: must be at least {count}, since each share needs a key"
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Its part of the records and of `--producers`. The first shares take the remainders.

@@ -18,6 +18,8 @@ const PREPARATION_MAX: Duration = Duration::from_secs(60);
 const CONNECTING_MIN: Duration = Duration::from_secs(10);
 /// The turns take this part of the rest.
 const TURNS_SHARE: f64 = 0.75;
+/// However short the preparation is, they take 1/8 of it. Counts at one instant would add up.
+const TURNS_DIVISOR: u32 = 8;
 /// A share waits for its phase only if this many intervals are left. The value is a convention.
 const PHASED_INTERVALS_MIN: u128 = 6;
 const POLL: Duration = Duration::from_millis(50);
@@ -38,7 +40,10 @@ impl Timetable {
         let preparation =
             share.start().duration_since(now).unwrap_or_default().min(PREPARATION_MAX);
         let first_turn_at = share.start() - preparation;
-        let turns = preparation.saturating_sub(CONNECTING_MIN).mul_f64(TURNS_SHARE);
+        let turns = preparation
+            .saturating_sub(CONNECTING_MIN)
+            .mul_f64(TURNS_SHARE)
+            .max(preparation / TURNS_DIVISOR);
         Timetable {
             share,
             turn_at: first_turn_at + turns * share.index / share.count,
@@ -102,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_take_turns_in_the_last_minute_unless_time_is_short() {
+    fn shares_take_turns_in_the_last_minute_or_in_what_is_left_of_it() {
         let before_start = |index, now_s| {
             let share = Share { index, count: 3, start_at_ms: 1_000_000 };
             let times = Timetable::new(share, UNIX_EPOCH + Duration::from_secs(now_s));
@@ -111,7 +116,7 @@ mod tests {
         };
         assert_eq!(before_start(0, 0), [60.0, 22.5]);
         assert_eq!(before_start(2, 500), [35.0, 22.5]);
-        assert_eq!(before_start(2, 992), [8.0, 8.0]);
+        assert_eq!(before_start(2, 994), [5.5, 5.25]);
         assert_eq!(before_start(2, 2_000), [0.0, 0.0]);
     }
 
@@ -128,7 +133,7 @@ mod tests {
                     .as_millis()
             })
         };
-        assert_eq!(waits_ms(2_000), [0, 300, 200, 100]);
-        assert_eq!(waits_ms(9_000), [0; 4]);
+        assert_eq!(waits_ms(2_000), [1_200, 1_100, 1_000, 1_300]);
+        assert_eq!(waits_ms(9_000), [125; 4]);
     }
 }

@@ -5,7 +5,7 @@ mod rolls;
 mod simulated;
 mod systems;
 mod tails;
-mod verdict;
+pub(super) mod verdict;
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -23,7 +23,7 @@ use crate::survey::tail::Tail;
 use crate::survey::workloads::Part;
 
 /// 10,000 records a second.
-pub(super) fn need(p99_ms: f64) -> Need {
+pub(in crate::survey) fn need(p99_ms: f64) -> Need {
     Need {
         bytes_per_s: 10_240_000.0,
         p99_ms: Some(p99_ms),

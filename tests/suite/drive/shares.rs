@@ -102,6 +102,7 @@ fn a_share_that_is_refused_late_or_terminated_sends_nothing() {
         ("--need 40/s", "--share <I/N>"),
         ("--need max --up-to 1MB/s --share 0/2", "a search stays on one machine"),
         ("--need 40/s --producers 2 --share 0/3", "--producers 2: must be at least 3"),
+        ("--need 40/s --set key_count=2 --share 0/3", "key_count=2: must be at least 3"),
         ("--need 10/s --share 0/11", "must be at least 11/s"),
         ("--need 40/s --topic t --share 0/4", "one for each of the 4 shares"),
         ("--need 400/s --share 0/4", "half of the free space"),

@@ -96,6 +96,13 @@ pub(super) fn threads(context: &Context<'_>) -> Observation {
     context.compared(used, detail)
 }
 
+pub(super) fn reused_bodies(context: &Context<'_>) -> Observation {
+    let reuse = context.evidence.load.producer.reuse;
+    let percent = 100.0 * reuse.reused_batches as f64 / reuse.batches.max(1) as f64;
+    let observed = format!("reused in {percent:.1} % of the batches");
+    context.judged(true, observed, "a real producer adds its time to compress")
+}
+
 pub(super) fn idempotent(context: &Context<'_>) -> Observation {
     match context.evidence.load.consumer.has_producer_id {
         Some(has_id) => context.compared(has_id, "the producer id of the first batch read back"),

@@ -21,6 +21,7 @@ use self::evidence::Evidence;
 use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
 use super::warnings::{ACHIEVED_SHARE_MIN, OVERLOADED};
+use crate::analysis::results::client_marks::REUSED_BODIES;
 use crate::analysis::statistics::biweight::ROUNDS_MIN;
 use crate::config::workload::Workload;
 use crate::kafka::types::cold::ColdSort;
@@ -255,5 +256,7 @@ fn observations(
         }
         found.pop()
     };
-    table::asked(workload, &cell.factors).into_iter().filter_map(worst).collect()
+    let reuses = evidence.iter().any(|it| it.load.producer.reuse.batches > 0);
+    let reuse = reuses.then(|| (REUSED_BODIES, "reused".to_owned()));
+    table::asked(workload, &cell.factors).into_iter().chain(reuse).filter_map(worst).collect()
 }

@@ -1,7 +1,7 @@
 //! For every factor, how it is observed or why it is not.
 
 use super::{Context, Observation, Verdict, cluster, distance, load};
-use crate::analysis::results::client_marks::RECORD_WINDOW;
+use crate::analysis::results::client_marks::{RECORD_WINDOW, REUSED_BODIES};
 use crate::analysis::results::schema::Factors;
 use crate::config::keys;
 use crate::config::setup::producers::LIBRDKAFKA_UNANSWERED_MAX;
@@ -95,6 +95,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule("client", Source::Reason("the driver follows its rules"), Needs::Nothing),
     Rule(RECORD_WINDOW, Source::Reason("a rule of librdkafka with idempotence"), Needs::Nothing),
     Rule("compression", Source::Reason("`sent_batch_bytes` shows its effect"), Needs::Nothing),
+    Rule(REUSED_BODIES, Source::Measured(load::reused_bodies), Needs::Nothing),
     Rule("linger", Source::Measured(load::linger), Needs::Nothing),
     Rule("linger_scope", Source::Reason("a rule of the run's own producer"), Needs::Nothing),
     Rule("consumer", Source::Measured(load::consumer), Needs::Nothing),

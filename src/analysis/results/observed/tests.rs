@@ -11,7 +11,7 @@ use crate::config::keys;
 use crate::kafka::types::SystemKind;
 use crate::runtime::measure::delay::{Holds, Setting};
 use crate::runtime::measure::evidence::{
-    ConsumerEvidence, LoadEvidence, ProducerEvidence, ThreadEvidence,
+    ConsumerEvidence, LoadEvidence, ProducerEvidence, Reuse, ThreadEvidence,
 };
 
 /// The first cell of a workload whose one repeat ran as asked, but for `change`.
@@ -166,6 +166,7 @@ fn every_factor_has_an_observation_or_a_stated_reason() {
             Source::Brokers if rule.0 == "fetch_depth" => {
                 assert_eq!(cell.observation(rule.0), None)
             }
+            _ if rule.0 == REUSED_BODIES => assert_eq!(cell.observation(rule.0), None),
             Source::Preset => assert_eq!(cell.observation(rule.0), None),
             Source::Reason(reason) => assert!(!reason.is_empty(), "{}", rule.0),
             _ => {
@@ -178,6 +179,16 @@ fn every_factor_has_an_observation_or_a_stated_reason() {
         }
     }
     assert_eq!(RULES.iter().map(|rule| rule.0).collect::<BTreeSet<_>>().len(), RULES.len());
+}
+
+#[test]
+fn a_cell_that_reuses_bodies_says_how_often() {
+    let cell = observed("", |_, evidence| {
+        evidence.load.producer.reuse = Reuse { batches: 200, reused_batches: 199 };
+    });
+    let found = cell.observation(REUSED_BODIES).unwrap();
+    assert_eq!(found.observed.as_deref(), Some("reused in 99.5 % of the batches"));
+    assert_eq!(cell.warnings, [""; 0]);
 }
 
 #[test]

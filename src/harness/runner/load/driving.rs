@@ -49,7 +49,8 @@ impl BlockRun<'_, '_> {
         let shards = workload.matrix.shards.iter().copied().max().unwrap_or(1);
         let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
-        let mut options = Options::new(&workload.load, cpus.saturating_sub(taken), pin);
+        let free_cpus = if self.method().has_one_thread { 1 } else { cpus.saturating_sub(taken) };
+        let mut options = Options::new(&workload.load, free_cpus, pin);
         options.brokers = workload.cluster.brokers;
         options.later = workload.later_load().clone();
         options.topic = self.topic.clone().unwrap_or_default();

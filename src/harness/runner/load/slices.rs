@@ -72,6 +72,8 @@ pub(crate) struct Method {
     pub(crate) p99_limit: Option<Duration>,
     /// Records the consumers' latency by the second too.
     pub(crate) times_reads: bool,
+    /// The consumer runs on the producers' thread even if CPUs are free, unless the workload chooses.
+    pub(crate) has_one_thread: bool,
     /// The most that all replicas may write while Kafka is warmed up.
     pub(crate) warm_up_bytes_max: Option<f64>,
     /// A load ends early once this machine's drives have written so much for the session.

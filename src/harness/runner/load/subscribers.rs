@@ -1,6 +1,7 @@
 //! Runs a cell's extra subscriptions. A backlog is evicted from the page cache and then drained.
 
 use std::fs;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, ScopedJoinHandle};
@@ -72,15 +73,20 @@ impl<'a> Subscribers<'a> {
         let has_backlog = load.backlog_bytes > 0;
         thread::scope(|scope| {
             let _end = EndOnDrop(&shared.end);
-            let start = |count: usize, has_backlog: bool| {
-                let one = |_| {
-                    threads::start_in(scope, "subscriber", move || subscribe(shared, has_backlog))
+            let start = |numbers: Range<usize>, has_backlog: bool| {
+                let one = |number| {
+                    threads::start_in(scope, "subscriber", move || {
+                        subscribe(shared, number, has_backlog)
+                    })
                 };
-                (0..count).map(one).collect::<Result<Vec<_>, _>>().map_err(RunError::Thread)
+                numbers.map(one).collect::<Result<Vec<_>, _>>().map_err(RunError::Thread)
             };
             // The first subscription is the driver's own consumer.
-            let tailing = start(load.subscriptions.saturating_sub(1), false)?;
-            let draining = start(if has_backlog { load.backlog_subscriptions } else { 0 }, true)?;
+            let further = load.subscriptions.saturating_sub(1);
+            let all = further + if has_backlog { load.backlog_subscriptions } else { 0 };
+            shared.tap.expect_subscribers(all);
+            let tailing = start(0..further, false)?;
+            let draining = start(further..all, true)?;
             let drain = has_backlog.then(|| threads::start_in(scope, "backlog", || self.drain()));
             let drain = drain.transpose().map_err(RunError::Thread)?;
 

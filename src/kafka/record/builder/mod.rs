@@ -157,6 +157,21 @@ impl BatchBuilder {
         self.finish_as(compressor.attributes(), producer.unwrap_or(NOT_IDEMPOTENT))
     }
 
+    /// As [`BatchBuilder::finish_compressed`], with the body of an earlier batch of `record_count` records
+    /// in place of any that were pushed.
+    pub(crate) fn finish_with_body(
+        &mut self,
+        packed: &[u8],
+        record_count: i32,
+        compressor: &Compressor,
+        producer: Option<(ProducerId, ProducerEpoch, i32)>,
+    ) -> Bytes {
+        self.buffer.truncate(HEADER_BYTES);
+        self.buffer.put_slice(packed);
+        self.record_count = record_count;
+        self.finish_as(compressor.attributes(), producer.unwrap_or(NOT_IDEMPOTENT))
+    }
+
     fn finish_as(&mut self, attributes: i16, producer: (ProducerId, ProducerEpoch, i32)) -> Bytes {
         assert!(self.record_count > 0, "finish without a record");
         let mut batch = self.buffer.split();

@@ -1,7 +1,8 @@
 //! Encodes the batches of a thread's independent producers, and estimates how well they compress.
 //!
 //! A header in each of the user's sample records would spoil their compression. So only the first
-//! record of a batch gets one, in place of its first bytes.
+//! record of a batch gets one, in place of its first bytes. Where [`Bodies`] are reused, that mark
+//! numbers the body, and each batch gets a [`Label`].
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,15 +11,18 @@ use bytes::Bytes;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use super::{Recipe, Record};
+use super::bodies::Shape;
+use super::{Bodies, Recipe, Record};
 use crate::config::workload::Client;
 use crate::kafka::record::{BatchBuilder, Compression, Compressor, HEADER_BYTES};
 use crate::kafka::types::{MonotonicTime, PartitionId, ProducerEpoch, ProducerId};
+use crate::load::driver::labels::{BodyId, Label};
 use crate::load::driver::payload;
 use crate::load::driver::producer::Sequence;
 use crate::load::driver::recorder::BatchFacts;
 use crate::runtime::measure::clock;
 use crate::runtime::measure::dues::Dues;
+use crate::runtime::measure::evidence::Reuse;
 
 /// Java's estimate of the compressed share falls by at most the first step with each batch, rises by
 /// at least the second, and is used with this margin.
@@ -27,6 +31,16 @@ const RISE_STEP: f64 = 0.05;
 const MARGIN: f64 = 1.05;
 /// This bounds a batch's size before compression.
 const SHARE_MIN: f64 = 0.02;
+
+/// An idempotent producer's id, epoch and base sequence.
+type Numbering = Option<(ProducerId, ProducerEpoch, i32)>;
+
+struct Encoded {
+    batch: Bytes,
+    plain_bytes: usize,
+    /// Set if the cell reuses bodies.
+    body: Option<BodyId>,
+}
 
 pub(in crate::load::driver) struct Encoder {
     recipe: Arc<Recipe>,
@@ -37,11 +51,19 @@ pub(in crate::load::driver) struct Encoder {
     times: Vec<MonotonicTime>,
     began: MonotonicTime,
     began_wall_ms: i64,
+    bodies: Option<Bodies>,
+    reuse: Reuse,
+    /// The labels that the consumers must be told before their batches are sent.
+    pub(in crate::load::driver) labels: Vec<(PartitionId, Label)>,
 }
 
 impl Encoder {
     /// The estimate begins at that of a trial batch, as in a producer that has run for long.
-    pub(in crate::load::driver) fn new(recipe: &Arc<Recipe>, began: MonotonicTime) -> Encoder {
+    pub(in crate::load::driver) fn new(
+        recipe: &Arc<Recipe>,
+        began: MonotonicTime,
+        bodies: Option<Bodies>,
+    ) -> Encoder {
         let mut encoder = Encoder {
             recipe: Arc::clone(recipe),
             builder: BatchBuilder::with_capacity(recipe.batch_bytes),
@@ -49,13 +71,18 @@ impl Encoder {
             share: 0.0,
             times: Vec::new(),
             began,
-            began_wall_ms: clock::wall_ms(),
+            // A load with a given start begins some time after its encoders are made.
+            began_wall_ms: clock::wall_ms() + began.since(clock::now()).as_millis() as i64,
+            bodies,
+            reuse: Reuse::default(),
+            labels: Vec::new(),
         };
         if recipe.compression != Compression::None {
             let mut random = ChaCha8Rng::seed_from_u64(recipe.seed);
             let turns = 0..recipe.batch_bytes.div_ceil(recipe.payload.value_bytes());
             let trial: Vec<Record> = turns.map(|turn| recipe.draw(0, turn, &mut random)).collect();
-            encoder.encode(PartitionId(0), &trial, None, began);
+            let trial = encoder.compress(&trial, 0, None, began);
+            encoder.estimate(&trial);
         }
         encoder
     }
@@ -80,7 +107,41 @@ impl Encoder {
         let first_sequence =
             self.recipe.sequence.fetch_add(records.len() as u64, Ordering::Relaxed);
         let producer = sequence.map(|sequence| sequence.take(records.len() as i32));
-        self.encode_as(partition, records, first_sequence, producer, now)
+        let Some(mut bodies) = self.bodies.take() else {
+            return self.encode_as(partition, records, first_sequence, producer, now);
+        };
+        let shape = Shape::of(&self.recipe, partition, records);
+        let encoded = match bodies.take_turn(shape) {
+            Some(body) => {
+                self.reuse.reused_batches += 1;
+                self.builder.start(self.timestamp_ms(now));
+                let count = records.len() as i32;
+                let batch =
+                    self.builder.finish_with_body(&body.packed, count, &self.compressor, producer);
+                Encoded { batch, plain_bytes: body.plain_bytes, body: Some(body.id) }
+            }
+            None => self.compress(records, first_sequence, producer, now).kept(shape, &mut bodies),
+        };
+        self.reuse.batches += 1;
+        self.bodies = Some(bodies);
+        self.describe(encoded, partition, records, first_sequence, producer, now)
+    }
+
+    /// Adds a body of `records` to `bodies`, and returns the size of its batch.
+    pub(super) fn prepare(
+        &mut self,
+        partition: PartitionId,
+        records: &[Record],
+        bodies: &mut Bodies,
+    ) -> usize {
+        let shape = Shape::of(&self.recipe, partition, records);
+        let encoded = self.compress(records, 0, None, self.began).kept(shape, bodies);
+        self.estimate(&encoded);
+        encoded.batch.len()
+    }
+
+    pub(in crate::load::driver) fn reuse(&self) -> Reuse {
+        self.reuse
     }
 
     /// As Java does after a batch was too large.
@@ -94,16 +155,31 @@ impl Encoder {
         partition: PartitionId,
         records: &[Record],
         first_sequence: u64,
-        producer: Option<(ProducerId, ProducerEpoch, i32)>,
+        producer: Numbering,
         now: MonotonicTime,
     ) -> Option<(BatchFacts, Bytes)> {
+        let encoded = self.compress(records, first_sequence, producer, now);
+        self.describe(encoded, partition, records, first_sequence, producer, now)
+    }
+
+    fn timestamp_ms(&self, now: MonotonicTime) -> i64 {
+        self.began_wall_ms + now.since(self.began).as_millis() as i64
+    }
+
+    fn compress(
+        &mut self,
+        records: &[Record],
+        first_sequence: u64,
+        producer: Numbering,
+        now: MonotonicTime,
+    ) -> Encoded {
+        self.builder.start(self.timestamp_ms(now));
         let (recipe, builder) = (&*self.recipe, &mut self.builder);
         let value_bytes = recipe.payload.value_bytes();
-        builder.start(self.began_wall_ms + now.since(self.began).as_millis() as i64);
-        self.times.clear();
+        let body = recipe.reuses_bodies.then(|| recipe.next_body.fetch_add(1, Ordering::Relaxed));
+        recipe.preload(records);
         for (record, number) in records.iter().copied().zip(first_sequence..) {
             let due = MonotonicTime(self.began.0 + record.due_ns);
-            self.times.push(due);
             let key = recipe.keys.get(record.key as usize).map(|(_, key)| &key[..]);
             match recipe.sample(record) {
                 None => builder.push_in_place(key, value_bytes, |value| {
@@ -113,25 +189,65 @@ impl Encoder {
                 Some(sample) => {
                     builder.push_in_place(key, sample.len().max(payload::HEADER_BYTES), |value| {
                         value[..sample.len()].copy_from_slice(sample);
-                        recipe.payload.write_header(number, due, value);
+                        recipe.payload.write_header(body.unwrap_or(number), due, value);
                     })
                 }
             }
         }
+        let plain_bytes = builder.size_bytes() - HEADER_BYTES;
+        let batch = builder.finish_compressed(&mut self.compressor, producer);
+        let body = body.map(|number| BodyId::new(number, &batch[HEADER_BYTES..]));
+        Encoded { batch, plain_bytes, body }
+    }
+
+    fn estimate(&mut self, encoded: &Encoded) {
+        let observed = (encoded.batch.len() - HEADER_BYTES) as f64 / encoded.plain_bytes as f64;
+        let step = if observed > self.share { RISE_STEP } else { -FALL_STEP };
+        self.share = (self.share + step).max(observed).max(SHARE_MIN);
+    }
+
+    /// The facts are those of `records`, whichever body stands for them.
+    fn describe(
+        &mut self,
+        encoded: Encoded,
+        partition: PartitionId,
+        records: &[Record],
+        first_sequence: u64,
+        producer: Numbering,
+        now: MonotonicTime,
+    ) -> Option<(BatchFacts, Bytes)> {
+        self.estimate(&encoded);
+        self.times.clear();
+        self.times.extend(records.iter().map(|it| MonotonicTime(self.began.0 + it.due_ns)));
+        let dues = Dues::of(&self.times)?;
+        if let Some(body) = encoded.body {
+            let label = Label {
+                first_sequence,
+                dues: dues.clone(),
+                body,
+                timestamp_ms: self.timestamp_ms(now),
+                producer: producer.map(|(id, _, base_sequence)| (id.0, base_sequence)),
+            };
+            self.labels.push((partition, label));
+        }
         let facts = BatchFacts {
             partition,
             first_sequence,
-            value_bytes_each: value_bytes as u64,
-            dues: Dues::of(&self.times)?,
+            value_bytes_each: self.recipe.payload.value_bytes() as u64,
+            dues,
             first_sent: now,
             sent: now,
             attempts: 0,
         };
-        let plain_bytes = builder.size_bytes() - HEADER_BYTES;
-        let batch = builder.finish_compressed(&mut self.compressor, producer);
-        let observed = (batch.len() - HEADER_BYTES) as f64 / plain_bytes as f64;
-        let step = if observed > self.share { RISE_STEP } else { -FALL_STEP };
-        self.share = (self.share + step).max(observed).max(SHARE_MIN);
-        Some((facts, batch))
+        Some((facts, encoded.batch))
+    }
+}
+
+impl Encoded {
+    fn kept(self, shape: Shape, bodies: &mut Bodies) -> Encoded {
+        if let Some(id) = self.body {
+            bodies.add(shape, id, &self.batch[HEADER_BYTES..], self.plain_bytes);
+        }
+        self
     }
 }

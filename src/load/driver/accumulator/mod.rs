@@ -13,8 +13,10 @@
 //!
 //! Hot path: a batch's list of records is reused. All times are nanoseconds after the load began.
 
+mod bodies;
 mod choice;
 mod encoder;
+mod prepare;
 mod recipe;
 mod unanswered;
 
@@ -24,8 +26,10 @@ use std::sync::Arc;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+pub(super) use self::bodies::Bodies;
 use self::choice::Choice;
 pub(super) use self::encoder::Encoder;
+pub(super) use self::prepare::prepare;
 pub(super) use self::recipe::Recipe;
 use self::unanswered::Unanswered;
 use crate::config::workload::{Client, Partitioner};
@@ -38,6 +42,7 @@ use crate::load::driver::schedule::{Schedule, Share};
 const WAITING_STEP_NS: u64 = 250_000;
 /// Java enlarges a batch for a first record that may not fit, by up to so much beyond its actual size.
 const OVERSIZE_SLACK_BYTES: usize = 17;
+const DRAWN_AHEAD: usize = 16;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Record {
@@ -65,6 +70,8 @@ pub(super) struct Accumulator {
     random: ChaCha8Rng,
     /// The next record of the schedule.
     next: Record,
+    /// Those that follow it, without their due times.
+    drawn: VecDeque<Record>,
     /// Counts the records, for the partitioners that take turns.
     turn: usize,
     queues: Vec<VecDeque<Batch>>,
@@ -95,6 +102,7 @@ impl Accumulator {
         Accumulator {
             next: recipe.draw(schedule.next_ns(), number, &mut random),
             phase: if number == 0 { 1.0 } else { random.random() },
+            drawn: VecDeque::new(),
             schedule,
             end_ns,
             random,
@@ -104,7 +112,7 @@ impl Accumulator {
             changed: Vec::new(),
             batches: 0,
             is_exhausted: false,
-            choice: Choice::new(recipe.partitions),
+            choice: Choice::new(recipe.partitions, recipe.stripe),
             sticky: None,
             sticky_until_ns: 0,
             unanswered: Unanswered::default(),
@@ -134,7 +142,7 @@ impl Accumulator {
             }
             self.schedule.advance();
             self.turn += 1;
-            self.next = self.recipe.draw(self.schedule.next_ns(), self.turn, &mut self.random);
+            self.next = Record { due_ns: self.schedule.next_ns(), ..self.draw() };
         }
         while self.is_exhausted
             && let Some(&(ready_ns, partition)) = self.heads.last()
@@ -142,6 +150,18 @@ impl Accumulator {
         {
             self.hasten(partition, 0, now_ns);
         }
+    }
+
+    /// The key and the sample of the current turn. Several are drawn at once, so that the loads of their
+    /// sizes from memory overlap.
+    #[inline]
+    fn draw(&mut self) -> Record {
+        let Accumulator { recipe, random, drawn, turn, .. } = self;
+        if drawn.is_empty() && recipe.samples.is_some() {
+            drawn.extend((*turn..*turn + DRAWN_AHEAD).map(|turn| recipe.draw(0, turn, random)));
+            std::hint::black_box(drawn.iter().map(|it| recipe.value_bytes(*it)).sum::<usize>());
+        }
+        drawn.pop_front().unwrap_or_else(|| recipe.draw(0, *turn, random))
     }
 
     /// When to call [`Accumulator::fill`] again after `filled_ns`, unless a response comes first.
@@ -196,7 +216,10 @@ impl Accumulator {
     /// Where the next record goes.
     fn partition(&mut self) -> usize {
         match self.recipe.partitioner {
-            Partitioner::RoundRobin => self.turn % self.queues.len(),
+            Partitioner::RoundRobin => {
+                let stripe = self.recipe.stripe;
+                stripe.item(self.turn % stripe.part_of(self.queues.len()))
+            }
             Partitioner::KeyRoundRobin | Partitioner::KeyRandom => {
                 self.recipe.keys[self.next.key as usize].0
             }

@@ -10,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use super::Record;
 use crate::config::workload::{Client, Codec, Partitioner, Samples};
 use crate::kafka::record::{Compression, varint};
+use crate::kafka::types::striping::Stripe;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::options::Options;
 use crate::load::driver::partitioner::{KEY_BYTES, Key, partition_of, random_key};
@@ -19,6 +20,9 @@ use crate::load::driver::spec::{CellSpec, RECORD_FIXED_BYTES};
 
 /// librdkafka reserves nothing for a batch. This is its limit on records, and so on batches of one.
 const LIBRDKAFKA_QUEUE_MAX: usize = 100_000;
+/// A CPU loads cache lines in pairs, and reads ahead by itself in a long sample.
+const PRELOAD_STEP_BYTES: usize = 128;
+const PRELOAD_STEPS_MAX: usize = 8;
 
 #[derive(Debug)]
 pub(in crate::load::driver) struct Recipe {
@@ -31,6 +35,8 @@ pub(in crate::load::driver) struct Recipe {
     /// How long librdkafka keeps keyless records on one partition.
     pub(super) sticky_ns: u64,
     pub(super) partitions: usize,
+    /// Those of the partitions that get records.
+    pub(super) stripe: Stripe,
     pub(super) rate: Rate,
     pub(super) arrivals: Arrivals,
     pub(super) seed: u64,
@@ -47,6 +53,9 @@ pub(in crate::load::driver) struct Recipe {
     pub(super) has_random_values: bool,
     /// The number of the next record that any producer sends. Consumers know a batch by its first.
     pub(super) sequence: AtomicU64,
+    pub(in crate::load::driver) reuses_bodies: bool,
+    /// The number of the next body that is compressed, if they are reused.
+    pub(super) next_body: AtomicU64,
 }
 
 impl Recipe {
@@ -64,7 +73,11 @@ impl Recipe {
         };
         let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
         random.set_stream(u64::MAX);
-        let keys = std::iter::repeat_with(|| random_key(&mut random)).take(key_count);
+        let stripe = options.topic.stripe;
+        let keys = std::iter::repeat_with(|| random_key(&mut random))
+            .map(|key| (partition_of(&key, spec.partitions) as usize, key))
+            .filter(|(partition, _)| stripe.contains(*partition))
+            .take(key_count.div_ceil(stripe.count));
         let (batches_max, batch_records_max) = match later.client {
             Client::Java => (
                 (later.buffer_bytes as usize / spec.batch_bytes.max(spec.record_bytes)).max(1),
@@ -80,6 +93,7 @@ impl Recipe {
             sticky_ns: 1_000_000 * u64::from(later.sticky_ms),
             producers,
             partitions: spec.partitions as usize,
+            stripe,
             rate,
             arrivals,
             seed: spec.seed,
@@ -87,7 +101,7 @@ impl Recipe {
             linger: spec.linger,
             batches_max,
             partitioner: *partitioner,
-            keys: keys.map(|key| (partition_of(&key, spec.partitions) as usize, key)).collect(),
+            keys: keys.collect(),
             payload: Payload::new(spec.seed, spec.record_bytes, spec.compressible),
             samples: later.samples.clone(),
             compression: match later.compression {
@@ -99,6 +113,12 @@ impl Recipe {
             },
             has_random_values: later.samples.is_none() && spec.compressible == 0.0,
             sequence: AtomicU64::new(0),
+            // An audit tells the records apart, and generated values never repeat.
+            reuses_bodies: options.may_reuse_bodies
+                && later.compression != Codec::None
+                && later.samples.is_some()
+                && !spec.keep_history,
+            next_body: AtomicU64::new(0),
         })
     }
 
@@ -120,11 +140,25 @@ impl Recipe {
         self.samples.as_ref().map(|samples| samples.value(record.sample as usize))
     }
 
+    #[inline]
+    pub(super) fn value_bytes(&self, record: Record) -> usize {
+        self.sample(record).map_or(self.payload.value_bytes(), <[u8]>::len)
+    }
+
+    /// Brings the samples of `records` into the cache. These loads overlap, whereas a copy of each in
+    /// turn would wait for memory once for every record.
+    pub(super) fn preload(&self, records: &[Record]) {
+        let samples = records.iter().filter_map(|record| self.sample(*record));
+        let lines = samples
+            .flat_map(|sample| sample.iter().step_by(PRELOAD_STEP_BYTES).take(PRELOAD_STEPS_MAX));
+        std::hint::black_box(lines.fold(0, |sum, byte| sum ^ byte));
+    }
+
     /// What `record` takes at `place` in its batch, before compression.
     #[inline]
     pub(super) fn encoded_bytes(&self, record: Record, place: usize) -> usize {
         let varint = |number: usize| varint::size_of_i64(number as i64);
-        let value = self.sample(record).map_or(self.payload.value_bytes(), <[u8]>::len);
+        let value = self.value_bytes(record);
         let key = if self.keys.is_empty() { 0 } else { KEY_BYTES };
         let body = RECORD_FIXED_BYTES + varint(place) + key + varint(value) + value;
         varint(body) + body

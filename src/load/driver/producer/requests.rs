@@ -161,6 +161,11 @@ impl Producer {
         let expects_response = self.rules.acks != Acks::None;
         let parts = batches.iter().map(|(facts, batch)| (facts.partition, batch));
         encoders.frames.produce_request(correlation_id, &self.rules.request, parts);
+        if let Some(encoder) = &mut encoders.accumulated {
+            for (partition, label) in encoder.labels.drain(..) {
+                round.trackers.announce(index_of(partition), Produced::Labelled(label));
+            }
+        }
         let sent = round.io.now();
         for (facts, _) in batches.iter().filter(|(facts, _)| facts.attempts == 0) {
             let (first_sequence, dues) = (facts.first_sequence, facts.dues.clone());

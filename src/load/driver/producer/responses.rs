@@ -172,7 +172,8 @@ impl Producer {
         let received = self.with_slowdown(round, facts, received);
         round.recorder_for(facts, ready).acknowledged(facts, base_offset, result.stamps, received);
         let end = base_offset.plus(i64::from(facts.dues.records()));
-        round.trackers.announce(index_of(facts.partition), Produced::Acknowledged { end });
+        let produced = Produced::Acknowledged { first_sequence: facts.first_sequence, end };
+        round.trackers.announce(index_of(facts.partition), produced);
     }
 
     /// Takes the records of `batch` out of its partition's window. Most batches fill such a window alone,

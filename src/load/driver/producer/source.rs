@@ -7,13 +7,14 @@ use bytes::Bytes;
 use super::Sequence;
 use crate::kafka::types::{MonotonicTime, PartitionId};
 use crate::kafka::wire::FrameEncoder;
-use crate::load::driver::accumulator::{Accumulator, Encoder};
+use crate::load::driver::accumulator::{Accumulator, Bodies, Encoder};
 use crate::load::driver::batcher::Batcher;
 use crate::load::driver::load::PartitionLoad;
 use crate::load::driver::payload::Payload;
 use crate::load::driver::recorder::BatchFacts;
 use crate::load::driver::role::Role;
 use crate::load::driver::spec::CellSpec;
+use crate::runtime::measure::evidence::Reuse;
 
 /// The encoders and the memory that a thread's producers share.
 pub(in crate::load::driver) struct Encoders {
@@ -30,15 +31,24 @@ impl Encoders {
         spec: &CellSpec,
         role: &Role,
         began: MonotonicTime,
+        bodies: Option<Bodies>,
     ) -> Encoders {
         let payload = Payload::new(spec.seed, spec.record_bytes, spec.compressible);
         Encoders {
             began,
             planned: Batcher::new(payload, spec.batch_bytes, began),
-            accumulated: role.shared.recipe.as_ref().map(|recipe| Encoder::new(recipe, began)),
+            accumulated: role
+                .shared
+                .recipe
+                .as_ref()
+                .map(|recipe| Encoder::new(recipe, began, bodies)),
             frames: FrameEncoder::default(),
             taken: Vec::new(),
         }
+    }
+
+    pub(in crate::load::driver) fn reuse(&self) -> Reuse {
+        self.accumulated.as_ref().map(Encoder::reuse).unwrap_or_default()
     }
 }
 

@@ -7,7 +7,7 @@ use super::*;
 use crate::config::workload::{Client, Codec, LaterLoad, Partitioner, Samples};
 use crate::load::driver::run::observe_cell;
 
-fn java(rate: f64, linger_ms: u64) -> CellSpec {
+pub(super) fn java(rate: f64, linger_ms: u64) -> CellSpec {
     CellSpec {
         load: open_loop(rate),
         record_bytes: 1_024,
@@ -20,13 +20,13 @@ fn java(rate: f64, linger_ms: u64) -> CellSpec {
     }
 }
 
-fn sticky(producers: u32) -> Options {
+pub(super) fn sticky(producers: u32) -> Options {
     let later = LaterLoad { producers, ..LaterLoad::plain() };
     Options { later, partitioner: Partitioner::Sticky, key_count: 999, ..Options::default() }
 }
 
 /// Runs a cell in which every record must be acknowledged and consumed.
-fn carry(fake: &mut Fake, spec: &CellSpec, options: &Options) -> CellOutcome {
+pub(super) fn carry(fake: &mut Fake, spec: &CellSpec, options: &Options) -> CellOutcome {
     let outcome = run_with(fake, spec, options).unwrap().outcome;
     let due = outcome.asked_records_per_s.unwrap() * spec.duration.as_secs_f64();
     let counts = &outcome.counts;
@@ -37,7 +37,7 @@ fn carry(fake: &mut Fake, spec: &CellSpec, options: &Options) -> CellOutcome {
     outcome
 }
 
-fn headers(log: &fake::Log) -> impl Iterator<Item = record::BatchHeader> {
+pub(super) fn headers(log: &fake::Log) -> impl Iterator<Item = record::BatchHeader> {
     log.batches.iter().map(|batch| record::parse_batch(batch).unwrap())
 }
 

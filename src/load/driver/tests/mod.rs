@@ -8,6 +8,8 @@ mod linger;
 mod partitioners;
 mod refusals;
 mod retries;
+mod reuse;
+mod start;
 mod tcp;
 mod threads;
 

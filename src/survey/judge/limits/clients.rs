@@ -6,11 +6,13 @@ use super::tests::{
 };
 use super::{Fact, Grade, Limit, MEASURED, Recurs, cluster, cpus, drive, fact};
 use crate::analysis::results::stalls::Cause;
+use crate::config::workload::PRODUCERS_MAX;
 use crate::survey::existing::connections::ConnectionLimit;
 use crate::survey::judge::evidence::FewConsumers;
 use crate::survey::judge::lateness::ReadWait;
 use crate::survey::judge::shortfall::{Place, Shortfall};
 use crate::survey::judge::wait::{ROUND_TRIPS_PER_READ, Wait};
+use crate::survey::producers;
 use crate::survey::summary::number;
 
 pub(super) const ROWS: &[Limit] = &[
@@ -100,9 +102,15 @@ const SEND_BUFFER: Limit = Limit {
             number(run.seen.round_trip_ms)
         )
     },
-    remedy: |_| {
-        "raise the producers' send.buffer.bytes and the brokers' socket.receive.buffer.bytes".into()
+    remedy: |run| {
+        let raise =
+            "raise the producers' send.buffer.bytes and the brokers' socket.receive.buffer.bytes";
+        match is_one_per_thread(run) {
+            true => format!("give your number of --producers, or {raise}"),
+            false => raise.into(),
+        }
     },
+    excuse: |run| is_one_per_thread(run).then(|| ONE_PER_THREAD.into()),
     #[cfg(test)]
     example: || on_cluster(|it| it.full_send_buffer_bytes = Some(131_072)),
     ..CLIENT
@@ -128,7 +136,7 @@ pub(super) const PRODUCERS: Limit = Limit {
     },
     remedy: |run| {
         let Some(few) = run.seen.few_producers else { return String::new() };
-        let more = format!("--producers {}", few.enough);
+        let more = format!("--producers {}", of_all_shares(run, few.enough));
         match few.linger_ms {
             _ if !few.are_the_users => format!("{more}, or your own number"),
             Some(ms) => format!("--linger {ms}ms --batch-size 512KiB, or {more}"),
@@ -141,7 +149,12 @@ pub(super) const PRODUCERS: Limit = Limit {
     },
     excuse: |run| {
         let few = run.seen.few_producers?;
-        (!few.are_the_users).then(|| "too few were chosen for these brokers".into())
+        let why = if is_one_per_thread(run) {
+            ONE_PER_THREAD
+        } else {
+            "too few were chosen for these brokers"
+        };
+        (!few.are_the_users).then(|| why.into())
     },
     #[cfg(test)]
     example: || on_cluster(|it| it.few_producers = Some(FEW_PRODUCERS)),
@@ -183,7 +196,11 @@ pub(super) const GENERATOR: Limit = Limit {
         } else if usage.load_generator.is_some_and(|it| it * usage.cpus < BUSY_GENERATOR_CPUS) {
             FOR_MACHINE.into()
         } else {
-            run.seen.system.profile().for_late_driver.into()
+            format!(
+                "use more {}, or {}",
+                threads_flag(run),
+                run.seen.system.profile().for_late_driver
+            )
         }
     },
     excuse: |_| Some("the load generator itself was late".into()),
@@ -274,7 +291,7 @@ const CONSUMERS: Limit = Limit {
     shown_by: fact("the consumers fell behind", |run| run.is_behind()),
     ruled_out_by: &[super::replication::UNSEEN_FOLLOWERS],
     sentence: |_| "the consumers' fetches, which deliver less than the producers write".into(),
-    remedy: |_| "use more --partitions and --driver-threads".into(),
+    remedy: |run| format!("use more --partitions and {}", threads_flag(run)),
     recurs: super::replication::IF_LAG_ROSE,
     #[cfg(test)]
     example: || read_slowly(|_| {}),
@@ -300,6 +317,30 @@ const FETCHES: Limit = Limit {
 };
 
 const FOR_MACHINE: &str = "repeat from an idle machine with dedicated CPUs";
+const ONE_PER_THREAD: &str =
+    "--driver-threads without --producers runs one producer for each thread";
+
+fn is_one_per_thread(run: &Shortfall<'_>) -> bool {
+    run.record.need.as_ref().is_some_and(|need| need.setup.producers.is_one_per_thread)
+}
+
+/// The `--producers` that give `count` to this process.
+fn of_all_shares(run: &Shortfall<'_>, count: u32) -> u32 {
+    count.saturating_mul(run.record.share().map_or(1, |share| share.count)).min(PRODUCERS_MAX)
+}
+
+/// `--driver-threads`, with what it needs of `--producers`. Alone it would also set their number, and a
+/// thread without a producer has no work.
+fn threads_flag(run: &Shortfall<'_>) -> String {
+    let record = run.record;
+    match record.need.as_ref().and_then(|need| producers::count(record, need)) {
+        None => "--driver-threads".into(),
+        Some(count) if count > record.plan.driver_threads.into() => {
+            format!("--driver-threads with --producers {}", of_all_shares(run, count))
+        }
+        Some(_) => "--driver-threads with at least as many --producers".into(),
+    }
+}
 
 /// Behind a full window the load generator is late because the brokers are.
 fn was_free(run: &Shortfall<'_>) -> bool {

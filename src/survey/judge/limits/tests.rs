@@ -11,10 +11,13 @@ use crate::survey::judge::lateness::{Lateness, ReadWait};
 use crate::survey::judge::queues::{Lag, Queue, Remainder};
 use crate::survey::judge::wait::Wait;
 use crate::survey::judge::windows::FewProducers;
+use crate::survey::need::Need;
 use crate::survey::need::Outcome::{self, Fails, Inconclusive};
+use crate::survey::stored::Record;
 use crate::survey::system::System;
 use crate::survey::tail::Late;
 use crate::survey::tests::blank_record;
+use crate::survey::tests::verdict::need;
 
 pub(super) const FEW_CONNECTIONS: ConnectionLimit = ConnectionLimit { broker: 2, answered: 9 };
 pub(super) const FEW_PRODUCERS: FewProducers =
@@ -166,6 +169,34 @@ fn no_number_of_producers_makes_up_for_the_distance() {
     let mut evidence = on_cluster(|it| it.wait = Some(Wait::Distance));
     evidence.few_producers = Some(FewProducers { are_the_users: false, ..FEW_PRODUCERS });
     assert_eq!(named(&evidence), (Fails, vec!["distance"]));
+}
+
+/// A verdict with two threads and `count` producers.
+fn with_producers(count: u32, is_one_per_thread: bool) -> Record {
+    let mut need = Need { system: System::Existing, ..need(50.0) };
+    need.setup.producers.count = Some(count);
+    need.setup.producers.is_one_per_thread = is_one_per_thread;
+    let mut record = Record { need: Some(need), ..blank_record() };
+    record.plan.driver_threads = 2;
+    record
+}
+
+#[test]
+fn only_a_number_of_producers_that_the_user_named_fails_for_their_send_buffers() {
+    let evidence = on_cluster(|it| it.full_send_buffer_bytes = Some(131_072));
+    for (is_one_per_thread, outcome) in [(false, Fails), (true, Inconclusive)] {
+        let decision = Decision::of(&with_producers(2, is_one_per_thread), &evidence);
+        assert_eq!(decision.outcome, outcome);
+    }
+}
+
+#[test]
+fn the_advice_of_more_threads_keeps_the_producers() {
+    let evidence = on_cluster(|it| it.outside.is_driver_the_limit = true);
+    for (count, words) in [(16, "threads with --producers 16"), (2, "as many --producers")] {
+        let remedy = Decision::of(&with_producers(count, false), &evidence).remedy.unwrap();
+        assert!(remedy.contains(words), "{remedy}");
+    }
 }
 
 #[test]

@@ -1,0 +1,105 @@
+//! Compresses a thread's [`Bodies`] before its load begins.
+//!
+//! One of its producers runs in virtual time, so the shapes come as often as they will in the load. It
+//! first has to wait for responses, which gives the fuller batches that follow a stall. Compressing
+//! those during the load would add to the stall.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::{Accumulator, Bodies, Encoder, Recipe};
+use crate::config::workload::Client;
+use crate::kafka::types::{MonotonicTime, PartitionId};
+use crate::load::driver::role::Role;
+
+/// The threads prepare side by side, each for so long at most.
+const TIME_MAX: Duration = Duration::from_millis(1_500);
+/// The shortest wait of a ready batch. Waits are spread evenly over their logarithms.
+const WAIT_NS_MIN: f64 = 1e4;
+/// A part prepares no more records than the load has in 1/4 of its length.
+const LENGTH_DIVISOR: f64 = 4.0;
+
+struct Part {
+    wait_ns_max: f64,
+    /// It ends after so many times the distance between two uses of a body.
+    distances: usize,
+    /// It also ends once this share of the time or the memory is used.
+    share_max: f64,
+}
+
+const PARTS: [Part; 3] = [
+    Part { wait_ns_max: 2e8, distances: 2, share_max: 0.25 },
+    Part { wait_ns_max: 1e7, distances: 2, share_max: 0.45 },
+    Part { wait_ns_max: 5e5, distances: 4, share_max: 0.85 },
+];
+
+/// The bodies for a load of `length`; `None` if the thread in `role` reuses none.
+pub(in crate::load::driver) fn prepare(role: &Role, length: Duration) -> Option<Bodies> {
+    let recipe = role.shared.recipe.as_ref().filter(|it| it.reuses_bodies && role.produces)?;
+    let began = Instant::now();
+    let mut bodies = Bodies::new(recipe, role.ranks);
+    let memory_bytes = bodies.free_bytes as f64;
+    let records = recipe.rate.records_per_s() * length.as_secs_f64() / role.ranks as f64;
+    let mut encoder = Encoder::new(recipe, MonotonicTime::ZERO, None);
+    for (number, part) in PARTS.iter().enumerate() {
+        let mut producer = VirtualProducer::new(recipe, role, number);
+        let (mut records_done, mut bytes_done) = (0, 0);
+        while (records_done as f64) < records / LENGTH_DIVISOR
+            && bytes_done < part.distances * bodies.distance_bytes()
+            && bodies.free_bytes as f64 > (1.0 - part.share_max) * memory_bytes
+            && began.elapsed() < TIME_MAX.mul_f64(part.share_max)
+            && let Some(partition) = producer.next_partition(part, &encoder)
+        {
+            if let Some(records) = producer.accumulator.take(partition, producer.now_ns) {
+                records_done += records.len();
+                bytes_done += encoder.prepare(PartitionId(partition as i32), &records, &mut bodies);
+            }
+        }
+    }
+    bodies.mark_unsent();
+    Some(bodies)
+}
+
+struct VirtualProducer {
+    accumulator: Accumulator,
+    now_ns: u64,
+    /// A ready batch takes along those of the partitions that are a multiple of this apart.
+    stride: usize,
+    /// The partitions that the current request has yet to take a batch of.
+    request: Vec<usize>,
+}
+
+impl VirtualProducer {
+    fn new(recipe: &Arc<Recipe>, role: &Role, part: usize) -> VirtualProducer {
+        let mut accumulator = Accumulator::new(Arc::clone(recipe), role.rank, u64::MAX);
+        // It draws other samples than any producer of the load.
+        accumulator.random = ChaCha8Rng::seed_from_u64(accumulator.random.random());
+        accumulator.random.set_stream(part as u64);
+        let stride = match recipe.client {
+            Client::Java => role.brokers,
+            Client::Librdkafka => recipe.partitions,
+        };
+        VirtualProducer { accumulator, now_ns: 0, stride, request: Vec::new() }
+    }
+
+    /// Advances the time to the next batch that is sent.
+    fn next_partition(&mut self, part: &Part, encoder: &Encoder) -> Option<usize> {
+        let accumulator = &mut self.accumulator;
+        if self.request.is_empty() {
+            accumulator.fill(self.now_ns, 0, encoder);
+            let &(ready_ns, first) = accumulator.heads.first()?;
+            if ready_ns > self.now_ns {
+                let factor = (part.wait_ns_max / WAIT_NS_MIN).powf(accumulator.random.random());
+                self.now_ns = ready_ns.saturating_add((factor * WAIT_NS_MIN) as u64);
+                accumulator.fill(self.now_ns, 0, encoder);
+            }
+            accumulator.changed.clear();
+            let open = accumulator.heads.iter().map(|(_, partition)| *partition);
+            self.request.extend(open.filter(|it| it % self.stride == first % self.stride));
+        }
+        self.request.pop()
+    }
+}

@@ -1,0 +1,221 @@
+//! Recognises the batches of a cell that reuses compressed bodies, whose mark names only the body.
+//!
+//! A producer announces a [`Label`] before it sends a batch. A consumer finds it by the checksum of the
+//! fetched body, and decompresses the mark only if a broker has recompressed that. One body may be under
+//! way to a partition more than once. The acknowledged offset then tells the batches apart or, if the
+//! fetch precedes the acknowledgement, whatever the broker has left of the header.
+//!
+//! Hot path: nothing is done per record.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::mark;
+use crate::kafka::record::{BatchHeader, HEADER_BYTES};
+use crate::kafka::types::{Offset, crc};
+use crate::runtime::measure::dues::Dues;
+
+/// A consumer that is further behind in a partition forgets the oldest batches.
+const AWAITED_MAX: usize = 1 << 20;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BodyId {
+    /// The sequence in its mark, which no other body of the cell has.
+    number: u64,
+    checksum: u64,
+}
+
+impl BodyId {
+    pub(super) fn new(number: u64, packed: &[u8]) -> BodyId {
+        BodyId { number, checksum: checksum(packed) }
+    }
+
+    fn keys(self) -> [Key; 2] {
+        [Key::Checksum(self.checksum), Key::Number(self.number)]
+    }
+}
+
+fn checksum(packed: &[u8]) -> u64 {
+    (packed.len() as u64) << 32 | u64::from(crc::crc32c(packed))
+}
+
+/// A batch as it was sent.
+#[derive(Clone, Debug)]
+pub(super) struct Label {
+    pub(super) first_sequence: u64,
+    pub(super) dues: Dues,
+    pub(super) body: BodyId,
+    pub(super) timestamp_ms: i64,
+    /// The id and base sequence of an idempotent producer.
+    pub(super) producer: Option<(i64, i32)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Key {
+    Checksum(u64),
+    Number(u64),
+}
+
+/// The batches that a consumer has yet to receive from one partition.
+#[derive(Debug, Default)]
+pub(super) struct Labels {
+    /// By first sequence, each with its end offset once it is acknowledged.
+    awaited: BTreeMap<u64, (Label, Option<Offset>)>,
+    by_body: BTreeSet<(Key, u64)>,
+    is_used: bool,
+    /// Whether the latest batch came back with the timestamp that it was sent with.
+    keeps_timestamps: bool,
+}
+
+impl Labels {
+    /// Whether the cell labels its batches, so that a mark does not identify one.
+    pub(super) fn is_used(&self) -> bool {
+        self.is_used
+    }
+
+    pub(super) fn add(&mut self, label: Label) {
+        self.is_used = true;
+        // The first half of a batch that was split takes its place.
+        self.remove(label.first_sequence);
+        if self.awaited.len() == AWAITED_MAX
+            && let Some(&oldest) = self.awaited.keys().next()
+        {
+            self.remove(oldest);
+        }
+        self.by_body.extend(label.body.keys().map(|key| (key, label.first_sequence)));
+        self.awaited.insert(label.first_sequence, (label, None));
+    }
+
+    pub(super) fn acknowledged(&mut self, first_sequence: u64, end: Offset) {
+        if let Some((_, known)) = self.awaited.get_mut(&first_sequence) {
+            *known = Some(end);
+        }
+    }
+
+    /// Forgets the batches that retention has deleted.
+    pub(super) fn expire(&mut self, log_start: Offset) {
+        self.awaited.retain(|_, (_, end)| end.is_none_or(|end| end > log_start));
+        self.by_body.retain(|(_, first_sequence)| self.awaited.contains_key(first_sequence));
+    }
+
+    /// Takes the label of a fetched `batch`; `None` for a duplicate, or one without the cell's `seed`.
+    pub(super) fn take(&mut self, header: &BatchHeader, batch: &[u8], seed: u64) -> Option<Label> {
+        if self.awaited.is_empty() {
+            return None;
+        }
+        let by_mark = || {
+            let mark = mark::of(batch).filter(|mark| mark.seed == seed)?;
+            self.best_match(Key::Number(mark.sequence), header)
+        };
+        let by_bytes = self.best_match(Key::Checksum(checksum(&batch[HEADER_BYTES..])), header);
+        let first_sequence = by_bytes.or_else(by_mark)?;
+        let label = self.remove(first_sequence)?;
+        self.keeps_timestamps = label.timestamp_ms == header.base_timestamp_ms;
+        Some(label)
+    }
+
+    /// Among equals the newest matches, since an older one without an acknowledgement may be lost.
+    fn best_match(&self, key: Key, header: &BatchHeader) -> Option<u64> {
+        let mut best = None;
+        for &(_, first_sequence) in self.by_body.range((key, 0)..=(key, u64::MAX)) {
+            let (label, end) = self.awaited.get(&first_sequence)?;
+            if *end == Some(header.end_offset()) {
+                return Some(first_sequence);
+            }
+            let has_producer = label.producer == Some((header.producer_id, header.base_sequence));
+            let has_timestamp = label.timestamp_ms == header.base_timestamp_ms;
+            // A duplicate, or a batch that is read again after a truncation, has none of these signs.
+            let signs = [has_producer, has_timestamp, end.is_none()];
+            if has_producer || has_timestamp || (end.is_none() && !self.keeps_timestamps) {
+                best = best.max(Some((signs, first_sequence)));
+            }
+        }
+        best.map(|(_, first_sequence)| first_sequence)
+    }
+
+    fn remove(&mut self, first_sequence: u64) -> Option<Label> {
+        let (label, _) = self.awaited.remove(&first_sequence)?;
+        for key in label.body.keys() {
+            self.by_body.remove(&(key, first_sequence));
+        }
+        Some(label)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::kafka::record::{self, BatchBuilder, Compression, Compressor};
+    use crate::kafka::types::MonotonicTime;
+    use crate::load::driver::payload::Payload;
+
+    const SEED: u64 = 5;
+    const BODY: u64 = 77;
+
+    fn batch(seed: u64, codec: Compression) -> Bytes {
+        let mut builder = BatchBuilder::default();
+        builder.start(0);
+        let write =
+            |value: &mut [u8]| Payload::new(seed, 99, 0.5).write(BODY, MonotonicTime(1), value);
+        builder.push_in_place(None, 99, write);
+        builder.finish_compressed(&mut Compressor::new(codec, false), None)
+    }
+
+    /// Five batches with one body, of which the second and the last are acknowledged.
+    fn awaited() -> Labels {
+        let mut labels = Labels::default();
+        for first_sequence in 1..=5 {
+            labels.add(Label {
+                first_sequence,
+                dues: Dues::together(MonotonicTime(first_sequence), 1),
+                body: BodyId::new(BODY, &batch(SEED, Compression::Lz4)[HEADER_BYTES..]),
+                timestamp_ms: 10 * first_sequence as i64,
+                producer: Some((9, first_sequence as i32)),
+            });
+        }
+        labels.acknowledged(2, Offset(101));
+        labels.acknowledged(5, Offset(501));
+        labels
+    }
+
+    #[test]
+    fn batches_with_one_body_are_told_apart_whatever_the_broker_rewrote() {
+        for codec in [Compression::Lz4, Compression::Zstd, Compression::None] {
+            for (offset, base_sequence, base_timestamp_ms, expected) in
+                [(100, -1, 40, 2), (7, 3, 40, 3), (7, -1, 10, 1), (7, -1, 0, 4)]
+            {
+                let batch = batch(SEED, codec);
+                let header = BatchHeader {
+                    base_offset: Offset(offset),
+                    producer_id: 9,
+                    base_sequence,
+                    base_timestamp_ms,
+                    ..record::parse_batch(&batch).unwrap()
+                };
+                let label = awaited().take(&header, &batch, SEED).unwrap();
+                assert_eq!(label.first_sequence, expected, "{codec:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_duplicate_takes_no_label_of_another_batch_with_its_body() {
+        let (mut labels, batch) = (awaited(), batch(SEED, Compression::Lz4));
+        let header = BatchHeader { base_timestamp_ms: 10, ..record::parse_batch(&batch).unwrap() };
+        let taken = [(); 2].map(|()| Some(labels.take(&header, &batch, SEED)?.first_sequence));
+        assert_eq!(taken, [Some(1), None]);
+    }
+
+    #[test]
+    fn a_label_is_taken_once_and_neither_by_another_cell_nor_after_it_has_expired() {
+        let mut labels = awaited();
+        labels.expire(Offset(501));
+        for (seed, expected) in [(SEED + 1, 0), (SEED, 3)] {
+            let batch = batch(seed, Compression::Lz4);
+            let header = record::parse_batch(&batch).unwrap();
+            assert_eq!(std::iter::from_fn(|| labels.take(&header, &batch, SEED)).count(), expected);
+        }
+        assert!(labels.by_body.is_empty());
+    }
+}

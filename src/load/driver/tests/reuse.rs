@@ -1,0 +1,148 @@
+//! Producers that reuse compressed bodies, beside those that compress every batch.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::independent::{carry, headers, java, sticky};
+use super::*;
+use crate::config::workload::{Codec, Partitioner, Samples};
+use crate::load::driver::mark;
+use crate::load::driver::partitioner::partition_of;
+use crate::load::driver::run::observe_cell;
+use crate::load::driver::subscriber::{Shared, subscribe};
+
+/// Half of each sample compresses, and their sizes range from 200 to 4,000 bytes.
+fn compressing(may_reuse_bodies: bool, partitioner: Partitioner) -> Options {
+    let mut random = ChaCha8Rng::seed_from_u64(3);
+    let values = Vec::from_iter((0..1_000).map(|_| {
+        let mut value = vec![0_u8; random.random_range(200..4_000)];
+        let half = value.len() / 2;
+        random.fill(&mut value[..half]);
+        value
+    }));
+    let samples = Samples::of("file", &mut values.iter().map(Vec::as_slice)).unwrap();
+    let mut options = Options { may_reuse_bodies, partitioner, ..sticky(2) };
+    (options.later.compression, options.later.samples) = (Codec::Lz4, Some(Arc::new(samples)));
+    options
+}
+
+fn load(rate: f64) -> CellSpec {
+    CellSpec { record_bytes: 2_100, ..java(rate, 5) }
+}
+
+/// The number of batches, their bytes, and the 10th, 50th and 90th percentile of their sizes and counts.
+fn spread(fake: &Fake) -> Vec<usize> {
+    let (mut sizes, mut counts): (Vec<usize>, Vec<usize>) = (fake.logs.iter().flat_map(headers))
+        .map(|header| (header.size_bytes, header.record_count as usize))
+        .unzip();
+    let mut figures = vec![sizes.len(), sizes.iter().sum()];
+    for values in [&mut sizes, &mut counts] {
+        values.sort_unstable();
+        figures.extend([1, 5, 9].map(|tenths| values[values.len() * tenths / 10]));
+    }
+    figures
+}
+
+/// The keys in `log`, and how far it is from each repeated body back to its previous use.
+fn keys_and_distances(log: &fake::Log) -> (BTreeSet<Vec<u8>>, Vec<usize>) {
+    let (mut keys, mut distances) = (BTreeSet::new(), Vec::new());
+    let (mut positions, mut position) = (BTreeMap::new(), 0);
+    for batch in &log.batches {
+        assert!(mark::is_ackmarks(batch));
+        let previous = positions.insert(&batch[record::HEADER_BYTES..], position);
+        distances.extend(previous.map(|previous| position - previous));
+        position += batch.len();
+        let plain = record::decompressed(batch);
+        record::validate_records(&plain, &record::parse_batch(&plain).unwrap()).unwrap();
+        let records = record::records(&plain).unwrap();
+        keys.extend(records.filter_map(|record| Some(record.unwrap().key?.to_vec())));
+    }
+    (keys, distances)
+}
+
+#[test]
+fn the_brokers_get_the_same_sizes_counts_and_keys_and_no_body_twice_in_a_block() {
+    for partitioner in [Partitioner::Sticky, Partitioner::KeyRandom] {
+        let spec = CellSpec { duration: Duration::from_secs(3), ..load(8_000.0) };
+        let [(fresh, expected), (reused, outcome)] = [false, true].map(|reuses| {
+            let mut fake = Fake::new(3);
+            fake.stall = Some((3 * S, 3 * S + 100 * MS));
+            let outcome = carry(&mut fake, &spec, &compressing(reuses, partitioner));
+            (fake, outcome)
+        });
+        for (expected, found) in spread(&fresh).into_iter().zip(spread(&reused)) {
+            assert!(found.abs_diff(expected) <= 1 + expected / 25, "{found}, not {expected}");
+        }
+        for quantile in [0.5, 0.99, 1.0] {
+            let [expected, found] = [&expected, &outcome]
+                .map(|it| it.consumed_latency.response.value_at_quantile(quantile).unwrap());
+            assert!(found.abs_diff(expected) < expected / 10, "{found} ns, not {expected}");
+        }
+        for (partition, (fresh, reused)) in fresh.logs.iter().zip(&reused.logs).enumerate() {
+            let [(all_keys, repeats), (keys, distances)] = [fresh, reused].map(keys_and_distances);
+            assert_eq!(repeats, [0; 0]);
+            assert!(distances.iter().min() > Some(&(1 << 20)), "{partitioner:?}");
+            assert!(keys.len() >= all_keys.len() * 98 / 100);
+            assert!(keys.iter().all(|key| partition_of(key, 3) as usize == partition));
+        }
+    }
+}
+
+#[test]
+fn every_record_is_consumed_once_after_a_split_or_a_failover() {
+    let mut refusing = Fake::new(3);
+    refusing.message_bytes_max = Some(4_200);
+    let mut failing = Fake::new(3);
+    failing.answer_ns = 40 * MS;
+    failing.kill_at(1, 2 * S);
+    for fake in [&mut refusing, &mut failing] {
+        let outcome = carry(fake, &load(1_000.0), &compressing(true, Partitioner::Sticky));
+        assert!(outcome.counts.batches_resent > 0);
+    }
+}
+
+#[test]
+fn only_compressed_samples_are_reused_and_never_in_an_audited_cell() {
+    let reuses = |change: fn(&mut CellSpec, &mut Options)| {
+        let (mut spec, mut options) = (load(1.0), compressing(true, Partitioner::Sticky));
+        change(&mut spec, &mut options);
+        Role::all(&spec, &options)[0].shared.recipe.as_ref().unwrap().reuses_bodies
+    };
+    assert!(reuses(|_, _| {}));
+    assert!(!reuses(|spec, _| spec.keep_history = true));
+    assert!(!reuses(|_, options| options.later.samples = None));
+    assert!(!reuses(|_, options| options.later.compression = Codec::None));
+}
+
+#[test]
+fn consumers_on_other_threads_and_a_further_subscription_count_the_measured_records() {
+    let server = tcp::listen(false);
+    let bootstrap = server.lock().unwrap().fake.address(0);
+    let (duration, long) = (Duration::from_millis(300), Duration::from_secs(60));
+    let spec = CellSpec {
+        warmup: duration,
+        duration,
+        request_timeout: long,
+        drain_timeout: long,
+        ..load(1_000.0)
+    };
+    let options =
+        Options { threads: 2, separate_consumers: true, ..compressing(true, Partitioner::Sticky) };
+    options.tap.expect_subscribers(1);
+    let (outcome, _) =
+        observe_cell(bootstrap, &spec, &options, &AtomicBool::new(false), &mut |_| {}).unwrap();
+    let shared = Shared {
+        bootstrap,
+        spec: &spec,
+        tap: &options.tap,
+        topic: Arc::default(),
+        pace: None,
+        behind: 0.into(),
+        end: (300, crate::runtime::measure::clock::now().plus(long)).into(),
+    };
+    let received = subscribe(&shared, 0, false).unwrap();
+    assert_eq!([outcome.counts.records_consumed, received.latency.count()], [300; 2]);
+}
