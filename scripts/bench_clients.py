@@ -5,34 +5,35 @@ All sides produce at the same rate to one ackmark broker in memory, with 30 part
 16 KiB, 5 ms of linger and idempotence, and time every record. The many producers send one record
 in each request. Sides run in turns, each after a rest. A ratio is the median over the rounds, and
 is undecided if their range spans the target.
-It needs Go, `make kafka` and 2 GB in /dev/shm. Use a release build on an idle machine.
+The parts `verdict` and `tls` compare a whole verdict on sample records, its consumer included, with
+Java's producer alone. `flat-out` shows what one core sends and reads back.
+It needs Go, kcat, openssl, `make kafka` and 6 GB in /dev/shm. Use a release build on an idle machine.
 Exit status: 0 if every median meets its target, 1 if one misses it or is not judged or a run fails,
 2 for bad arguments.
 """
 
 import argparse
 import os
-import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 import steal
 from bench_request import Row, execute, line, positive
+from client_brokers import TOPIC, check_starting, cpu_ns, own_broker, running
 from rest import rest
 from rounds import in_turns
+from verdict_cost import VerdictCost
 
 PARTITIONS = 30
-TOPIC = "peer"
+PARTS = ("peers", "crowd", "verdict", "tls", "flat-out")
 # The bytes of a record, the records per second, and the target over each peer.
 LOADS = [(100, 400_000, 0.5), (1024, 50_000, 0.75)]
 CROWD_RATE, CROWD_TARGET = 2_000, 1.5
-START_S_MAX = 60
 # A side that stores less than this share of its values has not kept the rate.
 STORED_SHARE_MIN = 0.97
 
@@ -40,33 +41,6 @@ STORED_SHARE_MIN = 0.97
 class Side(NamedTuple):
     command: list[str]
     warm_up_s: float = 2
-
-
-@contextmanager
-def running(command: list[str], log: Path) -> Iterator["subprocess.Popen[bytes]"]:
-    with (
-        log.open("w") as output,
-        subprocess.Popen(command, stdout=output, stderr=output, cwd=log.parent) as process,
-    ):
-        try:
-            yield process
-        finally:
-            process.terminate()
-
-
-def cpu_ns(pid: int) -> int:
-    threads = Path(f"/proc/{pid}/task").glob("*/schedstat")
-    return sum(int(thread.read_text().split()[0]) for thread in threads)
-
-
-def stored_bytes(cluster: Path) -> int:
-    return sum(segment.stat().st_size for segment in cluster.glob("broker-*/**/0*.log"))
-
-
-def check_starting(process: "subprocess.Popen[bytes]", log: Path, since: float) -> None:
-    if process.poll() is not None or time.monotonic() > since + START_S_MAX:
-        sys.exit(f"the {log.name} did not start:\n{log.read_text()}")
-    time.sleep(0.1)
 
 
 class Bench:
@@ -78,23 +52,16 @@ class Bench:
     def cost_ns(self, side: Side, size: int, rate: int) -> float:
         """The CPU time per record, on a new broker."""
         rest(self.scratch)
-        with tempfile.TemporaryDirectory(dir="/dev/shm") as name:
-            cluster, broker_log, log = (Path(name, it) for it in ("data", "broker", "producer"))
-            start = [self.ackmark, "cluster", str(cluster), "--brokers=1"]
-            began = time.monotonic()
-            with running([*start, f"--port={self.options.port}"], broker_log) as broker:
-                while "ready" not in broker_log.read_text():
-                    check_starting(broker, broker_log, began)
-                topic = f"--bootstrap={self.address} --topic={TOPIC} --partitions={PARTITIONS}"
-                topic += " --replication-factor=1 --config=min.insync.replicas=1"
-                execute(self.ackmark, "topics", "--create", *topic.split())
-                with running(side.command, log) as producer:
-                    while stored_bytes(cluster) < size * rate / 10:
-                        check_starting(producer, log, began)
-                    readings = []
-                    for seconds in side.warm_up_s, self.options.milliseconds / 1e3:
-                        time.sleep(seconds)
-                        readings.append((cpu_ns(producer.pid), stored_bytes(cluster), time.monotonic()))
+        with own_broker([self.ackmark], self.options.port) as broker:
+            broker.create_topic(self.ackmark, PARTITIONS)
+            began, log = time.monotonic(), broker.folder / "producer"
+            with running(side.command, log) as producer:
+                while broker.stored_bytes() < size * rate / 10:
+                    check_starting(producer, log, began)
+                readings = []
+                for seconds in side.warm_up_s, self.options.milliseconds / 1e3:
+                    time.sleep(seconds)
+                    readings.append((cpu_ns(producer.pid), broker.stored_bytes(), time.monotonic()))
         used_ns, stored, seconds = (after - before for before, after in zip(*readings, strict=True))
         if stored < STORED_SHARE_MIN * size * rate * seconds:
             sys.exit(f"{side.command[0]} did not keep {rate} records/s of {size} bytes")
@@ -159,22 +126,34 @@ class Bench:
             yield Row(label, many, few, CROWD_TARGET, stolen_percent=steal.percent_since(before))
 
 
+def count_misses(figure: str, reference: str, rows: Iterator[Row]) -> int:
+    """Prints the rows as they are measured."""
+    missed = 0
+    for index, row in enumerate(rows):
+        if index == 0:
+            print(line(figure, "ours", reference, "ratio", "target", ""))
+        print(row, flush=True)
+        missed += not row.is_met()
+    return missed
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     add("--ackmark", default=os.environ.get("ACKMARK", "target/release/ackmark"))
     add("--kafka", default=os.environ.get("KAFKA", "target/kafka"), help="holds Kafka's jars")
-    add("--only", nargs="+", choices=("peers", "crowd"), default=("peers", "crowd"))
+    add("--only", nargs="+", choices=PARTS, default=PARTS)
     add("--port", type=positive, default=19392, help="of the broker, on the loopback")
     add("--rounds", type=positive, default=3)
     add("--milliseconds", type=positive, default=3_000, help="of each measurement")
     options = parser.parse_args()
-    print(line("CPU ns per record", "ours", "reference", "ratio", "target", ""), flush=True)
-    missed = 0
     with tempfile.TemporaryDirectory() as scratch:
-        for row in Bench(options, Path(scratch)).rows():
-            print(row, flush=True)
-            missed += not row.is_met()
+        missed = count_misses("CPU ns per record", "reference", Bench(options, Path(scratch)).rows())
+        verdicts = VerdictCost(options, Path(scratch))
+        missed += count_misses("CPU s per GB of a verdict", "Java", verdicts.rows())
+        if "flat-out" in options.only:
+            print(line("MB/s from one core, flat out", "ours", "", "range", "", ""))
+            print(*verdicts.flat_out_lines(), sep="\n")
     return int(missed > 0)
 
 

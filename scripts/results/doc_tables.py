@@ -56,7 +56,7 @@ COMPARISONS = ["latency", "throughput"]
 # The output folders of each table of storage figures.
 STORAGE = {"loaded-partitions": "storage/*-partitions"}
 # Commands whose output is shown as printed.
-VERBATIM = ["survey", "request", "clients", "stream", "memory-stream", "tail-stream"]
+VERBATIM = ["survey", "request", "clients", "verdict-cost", "stream", "memory-stream", "tail-stream"]
 EVENTS = "isr-events"
 HEADLINE = "survey-headline"
 MEASURED = [EVENTS, HEADLINE, *TABLES, *COMPARISONS, *STORAGE, *VERBATIM]

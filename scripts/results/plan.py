@@ -13,6 +13,8 @@ WORKLOADS = ROOT / "fixtures/workloads"
 SURVEY = "experiments/survey"
 SURVEY_SECONDS = 180
 REPEATS_MIN = 5
+CLIENTS = ("scripts/bench_clients.py", "--only")
+VERDICT_COST = ("verdict", "tls", "flat-out")
 STREAM = ("scripts/bench_stream.py", "--only")
 SHORT_TAIL = ("tail", "--rounds=3", "--seconds=10", "--segment-mib=16")
 
@@ -140,9 +142,10 @@ def steps() -> list[Step]:
     return [
         Step(SURVEY, SURVEY_SECONDS + 10),
         Step("experiments/request", 240, command=("scripts/bench_request.py",)),
-        Step("experiments/clients", 290, command=("scripts/bench_clients.py",)),
+        Step("experiments/clients", 290, command=(*CLIENTS, "peers", "crowd")),
         Step("experiments/stream", 720, command=(*STREAM, "max", "p50")),
-        # These two do not fit into the ninety minutes of the others.
+        # These three do not fit into the ninety minutes of the others.
+        Step("experiments/verdict-cost", 650, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
         Step("experiments/memory-stream", 180, command=(*STREAM, "memory"), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
         *(workload_step(file) for file in files(*COUNTS)),
