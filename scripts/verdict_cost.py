@@ -145,7 +145,10 @@ class VerdictCost:
             workload.write_text(f"""
                 name = "flat-out"
                 cluster = {{ brokers = 1, replication_factor = 1, min_isr = 1 }}
-                matrix = {{ partitions = {PARTITIONS}, rate = {rate} }}
+                [matrix]
+                partitions = {PARTITIONS}
+                rate = {rate}
+                record_bytes = {round(self.record_bytes)}
                 [load]
                 warmup = "0s"
                 duration = "1s"
