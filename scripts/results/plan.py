@@ -145,7 +145,7 @@ def steps() -> list[Step]:
         Step("experiments/clients", 290, command=(*CLIENTS, "peers", "crowd")),
         Step("experiments/stream", 720, command=(*STREAM, "max", "p50")),
         # These three do not fit into the ninety minutes of the others.
-        Step("experiments/verdict-cost", 650, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
+        Step("experiments/verdict-cost", 570, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
         Step("experiments/memory-stream", 180, command=(*STREAM, "memory"), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
         *(workload_step(file) for file in files(*COUNTS)),
