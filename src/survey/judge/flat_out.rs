@@ -50,13 +50,10 @@ impl Round {
         let mut usage = Usage::of(record, result, cell, repeat);
         let each = |role, key| process_figures(repeat, role, key);
         let most = |role, key| each(role, key).reduce(f64::max);
-        let used =
-            each("broker", "measured_cpus").reduce(|a, b| a + b).map(|cpus| cpus / usage.cpus);
-        let brokers = match usage.is_beside_load_generator {
-            true => usage.brokers,
-            false => most("broker", "host_cpu_share").or(used),
-        };
-        let generator = most("driver", "host_cpu_share").or(usage.load_generator);
+        let [brokers, generator] = ["broker", "driver"].map(|role| {
+            let used = each(role, "measured_cpus").reduce(|a, b| a + b);
+            most(role, "host_cpu_share").or(used.map(|cpus| cpus / usage.cpus))
+        });
         if !usage.is_beside_load_generator {
             let is_apart = most("driver", "host_cpu_share").is_some();
             let own = brokers.zip(generator).map(|(a, b)| busiest_machine(a, b, is_apart));
