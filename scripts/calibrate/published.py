@@ -17,7 +17,8 @@ ROOT = Path(__file__).resolve().parents[2]
 STORED = ROOT / "results/calibration"
 TABLES = STORED / "README.md"
 PAGES = [TABLES, ROOT / "docs/findings/calibration.md", ROOT / "docs/findings/fsync.md"]
-BLOCK = re.compile(r"^<!-- (\w+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
+# The end of another generator's block must not open one.
+BLOCK = re.compile(r"^<!-- (?!end )(\w+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 SUMMARY = "summary"
 HEAD = "| Condition | Truth | Reported | Target |\n|---|---|---|---|"
 

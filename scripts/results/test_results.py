@@ -174,6 +174,7 @@ class Results(unittest.TestCase):
         (folder / OUTPUT).write_text("ackmark\n$ it\n\nfsync adds\n7 years.\n\nthe table\n")
         page = doc_tables.regenerated(ROOT / "docs/findings/fsync.md", self.folder)
         self.assertIn("```text\nfsync adds\n7 years.\n```\n", page)
+        self.assertIn("<!-- null -->", page)
 
     def test_the_pictures_chart_is_found_on_a_surveys_page(self) -> None:
         survey = ROOT / "fixtures/releases/f01d27b8/surveys/survey/stored"
