@@ -1,7 +1,7 @@
 //! How many producer threads the load generator needs on a machine that runs no brokers.
 //!
-//! The costs are seconds of a producer thread's CPU time. They were measured on two virtual CPUs of
-//! 2 GHz with JSON samples, and rounded up.
+//! The costs are seconds of a producer thread's CPU time. They are estimates for a CPU of 2 GHz and
+//! JSON samples, and no benchmark checks them.
 
 use super::need::Need;
 use crate::config::workload::Codec;
