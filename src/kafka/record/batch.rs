@@ -30,6 +30,7 @@ pub(super) const MAGIC: i8 = 2;
 const RECORD_BYTES_MIN: usize = 7;
 
 const COMPRESSION_BITS: i16 = 0b111;
+const LOG_APPEND_TIME_BIT: i16 = 1 << 3;
 const TRANSACTIONAL_BIT: i16 = 1 << 4;
 pub(super) const CONTROL_BIT: i16 = 1 << 5;
 
@@ -102,6 +103,11 @@ impl BatchHeader {
     /// Whether it holds control records (transaction markers, quorum changes) and no data.
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL_BIT != 0
+    }
+
+    /// Whether the broker has set its timestamps.
+    pub(crate) fn has_log_append_time(&self) -> bool {
+        self.attributes & LOG_APPEND_TIME_BIT != 0
     }
 
     /// Whether it belongs to a transaction.

@@ -109,7 +109,9 @@ impl Labels {
         let by_bytes = self.best_match(Key::Checksum(checksum(&batch[HEADER_BYTES..])), header);
         let first_sequence = by_bytes.or_else(by_mark)?;
         let label = self.remove(first_sequence)?;
-        self.keeps_timestamps = label.timestamp_ms == header.base_timestamp_ms;
+        // A broker that sets the timestamp often does so within the same millisecond.
+        self.keeps_timestamps =
+            !header.has_log_append_time() && label.timestamp_ms == header.base_timestamp_ms;
         Some(label)
     }
 
@@ -205,6 +207,18 @@ mod tests {
         let header = BatchHeader { base_timestamp_ms: 10, ..record::parse_batch(&batch).unwrap() };
         let taken = [(); 2].map(|()| Some(labels.take(&header, &batch, SEED)?.first_sequence));
         assert_eq!(taken, [Some(1), None]);
+    }
+
+    #[test]
+    fn a_log_append_time_that_matched_by_chance_is_not_expected_to_match_again() {
+        let (mut labels, batch) = (awaited(), batch(SEED, Compression::Lz4));
+        let mut header = record::parse_batch(&batch).unwrap();
+        header.attributes |= 1 << 3;
+        let taken = [10, 41].map(|base_timestamp_ms| {
+            let header = BatchHeader { base_timestamp_ms, ..header };
+            Some(labels.take(&header, &batch, SEED)?.first_sequence)
+        });
+        assert_eq!(taken, [Some(1), Some(4)]);
     }
 
     #[test]
