@@ -52,6 +52,8 @@ pub(crate) struct Options {
     pub(crate) fetch_connections: usize,
     /// Whether independent producers may send a body of compressed samples more than once.
     pub(crate) may_reuse_bodies: bool,
+    /// The threads prepare those bodies side by side, each for so long at most.
+    pub(crate) preparation_max: Duration,
     /// If set, the warm-up begins then. A cell that is not connected by then stops and sends nothing.
     pub(crate) start_at: Option<MonotonicTime>,
 }
@@ -78,6 +80,7 @@ impl Default for Options {
             backs_off: false,
             fetch_connections: 1,
             may_reuse_bodies: false,
+            preparation_max: Duration::from_millis(1_500),
             start_at: None,
         }
     }

@@ -15,8 +15,6 @@ use crate::config::workload::Client;
 use crate::kafka::types::{MonotonicTime, PartitionId};
 use crate::load::driver::role::Role;
 
-/// The threads prepare side by side, each for so long at most.
-const TIME_MAX: Duration = Duration::from_millis(1_500);
 /// The shortest wait of a ready batch. Waits are spread evenly over their logarithms.
 const WAIT_NS_MIN: f64 = 1e4;
 /// A part prepares no more records than the load has in 1/4 of its length.
@@ -50,7 +48,7 @@ pub(in crate::load::driver) fn prepare(role: &Role, length: Duration) -> Option<
         while (records_done as f64) < records / LENGTH_DIVISOR
             && bytes_done < part.distances * bodies.distance_bytes()
             && bodies.free_bytes as f64 > (1.0 - part.share_max) * memory_bytes
-            && began.elapsed() < TIME_MAX.mul_f64(part.share_max)
+            && began.elapsed() < recipe.preparation_max.mul_f64(part.share_max)
             && let Some(partition) = producer.next_partition(part, &encoder)
         {
             if let Some(records) = producer.accumulator.take(partition, producer.now_ns) {

@@ -54,6 +54,7 @@ pub(in crate::load::driver) struct Recipe {
     /// The number of the next record that any producer sends. Consumers know a batch by its first.
     pub(super) sequence: AtomicU64,
     pub(in crate::load::driver) reuses_bodies: bool,
+    pub(super) preparation_max: Duration,
     /// The number of the next body that is compressed, if they are reused.
     pub(super) next_body: AtomicU64,
 }
@@ -118,6 +119,7 @@ impl Recipe {
                 && later.compression != Codec::None
                 && later.samples.is_some()
                 && !spec.keep_history,
+            preparation_max: options.preparation_max,
             next_body: AtomicU64::new(0),
         })
     }

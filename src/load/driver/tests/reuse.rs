@@ -25,6 +25,8 @@ fn compressing(may_reuse_bodies: bool, partitioner: Partitioner) -> Options {
     }));
     let samples = Samples::of("file", &mut values.iter().map(Vec::as_slice)).unwrap();
     let mut options = Options { may_reuse_bodies, partitioner, ..sticky(2) };
+    // The bodies then follow from the seed alone, however busy the machine is.
+    options.preparation_max = Duration::from_secs(3_600);
     (options.later.compression, options.later.samples) = (Codec::Lz4, Some(Arc::new(samples)));
     options
 }
