@@ -1,6 +1,6 @@
 //! Observations that mark which rules a cell's producers followed, where releases differ in them.
 
-use super::observed::{Observation, Verdict};
+use super::observed::Observation;
 use super::schema::RunResult;
 
 /// The observation of a cell whose producers limit the unanswered records of a partition.
@@ -15,14 +15,11 @@ pub(crate) const SIZED_THREADS: &str = "sized_threads";
 impl RunResult {
     pub(crate) fn mark_application_settings(&mut self) {
         for cell in &mut self.cells {
-            cell.observed.push(Observation {
-                factor: APPLICATION_SETTINGS.to_owned(),
-                asked: "the application's".to_owned(),
-                observed: Some("the application's".to_owned()),
-                observed_ns: None,
-                verdict: Verdict::Confirmed,
-                detail: "they were read from its log, or by the rules of its framework".to_owned(),
-            });
+            cell.observed.push(Observation::confirmed(
+                APPLICATION_SETTINGS,
+                "the application's",
+                "they were read from its log, or by the rules of its framework",
+            ));
         }
     }
 }

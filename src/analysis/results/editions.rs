@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::observed::{Observation, Verdict};
+use super::observed::Observation;
 use super::schema::{Cell, RunResult, Status, Workload};
 
 const RATES: &str = "rate_per_s";
@@ -24,13 +24,12 @@ impl RunResult {
             // The index names a cell's files and its place on a page.
             cell.index = self.cells.len();
             cell.name.extend(cell.factors.rate_per_s.map(|rate| format!(" {rate}/s")));
-            cell.observed.extend(own.iter().map(|(key, value)| Observation {
-                factor: key.clone(),
-                asked: value.clone(),
-                observed: Some(value.clone()),
-                observed_ns: None,
-                verdict: Verdict::Confirmed,
-                detail: "the cell ran as in an earlier release of this workload".to_owned(),
+            cell.observed.extend(own.iter().map(|(key, value)| {
+                Observation::confirmed(
+                    key,
+                    value,
+                    "the cell ran as in an earlier release of this workload",
+                )
             }));
             self.cells.push(cell);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::client_marks::SIZED_THREADS;
-use super::observed::{Observation, Verdict};
+use super::observed::Observation;
 use super::schema::{Cell, RunResult, Workload};
 use crate::config::units::show_duration;
 
@@ -68,14 +68,11 @@ impl RunResult {
         }
         self.match_by(short, &LOG_SIZES);
         for cell in &mut self.cells {
-            cell.observed.push(Observation {
-                factor: SIZED_LINGER.to_owned(),
-                asked: show_duration(linger),
-                observed: Some(show_duration(linger)),
-                observed_ns: None,
-                verdict: Verdict::Confirmed,
-                detail: "the survey sized the batches to the CPUs".to_owned(),
-            });
+            cell.observed.push(Observation::confirmed(
+                SIZED_LINGER,
+                &show_duration(linger),
+                "the survey sized the batches to the CPUs",
+            ));
         }
     }
 
@@ -104,14 +101,11 @@ impl RunResult {
     pub(crate) fn mark_sized_threads(&mut self) {
         let Some(own) = self.workload.load.get("threads") else { return };
         for cell in &mut self.cells {
-            cell.observed.push(Observation {
-                factor: SIZED_THREADS.to_owned(),
-                asked: own.to_string(),
-                observed: Some(own.to_string()),
-                observed_ns: None,
-                verdict: Verdict::Confirmed,
-                detail: "their number follows from the load, the codec and the CPUs".to_owned(),
-            });
+            cell.observed.push(Observation::confirmed(
+                SIZED_THREADS,
+                &own.to_string(),
+                "their number follows from the load, the codec and the CPUs",
+            ));
         }
     }
 
@@ -186,13 +180,10 @@ impl Cell {
 
     pub(crate) fn set_method(&mut self, method: &str) {
         self.observed.retain(|it| it.factor != FACTOR);
-        self.observed.push(Observation {
-            factor: FACTOR.to_owned(),
-            asked: method.to_owned(),
-            observed: Some(method.to_owned()),
-            observed_ns: None,
-            verdict: Verdict::Confirmed,
-            detail: "the topic was created and loaded before the measurement".to_owned(),
-        });
+        self.observed.push(Observation::confirmed(
+            FACTOR,
+            method,
+            "the topic was created and loaded before the measurement",
+        ));
     }
 }

@@ -75,6 +75,18 @@ pub enum Verdict {
 }
 
 impl Observation {
+    /// Records a choice of ackmark's own, which needs no measurement.
+    pub(crate) fn confirmed(factor: &str, value: &str, detail: &str) -> Observation {
+        Observation {
+            factor: factor.to_owned(),
+            asked: value.to_owned(),
+            observed: Some(value.to_owned()),
+            observed_ns: None,
+            verdict: Verdict::Confirmed,
+            detail: detail.to_owned(),
+        }
+    }
+
     /// Whether reports mark the cell for it.
     pub fn is_marked(&self) -> bool {
         self.verdict >= Verdict::NotExercised
