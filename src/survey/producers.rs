@@ -102,8 +102,8 @@ pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
     let chosen =
         (share.part_of(enough_for(producers, demand) as usize) as u32).max(threads(record));
     let most = record.cluster.as_ref().and_then(|cluster| cluster.producers_max);
-    if producers.is_count_named() {
-        return producers.count;
+    if let Some(named) = producers.named_count() {
+        return Some(named);
     }
     let unnamed = producers.count.unwrap_or(chosen.min(most.unwrap_or(u32::MAX)));
     Some(unnamed.min(QUEUES_MAX / record.partitions().max(1)))

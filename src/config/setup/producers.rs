@@ -61,9 +61,9 @@ pub(crate) struct Producers {
 }
 
 impl Producers {
-    /// Whether the user gave their number, and not only that of the threads.
-    pub(crate) fn is_count_named(&self) -> bool {
-        self.count.is_some() && !self.is_one_per_thread
+    /// Their number if the user gave it, and not only that of the threads.
+    pub(crate) fn named_count(&self) -> Option<u32> {
+        self.count.filter(|_| !self.is_one_per_thread)
     }
 
     pub(crate) fn compresses(&self) -> bool {

@@ -4,7 +4,7 @@ use super::decision::Decision;
 use super::evidence::{Evidence, Flaw};
 use super::limits::FOR_IGNORED_SYNCS;
 use super::outcome::Reason;
-use super::queues::{Lag, Remainder};
+use super::queues::{Lag, Queue, Remainder};
 use super::shortfall::Shortfall;
 use super::{LATE_SHARE_MAX, MARGIN};
 use crate::analysis::results::stalls::Cause;
@@ -101,6 +101,9 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
         Reason::Flaw(Flaw::Unread) => {
             return remedy("let this login read the topic, or leave out --end-to-end-p99");
         }
+        Reason::Lag(Lag::Followers) if evidence.consumers == Queue::Unseen => {
+            return remedy("repeat with a subscription, whose reads show what the followers have");
+        }
         Reason::Lag(Lag::OutOfSync) => return remedy("repeat once all replicas are in sync"),
         Reason::KeptUp | Reason::LateShare | Reason::Flaw(Flaw::Brief(_)) => {
             return None;
@@ -187,7 +190,8 @@ pub(in crate::survey) fn lower_need(record: &Record, bytes_per_s: f64) -> Change
     let record_bytes = f64::from(record.record_bytes());
     if bytes_per_s < RECORDS_PER_S_MIN * record_bytes {
         Change::Remedy(
-            "take a look at the brokers' logs, since almost nothing got through".to_owned(),
+            "take a look at the brokers' logs, since almost nothing got through in the end"
+                .to_owned(),
         )
     } else {
         let unit = if bytes_per_s < 1e5 { record_bytes } else { 1e3 };

@@ -60,7 +60,7 @@ impl FewProducers {
             return None;
         }
         let mut linger_ms = None;
-        let are_the_users = need.setup.producers.is_count_named();
+        let are_the_users = need.setup.producers.named_count().is_some();
         let p99_ns = service.percentiles_ns.get("p99").copied();
         let least = if run.producers().has_grown() {
             // No other choice of producers would meet a limit that single requests miss.

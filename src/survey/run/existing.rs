@@ -26,7 +26,7 @@ use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{ALL_MODES, Part, Site};
 
 /// A light load consumes on its producers' thread, which saves wake-ups. Reading a fetch may then delay a
-/// send by some 30 us, which is negligible only beside this linger.
+/// send by the time that it takes, which is negligible only beside a linger.
 const ONE_THREAD_LINGER_MIN: Duration = Duration::from_millis(2);
 
 #[derive(Clone, Copy, Debug)]

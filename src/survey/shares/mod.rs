@@ -83,7 +83,9 @@ impl Share {
     /// Refuses a load that would leave any of the shares without work.
     pub(crate) fn check(self, whole: &Need) -> Result<(), String> {
         let count = self.count;
-        if let Some(producers) = named_producers(whole).filter(|producers| *producers < count) {
+        if let Some(producers) =
+            whole.setup.producers.named_count().filter(|producers| *producers < count)
+        {
             return Err(format!(
                 "--producers {producers}: must be at least {count}, since the {count} shares divide them"
             ));
@@ -114,7 +116,7 @@ impl Share {
         let records_per_s = stripe.part_of(whole.records_per_s() as usize);
         let mut part = whole.clone();
         part.bytes_per_s = records_per_s as f64 * f64::from(whole.record_bytes);
-        if let Some(count) = named_producers(whole) {
+        if let Some(count) = whole.setup.producers.named_count() {
             part.setup.producers.count = Some(stripe.part_of(count as usize).max(1) as u32);
         }
         part
@@ -123,16 +125,10 @@ impl Share {
     /// A part that writes no less than that of any share, however many producers its machine chooses.
     pub(super) fn heaviest_part_of(self, whole: &Need) -> Need {
         let mut part = Share { index: 0, ..self }.part_of(whole);
-        if named_producers(whole).is_none() {
+        if whole.setup.producers.named_count().is_none() {
             part.setup.producers.count = Some(PRODUCERS_MAX);
             part.setup.producers.is_one_per_thread = false;
         }
         part
     }
-}
-
-/// A number that follows from `--driver-threads` is that of one machine.
-fn named_producers(need: &Need) -> Option<u32> {
-    let producers = &need.setup.producers;
-    producers.count.filter(|_| !producers.is_one_per_thread)
 }

@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use super::named_producers;
 use super::whole::StoredShare;
 use crate::analysis::results::schema::Status;
 use crate::survey::need::Finding;
@@ -39,7 +38,7 @@ fn other_start(shares: &[StoredShare]) -> Option<Finding> {
 /// What the user asked for, without what may differ between the machines.
 fn asked(stored: &StoredShare) -> Value {
     let mut need = stored.whole_need.clone();
-    need.setup.producers.count = named_producers(&need);
+    need.setup.producers.count = need.setup.producers.named_count();
     need.setup.producers.is_one_per_thread = false;
     need.setup.producers.payload_file = None;
     need.setup.producers.client_id = None;

@@ -123,7 +123,9 @@ fn cluster(shares: &[StoredShare]) -> Cluster {
         stop: first_stopped.and_then(|it| it.cluster.stop.clone()),
         round_trip_ms: all().filter_map(|it| it.round_trip_ms).reduce(f64::max),
         connection_limit: all().filter_map(|it| it.connection_limit).min_by_key(|it| it.answered),
-        producers_max: all().filter_map(|it| it.producers_max).min(),
+        producers_max: all()
+            .filter_map(|it| Some(it.producers_max?.saturating_mul(it.share_count())))
+            .min(),
         lacks_read: all().any(|it| it.lacks_read),
         under_replicated_partitions: all()
             .map(|it| it.under_replicated_partitions)

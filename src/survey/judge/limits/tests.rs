@@ -4,6 +4,7 @@ use super::{Limit, UNKNOWN, rows};
 use crate::analysis::results::client_view::{BrokerEvent, Refusal};
 use crate::analysis::results::stalls::{Cause, Shares};
 use crate::survey::existing::connections::ConnectionLimit;
+use crate::survey::judge::advice;
 use crate::survey::judge::decision::Decision;
 use crate::survey::judge::drive_use::Sustained;
 use crate::survey::judge::evidence::{Control, Evidence};
@@ -203,6 +204,17 @@ fn the_advice_of_more_threads_keeps_the_producers() {
 fn two_waits_of_like_length_are_both_named() {
     let evidence = Evidence { sync_ms: 5.0, round_trip_ms: 6.0, ..late(|_| {}) };
     assert_eq!(named(&evidence), (Fails, vec!["drive_syncs", "distance"]));
+}
+
+#[test]
+fn followers_that_no_consumer_shows_need_a_subscription_and_not_a_longer_run() {
+    let seen = Evidence { followers: Queue::Unclear(Lag::Followers), ..Evidence::default() };
+    let seen = seen.of_cluster();
+    let next = advice::to_decide(&seen, &Decision::of(&blank_record(), &seen));
+    assert!(
+        matches!(&next, Some(advice::Change::Remedy(words)) if words.contains("a subscription")),
+        "{next:?}"
+    );
 }
 
 #[test]
