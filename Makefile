@@ -201,9 +201,9 @@ bench-controller: build
 bench-driver: build
 	$(ACKMARK) bench-driver
 
-# compare the driver's CPU time with franz-go's and Java's; five minutes; needs Go
+# compare the driver's CPU time with franz-go's and Java's; fifteen minutes; PARTS; needs Go, kcat and openssl
 bench-clients: build kafka
-	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" scripts/bench_clients.py
+	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" scripts/bench_clients.py $(if $(PARTS),--only $(PARTS))
 
 # compare a request's CPU time and latency with a bare relay; four minutes
 bench-request: build

@@ -212,6 +212,7 @@ def measure(steps: list[Step], options: argparse.Namespace, stage: Path) -> list
                         status = run_command(step, options, out)
                 except (NotMeasured, OSError, subprocess.CalledProcessError) as error:
                     failures.append(f"{step.name}: not measured: {error}")
+                    print(failures[-1], flush=True)
                     continue
                 (out / STATUS).write_text(str(status))
                 out.rename(folder)
