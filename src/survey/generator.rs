@@ -4,7 +4,9 @@
 //! JSON samples, and no benchmark checks them.
 
 use super::need::Need;
-use crate::config::workload::Codec;
+use super::plan::REPLICAS;
+use super::stored::Record;
+use crate::config::workload::{Client, Codec};
 
 const REQUEST_S: f64 = 20e-6;
 const BATCH_S: f64 = 4e-6;
@@ -12,6 +14,8 @@ const RECORD_S: f64 = 0.3e-6;
 const BYTE_S: f64 = 1e-9;
 /// A thread is planned to be busy for this share of the time, so that it catches up after a stall.
 const BUSY_SHARE: f64 = 0.5;
+/// Reading a larger request back would hold up the sends of its thread for too long.
+const SMALL_REQUEST_BYTES: f64 = 65_536.0;
 const THREADS_MAX: f64 = 64.0;
 
 /// A load, in units per second.
@@ -22,22 +26,30 @@ pub(super) struct Work {
     records: f64,
     bytes: f64,
     codec: Codec,
-    has_samples: bool,
+    is_compressible: bool,
 }
 
 impl Work {
-    /// That of so many `producers`, each of which fills `open_batches` at a time.
-    pub(super) fn of(need: &Need, producers: u32, open_batches: u32) -> Work {
+    /// That of so many `producers`.
+    pub(super) fn of(record: &Record, need: &Need, producers: u32) -> Work {
+        let is_sticky = record.settings.get("partitioner").is_none_or(|name| name == "sticky");
+        let open_batches = if is_sticky { 1 } else { record.partitions() };
+        // Java sends a request to each broker, and librdkafka to each partition.
+        let destinations = match need.setup.producers.client {
+            Client::Java => record.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers),
+            Client::Librdkafka => open_batches,
+        };
         let records = need.records_per_s() as f64;
-        let lingered = f64::from(producers) / need.linger().as_secs_f64();
-        let requests = lingered.max(need.batches_per_s()).min(records);
+        let lingers = f64::from(producers) / need.linger().as_secs_f64();
+        let per_s = |each: u32| (lingers * f64::from(each)).max(need.batches_per_s()).min(records);
         Work {
-            requests,
-            batches: (lingered * f64::from(open_batches)).max(requests).min(records),
+            requests: per_s(open_batches.min(destinations)),
+            batches: per_s(open_batches),
             records,
             bytes: need.bytes_per_s,
             codec: need.setup.producers.compression,
-            has_samples: need.setup.producers.payload_file.is_some(),
+            is_compressible: need.setup.producers.payload_file.is_some()
+                || record.settings.contains_key("compressibility"),
         }
     }
 
@@ -51,6 +63,7 @@ impl Work {
     /// Whether one thread has the time to consume it too, which takes no longer than to send it.
     pub(super) fn leaves_time_to_consume(self) -> bool {
         2.0 * self.sending_cpus() / BUSY_SHARE + self.bytes * self.compressing_s() <= 1.0
+            && self.bytes <= SMALL_REQUEST_BYTES * self.requests
     }
 
     fn sending_cpus(self) -> f64 {
@@ -65,7 +78,7 @@ impl Work {
         match self.codec {
             Codec::None => 0.0,
             // Every codec soon gives up on random values.
-            _ if !self.has_samples => 2e-9,
+            _ if !self.is_compressible => 2e-9,
             Codec::Lz4 | Codec::Snappy => 6e-9,
             Codec::Zstd => 12e-9,
             Codec::Gzip => 40e-9,
@@ -76,6 +89,32 @@ impl Work {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::survey::system::System;
+    use crate::survey::tests::{blank_record, verdict};
+
+    #[test]
+    fn large_records_compressible_values_and_librdkafka_with_keys_are_no_light_load() {
+        let is_light = |change: fn(&mut Need), (key, value): (&str, &str)| {
+            let mut need = Need {
+                bytes_per_s: 30e6,
+                record_bytes: 1_000,
+                partitions: Some(100),
+                system: System::Existing,
+                ..verdict::need(100.0)
+            };
+            change(&mut need);
+            let mut record = Record { need: Some(need.clone()), ..blank_record() };
+            record.settings.insert(key.to_owned(), value.to_owned());
+            Work::of(&record, &need, 1).leaves_time_to_consume()
+        };
+        let (sticky, keys) = (("partitioner", "sticky"), ("partitioner", "key-random"));
+        let gzip = |need: &mut Need| need.setup.producers.compression = Codec::Gzip;
+        let librdkafka = |need: &mut Need| need.setup.producers.client = Client::Librdkafka;
+        assert!(is_light(gzip, sticky) && !is_light(gzip, ("compressibility", "0.5")));
+        assert!(is_light(librdkafka, sticky) && !is_light(librdkafka, keys));
+        assert!(is_light(|_| {}, keys));
+        assert!(!is_light(|need| need.record_bytes = 500_000, sticky));
+    }
 
     #[test]
     fn the_threads_grow_with_the_load_and_the_codec_up_to_the_cpus() {
@@ -91,7 +130,7 @@ mod tests {
         ] {
             let (batches, records) = (bytes / 16e3, bytes / 1e3);
             let work =
-                Work { requests: batches, batches, records, bytes, codec, has_samples: true };
+                Work { requests: batches, batches, records, bytes, codec, is_compressible: true };
             assert_eq!(work.threads(cpus), expected, "{work:?} on {cpus}");
             assert_eq!(work.leaves_time_to_consume(), bytes < 100e6);
         }

@@ -47,30 +47,21 @@ pub(super) fn size_threads(record: &mut Record, need: &Need, cpus: f64) -> Work 
     // The producers that the load needs do not depend on this machine.
     record.plan.driver_threads = 1;
     let producers = count(record, need).unwrap_or(1);
-    let is_sticky = record.settings.get("partitioner").is_none_or(|name| name == "sticky");
-    let work = Work::of(need, producers, if is_sticky { 1 } else { record.partitions() });
+    let work = Work::of(record, need, producers);
     let most = record.cluster.as_ref().and_then(|cluster| cluster.threads_max);
     record.plan.driver_threads = work.threads(cpus.min(most.unwrap_or(u32::MAX).into()));
     work
 }
 
 /// Keeps a result with threads from [`size_threads`] in the series of `by_cores`, the number that the
-/// machine's cores alone give. The loads of a search differ in their threads, so all or none are marked:
-/// all if they may have fewer, which alone could lower a capacity.
-pub(super) fn continue_unsized_series(
-    record: &Record,
-    by_cores: u8,
-    is_search: bool,
-    result: &mut RunResult,
-) {
+/// machine's cores alone give. Every such result is marked: its consumers may have changed threads, and
+/// a mark that depended on the round trip would excuse a slower cluster.
+pub(super) fn continue_unsized_series(record: &Record, by_cores: u8, result: &mut RunResult) {
     let Some(need) = &record.need else { return };
     let mut usual = record.clone();
     usual.plan.driver_threads = by_cores;
     let producers = count(&usual, need).unwrap_or(1);
-    let differs = result.continue_series_of_unsized_threads(producers.min(by_cores.into()));
-    if (is_search && by_cores > 1) || (!is_search && differs) {
-        result.mark_sized_threads();
-    }
+    result.continue_series_of_unsized_threads(producers.min(by_cores.into()));
     continue_series(&usual, result);
 }
 

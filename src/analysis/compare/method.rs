@@ -174,15 +174,13 @@ mod tests {
             json!({ "factor": REUSED_BODIES, "asked": "", "verdict": "confirmed", "detail": "" });
         reused.cells[0].observed.push(serde_json::from_value(mark).unwrap());
         sized.workload.load.insert("threads".to_owned(), json!(4));
-        assert!(sized.continue_series_of_unsized_threads(1));
-        sized.mark_sized_threads();
-        assert!(!same.continue_series_of_unsized_threads(1));
-        let excused = Some(upgrade::Moved::Latencies);
-        for (new, expected) in [(&reused, excused), (&sized, excused), (&same, None)] {
+        sized.continue_series_of_unsized_threads(1);
+        same.continue_series_of_unsized_threads(1);
+        for new in [&reused, &sized, &same] {
             assert_eq!(obstacles(&base, new), obstacles(&base, &base));
             let moved =
                 |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
-            assert_eq!([&base, new].map(moved), [expected, None]);
+            assert_eq!([&base, new].map(moved), [Some(upgrade::Moved::Latencies), None]);
         }
     }
 

@@ -9,7 +9,7 @@ pub(crate) const RECORD_WINDOW: &str = "record_window";
 pub(crate) const APPLICATION_SETTINGS: &str = "producer_settings";
 /// The observation of a cell whose producers sent compressed bodies more than once.
 pub(crate) const REUSED_BODIES: &str = "compressed_bodies";
-/// The observation of a cell whose load gave it other threads than its machine's cores alone would.
+/// The observation of a cell whose threads follow from its load, and not from its machine's cores alone.
 pub(crate) const SIZED_THREADS: &str = "sized_threads";
 
 impl RunResult {

@@ -88,18 +88,13 @@ impl RunResult {
         self.environment[SERIES_SETTINGS]["threads"] = threads.into();
     }
 
-    /// Keeps a result whose threads were sized to its load in the series of so many `threads`. Returns
-    /// whether its own differ.
-    pub(crate) fn continue_series_of_unsized_threads(&mut self, threads: u32) -> bool {
-        let differs = self.workload.load.get("threads").is_some_and(|own| *own != threads);
-        if differs {
+    /// Keeps a result whose threads were sized to its load in the series of so many `threads`, and
+    /// marks the change of method.
+    pub(crate) fn continue_series_of_unsized_threads(&mut self, threads: u32) {
+        let Some(own) = self.workload.load.get("threads") else { return };
+        if *own != threads {
             self.environment[SERIES_SETTINGS]["threads"] = threads.into();
         }
-        differs
-    }
-
-    pub(crate) fn mark_sized_threads(&mut self) {
-        let Some(own) = self.workload.load.get("threads") else { return };
         for cell in &mut self.cells {
             cell.observed.push(Observation::confirmed(
                 SIZED_THREADS,

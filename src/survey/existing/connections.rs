@@ -92,17 +92,23 @@ impl Clients {
         self.connections() * SPARE_DIVISOR / (SPARE_DIVISOR - 1)
     }
 
-    /// As [`Clients::within`]. Threads take connections too, but give way only after the producers that
-    /// they can spare.
+    /// As [`Clients::within`]. Threads take connections too, but no more than a quarter of the
+    /// producers' and consumers', without which they would have no work.
     pub(super) fn within_threads(
         self,
         limit: ConnectionLimit,
         producers_min: u32,
         threads_min: u32,
     ) -> Option<Clients> {
-        (threads_min..=self.threads).rev().find_map(|threads| {
-            Clients { threads, ..self }.within(limit, producers_min.max(threads))
-        })
+        let fitted = |threads, least: u32| {
+            Clients { threads, ..self }.within(limit, least.max(producers_min).max(threads))
+        };
+        let most = fitted(threads_min, 1)?;
+        let kept = |count: u32| count - count / 4;
+        (threads_min..=self.threads)
+            .rev()
+            .filter_map(|threads| fitted(threads, kept(most.producers)))
+            .find(|clients| clients.consumers >= kept(most.consumers))
     }
 
     /// The most of these clients that fit `limit`, with no fewer than `producers_min`.
@@ -198,7 +204,7 @@ mod tests {
             )?;
             Some((fitted.producers, fitted.threads))
         };
-        assert_eq!(threaded(32, 1, 1), Some((4, 4)));
+        assert_eq!(threaded(32, 1, 1), Some((8, 3)));
         assert_eq!(threaded(32, 16, 1), Some((16, 1)));
         assert_eq!(threaded(32, 16, 4), None);
         assert_eq!(

@@ -204,12 +204,7 @@ impl PlannedVerdict {
             let planned_bytes = f64::from(self.record.replicas()) * self.copy_bytes_per_s * load_s;
             self.record.written_bytes = self.overload.map(|_| planned_bytes as u64);
             match self.threads_by_cores {
-                Some(threads) => producers::continue_unsized_series(
-                    &self.record,
-                    threads,
-                    self.overload.is_some(),
-                    result,
-                ),
+                Some(threads) => producers::continue_unsized_series(&self.record, threads, result),
                 None => producers::continue_series(&self.record, result),
             }
             // A share meets the load of the others, so it continues no series of a lone run.
