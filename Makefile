@@ -156,7 +156,7 @@ target/seaweedfs/bin/weed:
 model-check: experiment-model
 	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
 
-# measure and replace the published figures, in 90 minutes; resumes; ONLY="NAME...", QUICK=1
+# measure and replace the published figures, in about 100 minutes; resumes; ONLY="NAME...", QUICK=1
 results: build kafka $(WEED)
 	$(MEASURE) $(ONLY)
 
