@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
@@ -28,6 +28,9 @@ QUORUM_PORT, NEAR_PORT, FAR_PORT = 9_000, 9_100, 9_200
 PARTITIONS, TURN_S, RECORD_BYTES = 6, 4, 400
 # A heap or a metaspace that has to grow causes a full collection.
 JVM = [*JAVA, "-Xms320m", "-XX:MetaspaceSize=256m", "-XX:-UsePerfData"]
+# With small heaps, three brokers collect garbage for almost 1 % of the time, so that chance decides
+# whether a turn's p99 is such a pause.
+LARGE_HEAP = ["-Xms2400m", "-Xmx2400m", "-Xmn2g", "-XX:+AlwaysPreTouch"]
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 # Three brokers and the producers then leave two CPUs mostly idle.
 REQUESTS_PER_S_MAX = 200
@@ -76,7 +79,7 @@ class Cluster:
     and at `far` over `distance`, in a network namespace of their own."""
 
     def __init__(
-        self, harness: Harness, data: Path, size: int, cleanup: ExitStack
+        self, harness: Harness, data: Path, size: int, cleanup: ExitStack, heap: Sequence[str] = ()
     ) -> None:
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(dir=data)))
         self.distance = Distance(cleanup)
@@ -102,7 +105,7 @@ class Cluster:
             ]
             file.write_text("\n".join(lines))
             tool("kafka.tools.StorageTool", f"format -t {CLUSTER_ID} -c {file}")
-            command = [*JVM, "-cp", f"{JARS}/*", "kafka.Kafka", str(file)]
+            command = [*JVM, *heap, "-cp", f"{JARS}/*", "kafka.Kafka", str(file)]
             cleanup.callback(
                 cleanup.enter_context(
                     subprocess.Popen(command, stdout=subprocess.DEVNULL)
@@ -323,7 +326,7 @@ def compare(clients: Clients, settings: list[Setting]) -> Iterator[Row]:
 def check(harness: Harness) -> Iterator[Row]:
     settings = draw_settings(harness.random)
     with ExitStack() as cleanup:
-        clients = Clients(harness, Cluster(harness, harness.data, 3, cleanup), cleanup)
+        clients = Clients(harness, Cluster(harness, harness.data, 3, cleanup, LARGE_HEAP), cleanup)
         for codec in CODECS:
             warming = Factors("java", True, "all", 0, 16 << 10, 0, True, codec)
             clients.control(Setting(warming, 4, 2_000), 2)
