@@ -70,7 +70,7 @@ fn shares_keep_to_their_topics_or_partitions_and_are_judged_together() {
     thread::scope(|scope| {
         for (load, index) in loads.into_iter().flat_map(|load| [(load, 0), (load, 1)]) {
             let words = format!(
-                "--need 61/s --producers 3 --batch-size 2KiB --budget 16s {load} --share {index}/2 --start-at {start}"
+                "--need 61/s --producers 3 --batch-size 8KiB --budget 16s {load} --share {index}/2 --start-at {start}"
             );
             scope.spawn(move || {
                 let ended = drive(path, bootstrap, &words);
