@@ -62,7 +62,7 @@ pub(super) struct Labels {
     awaited: BTreeMap<u64, (Label, Option<Offset>)>,
     by_body: BTreeSet<(Key, u64)>,
     is_used: bool,
-    /// Whether the latest batch came back with the timestamp that it was sent with.
+    /// Whether batches come back with the base timestamp that they were sent with.
     keeps_timestamps: bool,
 }
 
@@ -109,9 +109,12 @@ impl Labels {
         let by_bytes = self.best_match(Key::Checksum(checksum(&batch[HEADER_BYTES..])), header);
         let first_sequence = by_bytes.or_else(by_mark)?;
         let label = self.remove(first_sequence)?;
-        // A broker that sets the timestamp often does so within the same millisecond.
-        self.keeps_timestamps =
-            !header.has_log_append_time() && label.timestamp_ms == header.base_timestamp_ms;
+        // A broker that sets both timestamps often does so in the millisecond of the send, so a match
+        // then proves nothing.
+        let may_be_rewritten =
+            header.has_log_append_time() && header.base_timestamp_ms == header.max_timestamp_ms;
+        let matches = label.timestamp_ms == header.base_timestamp_ms;
+        self.keeps_timestamps = matches && (self.keeps_timestamps || !may_be_rewritten);
         Some(label)
     }
 
@@ -154,6 +157,7 @@ mod tests {
 
     const SEED: u64 = 5;
     const BODY: u64 = 77;
+    const LOG_APPEND_TIME: i16 = 1 << 3;
 
     fn batch(seed: u64, codec: Compression) -> Bytes {
         let mut builder = BatchBuilder::default();
@@ -213,12 +217,25 @@ mod tests {
     fn a_log_append_time_that_matched_by_chance_is_not_expected_to_match_again() {
         let (mut labels, batch) = (awaited(), batch(SEED, Compression::Lz4));
         let mut header = record::parse_batch(&batch).unwrap();
-        header.attributes |= 1 << 3;
+        header.attributes |= LOG_APPEND_TIME;
         let taken = [10, 41].map(|base_timestamp_ms| {
-            let header = BatchHeader { base_timestamp_ms, ..header };
+            let header =
+                BatchHeader { base_timestamp_ms, max_timestamp_ms: base_timestamp_ms, ..header };
             Some(labels.take(&header, &batch, SEED)?.first_sequence)
         });
         assert_eq!(taken, [Some(1), Some(4)]);
+    }
+
+    #[test]
+    fn a_duplicate_takes_no_label_where_only_the_largest_timestamp_is_the_brokers() {
+        let (mut labels, batch) = (awaited(), batch(SEED, Compression::Lz4));
+        let mut header = record::parse_batch(&batch).unwrap();
+        header.attributes |= LOG_APPEND_TIME;
+        let taken = [(10, 11), (30, 30), (30, 35)].map(|(base_timestamp_ms, max_timestamp_ms)| {
+            let header = BatchHeader { base_timestamp_ms, max_timestamp_ms, ..header };
+            Some(labels.take(&header, &batch, SEED)?.first_sequence)
+        });
+        assert_eq!(taken, [Some(1), Some(3), None]);
     }
 
     #[test]
