@@ -4,7 +4,6 @@
 //! JSON samples, and no benchmark checks them.
 
 use super::need::Need;
-use super::plan::REPLICAS;
 use super::stored::Record;
 use crate::config::workload::{Client, Codec};
 
@@ -36,7 +35,7 @@ impl Work {
         let open_batches = if is_sticky { 1 } else { record.partitions() };
         // Java sends a request to each broker, and librdkafka to each partition.
         let destinations = match need.setup.producers.client {
-            Client::Java => record.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers),
+            Client::Java => record.brokers(),
             Client::Librdkafka => open_batches,
         };
         let records = need.records_per_s() as f64;
@@ -49,7 +48,7 @@ impl Work {
             bytes: need.bytes_per_s,
             codec: need.setup.producers.compression,
             is_compressible: need.setup.producers.payload_file.is_some()
-                || record.settings.contains_key("compressibility"),
+                || record.settings.get("compressibility").is_some_and(|it| it.parse() != Ok(0.0)),
         }
     }
 
@@ -111,6 +110,7 @@ mod tests {
         let gzip = |need: &mut Need| need.setup.producers.compression = Codec::Gzip;
         let librdkafka = |need: &mut Need| need.setup.producers.client = Client::Librdkafka;
         assert!(is_light(gzip, sticky) && !is_light(gzip, ("compressibility", "0.5")));
+        assert!(is_light(gzip, ("compressibility", "0")));
         assert!(is_light(librdkafka, sticky) && !is_light(librdkafka, keys));
         assert!(is_light(|_| {}, keys));
         assert!(!is_light(|need| need.record_bytes = 500_000, sticky));

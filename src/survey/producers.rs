@@ -2,7 +2,6 @@
 
 use super::generator::Work;
 use super::need::Need;
-use super::plan::REPLICAS;
 use super::questions::counted;
 use super::settings;
 use super::shares::Share;
@@ -86,7 +85,7 @@ pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
         linger_s: need.linger().as_secs_f64(),
         limit_s: need.limit_ms().map(|ms| ms / 1e3),
         partitions: record.loaded_partitions(),
-        brokers: record.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers),
+        brokers: record.brokers(),
         client_trip_s,
         replica_trip_s,
     };

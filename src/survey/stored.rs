@@ -229,6 +229,11 @@ impl Record {
         self.need.as_ref().map_or(System::Ackmark, |need| need.system)
     }
 
+    /// A cluster that the survey starts has one broker for each replica.
+    pub(super) fn brokers(&self) -> u32 {
+        self.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers)
+    }
+
     /// An existing cluster may have too few brokers for the usual number.
     pub(super) fn replicas(&self) -> u32 {
         self.cluster.as_ref().map_or(REPLICAS, |cluster| {

@@ -7,7 +7,6 @@ use crate::analysis::results::client_marks::RECORD_WINDOW;
 use crate::analysis::results::culprit::culprit;
 use crate::config::workload::PRODUCERS_MAX;
 use crate::kafka::types::SystemKind;
-use crate::survey::plan::REPLICAS;
 use crate::survey::producers::round_trips_s;
 
 /// Brokers with room take up to so many times as long as for their fastest request. Derived: a commit
@@ -38,8 +37,7 @@ impl FewProducers {
         let mut queued = if is_serial { setting("in_flight_max")? } else { 1.0 };
         if cell.observation(RECORD_WINDOW).is_some() {
             // Such a producer has about one batch of each partition in flight.
-            let brokers = record.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers);
-            queued = queued.min(record.partitions().div_ceil(brokers.max(1)).into());
+            queued = queued.min(record.partitions().div_ceil(record.brokers().max(1)).into());
         }
         let alone_ms = |ns: f64| trip_ms + (ns / 1e6 - trip_ms) / queued;
         let is_healthy = view.throttled_responses == 0

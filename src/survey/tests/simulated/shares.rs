@@ -107,6 +107,16 @@ fn shares_together_leave_a_quarter_of_the_free_connections() {
 }
 
 #[test]
+fn the_share_with_the_fewest_free_connections_limits_the_producers_of_the_whole() {
+    let mut shares = healthy(&need(6.0), 3);
+    for (survey, most) in shares.iter_mut().zip([None, Some(5), Some(8)]) {
+        cluster(survey).producers_max = most;
+    }
+    let mut whole = assert_whole(shares, Outcome::Holds, "from 3 shares");
+    assert_eq!(cluster(&mut whole).producers_max, Some(15));
+}
+
+#[test]
 fn the_merged_histogram_decides_and_not_the_worst_share() {
     for (late_records, outcome, p99_ms) in
         [(1_500, Outcome::Holds, 10), (6_000, Outcome::Fails, 300)]
