@@ -146,6 +146,7 @@ mod tests {
     fn the_corrected_loads_of_librdkafka_and_of_applications_are_excused_once() {
         let mut base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
         base.workload.load.insert("client".to_owned(), json!("java"));
+        base.workload.load.insert("threads".to_owned(), json!(1));
         base.mark_producer_file();
         let (mut windowed, mut reread) = (base.clone(), base.clone());
         let window =
@@ -154,7 +155,10 @@ mod tests {
         reread.workload.load.insert("in_flight_max".to_owned(), json!(1));
         assert_ne!(obstacles(&upgrade::aligned(&base, &reread), &reread), obstacles(&base, &base));
         reread.mark_application_settings();
-        for new in [&windowed, &reread] {
+        let mut also_sized = reread.clone();
+        also_sized.continue_series_of_unsized_threads(1);
+        assert!(also_sized.cells[0].observation(SIZED_THREADS).is_some());
+        for new in [&windowed, &reread, &also_sized] {
             assert_eq!(obstacles(&upgrade::aligned(&base, new), new), obstacles(&base, &base));
             let moved =
                 |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);

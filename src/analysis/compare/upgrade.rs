@@ -37,8 +37,8 @@ const OF_FILE: [&str; 16] = [
 /// The settings that follow from how a payload file is read.
 const OF_PAYLOAD: [&str; 1] = ["payload_file"];
 
-/// The figures that a change of the load can move.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The figures that a change of the load can move. Of several changes, the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Moved {
     /// The rate is the one that was asked for.
     Latencies,
@@ -55,10 +55,12 @@ pub(crate) fn moved(before: &str, after: &str, knew_linger_scope: bool) -> Optio
     } else if has_gained(RECORDS) {
         // A smaller window may no longer carry the rate.
         Some(Moved::All)
-    } else if [PRODUCERS, CLIENT, LINGER, BODIES, THREADS].into_iter().any(has_gained) {
+    } else if [PRODUCERS, CLIENT, LINGER].into_iter().any(has_gained) {
         Some(Moved::Latencies)
+    } else if has_gained(BROKER_LINGER) && !knew_linger_scope {
+        Some(Moved::All)
     } else {
-        (has_gained(BROKER_LINGER) && !knew_linger_scope).then_some(Moved::All)
+        [BODIES, THREADS].into_iter().any(has_gained).then_some(Moved::Latencies)
     }
 }
 
@@ -66,7 +68,7 @@ pub(crate) fn moved(before: &str, after: &str, knew_linger_scope: bool) -> Optio
 pub(crate) fn moved_since(base: &RunResult, before: &Cell, after: &Cell) -> Option<Moved> {
     let [before, after] = [before, after].map(|cell| method::of(cell).unwrap_or_default());
     let moved = moved(&before, &after, base.workload.load.contains_key("linger_scope"));
-    moved.or(reads_application_anew([Some(before), Some(after)]).then_some(Moved::All))
+    moved.max(reads_application_anew([Some(before), Some(after)]).then_some(Moved::All))
 }
 
 /// The part of `method` that names the client, which is all that a capacity's loads have in common.

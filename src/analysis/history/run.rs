@@ -142,7 +142,7 @@ impl Run {
         let is_of_application =
             upgrade::reads_application_anew([before, cell].map(|it| it.method.clone()));
         let by_reading = if is_of_application { Moved::All } else { Moved::Latencies };
-        match moved.or(is_reread.then_some(by_reading)) {
+        match moved.max(is_reread.then_some(by_reading)) {
             Some(Moved::Latencies) => {
                 !figure.bigger_is_better || self.entry.workload == CAPACITY_WORKLOAD
             }
