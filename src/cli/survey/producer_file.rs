@@ -97,11 +97,10 @@ pub(super) struct ProducerFile {
 }
 
 impl ProducerFile {
-    /// `own` overrides the settings of the `login`'s file. A log takes none of those, and a framework's
-    /// file only those of another, as a connector does of its worker.
+    /// `own` overrides the settings of the `login`'s file. A log takes none of those, since it
+    /// has every setting that is in effect.
     pub(super) fn new(login: ClientFile, own: ClientFile) -> ProducerFile {
-        let inherits = own.application.is_none() || (login.application.is_some() && !own.is_log());
-        let mut settings = if inherits { login.settings } else { BTreeMap::new() };
+        let mut settings = if own.is_log() { BTreeMap::new() } else { login.settings };
         for (name, setting) in own.settings {
             if !setting.is_default() || !settings.contains_key(&name) {
                 settings.insert(name, setting);
@@ -462,6 +461,19 @@ pub(super) mod tests {
             own,
         );
         assert!(file.is(IN_FLIGHT, "3") && file.is(ACKS, "1"));
+    }
+
+    #[test]
+    fn the_file_of_a_framework_inherits_from_a_plain_login() {
+        let login =
+            ClientFile { settings: settings("acks=1 linger.ms=3"), ..ClientFile::default() };
+        let own = ClientFile {
+            settings: settings("linger.ms=7"),
+            application: Some(Application::default()),
+            ..ClientFile::default()
+        };
+        let file = ProducerFile::new(login, own);
+        assert!(file.is(ACKS, "1") && file.is(LINGER, "7"));
     }
 
     #[test]

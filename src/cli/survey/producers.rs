@@ -118,7 +118,9 @@ impl ProducerFlags {
         }
         let producers =
             Producers { compression: wishes.codec.unwrap_or_default(), ..wishes.producers };
-        file.notes.iter().chain(&few_samples(&producers)).for_each(|note| say(note));
+        file.notes.extend(few_samples(&producers));
+        file.notes.extend(packed_samples(&producers));
+        file.notes.iter().for_each(|note| say(note));
         let setup = Setup { producers, flushing: None, unapplied: file.unapplied };
         Ok(Described { acks: wishes.acks.unwrap_or("all"), linger: wishes.linger, setup })
     }
@@ -146,6 +148,16 @@ fn few_samples(producers: &Producers) -> Option<String> {
         "--payload-file: records will repeat within a full batch, which flatters compression"
             .to_owned()
     })
+}
+
+fn packed_samples(producers: &Producers) -> Option<String> {
+    let samples = producers.samples.as_ref().filter(|samples| samples.packed_count > 0)?;
+    Some(format!(
+        "--payload-file: compressed files ({} of {}) are sent as they are; unpack them unless your \
+         application sends them compressed",
+        samples.packed_count,
+        samples.count()
+    ))
 }
 
 fn batch_bytes(text: &str) -> Result<u64, String> {

@@ -20,13 +20,13 @@ const CONTAINERS: [(&[u8], &str); 7] = [
     (b"\xfd7zXZ", "compressed with xz"),
     (b"BZh91AY", "compressed with bzip2"),
 ];
-/// The endings of files that hold no single record as it is sent.
+/// The endings of compressed files that are not unpacked.
 const PACKED: [&str; 6] = ["bz2", "lz4", "tgz", "xz", "zip", "zst"];
 const ALLOWED: &str = "must be lines of text or JSON documents, plain or in gzip, or a directory with a file for each record";
 
 pub(super) fn read(path: &Path) -> Result<Samples, String> {
     if path.is_dir() {
-        return Samples::of("file", &mut read_directory(path)?.iter().map(Vec::as_slice));
+        return read_directory(path);
     }
     parse(File::open(path).and_then(|file| unpacked(file, Samples::BYTES_MAX)).map_err(unreadable)?)
 }
@@ -52,37 +52,38 @@ fn unpacked(mut file: File, limit: usize) -> io::Result<Vec<u8>> {
 }
 
 /// Hidden files are left out.
-fn read_directory(directory: &Path) -> Result<Vec<Vec<u8>>, String> {
+fn read_directory(directory: &Path) -> Result<Samples, String> {
     let mut entries: Vec<_> =
         fs::read_dir(directory).and_then(Iterator::collect).map_err(unreadable)?;
     entries.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
     entries.sort_by_key(fs::DirEntry::file_name);
     let mut values = Vec::new();
     let mut total_bytes = 0;
+    let mut packed_count = 0;
     for path in entries.iter().map(fs::DirEntry::path) {
         let value = read_record(&path).map_err(|why| format!("{} {why}", path.display()))?;
         total_bytes += value.len();
         if total_bytes > Samples::BYTES_MAX {
             break;
         }
+        packed_count += usize::from(has_ending(&path, &PACKED));
         values.push(value);
     }
-    Ok(values)
+    let mut samples = Samples::of("file", &mut values.iter().map(Vec::as_slice))?;
+    samples.packed_count = packed_count;
+    Ok(samples)
+}
+
+fn has_ending(path: &Path, endings: &[&str]) -> bool {
+    path.extension().is_some_and(|own| endings.iter().any(|it| own.eq_ignore_ascii_case(it)))
 }
 
 /// Only its name tells a packed file from a record that its application has compressed.
 fn read_record(path: &Path) -> Result<Vec<u8>, String> {
-    let has_ending =
-        |ending: &str| path.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending));
     if !path.is_file() {
         return Err("must be a file with one record".to_owned());
     }
-    if PACKED.into_iter().any(has_ending) {
-        return Err(
-            "must be plain or in gzip; rename it if it is a record as it is sent".to_owned()
-        );
-    }
-    let is_gzip = has_ending("gz") || has_ending("gzip");
+    let is_gzip = has_ending(path, &["gz", "gzip"]);
     let read = if is_gzip { unpacked } else { at_most };
 
     let value = File::open(path)
@@ -276,19 +277,18 @@ mod tests {
     }
 
     #[test]
-    fn each_file_of_a_directory_is_unpacked_or_refused_by_name() {
+    fn only_the_gzip_files_of_a_directory_are_unpacked() {
         let directory = tempfile::tempdir().unwrap();
         let create = |name: &str| File::create(directory.path().join(name)).unwrap();
         let mut gzip = flate2::write::GzEncoder::new(create("a.gz"), flate2::Compression::fast());
         gzip.write_all(&[7; 999]).unwrap();
         gzip.finish().unwrap();
         assert_eq!(read(directory.path()).unwrap().value(0), [7; 999]);
-        for (name, bytes, words) in
-            [("c", 65 << 20, "/c is too large"), ("b.zst", 99, "/b.zst must")]
-        {
-            create(name).set_len(bytes).unwrap();
-            assert!(read(directory.path()).unwrap_err().contains(words), "{words}");
-        }
+        create("b.zst").write_all(&[8; 99]).unwrap();
+        let samples = read(directory.path()).unwrap();
+        assert_eq!((samples.value(1), samples.packed_count), (&[8; 99][..], 1));
+        create("c").set_len(65 << 20).unwrap();
+        assert!(read(directory.path()).unwrap_err().contains("/c is too large"));
     }
 
     #[test]

@@ -16,6 +16,8 @@ pub struct Samples {
     digest: u64,
     /// It counts equal values once.
     pub(crate) distinct_bytes: usize,
+    /// So many values are files with the name of an archive that were not unpacked.
+    pub(crate) packed_count: usize,
 }
 
 impl Samples {
@@ -48,7 +50,8 @@ impl Samples {
             joined.extend_from_slice(value);
             bounds.push(joined.len());
         }
-        let samples = Samples { joined, bounds, unit, digest: 0, distinct_bytes: 0 };
+        let samples =
+            Samples { joined, bounds, unit, digest: 0, distinct_bytes: 0, packed_count: 0 };
         match samples.mean_bytes() as u64 {
             0 => Err(format!("must have a record's value on each {unit}, but is empty")),
             mean @ 1..RECORD_BYTES_MIN => {
