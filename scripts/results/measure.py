@@ -42,6 +42,7 @@ from stored import (
 STATUS = "exit-status"
 SURVEY_FOLDER = "survey"
 INTERRUPTED = 130
+RUN_BENCHMARK = (sys.executable, str(ROOT / "scripts/results/run_benchmark.py"))
 S3 = "experiments/s3"
 BROWSER_FLAGS = (
     "--headless=new",
@@ -143,14 +144,14 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
     if options.quick:
         command += ["--rounds=1", "--seconds=8" if is_storage else "--milliseconds=500"]
     with tempfile.TemporaryFile("w+") as printed, chdir(ROOT):
-        status = call(command, environ | variables, printed)
+        status = call([*RUN_BENCHMARK, *command], environ | variables, printed)
         printed.seek(0)
         text = printed.read()
     print(text)
     # Status 1 is a missed or undecided target, which is a result.
     has_figures = figure_lines(text) if is_storage else text.strip()
     if status not in (0, 1) or not has_figures:
-        raise NotMeasured(f"{' '.join(command)} gave no figure (status {status})")
+        raise NotMeasured(f"{' '.join(command)} gave no complete table (status {status})")
     store_output(out, " ".join(step.command), re.sub(r"; results in .*", "", text))
     return status
 

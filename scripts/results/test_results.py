@@ -215,6 +215,17 @@ class Results(unittest.TestCase):
         self.assertEqual("".join(it.args[0].name[-1] for it in run.call_args_list), "abcdcd")
         self.assertEqual(failures, ["experiments/b: kept, but its run ended with status 6"])
 
+    def test_the_table_of_a_miss_is_kept_and_that_of_a_failed_benchmark_is_not(self) -> None:
+        options = argparse.Namespace(data=self.folder, kafka=self.folder, quick=False)
+        endings = {"missed": "SystemExit(1)", "refused": "SystemExit('no')", "crashed": "KeyError"}
+        for name, ending in endings.items():
+            benchmark = self.folder / f"{name}.py"
+            benchmark.write_text(f"print('first row')\nraise {ending}\n")
+            step = plan.Step(f"experiments/{name}", 1, command=(str(benchmark),))
+            measure.measure([step], options, self.folder)
+        kept = [file.parent.name for file in self.folder.rglob(OUTPUT)]
+        self.assertEqual(kept, ["missed"])
+
     def test_only_a_clean_build_of_the_commit_is_measured(self) -> None:
         with patch("measure.output", side_effect=["", "abc", "ackmark (abc)"]):
             self.assertEqual(measure.clean_commit(), "abc")
