@@ -28,9 +28,9 @@ QUORUM_PORT, NEAR_PORT, FAR_PORT = 9_000, 9_100, 9_200
 PARTITIONS, TURN_S, RECORD_BYTES = 6, 4, 400
 # A heap or a metaspace that has to grow causes a full collection.
 JVM = [*JAVA, "-Xms320m", "-XX:MetaspaceSize=256m", "-XX:-UsePerfData"]
-# With small heaps, three brokers collect garbage for almost 1 % of the time, so that chance decides
-# whether a turn's p99 is such a pause.
-LARGE_HEAP = ["-Xms2400m", "-Xmx2400m", "-Xmn2g", "-XX:+AlwaysPreTouch"]
+# With small heaps, three brokers collect garbage for 1 % of the time, so that chance decides whether
+# a turn's p99 is such a pause. This one holds the garbage of a setting, and is emptied before each.
+LARGE_HEAP = ["-Xms800m", "-Xmx800m", "-Xmn600m", "-XX:+AlwaysPreTouch"]
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 # Three brokers and the producers then leave two CPUs mostly idle.
 REQUESTS_PER_S_MAX = 200
@@ -84,6 +84,7 @@ class Cluster:
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(dir=data)))
         self.distance = Distance(cleanup)
         self.far, self.near = f"{REMOTE}:{FAR_PORT}", f"127.0.0.1:{NEAR_PORT}"
+        self.brokers: list[subprocess.Popen[bytes]] = []
         voter = f"127.0.0.1:{QUORUM_PORT}"
         for node in range(size):
             near, port = f"127.0.0.1:{NEAR_PORT + node}", FAR_PORT + node
@@ -106,11 +107,9 @@ class Cluster:
             file.write_text("\n".join(lines))
             tool("kafka.tools.StorageTool", f"format -t {CLUSTER_ID} -c {file}")
             command = [*JVM, *heap, "-cp", f"{JARS}/*", "kafka.Kafka", str(file)]
-            cleanup.callback(
-                cleanup.enter_context(
-                    subprocess.Popen(command, stdout=subprocess.DEVNULL)
-                ).kill
-            )
+            broker = cleanup.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL))
+            cleanup.callback(broker.kill)
+            self.brokers.append(broker)
         listing = [
             harness.ackmark,
             "drive",
@@ -129,6 +128,10 @@ class Cluster:
             if time.monotonic() > deadline:
                 sys.exit("Kafka did not start")
             time.sleep(0.5)
+
+    def collect_garbage(self) -> None:
+        for broker in self.brokers:
+            subprocess.check_output(["jcmd", str(broker.pid), "GC.run"])
 
 
 class Clients:
@@ -306,6 +309,7 @@ def compare(clients: Clients, settings: list[Setting]) -> Iterator[Row]:
     enough = math.ceil(AGREEING_SHARE * len(settings))
     agreeing = flattered = 0
     for index, setting in enumerate(settings):
+        clients.kafka.collect_garbage()
         first, ours, second = (
             clients.control(setting),
             clients.ours(setting),
