@@ -37,7 +37,7 @@ const OF_FILE: [&str; 16] = [
 /// The settings that follow from how a payload file is read.
 const OF_PAYLOAD: [&str; 1] = ["payload_file"];
 
-/// The figures that a change of the load can move. Of several changes, the greatest counts.
+/// The figures that a change of the load can move. A later variant includes the earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Moved {
     /// The rate is the one that was asked for.
@@ -56,6 +56,7 @@ pub(crate) fn moved(before: &str, after: &str, knew_linger_scope: bool) -> Optio
         // A smaller window may no longer carry the rate.
         Some(Moved::All)
     } else if [PRODUCERS, CLIENT, LINGER].into_iter().any(has_gained) {
+        // These loads have a fixed rate, which the scope of the linger does not move either.
         Some(Moved::Latencies)
     } else if has_gained(BROKER_LINGER) && !knew_linger_scope {
         Some(Moved::All)

@@ -3,7 +3,7 @@
 //! A value that cannot be applied is named, and is no error, since the file may be given only for its
 //! login. Only an application's file that does not tell a value is refused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -90,6 +90,8 @@ pub(super) struct ProducerFile {
     pub(super) notes: Vec<String>,
     /// Whether the settings are those of a log or of a framework.
     pub(super) is_of_application: bool,
+    /// The settings that come from a plain login's file, to which no framework's rules apply.
+    plain_keys: BTreeSet<String>,
     /// Whether its file has keys like a producer's that the framework does not pass on.
     has_foreign_keys: bool,
     /// Why the load cannot be told.
@@ -101,8 +103,12 @@ impl ProducerFile {
     /// has every setting that is in effect.
     pub(super) fn new(login: ClientFile, own: ClientFile) -> ProducerFile {
         let mut settings = if own.is_log() { BTreeMap::new() } else { login.settings };
+        let is_login_plain = login.application.is_none();
+        let mut plain_keys =
+            BTreeSet::from_iter(settings.keys().filter(|_| is_login_plain).cloned());
         for (name, setting) in own.settings {
             if !setting.is_default() || !settings.contains_key(&name) {
+                plain_keys.remove(&name);
                 settings.insert(name, setting);
             }
         }
@@ -117,6 +123,7 @@ impl ProducerFile {
             unapplied,
             notes,
             is_of_application,
+            plain_keys,
             has_foreign_keys: !ignored.is_empty(),
             refusal,
         }
@@ -239,8 +246,10 @@ impl ProducerFile {
                     "a verdict has no transactions".to_owned()
                 }
                 None => match resembled(&name) {
-                    Some(known) if self.is_of_application && self.is(known, &value) => continue,
-                    Some(_) if self.is_of_application => {
+                    Some(known) if self.has_from_application(&name) && self.is(known, &value) => {
+                        continue;
+                    }
+                    Some(_) if self.has_from_application(&name) => {
                         self.has_foreign_keys = true;
                         NOT_PASSED_ON.to_owned()
                     }
@@ -268,6 +277,10 @@ impl ProducerFile {
             batch_bytes.map(|bytes| bytes.clamp(*BATCH_BYTES.start(), *BATCH_BYTES.end()));
     }
 
+    fn has_from_application(&self, name: &str) -> bool {
+        self.is_of_application && !self.plain_keys.contains(name)
+    }
+
     fn is(&self, name: &str, value: &str) -> bool {
         self.settings
             .get(name)
@@ -284,8 +297,8 @@ impl ProducerFile {
         let (None, Some(setting)) = (&wish, self.settings.get(name)) else { return false };
         let Setting { origin, value, doubt, default_of, .. } = setting;
         // Providers, Spring's expressions, Maven and templates each have their own placeholders.
-        let is_unresolved =
-            self.is_of_application && ["${", "#{", "@", "{{"].iter().any(|it| value.contains(it));
+        let is_unresolved = self.has_from_application(name)
+            && ["${", "#{", "@", "{{"].iter().any(|it| value.contains(it));
         if let Some(doubt) = doubt.as_deref().or(is_unresolved.then_some(UNRESOLVED)) {
             let flag = FLAGS.iter().find(|(key, _)| *key == name);
             let flag = flag.map(|(_, flag)| format!("pass {flag}, or ")).unwrap_or_default();
@@ -465,15 +478,20 @@ pub(super) mod tests {
 
     #[test]
     fn the_file_of_a_framework_inherits_from_a_plain_login() {
-        let login =
-            ClientFile { settings: settings("acks=1 linger.ms=3"), ..ClientFile::default() };
+        let login = ClientFile {
+            settings: settings("acks=1 linger.ms=3 batch.size=${SIZE}"),
+            ..ClientFile::default()
+        };
         let own = ClientFile {
             settings: settings("linger.ms=7"),
             application: Some(Application::default()),
             ..ClientFile::default()
         };
-        let file = ProducerFile::new(login, own);
-        assert!(file.is(ACKS, "1") && file.is(LINGER, "7"));
+        let mut file = ProducerFile::new(login, own);
+        let mut wishes = Wishes::default();
+        file.complete(&mut wishes);
+        assert_eq!((wishes.acks, wishes.linger), (Some("1"), Some(Duration::from_millis(7))));
+        assert_eq!((file.refusal, file.unapplied.len()), (None, 1));
     }
 
     #[test]
