@@ -150,7 +150,9 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
     print(text)
     # Status 1 is a missed or undecided target, which is a result.
     has_figures = figure_lines(text) if is_storage else text.strip()
-    if status not in (0, 1) or not has_figures:
+    # The storage benchmark reports a failed run in a line with the name of its row.
+    has_failed = is_storage and re.search(rf"(?m)^{step.command[1]} +- +not measured:", text)
+    if status not in (0, 1) or has_failed or not has_figures:
         raise NotMeasured(f"{' '.join(command)} gave no complete table (status {status})")
     store_output(out, " ".join(step.command), re.sub(r"; results in .*", "", text))
     return status

@@ -226,6 +226,18 @@ class Results(unittest.TestCase):
         kept = [file.parent.name for file in self.folder.rglob(OUTPUT)]
         self.assertEqual(kept, ["missed"])
 
+    def test_a_storage_row_that_fails_after_its_first_figure_is_not_kept(self) -> None:
+        bench = script("bench_storage.py")
+        first = str(bench["Figure"]("p99", 2.0, 1.5))
+        failure = bench["line"]("rolls", "-", "", "not measured: exit status 4")
+        options = argparse.Namespace(data=self.folder, kafka=self.folder, quick=False)
+        benchmark = self.folder / "benchmark.py"
+        step = plan.Step("storage/rolls", 1, command=(str(benchmark), "rolls"))
+        for text, is_kept in (f"{first}\n{failure}", False), (first, True):
+            benchmark.write_text(f"print({text!r})\nraise SystemExit(1)\n")
+            measure.measure([step], options, self.folder)
+            self.assertEqual((self.folder / step.name).exists(), is_kept)
+
     def test_only_a_clean_build_of_the_commit_is_measured(self) -> None:
         with patch("measure.output", side_effect=["", "abc", "ackmark (abc)"]):
             self.assertEqual(measure.clean_commit(), "abc")
