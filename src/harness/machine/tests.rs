@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use super::contamination::{HostSample, parse_cpu_line, parse_pressure, parse_throttled};
 use super::device::DeviceCounters;
-use super::filesystem::{kind_of, mount_of, parse_mount};
+use super::filesystem::kind_of;
 use super::kernel::preemption;
 use super::limits::{CpuQuota, Limit, cap_ipc_lock, cgroup_directories, parse_cpu_max, soft_limit};
 use super::process::Switches;
 use super::samples::Samples;
 use super::text::{chosen, list_count};
 use super::*;
+use crate::runtime::measure::mounts::{mount_of, parse_mount};
 
 const MOUNTS: &str = "\
 22 27 0:21 / /proc rw,relatime - proc proc rw

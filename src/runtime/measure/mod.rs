@@ -25,6 +25,7 @@ pub mod group;
 pub mod histogram;
 pub mod isr;
 pub(crate) mod machine;
+pub(crate) mod mounts;
 pub(crate) mod pages;
 pub(crate) mod periods;
 pub mod stage;

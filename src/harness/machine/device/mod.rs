@@ -1,6 +1,5 @@
 //! The block device behind a directory: its identity, its queue settings and its I/O counters.
 
-mod stack;
 pub(super) mod telemetry;
 #[cfg(test)]
 mod tests;
@@ -11,9 +10,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use self::stack::{Sysfs, file_name, members, whole_device};
-use super::filesystem::{MOUNTS, device_number};
+use super::filesystem::device_number;
 use super::text::{self, chosen};
+use crate::runtime::measure::block_device::stack::{Sysfs, file_name, members, whole_device};
+use crate::runtime::measure::mounts::{MOUNTS, mount_of};
 
 const WRITE_THROUGH: &str = "write through";
 const PARAVIRTUAL_DRIVERS: [&str; 6] =
@@ -281,7 +281,7 @@ fn device_node(directory: &Path) -> Option<PathBuf> {
 /// btrfs and others use anonymous numbers though the mount names a device.
 fn device_by_mount(directory: &Path) -> Option<PathBuf> {
     let mounts = text::read(MOUNTS)?;
-    let mount = super::filesystem::mount_of(&mounts, &directory.canonicalize().ok()?)?;
+    let mount = mount_of(&mounts, &directory.canonicalize().ok()?)?;
     Sysfs::mounted().by_source(&mount.source)
 }
 

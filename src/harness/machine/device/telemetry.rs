@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::stack::{Sysfs, file_name, whole_device};
 use super::{DeviceCounters, device_node};
 use crate::harness::machine::{system_calls, text};
+use crate::runtime::measure::block_device::stack::{Sysfs, file_name, whole_device};
 
 const SECTOR_BYTES: u64 = 512;
 // Zero-based fields of /sys/block/NAME/stat.

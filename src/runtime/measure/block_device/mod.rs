@@ -1,4 +1,7 @@
-//! Finds a block device in sysfs by its number.
+//! Finds block devices in sysfs.
+
+pub(crate) mod completions;
+pub(crate) mod stack;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -4,28 +4,25 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use crate::harness::machine::text;
-use crate::runtime::measure::block_device;
-
 /// A sysfs tree. Devices are given as their directories, with links resolved.
 #[derive(Clone, Copy)]
-pub(super) struct Sysfs<'a>(pub(super) &'a Path);
+pub(crate) struct Sysfs<'a>(pub(crate) &'a Path);
 
 impl Sysfs<'_> {
-    pub(super) fn mounted() -> Sysfs<'static> {
+    pub(crate) fn mounted() -> Sysfs<'static> {
         Sysfs(Path::new("/sys"))
     }
 
-    pub(super) fn by_name(self, name: &str) -> Option<PathBuf> {
+    pub(crate) fn by_name(self, name: &str) -> Option<PathBuf> {
         self.0.join("class/block").join(name).canonicalize().ok()
     }
 
-    pub(super) fn by_number(self, major: u32, minor: u32) -> Option<PathBuf> {
-        block_device::by_number(self.0, major, minor)
+    pub(crate) fn by_number(self, major: u32, minor: u32) -> Option<PathBuf> {
+        super::by_number(self.0, major, minor)
     }
 
     /// The device that a mount names. A container may lack the device file.
-    pub(super) fn by_source(self, source: &str) -> Option<PathBuf> {
+    pub(crate) fn by_source(self, source: &str) -> Option<PathBuf> {
         let name = source.strip_prefix("/dev/")?;
         let file = std::fs::metadata(source).ok().filter(|it| it.file_type().is_block_device());
         let by_file = file
@@ -34,14 +31,14 @@ impl Sysfs<'_> {
             Some(mapped) => self
                 .named(|name| name.starts_with("dm-"))
                 .into_iter()
-                .find(|node| text::read(node.join("dm/name")).as_deref() == Some(mapped)),
+                .find(|node| read(node.join("dm/name")).as_deref() == Some(mapped)),
             None => self.by_name(name),
         })
     }
 
     /// The devices that queue and count the requests of `whole`: itself or, for an NVMe multipath
     /// namespace `nvmeSnN`, its hidden paths `nvmeScCnN`.
-    pub(super) fn paths(self, whole: &Path) -> Vec<PathBuf> {
+    pub(crate) fn paths(self, whole: &Path) -> Vec<PathBuf> {
         let name = file_name(whole);
         let numbers = name.strip_prefix("nvme").and_then(|rest| rest.split_once('n'));
         let paths = numbers.map(|(subsystem, namespace)| {
@@ -52,7 +49,7 @@ impl Sysfs<'_> {
     }
 
     /// The bottom of the stack that begins at `whole`, each device once. `None` if one is missing.
-    pub(super) fn drives(self, whole: &Path) -> Option<BTreeSet<PathBuf>> {
+    pub(crate) fn drives(self, whole: &Path) -> Option<BTreeSet<PathBuf>> {
         let members = members(whole);
         if members.is_empty() {
             return Some(self.paths(whole).into_iter().collect());
@@ -64,20 +61,29 @@ impl Sysfs<'_> {
         Some(drives)
     }
 
-    pub(super) fn all_drives(self) -> Vec<PathBuf> {
+    /// Returns all devices of the btrfs file system that uses `node`, if there is one.
+    pub(super) fn btrfs_devices(self, node: &Path) -> Option<Vec<PathBuf>> {
+        let (root, name) = (self.0.join("fs/btrfs"), file_name(node));
+        let mut lists =
+            entries(&root).into_iter().map(|id| entries(&root.join(id).join("devices")));
+        let names = lists.find(|names| names.contains(&name))?;
+        names.iter().map(|name| self.by_name(name)).collect()
+    }
+
+    pub(crate) fn all_drives(self) -> Vec<PathBuf> {
         let names = entries(&self.0.join("block"));
         let drives = names.iter().filter_map(|name| self.drives(&self.by_name(name)?));
         Vec::from_iter(BTreeSet::from_iter(drives.flatten()))
     }
 
     /// `whole` and every device below it.
-    pub(super) fn layers(self, whole: &Path) -> Vec<PathBuf> {
+    pub(crate) fn layers(self, whole: &Path) -> Vec<PathBuf> {
         let below = self.below(whole).into_iter().flat_map(|member| self.layers(&member));
         below.chain([whole.to_owned()]).collect()
     }
 
     /// Descends from `whole` to the drives, or to a layer that may multiply what it is sent.
-    pub(super) fn lowest_volumes(self, whole: &Path) -> Vec<PathBuf> {
+    pub(crate) fn lowest_volumes(self, whole: &Path) -> Vec<PathBuf> {
         if !passes_writes_on(whole) {
             return self.paths(whole);
         }
@@ -100,23 +106,23 @@ impl Sysfs<'_> {
 /// Whether each byte that `whole` is sent reaches exactly one member. Only root can read a mapped
 /// device's table, but LVM builds its mirrors, pools and caches of several mapped devices.
 fn passes_writes_on(whole: &Path) -> bool {
-    if let Some(level) = text::read(whole.join("md/level")) {
+    if let Some(level) = read(whole.join("md/level")) {
         return level == "raid0" || level == "linear";
     }
-    let Some(uuid) = text::read(whole.join("dm/uuid")) else { return false };
+    let Some(uuid) = read(whole.join("dm/uuid")) else { return false };
     let members = members(whole);
     if members.len() == 1 {
         // These two are dm-integrity, which has a journal.
         return !uuid.starts_with("CRYPT-INTEGRITY") && !uuid.starts_with("CRYPT-SUBDEV");
     }
     let [chunk, stripe] = ["queue/minimum_io_size", "queue/optimal_io_size"]
-        .map(|file| text::read_number(whole.join(file)).unwrap_or(0));
+        .map(|file| read(whole.join(file)).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0));
     let is_striped = stripe > 0 && stripe == chunk * members.len() as u64;
     is_striped || uuid.starts_with("LVM-") && !members.iter().any(|name| name.starts_with("dm-"))
 }
 
 /// The device that contains `node`, and the partition's name if `node` is one.
-pub(super) fn whole_device(node: &Path) -> (PathBuf, Option<String>) {
+pub(crate) fn whole_device(node: &Path) -> (PathBuf, Option<String>) {
     match node.parent() {
         Some(parent) if node.join("partition").exists() => {
             (parent.to_owned(), Some(file_name(node)))
@@ -126,12 +132,17 @@ pub(super) fn whole_device(node: &Path) -> (PathBuf, Option<String>) {
 }
 
 /// Names of the devices directly below a mapped or RAID device.
-pub(super) fn members(whole: &Path) -> Vec<String> {
+pub(crate) fn members(whole: &Path) -> Vec<String> {
     entries(&whole.join("slaves"))
 }
 
-pub(super) fn file_name(path: &Path) -> String {
+pub(crate) fn file_name(path: &Path) -> String {
     path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
+}
+
+/// Returns the text of a small file without surrounding white space.
+pub(super) fn read(path: impl AsRef<Path>) -> Option<String> {
+    std::fs::read_to_string(path).ok().map(|text| text.trim().to_owned())
 }
 
 fn entries(directory: &Path) -> Vec<String> {
