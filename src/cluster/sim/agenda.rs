@@ -37,6 +37,8 @@ pub(crate) enum Event {
     Transfer(Node, Transfer),
     /// A background job of a process runs.
     Job(Node, u64),
+    /// A process checks whether its disk is hung.
+    WatchDisk(Node),
     /// A broker's full drive has space again.
     FreeSpace(BrokerId),
     /// A broker's process starts, if none runs.

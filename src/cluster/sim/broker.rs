@@ -53,6 +53,8 @@ pub(super) struct SimEnv {
     pub wall_ms: i64,
     /// Real storage; `None` if logs are models.
     pub stored: Option<StoredPlace>,
+    /// The latest verdict of the rule for hung disks, on shard 0.
+    pub is_disk_hung: bool,
 }
 
 impl SimEnv {
@@ -70,6 +72,7 @@ impl SimEnv {
             archive: Archive::default(),
             wall_ms: 0,
             stored: None,
+            is_disk_hung: false,
         }
     }
 }
@@ -173,6 +176,10 @@ impl ShardEnv for SimEnv {
 
     fn set_metadata_outdated(&mut self) {
         self.stored.iter_mut().for_each(|stored| stored.logs.set_metadata_outdated());
+    }
+
+    fn is_drive_hung(&self) -> bool {
+        self.is_disk_hung
     }
 
     fn start_writes(

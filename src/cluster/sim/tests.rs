@@ -119,3 +119,15 @@ fn defect_of_a_log_that_is_set_aside_before_another_leads_is_found() {
     let failure = first_failure(stored::Defect::EarlyYield);
     assert_eq!(failure.invariant, "yields_only_to_leader", "{}", failure.what);
 }
+
+#[test]
+fn defect_of_a_busy_device_that_counts_as_hung_is_found() {
+    let failure = first_failure(stored::Defect::UnreadDeviceCounters);
+    assert_eq!(failure.invariant, "working_disk_is_kept", "{}", failure.what);
+}
+
+#[test]
+fn defect_of_a_leader_that_keeps_leading_on_a_hung_disk_is_found() {
+    let failure = first_failure(stored::Defect::HeartbeatsDespiteHang);
+    assert_eq!(failure.invariant, "hung_disk_is_given_up", "{}", failure.what);
+}

@@ -10,6 +10,7 @@ use super::background::queue::Notifier;
 use super::background::tasks::{Confirmed, LogFiles, name_segment};
 use super::close::CLEAN_SHUTDOWN_FILE;
 use super::contents::Contents;
+use super::disk::activity::Disk;
 use super::disk::allocation::SegmentSpec;
 use super::disk::device;
 use super::format::checkpoint;
@@ -208,7 +209,13 @@ impl<'a> LogOptions<'a> {
                 .is_journaled
                 .then(|| Box::new(Journaled::new(&directory, start_offset, end))),
             segments: Segments::new(directory, spec, segments, background, preparer.clone()),
-            writes: Writes::new(Plan::new(config), config.commit_pipeline_depth, tail, end),
+            writes: Writes::new(
+                Plan::new(config),
+                config.commit_pipeline_depth,
+                tail,
+                end,
+                preparer.activity().waiter(Disk::Data),
+            ),
             cuts: 0,
             confirmed: Confirmed { start_offset, cuts: 0 },
             has_files,

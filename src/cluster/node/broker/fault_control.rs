@@ -2,8 +2,9 @@
 //! command to standard input, and the broker echoes it to standard output once it has applied it.
 //!
 //! The commands are `disk none`, `disk full`, `disk write-error`, `disk sync-error`, `disk hung`,
-//! `disk slow-sync MICROS`, `bucket none`, `bucket down`, `bucket errors` and `bucket slow MICROS`. A
-//! bucket command ends with the bucket's zone, if it has one.
+//! `disk hung-device` (which lets writes into the page cache through), `disk slow-sync MICROS`,
+//! `bucket none`, `bucket down`, `bucket errors` and `bucket slow MICROS`. A bucket command ends
+//! with the bucket's zone, if it has one.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -43,6 +44,7 @@ fn apply_command(line: &str, switches: &Switches) -> Option<()> {
             disk.set_hung(false);
         }
         ["disk", "hung"] => disk.set_hung(true),
+        ["disk", "hung-device"] => disk.hang_device(),
         ["disk", "full"] => disk.set(DiskFault::Full),
         ["disk", "write-error"] => disk.set(DiskFault::WriteError),
         ["disk", "sync-error"] => disk.set(DiskFault::SyncError),

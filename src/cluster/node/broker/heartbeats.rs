@@ -15,10 +15,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::CONTROLLER_SILENCE_MAX;
-use super::drive_watch::DriveWatch;
+use super::disk_monitor::DiskMonitor;
 use crate::cluster::node::logging;
-use crate::cluster::storage::activity::{DriveActivity, Reading};
 use crate::kafka::types::MonotonicTime;
+use crate::runtime::measure::storage::StorageCounters;
 use crate::runtime::measure::{clock, threads};
 
 #[derive(Clone)]
@@ -33,8 +33,6 @@ pub(super) struct HeartbeatRepeater {
     last: Mutex<Option<Heartbeat>>,
     is_writing: AtomicBool,
     is_drive_hung: AtomicBool,
-    /// Counts the operations of that event loop alone.
-    pub(super) loop_activity: Arc<DriveActivity>,
 }
 
 impl HeartbeatRepeater {
@@ -44,29 +42,18 @@ impl HeartbeatRepeater {
             last: Mutex::new(None),
             is_writing: AtomicBool::new(false),
             is_drive_hung: AtomicBool::new(false),
-            loop_activity: Arc::default(),
         }
     }
 
     /// Starts the thread, which ends once the result is dropped.
-    pub(super) fn start(
-        self,
-        activity: Arc<DriveActivity>,
-        mut watch: DriveWatch,
-    ) -> io::Result<Arc<HeartbeatRepeater>> {
+    pub(super) fn start(self, mut monitor: DiskMonitor) -> io::Result<Arc<HeartbeatRepeater>> {
         let repeater = Arc::new(self);
         let shared = Arc::downgrade(&repeater);
-        let mut loop_watch = DriveWatch::new(watch.limit());
         threads::start("heartbeats", move || {
             while let Some(repeater) = shared.upgrade() {
-                let overdue = repeater.overdue(clock::now());
-                // The loop may be stuck in any call, such as mkdir, while other threads still write.
-                let of_loop =
-                    Reading { has_outstanding: overdue.is_some(), ..repeater.loop_activity.read() };
-                let is_stuck = loop_watch.is_hung(of_loop, repeater.interval);
-                let is_hung = watch.is_hung(activity.read(), repeater.interval) || is_stuck;
-                repeater.set_drive_hung(is_hung, watch.limit());
-                if let Some(heartbeat) = overdue.filter(|_| !is_hung) {
+                let hang = monitor.observe(repeater.interval);
+                repeater.set_drive_hung(hang.map(|hang| monitor.describe(hang)));
+                if let Some(heartbeat) = repeater.overdue(clock::now()).filter(|_| hang.is_none()) {
                     // The event loop deals with a controller that has failed.
                     let _ = heartbeat.send();
                 }
@@ -89,13 +76,13 @@ impl HeartbeatRepeater {
     }
 
     /// The state changes before it is logged, since the log may be on the hung drive.
-    fn set_drive_hung(&self, is_hung: bool, limit: Duration) {
-        match (self.is_drive_hung.swap(is_hung, Ordering::Relaxed), is_hung) {
-            (false, true) => logging::warn(format_args!(
-                "drive: hung: no write or sync has finished for {limit:?}; the broker sends no \
-                 heartbeats until one does, so that other replicas take over"
-            )),
-            (true, false) => logging::info(format_args!("drive: writes finish again")),
+    fn set_drive_hung(&self, reason: Option<String>) {
+        match (self.is_drive_hung.swap(reason.is_some(), Ordering::Relaxed), reason) {
+            (false, Some(reason)) => {
+                StorageCounters::global().count_disk_hang();
+                logging::warn(reason);
+            }
+            (true, None) => logging::info(format_args!("drive: writes finish again")),
             _ => {}
         }
     }
@@ -128,6 +115,7 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
+    use crate::config::node::BrokerConfig;
 
     #[test]
     fn only_a_blocked_loop_has_its_heartbeat_repeated() {
@@ -148,7 +136,7 @@ mod tests {
     fn the_controller_gets_the_same_frame_again_and_again() {
         let controller = TcpListener::bind("127.0.0.1:0").unwrap();
         let repeater = HeartbeatRepeater::new(Duration::from_millis(1))
-            .start(Arc::default(), DriveWatch::new(Duration::MAX))
+            .start(DiskMonitor::new(&BrokerConfig::plain(), Arc::default(), None))
             .unwrap();
         repeater
             .set_last(Some((controller.local_addr().unwrap(), Bytes::from("beat"))), clock::now());

@@ -3,10 +3,10 @@
 //!
 //! Reading order: `shard` (the event loop), `process` (the host's environment), `mailbox` (messages
 //! between shards), `events` and `gauges` (ISR events and metrics), `fault_control` and `slow_disk`
-//! (injected faults), `heartbeats` (while a write blocks).
+//! (injected faults), `heartbeats` (while a write blocks), `disk_monitor` (whether the disk is hung).
 
 pub(crate) mod bench;
-mod drive_watch;
+mod disk_monitor;
 mod events;
 mod fault_control;
 mod gauges;
@@ -29,7 +29,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use uuid::Uuid;
 
-use self::drive_watch::DriveWatch;
+use self::disk_monitor::DiskMonitor;
 use self::events::{EventSink, EventWriter};
 use self::fault_control::Switches;
 use self::gauges::{Exchanged, Gauges, Publisher};
@@ -201,7 +201,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             .with_events(sink);
         process.storage.is_unverified = earlier_run == EarlierRun::Unknown;
         if id == ShardId::FIRST {
-            process.heartbeats = Some(repeat_heartbeats(&config, &preparer)?);
+            let monitor = DiskMonitor::new(&config, preparer.activity(), disk_faults.clone());
+            process.heartbeats = Some(repeat_heartbeats(&config, monitor)?);
         }
         let mailbox = mailboxes[index].clone();
         let publisher = config.metrics_listen.map(|_| Publisher::new(gauges[index].clone()));
@@ -210,9 +211,6 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         let activity = preparer.activity();
         let run = move || {
             activity.attach();
-            if let Some(repeater) = &process.heartbeats {
-                Arc::clone(&repeater.loop_activity).attach();
-            }
             let host = Host::new(id, config.clone(), clock::clock_id(), process, link);
             let mut shard = Shard::new(host, mailbox, inbox);
             shard.peers = peers;
@@ -263,10 +261,10 @@ fn check_bucket(buckets: &Buckets) -> io::Result<()> {
 
 fn repeat_heartbeats(
     config: &BrokerConfig,
-    preparer: &Preparer,
+    monitor: DiskMonitor,
 ) -> Result<Arc<HeartbeatRepeater>, BrokerError> {
     HeartbeatRepeater::new(config.heartbeat_interval)
-        .start(preparer.activity(), DriveWatch::new(config.replica_lag_time_max))
+        .start(monitor)
         .map_err(|source| BrokerError::System { operation: "start the heartbeat thread", source })
 }
 

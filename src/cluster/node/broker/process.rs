@@ -16,7 +16,8 @@ use crate::cluster::node::logging::warn;
 use crate::cluster::node::{announce, clean_shutdown};
 use crate::cluster::object_storage;
 use crate::cluster::object_storage::service::{Reply, Service};
-use crate::cluster::shard::{HostError, Message, Opened, ShardEnv, ShardId};
+use crate::cluster::shard::{HostError, Log as _, Message, Opened, ShardEnv, ShardId};
+use crate::cluster::storage::activity::{Disk, Waiter};
 use crate::cluster::storage::{self, ShardStorage, StorageError, reserve};
 use crate::config::node::BrokerConfig;
 use crate::kafka::protocol::broker::VouchedLog;
@@ -46,6 +47,11 @@ pub(super) struct Process {
     store: Option<(Service, Reply)>,
     /// Set on shard 0.
     pub(super) heartbeats: Option<Arc<HeartbeatRepeater>>,
+    /// Waits while the event loop is inside one step, in which any call may block on the disk.
+    loop_waiter: Waiter,
+    /// Whether acknowledgements depend on the event loop: from its first append until it closes its
+    /// logs. Recovery and a clean shutdown may therefore take any time.
+    is_serving: bool,
     has_refused: bool,
     /// The number of protocol errors logged so far.
     protocol_errors: u32,
@@ -74,6 +80,8 @@ impl Process {
         open: OpenReplicas,
     ) -> Process {
         Process {
+            loop_waiter: storage.preparer().activity().waiter(Disk::Either),
+            is_serving: false,
             storage: LogManager::new(config.clone(), storage, open, |line| warn(line)),
             config,
             mailboxes,
@@ -105,6 +113,18 @@ impl Process {
         Process { events, ..self }
     }
 
+    /// Tells the disk monitor that the event loop has made progress, and begins another step.
+    pub(super) fn begin_step(&mut self) {
+        if self.is_serving {
+            self.loop_waiter.restart();
+        }
+    }
+
+    /// Tells the disk monitor that the event loop has no work left.
+    pub(super) fn end_steps(&mut self) {
+        self.loop_waiter.end();
+    }
+
     fn directory_error(&self, source: io::Error) -> HostError {
         HostError::Place { what: self.config.data_dir.display().to_string(), source }
     }
@@ -126,6 +146,7 @@ impl ShardEnv for Process {
         name: &str,
         io: &mut dyn Io,
     ) -> Result<Opened<Log>, StorageError> {
+        self.begin_step();
         self.storage.open_log(id, name, io)
     }
 
@@ -136,6 +157,8 @@ impl ShardEnv for Process {
         io: &mut dyn Io,
         next_operation: &mut u64,
     ) -> Result<Option<Offset>, StorageError> {
+        self.is_serving = self.is_serving || log.undurable_bytes() > 0;
+        self.begin_step();
         self.storage.start_writes(id, log, io, next_operation)
     }
 
@@ -221,6 +244,8 @@ impl ShardEnv for Process {
         logs: Vec<(TopicPartition, Log)>,
         io: &mut dyn Io,
     ) -> Vec<Result<VouchedLog, StorageError>> {
+        self.is_serving = false;
+        self.end_steps();
         self.storage.close_logs(logs, io)
     }
 

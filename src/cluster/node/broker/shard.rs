@@ -9,7 +9,7 @@ use super::mailbox::Mailbox;
 use super::process::Process;
 use super::slow_disk::{Completion, SlowDisk};
 use crate::cluster::shard::{Host, HostError, Message};
-use crate::cluster::storage::{ShardStorage, activity};
+use crate::cluster::storage::ShardStorage;
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::engine::{App, ConnectionId, Event, FramePlacer, Io};
 use crate::runtime::measure::storage::StorageCounters;
@@ -60,7 +60,6 @@ impl Shard {
 
     fn write_done(&mut self, io: &mut dyn Io, completion: Completion) {
         let Completion { operation, result, completed } = completion;
-        activity::finish();
         if ShardStorage::owns(operation) {
             return self.host.place_mut().storage.written(operation, result);
         }
@@ -81,6 +80,7 @@ impl App for Shard {
             self.stalls.read(*received);
         }
         self.stalls.working(|| io.now());
+        self.host.place_mut().begin_step();
         match event {
             Event::Woken => self.take_messages(io),
             Event::Written { operation, result, completed } => {
@@ -96,7 +96,10 @@ impl App for Shard {
                 while let Some(late) = self.slow_disk.as_mut().and_then(|slow| slow.due(now)) {
                     self.write_done(io, late);
                 }
+                // On the inline route, the sync of `flush.ms` blocks here.
+                self.set_writing(true);
                 self.host.on_event(io, Event::Deadline);
+                self.set_writing(false);
             }
             event => self.host.on_event(io, event),
         }
@@ -115,6 +118,7 @@ impl App for Shard {
     ) {
         self.stalls.working(|| received);
         self.stalls.read(received);
+        self.host.place_mut().begin_step();
         self.host.on_frame(io, connection, frame, received);
     }
 
@@ -123,11 +127,13 @@ impl App for Shard {
         // Wake the other shards before the host's writes, which may block.
         self.peers.iter().for_each(Mailbox::flush);
         self.set_writing(true);
+        self.host.place_mut().begin_step();
         self.host.on_batch_end(io);
         self.peers.iter().for_each(Mailbox::flush);
         // Submitting a write can block. In the engine's waiting call that would look like sleep.
         io.submit_now();
         self.set_writing(false);
+        self.host.place_mut().end_steps();
         let mut now = io.now();
         if let Some(publisher) = &mut self.publisher
             && publisher.due() <= now

@@ -51,8 +51,12 @@ pub(super) const CONTROLLERS_RESTORED: &str = "controllers restored from a backu
 pub(super) const REBUILD_MISSED: &str = "brokers that return after missing a rebuild";
 pub(super) const SUPERSEDED_LOG_ELECTED: &str = "superseded logs that were elected";
 pub(super) const YIELDED_AFTER_ELECTION: &str = "superseded logs that waited for another leader";
+pub(super) const FENCED_ON_STOPPED_DEVICE: &str = "leaders fenced on a stopped device";
+pub(super) const FENCED_ON_BUSY_DEVICE: &str = "leaders fenced on a busy device";
 
-pub(super) const OF_STORAGE: [&str; 28] = [
+pub(super) const OF_STORAGE: [&str; 30] = [
+    FENCED_ON_STOPPED_DEVICE,
+    FENCED_ON_BUSY_DEVICE,
     SUPERSEDED_LOG_ELECTED,
     YIELDED_AFTER_ELECTION,
     REBUILD_MISSED,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::place::{self, LoopFiles, StoredPlace};
 use super::{Defect, StorageRun, survivors};
@@ -15,7 +16,9 @@ use crate::cluster::sim::invariants::Violation;
 use crate::cluster::sim::retention::Archive;
 use crate::cluster::sim::scenarios;
 use crate::cluster::sim::stats::Stats;
+use crate::cluster::storage::activity::DiskActivity;
 use crate::cluster::storage::simulated::{Drive, Jobs, must};
+use crate::cluster::storage::watch::{DeviceCompletions, DiskWatch, Hang};
 use crate::cluster::storage::{self, ShardStorage, StorageError, StorageOptions};
 use crate::config::node::BrokerConfig;
 use crate::kafka::protocol::broker::EarlierRun;
@@ -80,6 +83,11 @@ pub(crate) struct Machine {
     jobs: Option<Jobs>,
     /// The running process's open files, by shard.
     pub(crate) loops: Vec<LoopFiles>,
+    /// What the running process's logs wait for.
+    activity: Arc<DiskActivity>,
+    watch: DiskWatch,
+    /// The requests that the device has completed, as the kernel would count them.
+    pub(crate) device_completions: u64,
 }
 
 impl Machine {
@@ -100,7 +108,26 @@ impl Machine {
             violation: RefCell::default(),
             stats: RefCell::default(),
         });
-        Machine { config, shared, jobs: None, loops: Vec::new() }
+        Machine {
+            watch: DiskWatch::new(config.replica_lag_time_max),
+            config,
+            shared,
+            jobs: None,
+            loops: Vec::new(),
+            activity: Arc::default(),
+            device_completions: 0,
+        }
+    }
+
+    /// Counts the operations that this thread completes from now on as the running process's.
+    pub(crate) fn attach_activity(&self) {
+        Arc::clone(&self.activity).attach();
+    }
+
+    /// Applies the rule for hung disks, `pause` after the last reading.
+    pub(crate) fn watch_disk(&mut self, has_counters: bool, pause: Duration) -> Option<Hang> {
+        let count = has_counters.then_some(self.device_completions);
+        self.watch.observe(&self.activity, DeviceCompletions { data: count, journal: count }, pause)
     }
 
     pub(crate) fn drive(&self) -> &Drive {
@@ -143,6 +170,8 @@ impl Machine {
     pub(crate) fn start(&mut self, was_clean: bool) -> Result<Vec<StoredPlace>, StorageError> {
         let (jobs, storages) = open(self.drive(), &self.config, was_clean)?;
         self.jobs = Some(jobs);
+        self.activity = storages[0].preparer().activity();
+        self.watch = DiskWatch::new(self.config.replica_lag_time_max);
         self.shared.yielded.take();
         self.loops = storages.iter().map(|_| LoopFiles::new(&self.shared.drive)).collect();
         let open = OpenReplicas::new(&self.config);
@@ -162,6 +191,7 @@ impl Machine {
 
     pub(crate) fn run_job(&mut self, number: u64) {
         let _mounted = self.shared.drive.mount();
+        self.attach_activity();
         self.jobs.iter_mut().for_each(|jobs| jobs.run(number));
     }
 
@@ -169,6 +199,8 @@ impl Machine {
     /// of batches lost.
     pub(crate) fn end(&mut self, end: End, disks: &mut BTreeMap<TopicPartition, Disk>) -> usize {
         self.jobs = None;
+        // The recovery of the copy must not count for another broker.
+        self.attach_activity();
         let mut has_recycled = false;
         for LoopFiles { files, .. } in self.loops.drain(..) {
             has_recycled |= files.borrow().recycled_count > 0;

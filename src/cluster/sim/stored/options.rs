@@ -39,6 +39,10 @@ pub(crate) enum Defect {
     FetchAfterRestart,
     /// A broker that has missed a rebuild sets a log aside if another replica seems eligible.
     EarlyYield,
+    /// The rule for hung disks sees only the broker's own operations, and never the device's.
+    UnreadDeviceCounters,
+    /// A broker whose disk is hung keeps sending heartbeats.
+    HeartbeatsDespiteHang,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -9,7 +9,7 @@ use crate::cluster::sim::agenda::Event;
 use crate::cluster::sim::broker::SimEnv;
 use crate::cluster::sim::invariants::Cause;
 use crate::cluster::sim::io::Address;
-use crate::cluster::sim::stored::End;
+use crate::cluster::sim::stored::{End, Machine};
 use crate::cluster::sim::{scenarios, trace};
 use crate::kafka::types::BrokerId;
 
@@ -24,6 +24,7 @@ impl World<'_> {
         let Some(index) = self.cluster.index_of(id) else { return Ok(()) };
         let broker = &mut self.cluster.brokers[index];
         let _mounted = broker.machine.as_ref().map(|machine| machine.drive().mount());
+        broker.machine.iter().for_each(Machine::attach_activity);
         let Some(host) = broker.running(node) else { return Ok(()) };
         host.place_mut().wall_ms = (self.agenda.now().0 / 1_000_000) as i64;
         let mut io = self.agenda.io();
@@ -123,6 +124,9 @@ impl World<'_> {
             return broken("storage_opens", format!("broker {id} does not start: {error:?}"));
         }
         let (first, count) = (broker.node(), broker.shards().count());
+        if broker.machine.is_some() {
+            self.agenda.add(self.options.broker.heartbeat_interval, Event::WatchDisk(first));
+        }
         (0..).take(count).try_for_each(|shard| {
             self.with_shard(Node { shard, ..first }, |host, io| host.start(io))
         })

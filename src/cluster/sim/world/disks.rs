@@ -24,7 +24,7 @@ const TASK_SYNCS_MAX: usize = 4;
 
 impl World<'_> {
     /// The broker and its machine, if the process of `node` still runs.
-    fn machine(&mut self, node: Node) -> Option<(usize, &mut Machine)> {
+    pub(super) fn machine(&mut self, node: Node) -> Option<(usize, &mut Machine)> {
         let Address::Broker(id) = node.address else { return None };
         let index = self.cluster.index_of(id)?;
         let broker = &mut self.cluster.brokers[index];

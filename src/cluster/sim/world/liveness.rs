@@ -76,7 +76,11 @@ impl World<'_> {
     }
 
     /// Min ISR replicas are healthy, and at least two, so that one can be stopped.
-    fn has_enough_replicas(&self, id: TopicPartition, unhealthy: Option<BrokerId>) -> bool {
+    pub(super) fn has_enough_replicas(
+        &self,
+        id: TopicPartition,
+        unhealthy: Option<BrokerId>,
+    ) -> bool {
         let metadata = self.cluster.metadata();
         metadata.partition(id).is_some_and(|partition| {
             let healthy = partition.replicas.iter().filter(|&&replica| Some(replica) != unhealthy);
@@ -132,7 +136,7 @@ impl World<'_> {
         not_in_time(invariant, &self.cluster)
     }
 
-    fn load(&mut self, id: TopicPartition) {
+    pub(super) fn load(&mut self, id: TopicPartition) {
         let leader = self.cluster.metadata().partition(id).and_then(|partition| partition.leader);
         let Some(index) = leader.and_then(|leader| self.cluster.index_of(leader)) else { return };
         let (leader, old) = (&self.cluster.brokers[index], self.high_watermark(id).plus(-RECORDS));

@@ -9,6 +9,7 @@ mod brokers;
 mod connections;
 mod controller;
 mod disks;
+mod hung_disks;
 mod late_brokers;
 mod liveness;
 mod outages;
@@ -60,6 +61,7 @@ pub(super) struct World<'t> {
     has_reassigned: bool,
     /// The fault that stays, and the broker that has it.
     lasting: Option<(liveness::Lasting, BrokerId)>,
+    stuck_disk: Option<hung_disks::StuckDisk>,
     /// While the controllers run on a backup: what the replicas must keep.
     restored: Option<Vec<restore::Committed>>,
     /// Brokers that the operator has not started again yet.
@@ -105,6 +107,7 @@ impl<'t> World<'t> {
             has_load: false,
             has_reassigned: false,
             lasting: None,
+            stuck_disk: None,
             restored: None,
             held_down: Vec::new(),
             storage,
@@ -181,6 +184,8 @@ impl<'t> World<'t> {
             self.survive_two_faults()?;
         } else if self.random.faults.chance(500) {
             self.survive_rebuilds()?;
+        } else {
+            self.survive_stuck_disk()?;
         }
         Ok(())
     }
@@ -221,6 +226,7 @@ impl<'t> World<'t> {
         expect(self.trace.events() <= EVENTS_MAX, "run_ends", || {
             format!("{EVENTS_MAX} events by {} ms", self.agenda.now().0 / 1_000_000)
         })?;
+        let Some(event) = self.pass_through_disk(event) else { return Ok(()) };
         let handled = self.handle(event);
         self.check_storage().and(handled)
     }
@@ -245,6 +251,7 @@ impl<'t> World<'t> {
             }
             Event::Transfer(node, transfer) => self.complete(node, transfer),
             Event::Job(node, number) => self.run_job(node, number),
+            Event::WatchDisk(node) => self.watch_disk(node),
             Event::FreeSpace(id) => {
                 self.free_space(id);
                 Ok(())

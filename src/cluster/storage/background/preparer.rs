@@ -16,7 +16,7 @@ use crossbeam::channel::{Receiver, Sender, unbounded};
 use super::queue::{Executor, Job, Notifier, Queue, lock};
 use super::reclaim::Reclaimer;
 use crate::cluster::storage::StorageError;
-use crate::cluster::storage::disk::activity::{self, DriveActivity};
+use crate::cluster::storage::disk::activity::DiskActivity;
 use crate::cluster::storage::disk::allocation::{PIECE_BYTES, SegmentSpec};
 use crate::cluster::storage::disk::faults::DiskFaults;
 use crate::cluster::storage::disk::{device, space};
@@ -170,7 +170,7 @@ pub struct Preparer {
     tasks: Sender<Arc<dyn Job>>,
     urgent: Arc<AtomicUsize>,
     faults: Option<Arc<DiskFaults>>,
-    activity: Arc<DriveActivity>,
+    activity: Arc<DiskActivity>,
     pub(in crate::cluster::storage) reclaimer: Reclaimer,
 }
 
@@ -184,8 +184,8 @@ impl Preparer {
         self.faults.as_deref()
     }
 
-    /// The counts to which the background threads are attached.
-    pub(crate) fn activity(&self) -> Arc<DriveActivity> {
+    /// Returns the record of what the logs of this process wait for, and what they complete.
+    pub(crate) fn activity(&self) -> Arc<DiskActivity> {
         Arc::clone(&self.activity)
     }
 
@@ -242,7 +242,7 @@ impl Preparer {
 fn start_threads(
     name: &str,
     count: usize,
-    counts: &Arc<DriveActivity>,
+    counts: &Arc<DiskActivity>,
 ) -> Result<Sender<Arc<dyn Job>>, StorageError> {
     let (sender, jobs): (_, Receiver<Arc<dyn Job>>) = unbounded();
     for jobs in std::iter::repeat_n(jobs, count) {
@@ -251,7 +251,7 @@ fn start_threads(
             counts.attach();
             crate::runtime::engine::affinity::spread_if_isolated();
             for job in jobs {
-                activity::count(|| StorageCounters::global().time_flush(|| job.run()));
+                StorageCounters::global().time_flush(|| job.run());
             }
         })
         .map_err(StorageError::io("start the preparer thread", Path::new(name)))?;

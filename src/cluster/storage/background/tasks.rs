@@ -16,8 +16,8 @@ use super::recycle::{SPARES_MAX, Spare};
 use super::small_files::SmallFiles;
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::allocation::{SegmentSpec, release_reservation};
-use crate::cluster::storage::disk::device;
 use crate::cluster::storage::disk::space::Allowance;
+use crate::cluster::storage::disk::{activity, device};
 use crate::cluster::storage::format::checkpoint::{self, RECOVERY_POINT_FILE};
 use crate::cluster::storage::format::index::Index;
 use crate::cluster::storage::format::log_start::{self, LogStart};
@@ -353,7 +353,9 @@ impl LogFiles {
             }
         };
         file.write_all_at(data, position).map_err(StorageError::io("write the log", &path))?;
-        if !self.spec.direct {
+        if self.spec.direct {
+            activity::count_completion();
+        } else {
             device::start_writeback(&file, position, data.len());
         }
         self.writing = Some((segment, file));

@@ -1,60 +1,159 @@
-//! Counts the writes and syncs that a broker's threads begin and finish, so that another thread can
-//! tell a hung drive from an idle or a slow one. A thread counts once it is attached.
+//! Publishes what a broker's acknowledgements are waiting for, so that another thread can tell a
+//! hung disk from an idle or a slow one. [`super::watch`] has the rule.
 
 use std::cell::RefCell;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+
+use crate::cluster::storage::background::queue::lock;
+
+/// The value of a [`Slot`] whose owner is not waiting.
+const NOT_WAITING: u64 = 0;
 
 thread_local! {
-    static ATTACHED: RefCell<Vec<Arc<DriveActivity>>> = const { RefCell::new(Vec::new()) };
+    static ATTACHED: RefCell<Option<Arc<DiskActivity>>> = const { RefCell::new(None) };
 }
 
+/// The disk that has to make progress for a wait to end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Disk {
+    /// The disk of the data directory.
+    Data,
+    /// The disk of the journals, which may be the same.
+    Journal,
+    /// Either of them: an event loop does not say which call blocks it.
+    Either,
+}
+
+/// Identifies one uninterrupted wait. A waiter that makes progress gets a new id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct WaitId {
+    pub(crate) disk: Disk,
+    pub(super) waiter: u64,
+    pub(super) sequence: u64,
+}
+
+/// The waits and completed operations of one broker.
 #[derive(Debug, Default)]
-pub(crate) struct DriveActivity {
-    begun: AtomicU64,
-    finished: AtomicU64,
+pub(crate) struct DiskActivity {
+    /// Locked to open a log and to take a reading, but never to write.
+    slots: Mutex<Vec<Weak<Slot>>>,
+    next_waiter: AtomicU64,
+    completions: AtomicU64,
 }
 
-/// The activity at one moment.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Reading {
-    pub(crate) finished: u64,
-    pub(crate) has_outstanding: bool,
+/// The part of a [`Waiter`] that other threads read.
+#[derive(Debug)]
+struct Slot {
+    disk: Disk,
+    waiter: u64,
+    sequence: AtomicU64,
 }
 
-impl DriveActivity {
-    /// Counts the calling thread's operations from now on.
+impl DiskActivity {
+    /// Directs the calling thread's [`count_completion`] calls to this broker.
     pub(crate) fn attach(self: Arc<Self>) {
-        ATTACHED.with_borrow_mut(|attached| attached.push(self));
+        ATTACHED.set(Some(self));
     }
 
-    pub(crate) fn read(&self) -> Reading {
-        let finished = self.finished.load(Ordering::Relaxed);
-        Reading { finished, has_outstanding: self.begun.load(Ordering::Relaxed) > finished }
+    /// Registers a log, a journal or an event loop, until the result is dropped.
+    pub(crate) fn waiter(&self, disk: Disk) -> Waiter {
+        let waiter = self.next_waiter.fetch_add(1, Ordering::Relaxed);
+        let slot = Arc::new(Slot { disk, waiter, sequence: AtomicU64::new(NOT_WAITING) });
+        let mut slots = lock(&self.slots);
+        if slots.len() == slots.capacity() {
+            slots.retain(|slot| slot.strong_count() > 0);
+        }
+        slots.push(Arc::downgrade(&slot));
+        Waiter { slot, last_sequence: NOT_WAITING, is_waiting: false }
+    }
+
+    /// Returns the waits that are in progress.
+    pub(crate) fn waits(&self) -> Vec<WaitId> {
+        let wait_in = |slot: Arc<Slot>| {
+            let sequence = slot.sequence.load(Ordering::Relaxed);
+            let wait = WaitId { disk: slot.disk, waiter: slot.waiter, sequence };
+            (sequence != NOT_WAITING).then_some(wait)
+        };
+        lock(&self.slots).iter().filter_map(Weak::upgrade).filter_map(wait_in).collect()
+    }
+
+    /// Returns how many syncs and direct writes the broker has completed.
+    pub(crate) fn completions(&self) -> u64 {
+        self.completions.load(Ordering::Relaxed)
     }
 }
 
-pub(in crate::cluster::storage) fn begin() {
-    increment(|counts| &counts.begun);
+/// Tells the watching thread whether acknowledgements wait for its owner. A change costs one store.
+#[derive(Debug)]
+pub(crate) struct Waiter {
+    slot: Arc<Slot>,
+    last_sequence: u64,
+    is_waiting: bool,
 }
 
-/// An operation has ended, with or without an error.
-pub(crate) fn finish() {
-    increment(|counts| &counts.finished);
+impl Waiter {
+    /// Begins a new wait, which replaces the current one.
+    pub(crate) fn restart(&mut self) {
+        self.last_sequence += 1;
+        self.is_waiting = true;
+        self.slot.sequence.store(self.last_sequence, Ordering::Relaxed);
+    }
+
+    /// Ends the current wait, if there is one.
+    pub(crate) fn end(&mut self) {
+        if std::mem::take(&mut self.is_waiting) {
+            self.slot.sequence.store(NOT_WAITING, Ordering::Relaxed);
+        }
+    }
+
+    /// Begins or ends a wait. One that continues keeps its age.
+    pub(crate) fn set(&mut self, is_waiting: bool) {
+        if !is_waiting {
+            self.end();
+        } else if !self.is_waiting {
+            self.restart();
+        }
+    }
 }
 
-fn increment(counter: impl Fn(&DriveActivity) -> &AtomicU64) {
+/// Counts a completed sync or direct write. Writes into the page cache must not be counted, since
+/// they also complete while the device is hung.
+pub(in crate::cluster::storage) fn count_completion() {
     ATTACHED.with_borrow(|attached| {
-        for counts in attached {
-            counter(counts).fetch_add(1, Ordering::Relaxed);
+        if let Some(activity) = attached {
+            activity.completions.fetch_add(1, Ordering::Relaxed);
         }
     });
 }
 
-/// Counts a blocking operation. It may contain others, whose ends then show its progress.
-pub(in crate::cluster::storage) fn count<T>(operation: impl FnOnce() -> T) -> T {
-    begin();
-    let result = operation();
-    finish();
-    result
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_keeps_its_id_until_it_ends_or_restarts() {
+        let activity = DiskActivity::default();
+        let mut waiter = activity.waiter(Disk::Data);
+        assert_eq!(activity.waits(), []);
+        waiter.set(true);
+        let first = activity.waits();
+        waiter.set(true);
+        assert_eq!((activity.waits(), first.len()), (first.clone(), 1));
+        waiter.set(false);
+        assert_eq!(activity.waits(), []);
+        waiter.set(true);
+        let second = activity.waits();
+        waiter.restart();
+        assert!(first != second && second != activity.waits());
+        drop(waiter);
+        assert_eq!(activity.waits(), []);
+    }
+
+    #[test]
+    fn dropped_waiters_do_not_accumulate() {
+        let activity = DiskActivity::default();
+        (0..1000).for_each(|_| drop(activity.waiter(Disk::Data)));
+        assert!(lock(&activity.slots).len() < 10);
+    }
 }

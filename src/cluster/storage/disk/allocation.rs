@@ -147,8 +147,10 @@ impl SegmentSpec {
                 pause()?;
             }
             let length = (bytes - at).min(PIECE_BYTES as u64);
-            activity::count(|| file.write_all_at(&zeros[..length as usize], at))?;
-            if !self.direct {
+            file.write_all_at(&zeros[..length as usize], at)?;
+            if self.direct {
+                activity::count_completion();
+            } else {
                 // One sync at the end would send all of it to the device at once.
                 device::sync_data(file)?;
             }

@@ -140,7 +140,7 @@ pub(in crate::cluster::storage) fn sync_file_system(directory: &File) -> io::Res
         return disk.sync_file_system();
     }
     rustix::fs::syncfs(directory)?;
-    directory.sync_all()
+    directory.sync_all().inspect(|()| activity::count_completion())
 }
 
 fn sync(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {
@@ -148,7 +148,10 @@ fn sync(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {
     if crate::cluster::storage::tests::power::intercept_sync(file) {
         return Ok(());
     }
-    substitute::current().map_or_else(|| activity::count(|| call(file)), |disk| disk.sync(file))
+    match substitute::current() {
+        Some(disk) => disk.sync(file),
+        None => call(file).inspect(|()| activity::count_completion()),
+    }
 }
 
 /// Starts write-back of a range that was just written, so that the next sync has little left to

@@ -31,6 +31,8 @@ pub struct DiskFaults {
     fault: AtomicU8,
     sync_delay_us: AtomicU64,
     is_hung: AtomicBool,
+    /// Whether a hang spares the writes into the page cache.
+    spares_page_cache: AtomicBool,
 }
 
 impl DiskFaults {
@@ -57,7 +59,18 @@ impl DiskFaults {
 
     /// While this is set, no commit completes.
     pub(crate) fn set_hung(&self, is_hung: bool) {
+        self.spares_page_cache.store(false, Ordering::Relaxed);
         self.is_hung.store(is_hung, Ordering::Relaxed);
+    }
+
+    /// From now on no sync or direct write of a commit completes, but writes into the page cache do.
+    pub(crate) fn hang_device(&self) {
+        self.spares_page_cache.store(true, Ordering::Relaxed);
+        self.is_hung.store(true, Ordering::Relaxed);
+    }
+
+    pub(in crate::cluster::storage) fn spares_page_cache(&self) -> bool {
+        self.spares_page_cache.load(Ordering::Relaxed)
     }
 
     pub(crate) fn is_hung(&self) -> bool {

@@ -1,4 +1,4 @@
-//! The file system and device below a log: alignment, space and injected faults.
+//! The file system and device below a log: alignment, space, hangs and injected faults.
 
 pub(crate) mod activity;
 pub(super) mod allocation;
@@ -8,3 +8,4 @@ pub(crate) mod reserve;
 pub(super) mod space;
 pub(super) mod substitute;
 pub(super) mod tree;
+pub(crate) mod watch;

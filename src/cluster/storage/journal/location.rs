@@ -22,7 +22,7 @@ use crate::cluster::storage::segment::{list_names, remove_if_there};
 
 const LOCATION_FILE: &str = "journal-location";
 const OWNER_FILE: &str = "owner";
-const DEFAULT_DIRECTORY: &str = "journal";
+pub(crate) const DEFAULT_DIRECTORY: &str = "journal";
 const SUFFIX: &str = ".journal";
 
 /// Journals are changed only by their owner.

@@ -25,6 +25,7 @@ pub(super) use self::format::{Change, Entry, Mark};
 use self::format::{GROUP_HEADER_BYTES, GroupHeader, Header};
 use self::marker::Marker;
 use super::background::queue::{Notifier, Queue};
+use super::disk::activity::{self, Disk, Waiter};
 use super::disk::device;
 use super::memory::aligned::Chunk;
 use super::write::mode::Plan;
@@ -108,6 +109,8 @@ impl NewJournal {
             submitted: Mark::default(),
             durable: Mark::default(),
             full_since: None,
+            write_waiter: preparer.activity().waiter(Disk::Journal),
+            space_waiter: preparer.activity().waiter(Disk::Data),
         }
     }
 }
@@ -151,6 +154,10 @@ pub(super) struct Journal {
     submitted: Mark,
     durable: Mark,
     full_since: Option<MonotonicTime>,
+    /// Waits for the oldest group in flight.
+    write_waiter: Waiter,
+    /// Waits while the ring is full, for the checkpoint that syncs the logs.
+    space_waiter: Waiter,
 }
 
 impl Journal {
@@ -238,7 +245,9 @@ impl Journal {
             counters.count_write(true);
             counters.add(Counter::JournalBytes, padded as u64);
             counters.add(Counter::Syncs, u64::from(self.plan.sync != Sync::None));
-            match submit(io, self.preparer.faults(), write, Vec::new()) {
+            self.write_waiter.set(true);
+            let is_direct = self.plan.mode.is_direct();
+            match submit(io, self.preparer.faults(), write, Vec::new(), is_direct) {
                 Ok(Some(_)) => {}
                 finished => self.written(operation, finished.map(drop))?,
             }
@@ -266,6 +275,7 @@ impl Journal {
         } else if let Some(since) = self.full_since.take_if(|_| !is_full) {
             StorageCounters::global().waited(Awaited::Journal, since);
         }
+        self.space_waiter.set(is_full);
         (!is_full).then_some(position)
     }
 
@@ -286,11 +296,14 @@ impl Journal {
             && let Some(group) = self.in_flight.pop_front()
         {
             self.durable = group.end;
+            self.write_waiter.end();
             if self.spare.len() == BUFFERS {
                 self.spare.remove(0);
             }
             self.spare.push(group.buffer);
         }
+        self.write_waiter.set(!self.in_flight.is_empty());
+        activity::count_completion();
         Ok(())
     }
 

@@ -363,6 +363,7 @@ impl ShardStorage {
         log.segments.close(io);
         log.segments.background.forget_held();
         log.is_deleted = true;
+        log.writes.waiter.end();
         if !log.has_files() {
             return Ok(());
         }

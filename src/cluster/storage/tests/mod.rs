@@ -22,4 +22,5 @@ mod segments;
 mod shard;
 mod splicing;
 mod stored;
+mod waits;
 mod write_paths;

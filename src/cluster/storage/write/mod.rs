@@ -32,6 +32,7 @@ use self::submit::Engine;
 use self::throttle::Throttle;
 use super::background::Gate;
 use super::background::tasks::Task;
+use super::disk::activity::{self, Waiter};
 use super::disk::device;
 use super::disk::space::Promise;
 use super::log::LogStats;
@@ -62,6 +63,9 @@ pub(super) struct Writes {
     pub(super) is_closing: bool,
     pub(super) durable_offset: Offset,
     undurable_bytes: usize,
+    /// Waits while records are not durable, whether for their own write or for a background task.
+    /// Under the journal layout it is the journal that waits.
+    pub(super) waiter: Waiter,
     /// But for what is said of segments.
     pub(super) stats: LogStats,
     /// Of a new log, until its first write.
@@ -70,7 +74,13 @@ pub(super) struct Writes {
 
 impl Writes {
     /// Of a log that ends at `end`, all of it durable.
-    pub(super) fn new(plan: Plan, groups_max: usize, tail: Tail, end: Offset) -> Writes {
+    pub(super) fn new(
+        plan: Plan,
+        groups_max: usize,
+        tail: Tail,
+        end: Offset,
+        waiter: Waiter,
+    ) -> Writes {
         let mut commits = Commits::default();
         commits.shares_errors = plan.shares_errors();
         Writes {
@@ -84,6 +94,7 @@ impl Writes {
             is_closing: false,
             durable_offset: end,
             undurable_bytes: 0,
+            waiter,
             stats: LogStats::default(),
             promise: None,
         }
@@ -401,6 +412,14 @@ impl Writes {
         self.undurable_bytes -= progress.payload_bytes;
         let durable = progress.durable_offset.unwrap_or(self.durable_offset);
         self.durable_offset = self.durable_offset.max(durable);
+        if progress.durable_offset.is_some() {
+            self.waiter.end();
+        }
+    }
+
+    /// Publishes whether records wait for the disk. [`Writes::advance`] ends a wait at any progress.
+    fn publish_wait(&mut self) {
+        self.waiter.set(self.undurable_bytes > 0);
     }
 
     fn moved_since(&self, before: Offset) -> Option<Offset> {
@@ -432,6 +451,7 @@ impl PartitionLog {
         self.poll_background()?;
         self.segments.close_unused(io);
         if self.segments.background.blocks_writes() {
+            self.writes.publish_wait();
             return Ok(None);
         }
         let before = self.writes.durable_offset;
@@ -461,6 +481,9 @@ impl PartitionLog {
             if is_flush { "sync the log" } else { "write the log" },
             path,
         )?;
+        if writes.reaches_device() {
+            activity::count_completion();
+        }
         writes.advance(progress);
         if !self.is_deleted {
             self.poll_background()?;
@@ -496,6 +519,7 @@ impl PartitionLog {
     }
 
     fn after_progress(&mut self) {
+        self.writes.publish_wait();
         let durable_offset = self.writes.durable_offset;
         self.writes.tail.trim(durable_offset);
         self.segments.send_seals(durable_offset);

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::kafka::types::Sync;
-use crate::runtime::engine::{Io, OperationId, Write};
+use crate::runtime::engine::{Io, OperationId, Route, Write};
 
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::activity;
@@ -31,7 +31,7 @@ impl Engine<'_> {
         more: Vec<Bytes>,
         action: &'static str,
     ) -> Result<Option<OperationId>, StorageError> {
-        let submitted = submit(self.io, segments.faults(), write, more);
+        let submitted = submit(self.io, segments.faults(), write, more, segments.spec.direct);
         submitted.map_err(|source| StorageError::io(action, &segments.active().path)(source))
     }
 }
@@ -40,20 +40,27 @@ impl Engine<'_> {
 pub(in crate::cluster::storage) fn submit(
     io: &mut dyn Io,
     faults: Option<&DiskFaults>,
-    write: Write,
+    mut write: Write,
     more: Vec<Bytes>,
+    is_direct: bool,
 ) -> std::io::Result<Option<OperationId>> {
     let (operation, is_synced) = (write.operation, write.sync != Sync::None);
     if let Some(refusal) = faults.and_then(|faults| faults.refusal(&write)) {
         return Err(refusal);
     }
-    // Whoever takes the completion of an operation finishes it.
-    activity::begin();
+    let reaches_device = is_direct || is_synced;
+    let is_spared = !reaches_device && faults.is_some_and(DiskFaults::spares_page_cache);
+    if is_spared {
+        // During an injected hang, the shard holds back all completions of the other routes.
+        write.route = Route::Inline;
+    }
     let Some(result) = io.submit_vectored(write, more) else { return Ok(Some(operation)) };
     // On this route a slow device keeps the shard; on the others the shard holds the completion back.
-    if let Some(faults) = faults.filter(|_| result.is_ok()) {
+    if let Some(faults) = faults.filter(|_| result.is_ok() && !is_spared) {
         faults.block(is_synced);
     }
-    activity::finish();
+    if reaches_device {
+        activity::count_completion();
+    }
     result.map(|()| None)
 }

@@ -19,6 +19,9 @@ const STALLED_READS_MAX: usize = 1 << 16;
 /// Derived: even a drive of 13 GB/s takes this long to flush a segment of 64 MiB.
 const FLUSH_MIN_NS: u64 = 5_000_000;
 
+/// Begins the log line with which a broker declares its disk hung. A run searches the logs for it.
+pub(crate) const DISK_HUNG: &str = "drive: hung";
+
 macro_rules! counters {
     ($(#[doc = $help:literal] $variant:ident = $name:literal,)*) => {
         /// A count that only grows.
@@ -118,6 +121,9 @@ pub(crate) struct StorageReport {
     /// The start and end of background jobs, which flush and prepare segments.
     #[serde(default)]
     pub(crate) flushes_ns: Vec<(u64, u64)>,
+    /// How often the broker has declared its disk hung since the process started.
+    #[serde(default)]
+    pub(crate) disk_hangs: u64,
     /// Whether marks, flushes, waits or stalled reads of the requested period were dropped.
     pub(crate) is_truncated: bool,
 }
@@ -127,6 +133,7 @@ pub(crate) struct StorageReport {
 pub(crate) struct StorageCounters {
     counts: [AtomicU64; Counter::ALL.len()],
     last_allocation_ns: AtomicU64,
+    disk_hangs: AtomicU64,
     marks: Mutex<VecDeque<(MonotonicTime, Counter)>>,
     stalled_reads: Mutex<VecDeque<StalledRead>>,
     waits: Mutex<VecDeque<LogWait>>,
@@ -152,6 +159,11 @@ impl StorageCounters {
             self.add(Counter::AllocatingWrites, 1);
             self.last_allocation_ns.store(clock::now().0, Ordering::Relaxed);
         }
+    }
+
+    /// Counts that the broker has declared its disk hung.
+    pub(crate) fn count_disk_hang(&self) {
+        self.disk_hangs.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a roll, checkpoint or deletion, and notes its time.
@@ -212,6 +224,7 @@ impl StorageCounters {
             stalled_reads,
             waits,
             flushes_ns,
+            disk_hangs: self.disk_hangs.load(Ordering::Relaxed),
         }
     }
 }

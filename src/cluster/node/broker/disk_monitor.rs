@@ -1,0 +1,94 @@
+//! Reads the counters of a broker's devices, applies the rule for hung disks, and words its verdict.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::cluster::node::logging;
+use crate::cluster::storage::activity::DiskActivity;
+use crate::cluster::storage::watch::{DeviceCompletions, DiskWatch, Hang, LAG_LIMITS_MAX};
+use crate::cluster::storage::{self, DiskFaults};
+use crate::config::node::BrokerConfig;
+use crate::kafka::types::LogLayout;
+use crate::runtime::measure::block_device::completions::CompletionCounters;
+use crate::runtime::measure::storage::DISK_HUNG;
+
+pub(super) struct DiskMonitor {
+    watch: DiskWatch,
+    lag_limit: Duration,
+    activity: Arc<DiskActivity>,
+    data: Option<CompletionCounters>,
+    journal: Option<CompletionCounters>,
+    faults: Option<Arc<DiskFaults>>,
+    /// The requests that an emulated slow disk has completed: one for each reading.
+    emulated_completions: u64,
+}
+
+impl DiskMonitor {
+    /// Finds the devices now, because a path cannot be resolved on a hung disk.
+    pub(super) fn new(
+        config: &BrokerConfig,
+        activity: Arc<DiskActivity>,
+        faults: Option<Arc<DiskFaults>>,
+    ) -> DiskMonitor {
+        let data = counters_of(&config.data_dir);
+        let has_journal = config.storage.layout.under(config.log.durability) == LogLayout::Journal;
+        let default_directory = config.data_dir.join(storage::DEFAULT_JOURNAL_DIRECTORY);
+        let directory = config.storage.journal_directory.as_ref().unwrap_or(&default_directory);
+        // On a full disk the journals' directory may not exist yet.
+        let journal =
+            if has_journal && directory.exists() { counters_of(directory) } else { data.clone() };
+        let lag_limit = config.replica_lag_time_max;
+        let watch = DiskWatch::new(lag_limit);
+        DiskMonitor { watch, lag_limit, activity, data, journal, faults, emulated_completions: 0 }
+    }
+
+    /// See [`DiskWatch::observe`].
+    pub(super) fn observe(&mut self, pause: Duration) -> Option<Hang> {
+        let devices = self.completions();
+        self.watch.observe(&self.activity, devices, pause)
+    }
+
+    /// Reads the counters. Under an injected fault the real ones do not describe the emulated disk.
+    fn completions(&mut self) -> DeviceCompletions {
+        match &self.faults {
+            Some(faults) if faults.is_hung() => DeviceCompletions::default(),
+            Some(faults) if faults.sync_delay().is_some() => {
+                self.emulated_completions += 1;
+                let count = Some(self.emulated_completions);
+                DeviceCompletions { data: count, journal: count }
+            }
+            _ => DeviceCompletions {
+                data: self.data.as_ref().and_then(CompletionCounters::read),
+                journal: self.journal.as_ref().and_then(CompletionCounters::read),
+            },
+        }
+    }
+
+    /// Returns the log line for the beginning of a hang.
+    pub(super) fn describe(&self, hang: Hang) -> String {
+        let limit = self.lag_limit;
+        let evidence = match hang {
+            Hang::NoProgress => {
+                format!("{limit:?} (replica.lag_time_max), in which the disk completed nothing")
+            }
+            Hang::Overdue => format!("{LAG_LIMITS_MAX} times {limit:?} (replica.lag_time_max)"),
+        };
+        format!(
+            "{DISK_HUNG}: acknowledgements have waited for a write or sync for {evidence}; the \
+             broker sends no heartbeats until it completes, so that other replicas take over"
+        )
+    }
+}
+
+fn counters_of(directory: &Path) -> Option<CompletionCounters> {
+    let counters = CompletionCounters::of(directory);
+    if counters.as_ref().and_then(CompletionCounters::read).is_none() {
+        logging::info(format_args!(
+            "{}: no device counters can be read, so only this broker's own syncs and direct \
+             writes show whether the disk makes progress",
+            directory.display()
+        ));
+    }
+    counters
+}
