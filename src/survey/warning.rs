@@ -2,6 +2,7 @@
 //! module reads them.
 
 use crate::analysis::results::steady::{NOT_LEVEL, STILL_COMPILING};
+use crate::harness::runner::hung_disks;
 
 /// Begins the note on the error that ended a survey.
 pub(super) const ENDED_EARLY: &str = "ended early";
@@ -15,6 +16,7 @@ pub(super) enum Warning {
     SlowCpus,
     EndedEarly,
     Epoll,
+    HungDisk,
     Overheated,
     ColdKafka,
     /// An error that a fault is meant to cause.
@@ -26,7 +28,7 @@ pub(super) enum Warning {
     Other,
 }
 
-const PHRASES: [(Warning, &[&str]); 11] = [
+const PHRASES: [(Warning, &[&str]); 12] = [
     (Warning::EndedEarly, &[ENDED_EARLY]),
     (Warning::Oversubscribed, &["oversubscribed"]),
     (Warning::VirtualMachine, &["virtual machine"]),
@@ -42,6 +44,7 @@ const PHRASES: [(Warning, &[&str]); 11] = [
         ],
     ),
     (Warning::Epoll, &["engine epoll"]),
+    (Warning::HungDisk, &[hung_disks::CONSEQUENCE]),
     (Warning::Overheated, &["overheated"]),
     (Warning::ColdKafka, &[NOT_LEVEL, STILL_COMPILING]),
     (Warning::Refusal, &["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"]),
@@ -70,6 +73,9 @@ impl Warning {
             Warning::VirtualMachine => Some("a virtual disk may ignore flushes"),
             Warning::Oversubscribed => text.split([',', ':']).nth(1),
             Warning::SlowCpus => text.split([',', ':']).next(),
+            Warning::HungDisk => {
+                Some("a broker declared its disk hung, and stopped its heartbeats")
+            }
             Warning::Epoll => text.split(':').next(),
             // The last words of a node follow the first line.
             _ => text.lines().next(),
@@ -83,6 +89,14 @@ mod tests {
     use super::*;
     use crate::harness::machine::Warning as Fact;
     use crate::harness::machine::cpu::examples::{isolated, laptop};
+
+    #[test]
+    fn the_warning_of_a_hung_disk_is_recognised() {
+        for brokers in [vec![1], vec![1, 2]] {
+            let text = format!("fsync, epoll: {}", hung_disks::warning(brokers).unwrap());
+            assert_eq!(Warning::of(&text), Warning::HungDisk);
+        }
+    }
 
     #[test]
     fn the_machines_warnings_are_recognised_as_they_are_worded_today() {

@@ -110,6 +110,7 @@ fn briefs(survey: &Survey, is_wanted: impl Fn(Warning) -> bool) -> Option<String
 fn grave(survey: &Survey) -> Vec<String> {
     let record = &survey.record;
     let mut cautions = Vec::from_iter(briefs(survey, |kind| kind == Warning::Epoll));
+    cautions.extend(briefs(survey, |kind| kind == Warning::HungDisk));
     cautions.extend_from_slice(&record.notes);
     cautions.extend(super::system::cautions(survey));
     if record.method == Method::Slices {

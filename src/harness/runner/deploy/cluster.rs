@@ -20,7 +20,7 @@ use crate::harness::machine::filesystem::evict;
 use crate::harness::machine::owned_folder::remove_tree;
 use crate::harness::runner::load::{BlockRun, Run, slices};
 use crate::harness::runner::observe::isr_events::IsrEvents;
-use crate::harness::runner::observe::links;
+use crate::harness::runner::observe::{hung_disks, links};
 use crate::harness::runner::plan::cell;
 use crate::harness::runner::plan::space;
 use crate::harness::runner::plan::subject::{LaunchOptions, UnfitError};
@@ -201,6 +201,9 @@ impl<'a> Run<'a> {
         if let Some(hosts) = &it.hosts {
             complaints
                 .extend(hosts.fetch_events(&it.folder, self.settings.workload.cluster.brokers));
+        }
+        if it.block.system == SystemKind::Ackmark {
+            complaints.extend(hung_disks::in_logs(&it.folder));
         }
         let files = it.events_files.iter().map(PathBuf::as_path);
         let mut events = IsrEvents::read(files, &self.measurements.clocks, &it.clock_history);

@@ -6,6 +6,7 @@ pub(super) mod cpu_use;
 pub(super) mod devices;
 pub(super) mod evidence;
 pub mod floors;
+pub(crate) mod hung_disks;
 pub(crate) mod interference;
 pub(super) mod isr_events;
 pub(super) mod leader_watch;

@@ -15,7 +15,9 @@ use crate::runtime::measure::stalls::log_waits::LogWaits;
 use crate::runtime::measure::storage::stalls::StalledRead;
 use crate::runtime::measure::storage::{LogWait, StorageReport};
 
+use super::hung_disks;
 use super::machine::Watch;
+use crate::harness::deployment::System;
 use crate::harness::runner::load::BlockRun;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -115,6 +117,11 @@ impl BlockRun<'_, '_> {
                  but missing from the timeline, the stalls' causes and the stage event_loop_stall",
                 cell.index
             ));
+        }
+        if matches!(self.system, System::External(_))
+            && let Some(warning) = hung_disks::in_reports(&before.reports, &after.reports)
+        {
+            self.run.measurements.warnings.push(format!("cell {}: {warning}", cell.index));
         }
         let distinct = |of: fn(&StorageReport) -> &str| {
             Vec::from_iter(reports().map(of).collect::<BTreeSet<_>>()).join("+")
