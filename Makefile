@@ -54,7 +54,7 @@ CALIBRATE = scripts/calibrate/calibrate.py --ackmark $(ACKMARK) --data "$(DATA)"
 STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
 
 # What `make help` lists.
-FIRST_TARGETS = run quick build test-quick test help-all probe compare-kafka ci-demo experiments check clean
+FIRST_TARGETS = run quick build unit test-quick test help-all probe compare-kafka ci-demo experiments check clean
 # Prints the help texts of the targets in $1, or of all under their headings.
 list_targets = awk -v only='$1' \
 	'/^\#\# / && !only { printf "%s%s\n", gap, substr($$0, 4); gap = "\n" } \
@@ -65,7 +65,7 @@ list_targets = awk -v only='$1' \
 .DEFAULT_GOAL := help
 
 ## Start here
-.PHONY: run quick build test-quick test help help-all
+.PHONY: run quick build build-unoptimised unit test-quick test help help-all
 
 # store the default workload's result (under two minutes), then survey this machine: BUDGET=3m
 run: build
@@ -80,6 +80,14 @@ quick: build
 # build target/release/ackmark
 build:
 	$(STAMP) $(CARGO) build --release
+
+# build target/debug/ackmark without optimisation, to try an edit; its measurements mean nothing
+build-unoptimised:
+	CARGO="$(CARGO)" scripts/unoptimised.sh build
+
+# run unit tests without optimisation, to test an edit: TESTS="survey:: analysis::" selects by name
+unit:
+	CARGO="$(CARGO)" scripts/unoptimised.sh test $(TESTS)
 
 # check the format, and run all unit tests with fewer seeds and a few clusters, before each commit
 test-quick: check-sources
