@@ -4,12 +4,25 @@
 # If EXPECTED_SKIPS names a file of regular expressions, a skip that matches none fails.
 # Arguments go to `cargo test`: scripts/test.sh --test suite faults::
 # A first argument --quick runs the unit tests with fewer seeds, and those of tests/suite/quick.txt.
+# With CARGO_INCREMENTAL=0, selected tests use the build of a full run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 read -ra cargo <<<"${CARGO:-cargo}"
-skips=$(mktemp) times=$(mktemp) phases=$(mktemp)
-trap 'rm -f "$skips" "$times" "$phases"' EXIT
+skips=$(mktemp) times=$(mktemp) phases=$(mktemp) deferred=$(mktemp)
+trap 'rm -f "$skips" "$times" "$phases" "$deferred"' EXIT
+
+if (($# == 0)); then
+    # An incremental build inlines nothing across code generation units, not even from the standard
+    # library. In a full run, its slower tests cost more time than it saves.
+    export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0} TEST_DEFERRED=$deferred
+fi
+
+settings=(--config "target.'cfg(all())'.runner = 'scripts/test_runner.sh'")
+if [[ ${CARGO_INCREMENTAL-} == 0 ]]; then
+    # Every unit has its own copies of the inlined functions, so fewer units are less work.
+    settings+=(--config profile.dev.package.ackmark.codegen-units=8)
+fi
 
 if [[ ${1-} == --quick ]]; then
     export TEST_LIST=tests/suite/quick.txt PROPTEST_CASES=${PROPTEST_CASES:-32} STORAGE_SEEDS=${STORAGE_SEEDS:-1}
@@ -39,8 +52,11 @@ collect() {
 # Uncaptured output would bypass the list.
 unset RUST_TEST_NOCAPTURE
 status=0
-runner="target.'cfg(all())'.runner = 'scripts/test_runner.sh'"
-"${cargo[@]}" test --config "$runner" --no-fail-fast "$@" -- --show-output | collect || status=$?
+"${cargo[@]}" test "${settings[@]}" --no-fail-fast "$@" -- --show-output | collect || status=$?
+if [[ -s $deferred ]]; then
+    printf 'the simulations of these programs were not run:\n%s\n' "$(<"$deferred")" >&2
+    status=1
+fi
 
 # Prints up to twenty lines of the form "SECONDS NAME".
 show_times() {

@@ -3,12 +3,21 @@
 # Runs the tests of tests/suite side by side, one process each, and any other binary whole.
 # A cluster's ports are free while its nodes restart, so each test gets its own network namespace.
 # From the environment: TEST_JOBS (tests at once), TEST_LIST (a file that selects among the suite's).
+# If TEST_DEFERRED names a file, the other binaries skip the tests of tests/simulations.txt and are
+# listed in that file. Those tests then run beside the suite, which leaves the CPUs partly idle.
 set -euo pipefail
+
+patterns() { sed -E '/^(#|$)/d' "$1"; }
+mapfile -t simulations < <(patterns tests/simulations.txt)
 
 if [[ ${1##*/} != suite-* ]]; then
     # Documentation tests are built elsewhere, and take no options.
     [[ $1 == */deps/* ]] || exec "$@"
     binary=${1##*/} status=0
+    if [[ -n ${TEST_DEFERRED:-} ]]; then
+        echo "$1" >>"$TEST_DEFERRED"
+        set -- "$@" "${simulations[@]/#/--skip=}"
+    fi
     # On a stable toolchain, libtest reports times only under RUSTC_BOOTSTRAP.
     RUSTC_BOOTSTRAP=1 "$@" -Z unstable-options --report-time || status=$?
     ((SECONDS == 0)) || echo "phase: $SECONDS tests of ${binary%-*}"
@@ -32,9 +41,8 @@ fi
 
 export suite=$1 logs
 logs=$(mktemp -d)
-trap 'rm -rf "$logs"' EXIT
-
-patterns() { sed -E '/^(#|$)/d' "$1"; }
+simulating=
+trap '[[ -z $simulating ]] || kill -- "-$simulating"; rm -rf "$logs"' EXIT
 
 # run_one [PREFIX...] TEST: leaves its output in TEST.ok or TEST.FAILED.
 run_one() {
@@ -63,15 +71,39 @@ grep -Ev -e "$alone" "$logs/all" >"$logs/shared" || (($? == 1))
 grep -E -e "$alone" "$logs/all" >"$logs/alone" || (($? == 1))
 shopt -s nullglob
 
+# start_simulations [ARGUMENT...]: starts the deferred tests at the lowest priority that is allowed.
+start_simulations() {
+    local low_priority=(chrt --idle 0)
+    "${low_priority[@]}" true 2>/dev/null || low_priority=(nice -n 19)
+    # Job control gives the job a process group, by which an interrupted run ends it.
+    set -m
+    "${low_priority[@]}" xargs --arg-file="$TEST_DEFERRED" --delimiter='\n' -I{} \
+        env {} "$@" "${simulations[@]}" >"$logs/simulations" 2>&1 </dev/null &
+    simulating=$!
+    set +m
+}
+[[ -z ${TEST_DEFERRED:-} ]] || ((jobs == 1)) || start_simulations "${@:2}"
+
 echo "running $(wc -l <"$logs/shared") tests, $jobs at a time"
 xargs --no-run-if-empty --max-args=1 --max-procs="$jobs" \
     bash -c 'run_one "$@"' bash "${isolated[@]}" <"$logs/shared"
 shared_s=$SECONDS
 echo "phase: $shared_s suite, $jobs at a time"
 
+simulations_status=0
+if [[ -n ${TEST_DEFERRED:-} ]]; then
+    [[ -n $simulating ]] || start_simulations "${@:2}"
+    wait "$simulating" || simulations_status=$?
+    simulating=
+    : >"$TEST_DEFERRED"
+    cat "$logs/simulations"
+    echo "phase: $((SECONDS - shared_s)) waiting for the simulations"
+fi
+
+alone_from_s=$SECONDS
 echo "running $(wc -l <"$logs/alone") tests alone"
 while IFS= read -r test; do run_one "$test"; done <"$logs/alone"
-echo "phase: $((SECONDS - shared_s)) suite, alone"
+echo "phase: $((SECONDS - alone_from_s)) suite, alone"
 
 # In libtest's format, from which scripts/test.sh collects the skips.
 passed=("$logs"/*.ok) failed=("$logs"/*.FAILED)
@@ -83,4 +115,4 @@ done
 total=$(wc -l <"$logs/all")
 echo "test result: $((total - ${#failed[@]})) passed; ${#failed[@]} failed; in $SECONDS s"
 for log in "${failed[@]}"; do cat "$log" >&2; done
-((${#failed[@]} == 0 && ${#passed[@]} == total))
+((${#failed[@]} == 0 && ${#passed[@]} == total && simulations_status == 0))

@@ -6,6 +6,10 @@ mod simulation;
 
 use std::io::Write;
 
+/// The searches copy a state for every step, and spend a tenth of their time in glibc's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Tells whoever runs the tests what was covered, past the harness, which keeps what passing tests
 /// print to itself.
 fn report(text: &str) {
