@@ -41,6 +41,7 @@ mod moves;
 mod object_store;
 mod observed;
 mod overload;
+mod producer_config;
 mod published;
 mod quorum;
 mod rebalance;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::client_file::{Application, ClientFile, is_known, text_or_log};
+use super::client_file::{Application, ClientFile, is_known, require_known_key, text_or_log};
 use super::providers::Providers;
 use super::setting::Setting;
 use crate::config::files;
@@ -131,15 +131,17 @@ pub(in crate::cli) fn read_properties(
     Ok(settings)
 }
 
-/// The same for a producer's file.
+/// The same for a producer's file, which must be empty or have a key that is known or `bears_on_load`.
 pub(in crate::cli) fn read_client_file(
     flag: &str,
     file: &Path,
     client: Option<Client>,
+    bears_on_load: fn(&str) -> bool,
 ) -> Result<ClientFile, String> {
     let name = file.display().to_string();
     let text = text_or_log(file).map_err(|error| format!("{flag} {name}: {error}"))?;
     let mut read = ClientFile::parse(&name, &text, client)?;
+    require_known_key(&name, &text, &read, bears_on_load)?;
     resolve_placeholders(name, &mut read.settings);
     Ok(read)
 }

@@ -90,6 +90,10 @@ pub(super) struct ProducerFile {
     pub(super) notes: Vec<String>,
     /// Whether the settings are those of a log or of a framework.
     pub(super) is_of_application: bool,
+    /// Whether the producers' own file sets a key that a verdict applies.
+    pub(super) has_own_tuning: bool,
+    /// Whether that file is a log, which no message may then ask for.
+    is_log: bool,
     /// The settings that come from a plain login's file, to which no framework's rules apply.
     plain_keys: BTreeSet<String>,
     /// Whether its file has keys like a producer's that the framework does not pass on.
@@ -102,7 +106,11 @@ impl ProducerFile {
     /// `own` overrides the settings of the `login`'s file. A log takes none of those, since it
     /// has every setting that is in effect.
     pub(super) fn new(login: ClientFile, own: ClientFile) -> ProducerFile {
-        let mut settings = if own.is_log() { BTreeMap::new() } else { login.settings };
+        let is_log = own.is_log();
+        let has_own_tuning = own.settings.iter().any(|(name, setting)| {
+            !setting.is_default() && keys::find(name).is_some_and(|key| key.role == Role::Applied)
+        });
+        let mut settings = if is_log { BTreeMap::new() } else { login.settings };
         let is_login_plain = login.application.is_none();
         let mut plain_keys =
             BTreeSet::from_iter(settings.keys().filter(|_| is_login_plain).cloned());
@@ -123,6 +131,8 @@ impl ProducerFile {
             unapplied,
             notes,
             is_of_application,
+            has_own_tuning,
+            is_log,
             plain_keys,
             has_foreign_keys: !ignored.is_empty(),
             refusal,
@@ -301,8 +311,13 @@ impl ProducerFile {
             && ["${", "#{", "@", "{{"].iter().any(|it| value.contains(it));
         if let Some(doubt) = doubt.as_deref().or(is_unresolved.then_some(UNRESOLVED)) {
             let flag = FLAGS.iter().find(|(key, _)| *key == name);
-            let flag = flag.map(|(_, flag)| format!("pass {flag}, or ")).unwrap_or_default();
-            self.refusal.get_or_insert(format!("{origin}: {doubt}; {flag}{SEE_LOG}"));
+            let advice = match (flag, self.is_log) {
+                (Some((_, flag)), true) => format!("pass {flag}"),
+                (Some((_, flag)), false) => format!("pass {flag}, or {SEE_LOG}"),
+                (None, true) => "correct that line".to_owned(),
+                (None, false) => SEE_LOG.to_owned(),
+            };
+            self.refusal.get_or_insert(format!("{origin}: {doubt}; {advice}"));
             return false;
         }
         self.notes.extend(default_of.map(|framework| {

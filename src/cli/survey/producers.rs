@@ -9,8 +9,8 @@ use clap::Args;
 use super::producer_file::{self, BATCH_BYTES, ProducerFile, Wishes, read_acks, read_codec};
 use crate::cli::access::{self, ClientFile};
 use crate::cli::say;
-use crate::config::setup::Setup;
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, Producers};
+use crate::config::setup::{Setup, USES_DEFAULTS};
 use crate::config::units::{self, Scalar, duration_from_str};
 use crate::config::workload::producers::{CLIENT_ID_BYTES_MAX, read_samples};
 use crate::config::workload::{Client, Codec, PRODUCERS_MAX};
@@ -120,15 +120,27 @@ impl ProducerFlags {
             Producers { compression: wishes.codec.unwrap_or_default(), ..wishes.producers };
         file.notes.extend(few_samples(&producers));
         file.notes.extend(packed_samples(&producers));
+        let untuned_file = self.producer_config.as_ref().filter(|_| !file.has_own_tuning);
+        file.notes.extend(untuned_file.map(|path| format!("{} {USES_DEFAULTS}.", path.display())));
         file.notes.iter().for_each(|note| say(note));
-        let setup = Setup { producers, flushing: None, unapplied: file.unapplied };
+        let setup = Setup {
+            producers,
+            flushing: None,
+            unapplied: file.unapplied,
+            uses_defaults: untuned_file.is_some(),
+        };
         Ok(Described { acks: wishes.acks.unwrap_or("all"), linger: wishes.linger, setup })
     }
 
     /// The producers' client and settings. The `login` may be that of another tool than the producers.
     fn file(&self, mut login: ClientFile) -> Result<(Option<Client>, ProducerFile), String> {
         let mut own = match &self.producer_config {
-            Some(path) => access::read_client_file("--producer-config", path, self.client)?,
+            Some(path) => access::read_client_file(
+                "--producer-config",
+                path,
+                self.client,
+                producer_file::bears_on_load,
+            )?,
             None => std::mem::take(&mut login),
         };
         own.choose_producer(self.logged_producer.as_deref())?;

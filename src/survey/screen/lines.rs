@@ -2,6 +2,7 @@
 
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::culprit::culprit;
+use crate::config::setup::USES_DEFAULTS;
 use crate::config::units::show_size;
 use crate::kafka::types::DurabilityMode::PageCache;
 use crate::runtime::measure::storage_facts;
@@ -139,6 +140,10 @@ pub(super) fn amiss(
         ("Slow", drive::slow_drives(record)),
         burst(survey, sustained),
         unusual(survey, &need.durability),
+        (
+            "Defaults",
+            need.setup.uses_defaults.then(|| format!("--producer-config {USES_DEFAULTS}")),
+        ),
         ("Not used", (!unapplied.is_empty()).then(|| unapplied.join(", "))),
     ]
 }

@@ -26,7 +26,7 @@ pub(in crate::cli) struct Application {
     /// These say which profiles and files were read, so they concern the connection too.
     pub(in crate::cli) source_notes: Vec<String>,
     pub(in crate::cli) notes: Vec<String>,
-    pub(super) logged: Vec<super::log::Block>,
+    pub(super) logged: Vec<super::logged_block::Block>,
 }
 
 impl Application {

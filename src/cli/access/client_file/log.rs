@@ -1,7 +1,8 @@
 //! Finds the settings that Java producers log when they start.
 //!
-//! Each writes `ProducerConfig values:`, and then a tab and `key = value` on a line for each key, in
-//! alphabetical order. Collectors put a prefix before each line, or escape the block into one line.
+//! Each writes `ProducerConfig values:`, and then a tab and `key = value` on a line for each key. The
+//! keys are in alphabetical order, except in some clients before Kafka 0.11. Collectors put a prefix before
+//! each line, or escape the block into one line.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,11 +13,13 @@ use std::sync::LazyLock;
 
 use regex_lite::{Captures, Regex};
 
-use super::ClientFile;
-use super::application::{Application, Producer, merged};
+use super::application::{Application, merged};
+use super::logged_block::{Block, CLIENT_ID, Override};
+use super::{ClientFile, is_known};
 use crate::cli::access::Setting;
 use crate::cli::access::properties::{as_text, is_of_connection};
 use crate::config::files::{self, FILE_BYTES_MAX};
+use crate::config::secrets;
 use crate::config::setup::keys::{Key, Role};
 use crate::config::workload::Client;
 
@@ -26,14 +29,17 @@ const LINE_BYTES_MAX: usize = 64 << 10;
 const BLOCKS_MAX: usize = 10_000;
 /// So many lines of other threads or processes may stand between two keys of a block.
 const GAP_LINES_MAX: usize = 100;
+/// The number of producers that other threads may create between a block and the overrides of its client.
+const CONCURRENT_BLOCKS_MAX: usize = 32;
 /// A message lists so many kinds of producers, and so many producers of each.
 const KINDS_SHOWN: usize = 20;
 const NAMES_SHOWN: usize = 8;
 
 /// The heading of any client's block ends so.
 const HEADING: &str = "Config values:";
-const LAST_KEY: &str = "value.serializer";
-const CLIENT_ID: &str = "client.id";
+/// Tells the user of a log without a block where to find one.
+pub(super) const WHEN_LOGGED: &str = "A Java producer logs that block at level INFO of org.apache.kafka \
+    when it is created, which may be at its first record; a rotated log has lost it until the next restart";
 
 /// It matches colours, and what JSON at any depth and syslog make of control characters and of `=`.
 static ESCAPE: LazyLock<Regex> = LazyLock::new(|| {
@@ -42,6 +48,11 @@ static ESCAPE: LazyLock<Regex> = LazyLock::new(|| {
         r"{colour}|(?<equals>\\+u003[dD])|(?<end>\\+(?:[nrt\x22]|u000[9aAdD]|u2028)|#01[125])"
     );
     Regex::new(&pattern).expect("a valid pattern")
+});
+/// Matches the underscores that a filter against log forging puts in the place of a block's line ends and
+/// tabs. Those within a value are followed by neither a key nor the end of the message.
+static UNDERSCORES: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"_+(?<next>[a-z][a-z0-9.]* =|[\t\x22]|\s*$)").expect("a valid pattern")
 });
 /// It matches a line that begins with a time and goes on with a level.
 static EVENT: LazyLock<Regex> = LazyLock::new(|| {
@@ -56,7 +67,7 @@ pub(in crate::cli::access) fn text_or_log(file: &Path) -> io::Result<String> {
     let text = (length < BYTES_MAX).then(|| as_text(files::decoded(bytes)));
     text.filter(|text| length <= FILE_BYTES_MAX || is_log(text)).ok_or_else(|| {
         io::Error::other(format!(
-            "must be at most {} MiB, or a log of less than {} MiB; \
+            "must be at most {} MiB, or a log with `ProducerConfig values:` of less than {} MiB; \
              `grep -A 150 'ProducerConfig values'` shortens one",
             FILE_BYTES_MAX >> 20,
             BYTES_MAX >> 20
@@ -73,97 +84,44 @@ pub(super) fn is_log(text: &str) -> bool {
         || lines().take(50).any(|line| line.len() < 1_000 && EVENT.is_match(line))
 }
 
-/// Whether `text` is a block without its heading. Once somebody has added a setting or a login, it is
-/// a properties file.
+/// Whether `text` has a producer's block without its heading, as a log has that was rotated within it.
 fn is_bare_block(text: &str) -> bool {
-    let is_as_logged = |line: &str| match line.split_once(" =") {
-        Some((key, value)) if key.ends_with(".password") || key.ends_with(".jaas.config") => {
+    text.contains(".serializer = class ") && !text.contains(HEADING) && is_unedited(text)
+}
+
+/// Whether `text` has one of the last lines of any client's block.
+pub(super) fn has_end_of_block(text: &str) -> bool {
+    let lines = ["ssl.truststore.password = null", "ssl.truststore.password = [hidden]"];
+    lines.iter().any(|line| text.contains(line)) && is_unedited(text)
+}
+
+/// Whether nobody has added a setting or a login to logged lines, which would make them a properties file.
+fn is_unedited(text: &str) -> bool {
+    text.lines().all(|line| match (line.split_once(" ="), line.split_once('=')) {
+        (Some((key, value)), _) if key.ends_with(".password") || key.ends_with(".jaas.config") => {
             ["null", "[hidden]"].contains(&value.trim())
         }
-        found => found.is_some() || !line.contains('='),
-    };
-    text.contains(".serializer = class ")
-        && !text.contains(HEADING)
-        && text.lines().all(is_as_logged)
-}
-
-/// One producer's block.
-#[derive(Default)]
-pub(super) struct Block {
-    file: String,
-    line: usize,
-    /// It has every applied key of the block, and the others unless they are at their default.
-    producer: Producer,
-    /// Whether it has a key that nobody keeps who shortens a block by hand.
-    is_verbatim: bool,
-    /// Whether it has two values for one key.
-    is_mixed: bool,
-}
-
-impl Block {
-    fn add(&mut self, line: usize, key: &Key, value: &str) {
-        let name = key.names[0];
-        self.is_verbatim |= name == "connections.max.idle.ms";
-        let value = value.strip_prefix("class ").unwrap_or(value);
-        let value =
-            value.strip_prefix('[').and_then(|list| list.strip_suffix(']')).unwrap_or(value);
-        let is_default = ["null", "hidden", key.default.trim_start_matches("class ")]
-            .contains(&value)
-            || (value.is_empty() && key.role != Role::Connection)
-            || value.ends_with(".internals.DefaultPartitioner");
-        let is_kept = key.role == Role::Applied || name == "sasl.mechanism" || !is_default;
-        if is_kept && key.role != Role::Harmless && value != "null" {
-            let setting =
-                Setting::new(&format!("{}:{line}", self.file), Some(name), value.to_owned());
-            let earlier = self.producer.settings.insert(name.to_owned(), setting);
-            self.is_mixed |= earlier.is_some_and(|earlier| earlier.value != value);
+        (None, Some((key, value))) => {
+            // An event of the log has words before its first `=`, or several pairs.
+            let has_several_pairs = value.split_whitespace().skip(1).any(|word| word.contains('='));
+            let key = key.trim_start();
+            let is_comment = key.starts_with(['#', '!']);
+            !is_comment && !is_known(key) && (!secrets::is_name(key) || has_several_pairs)
         }
-    }
-
-    fn client_id(&self) -> &str {
-        self.producer.settings.get(CLIENT_ID).map_or("", |setting| &setting.value)
-    }
-
-    /// It tells producers with the same client id apart.
-    fn long_name(&self) -> String {
-        format!("{}@{}", self.client_id(), self.line)
-    }
-
-    fn missing(&self) -> Vec<&'static str> {
-        names(Role::Applied).filter(|name| !self.producer.settings.contains_key(*name)).collect()
-    }
-
-    fn is_broken(&self) -> bool {
-        let missing = self.missing();
-        self.is_mixed || missing.contains(&"linger.ms") || (self.is_verbatim && !missing.is_empty())
-    }
-
-    /// All that can change the load, in words. Producers of one kind have the same.
-    fn kind(&self) -> Vec<String> {
-        let keys =
-            names(Role::Applied).chain(names(Role::Unmodelled)).filter(|name| *name != CLIENT_ID);
-        let pairs = keys.filter_map(|name| match self.producer.settings.get(name)?.shown_value() {
-            Some(_) if name != "transactional.id" => {
-                Some(format!("{name}={}", self.producer.value(name)))
-            }
-            _ => Some(name.to_owned()),
-        });
-        pairs.chain(self.is_broken().then(|| "incomplete".to_owned())).collect()
-    }
+        _ => true,
+    })
 }
 
-fn names(role: Role) -> impl Iterator<Item = &'static str> {
-    Client::Java.keys().iter().filter(move |key| key.role == role).map(|key| key.names[0])
+/// Returns the refusal of a log that has no producer's block.
+pub(super) fn without_block(file: &str) -> String {
+    format!("{file}: this log has no `ProducerConfig values:`. {WHEN_LOGGED}")
 }
 
 /// The result has only the connection until a producer is chosen.
 pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
     let logged = blocks(file, text)?;
     if logged.is_empty() {
-        return Err(format!(
-            "{file}: this log has no `ProducerConfig values:`. A producer logs them at level INFO of \
-             org.apache.kafka when it is created, which may be at its first record"
-        ));
+        return Err(without_block(file));
     }
     let mut settings = merged(&Vec::from_iter(logged.iter().map(|block| &block.producer)));
     settings.retain(|name, _| is_of_connection(name));
@@ -175,28 +133,42 @@ pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
 }
 
 fn blocks(file: &str, text: &str) -> Result<Vec<Block>, String> {
-    let begin = |line| Block { file: file.to_owned(), line, ..Block::default() };
     let is_bare = is_bare_block(text);
-    let mut all = Vec::from_iter(is_bare.then(|| begin(1)));
+    let mut all = Vec::from_iter(is_bare.then(|| Block::new(file, 1)));
     // The last block takes keys up to this line.
     let mut open_until = if is_bare { GAP_LINES_MAX } else { 0 };
     for (line, number) in text.lines().zip(1..) {
-        if line.len() > LINE_BYTES_MAX
-            || (number > open_until && !line.contains("ProducerConfig values:"))
-        {
+        if line.len() > LINE_BYTES_MAX {
+            continue;
+        }
+        if let Some(change) = Override::announced_in(line) {
+            for block in all.iter_mut().rev().take(CONCURRENT_BLOCKS_MAX) {
+                if block.apply(number, change) {
+                    break;
+                }
+            }
+        }
+        if number > open_until && !line.contains("ProducerConfig values:") {
             continue;
         }
         for piece in unescaped(line).split(['\t', '\r', '"', '\u{2028}']) {
             if let Some((before, _)) = piece.split_once(HEADING) {
                 let is_producer = before.rsplit(|letter: char| !letter.is_alphanumeric()).next()
                     == Some("Producer");
-                all.extend(is_producer.then(|| begin(number)));
+                all.extend(is_producer.then(|| Block::new(file, number)));
                 open_until = if is_producer { number + GAP_LINES_MAX } else { 0 };
-            } else if let Some(block) = all.last_mut().filter(|_| number <= open_until)
-                && let Some((key, value)) = entry(piece)
-            {
-                block.add(number, key, value);
-                open_until = if key.names[0] == LAST_KEY { 0 } else { number + GAP_LINES_MAX };
+            } else if let Some(block) = all.last_mut().filter(|_| number <= open_until) {
+                let found = entry(piece);
+                if let Some((key, value)) = found {
+                    block.add(number, key, value);
+                }
+                open_until = match (block.has_last_key, block.knows_idempotence) {
+                    (false, _) if found.is_some() => number + GAP_LINES_MAX,
+                    (true, true) => 0,
+                    // The keys may be in any order, so the block ends at the first line without one.
+                    (true, false) if piece.contains(" =") => number + 1,
+                    _ => open_until,
+                };
             }
         }
         if all.len() > BLOCKS_MAX {
@@ -205,21 +177,26 @@ fn blocks(file: &str, text: &str) -> Result<Vec<Block>, String> {
             ));
         }
     }
+    all.iter_mut().for_each(Block::finish);
     Ok(all)
 }
 
-/// `line` without colours, and with a tab for each escaped control character or quote.
+/// Returns `line` without colours, and with a tab for each quote or control character that was escaped
+/// or replaced by an underscore.
 fn unescaped(line: &str) -> Cow<'_, str> {
-    if !line.contains(['\\', '#', '\x1b']) {
-        return Cow::Borrowed(line);
+    let replacement = |found: &Captures<'_>| match (found.name("equals"), found.name("end")) {
+        (Some(_), _) => "=",
+        (_, Some(_)) => "\t",
+        _ => "",
+    };
+    let line = match line.contains(['\\', '#', '\x1b']) {
+        true => ESCAPE.replace_all(line, replacement),
+        false => Cow::Borrowed(line),
+    };
+    match line.split_once(HEADING).is_some_and(|(_, rest)| rest.trim_start().starts_with('_')) {
+        true => Cow::Owned(UNDERSCORES.replace_all(&line, "\t${next}").into_owned()),
+        false => line,
     }
-    ESCAPE.replace_all(line, |found: &Captures<'_>| {
-        match (found.name("equals"), found.name("end")) {
-            (Some(_), _) => "=",
-            (_, Some(_)) => "\t",
-            _ => "",
-        }
-    })
 }
 
 /// Reads `PREFIX key = value`.
@@ -255,25 +232,13 @@ pub(super) fn choose(
         ));
     }
     let (place, missing) = (format!("{file}:{}", block.line), block.missing().join(", "));
-    if block.is_broken() {
-        let problem = match block.is_mixed {
-            true => "has two values for a key".to_owned(),
-            false => format!("lacks {missing}"),
-        };
-        return Err(format!(
-            "{place}: this block {problem}; give all its lines up to {LAST_KEY}, from the log of one process"
-        ));
-    }
+    block.check()?;
     let mut settings = block.producer.settings.clone();
     // Kafka and the frameworks make up such ids as `producer-1`.
     settings.retain(|name, setting| match name.as_str() {
         CLIENT_ID => wanted.is_none() && !setting.value.contains("producer"),
         _ => Client::Java.key(name).is_some_and(|key| key.role != Role::Connection),
     });
-    let is_idempotent = settings.get("enable.idempotence").is_some_and(|it| it.value == "true");
-    if let Some(acks) = settings.get_mut("acks").filter(|acks| is_idempotent && acks.value == "1") {
-        acks.doubt = Some("it contradicts enable.idempotence, as in old clients".to_owned());
-    }
     if !missing.is_empty() {
         application
             .notes

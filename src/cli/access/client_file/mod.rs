@@ -6,7 +6,9 @@
 mod application;
 mod binder;
 mod connect;
+mod known_keys;
 mod log;
+mod logged_block;
 mod placeholders;
 mod profiles;
 mod spring;
@@ -19,6 +21,7 @@ use std::collections::BTreeMap;
 
 pub(in crate::cli) use self::application::{Application, SEE_LOG};
 use self::application::{Entries, Producer};
+pub(super) use self::known_keys::require_known_key;
 pub(super) use self::log::text_or_log;
 use self::placeholders::Environment;
 use super::properties::{entries, is_of_connection, librdkafka_entries};
@@ -79,18 +82,16 @@ impl ClientFile {
             ));
         }
         let text = &with_line_feeds(text);
-        let is_yaml = yaml::is_yaml(file, text);
-        let documents = match is_yaml {
-            true => yaml::documents(file, text)?,
-            false => vec![librdkafka_entries(file, text)?],
-        };
+        let documents = documents(file, text)?;
         if spring::is_its_file(&documents) {
             return spring::read(environment, file, text);
         }
         let mut all = numbered(documents);
         let client = named.or_else(|| client_of(&all));
         // A JAAS line needs Java's rules, whatever else the file has.
-        if !is_yaml && (client != Some(Client::Librdkafka) || text.contains("sasl.jaas.config")) {
+        if !yaml::is_yaml(file, text)
+            && (client != Some(Client::Librdkafka) || text.contains("sasl.jaas.config"))
+        {
             all = entries(file, text)?;
         }
         Ok(ClientFile::of_entries(file, client, all))
@@ -164,6 +165,14 @@ impl ClientFile {
 
 fn with_line_feeds(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
+}
+
+/// Returns the entries of each document of YAML or JSON. A properties file is one document.
+fn documents(file: &str, text: &str) -> Result<Vec<Entries>, String> {
+    match yaml::is_yaml(file, text) {
+        true => yaml::documents(file, text),
+        false => Ok(vec![librdkafka_entries(file, text)?]),
+    }
 }
 
 /// Puts the keys of each further document under its number, so that they override nothing.

@@ -39,6 +39,13 @@ fn is_about_kafka(key: &str) -> bool {
     below(key, "spring.kafka").or(below(key, binder::STREAM)).is_some()
 }
 
+/// Whether `key` configures Spring's Kafka clients, as a property or as an environment variable.
+pub(super) fn is_kafka_key(key: &str) -> bool {
+    let rest = below(key, "spring.kafka").or(below(key, binder::STREAM));
+    rest.is_some_and(|rest| !rest.is_empty())
+        || ["SPRING_KAFKA_", "SPRING_CLOUD_STREAM_"].iter().any(|prefix| key.starts_with(prefix))
+}
+
 pub(super) fn read(
     environment: &Environment,
     file: &str,

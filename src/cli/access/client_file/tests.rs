@@ -342,3 +342,187 @@ fn a_log_without_a_whole_block_is_refused() {
         assert!(chosen(log, None).contains(words), "{}", chosen(log, None));
     }
 }
+
+/// Returns a producer's block in which each key of `changes` has that value, or is left out for `None`.
+fn changed_block(changes: &[(&str, Option<&str>)]) -> String {
+    let changed_line = |line: &str| match changes
+        .iter()
+        .find(|(key, _)| line.starts_with(&format!("\t{key} =")))
+    {
+        Some((key, value)) => value.map(|value| format!("\t{key} = {value}\n")),
+        None => Some(format!("{line}\n")),
+    };
+    block("Producer", "a", "40").lines().filter_map(changed_line).collect()
+}
+
+#[track_caller]
+fn assert_chosen(log: &str, wanted: Option<&str>, phrases: &[&str]) {
+    let read = chosen(log, wanted);
+    assert!(phrases.iter().all(|phrase| read.contains(phrase)), "not {phrases:?}: {read}");
+}
+
+#[test]
+fn underscores_in_the_place_of_line_ends_are_told_from_those_in_values() {
+    let whole = changed_block(&[
+        ("bootstrap.servers", Some("[my_host:1]")),
+        ("client.id", Some("order_service__v2")),
+        ("security.protocol", Some("SASL_SSL")),
+    ]);
+    for log in [
+        whole.replace(['\n', '\t'], "_"),
+        whole.replace('\n', "\r\n").replace(['\r', '\n', '\t'], "_"),
+        whole.replace('\n', "_"),
+        json!({"message": whole.replace(['\n', '\t'], "_"), "level": "INFO"}).to_string(),
+    ] {
+        assert_eq!(chosen(&log, None), chosen(&whole, None), "{log}");
+        assert_chosen(&log, None, &["client.id=order_service__v2", "linger.ms=40"]);
+        assert_eq!(read(&log), read(&whole));
+        assert_chosen(log.split_once("retries").unwrap().0, None, &["this block lacks retries"]);
+    }
+}
+
+#[test]
+fn a_block_from_before_idempotence_is_read_in_any_order_but_only_whole() {
+    let later_keys = ["enable.idempotence", "transaction.timeout.ms", "transactional.id"];
+    let sorted = changed_block(&later_keys.map(|key| (key, None)));
+    assert_chosen(&sorted, None, &["enable.idempotence=false", "linger.ms=40"]);
+    let (heading, body) = sorted.trim_end().split_once('\n').unwrap();
+    let mut lines: Vec<&str> = body.lines().collect();
+    lines.reverse();
+    for _ in 0..4 {
+        let log = format!("{heading}\n{}\n\n12:00:01 WARN retries = 1\n", lines.join("\n"));
+        assert_eq!(chosen(&log, None), chosen(&sorted, None), "{log}");
+        assert_eq!(read(&log), "bootstrap.servers=a:1, b:2");
+        assert_chosen(&log.replace("\tbatch.size = 16384\n", ""), None, &["lacks batch.size;"]);
+        lines.rotate_right(29);
+    }
+    let of_later_client = changed_block(&[("enable.idempotence", None)]);
+    assert_chosen(&of_later_client, None, &["lacks enable.idempotence;"]);
+}
+
+#[test]
+fn an_old_client_runs_with_what_its_idempotence_needs() {
+    let old = |idempotence, transactional_id| {
+        changed_block(&[
+            ("acks", Some("1")),
+            ("retries", Some("0")),
+            ("enable.idempotence", Some(idempotence)),
+            ("transactional.id", Some(transactional_id)),
+        ])
+    };
+    let overrides = "INFO Overriding the default retries config to the recommended value of 2147483647\n\
+        INFO [Producer clientId=a] Overriding the default acks to all since idempotence is enabled.\n";
+    let in_flight = "INFO Overriding the default max.in.flight.requests.per.connection to 1 since";
+    let idempotent = ["acks=all", "enable.idempotence=true", "retries=2147483647"];
+    let plain = ["acks=1", "enable.idempotence=false", "retries=0"];
+    assert_chosen(&old("false", "till-7"), None, &idempotent);
+    assert_chosen(&(old("true", "null") + overrides), None, &idempotent);
+    assert_chosen(&(old("true", "null") + overrides), None, &["max.in.flight=5"]);
+    assert_chosen(&(old("true", "null") + in_flight), None, &["max.in.flight=1"]);
+    assert_chosen(&old("true", "null"), None, &["acks=?"]);
+    assert_chosen(&old("false", "null"), None, &plain);
+    // Another thread creates a producer before the first one announces its overrides.
+    let other = old("false", "null").replace("client.id = a", "client.id = b");
+    let both = old("true", "null") + &other + overrides;
+    assert_chosen(&both, Some("a"), &idempotent);
+    assert_chosen(&both, Some("b"), &plain);
+}
+
+#[test]
+fn a_block_with_text_after_its_values_is_refused() {
+    let whole = block("Producer", "a", "40");
+    for suffix in [",orders", " stream=stdout", " | pod-1", ";"] {
+        let log = whole.replace('\n', &format!("{suffix}\n"));
+        assert_chosen(&log, None, &["f:2: acks = ", "must be a number or all"]);
+    }
+    let changes = [("acks", Some("ALL")), ("send.buffer.bytes", Some("-1"))];
+    assert_chosen(&changed_block(&changes), None, &["acks=ALL", "send.buffer.bytes=-1"]);
+}
+
+/// Reads `text` as `--producer-config` does, where only `lingr.ms` resembles a producer's key.
+fn as_producer_config(file: &str, text: &str) -> Result<(), String> {
+    let mut read = parse(&[], file, text)?;
+    require_known_key(file, text, &read, |key| key == "lingr.ms")?;
+    read.choose_producer(None)
+}
+
+#[test]
+fn text_without_a_known_key_is_refused_whatever_its_lines_begin_with() {
+    for text in [
+        "INFO  [2030-01-31 12:00:00,123] example.Orders: started",
+        "# A comment\n[main] INFO example.Orders - started",
+        "time=2030-01-31T12:00:00Z level=INFO msg=started",
+        "DEBUG [main] polling",
+        "DEBUG:root:started",
+        "info: started\ndebug: connected",
+        "Retries are exhausted for order 7",
+        "Retries exhausted\nDEBUG",
+        "Retries #3 for order 7\nDEBUG #12 polling",
+        "started with {\n  clientId: 'orders',\n  retries: 2,\n  client_id: web\n}",
+        r#"[{"message":"started","clientId":"web","retries":2}]"#,
+        "security.UserGroupInformation: logged in as orders",
+        "spring-app-1  | started\nspring-kafka | ready\nspring-kafka-producer | ready",
+        "%3|1896091200.123|FAIL|rdkafka#producer-1| no broker",
+        r#"{"level":"INFO","message":"started"}"#,
+        "{\"level\":\"INFO\"}\n{\"level\":\"WARN\"}",
+        "Caused by:\n  java.io.IOException: closed: twice",
+        "timestamp,message\n1896091200000,started",
+        "server.port=8080\nspring.application.name=orders",
+    ] {
+        let refusal = as_producer_config("f", text).expect_err(text);
+        assert!(refusal.starts_with("f:") && refusal.contains("`ProducerConfig values:`"));
+        assert!(!refusal.contains(SEE_LOG), "{text}: {refusal}");
+    }
+}
+
+#[test]
+fn a_log_that_was_rotated_within_a_block_is_refused() {
+    let events = "[main] INFO [Producer clientId=a] ready\nlevel=INFO msg=started\n";
+    let whole = block("Producer", "a", "40");
+    for first_key in ["\tbatch.size", "\tlinger.ms", "\tretries", "\tssl.provider"] {
+        let rest = format!("{}{events}", &whole[whole.find(first_key).unwrap()..]);
+        assert!(as_producer_config("f", &rest).unwrap_err().contains("this block lacks acks"));
+    }
+    let of_consumer = whole[whole.find("\tsend.buffer").unwrap()..].replace(".ser", ".deser");
+    assert!(as_producer_config("f", &of_consumer).unwrap_err().contains("this log has no"));
+    let without_heading = format!("{}{events}", whole.split_once('\n').unwrap().1);
+    assert_eq!(chosen(&without_heading, None), chosen(&whole, None));
+}
+
+#[test]
+fn an_empty_file_and_one_with_any_known_key_are_accepted() {
+    let of_each_key = Client::ALL.into_iter().flat_map(|(_, client)| client.keys());
+    for name in of_each_key.flat_map(|key| &key.names) {
+        assert_eq!(as_producer_config("f", &format!("{name}=all")), Ok(()), "{name}");
+    }
+    for (file, text) in [
+        ("f", ""),
+        ("f", " \r\n# acks=1\r! linger.ms=5\n"),
+        ("f.yml", "---\n# Nothing yet\n"),
+        ("f.json", "{}"),
+        ("f", "ACKS 1"),
+        ("f", "retries=3 # or more"),
+        ("f", "debug=broker, topic"),
+        ("f", "sasl.jaas.config=M required username=\"u\" password=\"p\";"),
+        ("f", "ssl.of.another.release=1"),
+        ("f", "acks = 1\nssl.truststore.password = null"),
+        ("f", "key.serializer = class A\nschema.registry.url=http://a"),
+        ("f", "key.serializer = class A\nacks = 1\n# See https://wiki/page?id=3"),
+        ("f", "key.serializer = class A\nacks = 1\nbasic.auth.user.info=k:c2VjcmV0=="),
+        ("f", "acks=unknown"),
+        ("f", "debug="),
+        ("f.yml", "acks: all"),
+        ("f", "lingr.ms=5"),
+        ("f", "kafka.bootstrap.servers=a:1"),
+        ("f", "KAFKA_BOOTSTRAP_SERVERS=a:1"),
+        ("f", "application.id=orders"),
+        ("f", "name=a\nconnector.class=Source"),
+        ("f", "spring.kafka.consumer.group-id=orders"),
+        ("f", "SPRING_KAFKA_TEMPLATE_DEFAULTTOPIC=orders"),
+        ("f", "spring.cloud.stream.bindings.a-in-0.destination=a"),
+        ("f.yml", "spring:\n  kafka:\n    producer:\n      value-serializer: A"),
+        ("f.yml", "a: 1\n---\nspring.config.activate.on-profile: p\nspring.kafka.producer.acks: 1"),
+    ] {
+        assert_eq!(as_producer_config(file, text), Ok(()), "{text}");
+    }
+}

@@ -31,10 +31,12 @@ pub(super) fn is_yaml(file: &str, text: &str) -> bool {
         |line: &str| line.find(['=', ':']).is_some_and(|at| line[at..].starts_with('='));
     let has_nesting =
         lines.windows(2).any(|pair| pair[0].trim_end().ends_with(':') && pair[1].starts_with(' '));
-    let has_ending =
-        [".yml", ".yaml"].iter().any(|ending| file.to_ascii_lowercase().ends_with(ending));
     let is_json = first.trim().starts_with('{') || first.trim() == "[" || first.starts_with("[{");
-    !is_property(first) && (has_ending || has_nesting || is_json)
+    !is_property(first) && (has_ending(file) || has_nesting || is_json)
+}
+
+fn has_ending(file: &str) -> bool {
+    [".yml", ".yaml"].iter().any(|ending| file.to_ascii_lowercase().ends_with(ending))
 }
 
 pub(super) fn documents(file: &str, text: &str) -> Result<Vec<Entries>, String> {
@@ -42,19 +44,22 @@ pub(super) fn documents(file: &str, text: &str) -> Result<Vec<Entries>, String> 
         true => format!("{}\n", BUILD_TOKEN.replace(line, "$1'$2' ")),
         false => format!("{line}\n"),
     }));
-    let read = || {
-        check_size(file, &text)?;
-        let documents = MarkedYaml::load_from_str(&text).map_err(|error| {
-            format!("{file}:{}: not YAML: {}", error.marker().line(), error.info())
-        })?;
-        let mut flat = Flat { file, entries: Entries::new(), key_bytes: 0 };
-        let each = documents.iter().map(|document| {
-            flat.add("", document)?;
-            Ok(std::mem::take(&mut flat.entries))
-        });
-        each.collect::<Result<Vec<Entries>, String>>()
-    };
-    read().map_err(|problem| format!("{problem}; or {SEE_LOG}"))
+    let or_see_log = |problem: String| format!("{problem}; or {SEE_LOG}");
+    check_size(file, &text).map_err(or_see_log)?;
+    let documents = MarkedYaml::load_from_str(&text).map_err(|error| {
+        let problem = format!("{file}:{}: not YAML: {}", error.marker().line(), error.info());
+        // Only its shape suggested YAML, and a log with JSON or a stack trace has that shape too.
+        match has_ending(file) {
+            true => or_see_log(problem),
+            false => format!("{problem}; if it is a log, it has no `ProducerConfig values:`"),
+        }
+    })?;
+    let mut flat = Flat { file, entries: Entries::new(), key_bytes: 0 };
+    let each = documents.iter().map(|document| {
+        flat.add("", document).map_err(or_see_log)?;
+        Ok(std::mem::take(&mut flat.entries))
+    });
+    each.collect()
 }
 
 #[derive(Clone, Copy, Default)]
