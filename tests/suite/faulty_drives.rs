@@ -1,5 +1,7 @@
 //! Who leads after a leader's drive is slow, hung, failing or full, on every write path.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -12,19 +14,30 @@ use crate::cluster::{Cluster, Shape, wait};
 const LAG_MAX: Duration = Duration::from_secs(1);
 /// At 200 ms each, their syncs outlast [`LAG_MAX`] and the session timeout together.
 const SLOW_RECORDS: usize = 18;
+/// Several writes into the page cache complete within each [`LAG_MAX`].
+const CACHED_WRITE_INTERVAL: Duration = Duration::from_millis(100);
+/// Part of the log line of a broker that has waited for ten lag limits.
+const TEN_LIMITS: &str = "10 times 1s";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Afterwards {
-    KeepsLeading,
+    /// The broker acknowledges this many records one after another, and still leads.
+    KeepsLeading(usize),
     /// Another replica leads, and the broker rejoins when its drive recovers.
     IsFenced,
+    /// As `IsFenced` if records must reach the device, although the broker keeps writing another
+    /// topic into the page cache. Otherwise the broker keeps leading.
+    IsFencedUnlessCached,
     /// Another replica leads.
     Exits,
 }
 
-const FAULTS: [(&str, Afterwards); 4] = [
-    ("slow-sync 200000", Afterwards::KeepsLeading),
+const FAULTS: [(&str, Afterwards); 6] = [
+    ("slow-sync 200000", Afterwards::KeepsLeading(SLOW_RECORDS)),
+    // One sync outlasts the lag limit and the session timeout, while the device makes progress.
+    ("slow-sync 2500000", Afterwards::KeepsLeading(1)),
     ("hung", Afterwards::IsFenced),
+    ("hung-device", Afterwards::IsFencedUnlessCached),
     ("write-error", Afterwards::Exits),
     ("full", Afterwards::Exits),
 ];
@@ -43,6 +56,20 @@ fn start(mode: DurabilityMode, route: CommitRoute, layout: LogLayout) -> Cluster
         "topics --create --topic t --replica-assignment 1:2:3 --config min.insync.replicas=2";
     cluster.ask(1, &Vec::from_iter(create.split(' ')));
     cluster
+}
+
+/// Creates a topic on `broker` alone whose records are acknowledged from the page cache.
+fn create_cached_topic(cluster: &Cluster, broker: i32) {
+    let create = format!(
+        "topics --create --topic cached --replica-assignment {broker} --config \
+         min.insync.replicas=1 --config flush.messages=1000000000 --config flush.ms=1000000000"
+    );
+    cluster.ask(broker, &create.split(' ').collect::<Vec<_>>());
+    wait("the topic", || produce(cluster.address(broker), "cached", Acks::Leader, "first").is_ok());
+}
+
+fn declared_hangs(cluster: &Cluster, broker: i32) -> usize {
+    cluster.said_by_broker(broker).matches("drive: hung").count()
 }
 
 /// The leader and the size of the ISR, as the broker `asked` knows them.
@@ -76,20 +103,45 @@ fn cross_with_faults(mode: DurabilityMode, route: CommitRoute, layout: LogLayout
         eprintln!("{mode}, {route:?}, {layout:?}, {fault}: {afterwards:?}");
         let leader = leader_among(&cluster, &running);
         let others = Vec::from_iter(running.iter().copied().filter(|id| *id != leader));
+        let has_cached_topic = afterwards == Afterwards::IsFencedUnlessCached
+            && matches!(mode, DurabilityMode::PageCacheFlush(_));
+        if has_cached_topic {
+            create_cached_topic(&cluster, leader);
+        }
+        let earlier_hangs = declared_hangs(&cluster, leader);
         cluster.order_broker(leader, &format!("disk {fault}"));
         match afterwards {
-            Afterwards::KeepsLeading => {
-                for _ in 0..SLOW_RECORDS {
+            Afterwards::KeepsLeading(records) => {
+                for _ in 0..records {
                     produce(cluster.address(leader), "t", Acks::Leader, "slow").unwrap();
                 }
+                cluster.order_broker(leader, "disk none");
                 assert_eq!(leader_among(&cluster, &running), leader);
+                assert_eq!(declared_hangs(&cluster, leader), earlier_hangs);
+            }
+            Afterwards::IsFencedUnlessCached if mode == DurabilityMode::PageCache => {
+                assert_eq!(leader_among(&cluster, &running), leader);
+                assert_eq!(declared_hangs(&cluster, leader), earlier_hangs);
                 cluster.order_broker(leader, "disk none");
             }
-            Afterwards::IsFenced => {
+            Afterwards::IsFenced | Afterwards::IsFencedUnlessCached => {
                 send_unanswered(&cluster, leader);
+                let address = cluster.address(leader);
+                let is_writing = Arc::new(AtomicBool::new(has_cached_topic));
+                let keeps_writing = Arc::clone(&is_writing);
+                let writer = thread::spawn(move || {
+                    while keeps_writing.load(Ordering::Relaxed)
+                        && produce(address, "cached", Acks::Leader, "cached").is_ok()
+                    {
+                        thread::sleep(CACHED_WRITE_INTERVAL);
+                    }
+                });
                 leader_among(&cluster, &others);
-                assert!(cluster.said_by_broker(leader).contains("drive: hung"));
+                is_writing.store(false, Ordering::Relaxed);
+                assert!(declared_hangs(&cluster, leader) > earlier_hangs);
+                assert!(!cluster.said_by_broker(leader).contains(TEN_LIMITS));
                 cluster.order_broker(leader, "disk none");
+                writer.join().unwrap();
             }
             Afterwards::Exits => {
                 send_unanswered(&cluster, leader);
@@ -115,6 +167,19 @@ fn only_a_slow_drive_keeps_its_leader_in_every_mode_route_and_layout() {
             });
         }
     }
+}
+
+#[test]
+fn a_sync_that_outlasts_ten_lag_limits_ends_the_leadership_despite_progress() {
+    let mut cluster =
+        start(DurabilityMode::Fsync, CommitRoute::BlockingHelper, LogLayout::Segments);
+    let leader = leader_among(&cluster, &[1, 2, 3]);
+    cluster.order_broker(leader, "disk slow-sync 600000000");
+    send_unanswered(&cluster, leader);
+    let others: Vec<i32> = (1..=3).filter(|id| *id != leader).collect();
+    wait("the verdict", || declared_hangs(&cluster, leader) > 0);
+    assert!(cluster.said_by_broker(leader).contains(TEN_LIMITS));
+    leader_among(&cluster, &others);
 }
 
 #[test]
