@@ -12,6 +12,8 @@ use super::findings::brokers::{Culprit, culprit};
 use super::need::Need;
 use super::questions::{counted, mode_label};
 use super::shares::Share;
+use super::shares::ledger::{Balance, Ledger};
+use super::shares::topic_clock::EndReading;
 use super::shares::whole::ShareFigures;
 use super::stored::Survey;
 use super::summary::number;
@@ -68,6 +70,18 @@ pub(crate) struct Cluster {
     /// The least and the most by which a share began late on the controller's clock, if that was shown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) start_offset_ms: Option<[i64; 2]>,
+    /// Whether a share on an existing topic wrote to all partitions, and not only to those that it read.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) shares_all_partitions: bool,
+    /// What such a share wrote to each partition, and what it read of all shares' records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) ledger: Option<Ledger>,
+    /// How such a share saw the topic grow, if the controller's clock was hidden.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) end_readings: Vec<EndReading>,
+    /// In a survey that was joined from shares, what their ledgers leave over.
+    #[serde(skip)]
+    pub(crate) balance: Balance,
     /// Empty unless the survey was joined from shares.
     #[serde(skip)]
     pub(crate) shares: Vec<ShareFigures>,
@@ -79,8 +93,8 @@ impl Cluster {
         self.share.map_or(1, |share| share.count)
     }
 
-    /// The partitions of its topic that this process loads.
-    pub(super) fn stripe(&self) -> Stripe {
+    /// The partitions of its topic that this process reads.
+    pub(super) fn read_partitions(&self) -> Stripe {
         self.share.filter(|_| self.given_topic.is_some()).map(Share::stripe).unwrap_or_default()
     }
 

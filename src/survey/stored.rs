@@ -311,9 +311,10 @@ impl Record {
         self.need.as_ref().and_then(|need| need.partitions).unwrap_or(default)
     }
 
-    /// A share loads only some partitions of a given topic.
+    /// The partitions that got records. A share of release 2afb42f6 wrote only to those that it read.
     pub(super) fn loaded_partitions(&self) -> u32 {
-        let stripe = self.cluster.as_ref().map(Cluster::stripe).unwrap_or_default();
+        let cluster = self.cluster.as_ref().filter(|cluster| !cluster.shares_all_partitions);
+        let stripe = cluster.map(Cluster::read_partitions).unwrap_or_default();
         stripe.part_of(self.partitions() as usize) as u32
     }
 

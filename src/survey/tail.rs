@@ -50,8 +50,7 @@ impl<'a> Tail<'a> {
         let counts = &repeat.counts;
         let mut slice =
             Slice { latency: repeat.consumed.clone(), ..Slice::of_repeat(cell, repeat) };
-        slice.missing_records +=
-            counts.acknowledged_records.saturating_sub(counts.consumed_records);
+        slice.missing_records += cell.unread_records(counts);
         let records = Pool::of_run(&slice, counts.failed_records);
         let seconds = &cell.steady_state.as_ref()?.windows.first()?.consumed_intervals;
         Some(Tail { records, seconds, length_s: repeat.measured_s })

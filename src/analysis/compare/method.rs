@@ -2,7 +2,7 @@
 //! move figures without being regressions.
 
 use crate::analysis::results::client_marks::{
-    APPLICATION_SETTINGS, RECORD_WINDOW, REUSED_BODIES, SIZED_THREADS,
+    ALL_PARTITIONS, APPLICATION_SETTINGS, RECORD_WINDOW, REUSED_BODIES, SIZED_THREADS,
 };
 use crate::analysis::results::method::SIZED_LINGER;
 use crate::analysis::results::schema::{Cell, RunResult};
@@ -16,6 +16,7 @@ pub(super) const CLIENT: &str = ", client ";
 pub(super) const RECORDS: &str = ", window in records";
 pub(super) const BODIES: &str = ", compressed bodies reused";
 pub(super) const THREADS: &str = ", threads sized to the load";
+pub(super) const SHARED_PARTITIONS: &str = ", shares on all partitions";
 pub(super) const APPLICATION: &str = ", the application's settings";
 
 /// Layout, preparation and batching of `cell`; `None` if they are not known or [`original`].
@@ -35,6 +36,7 @@ pub(crate) fn of(cell: &Cell) -> Option<String> {
     method.extend(cell.observation(APPLICATION_SETTINGS).map(|_| APPLICATION));
     method.extend(cell.observation(REUSED_BODIES).map(|_| BODIES));
     method.extend(cell.observation(SIZED_THREADS).map(|_| THREADS));
+    method.extend(cell.observation(ALL_PARTITIONS).map(|_| SHARED_PARTITIONS));
     (method != original(&cell.name)).then_some(method)
 }
 
@@ -167,6 +169,16 @@ mod tests {
         reread.workload = base.workload.clone();
         let same = upgrade::aligned(&base, &reread);
         assert_eq!(upgrade::moved_since(&same, &same.cells[0], &reread.cells[0]), None);
+    }
+
+    #[test]
+    fn a_share_on_all_partitions_is_comparable_with_an_earlier_one_and_excused_once() {
+        let base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        let mut new = base.clone();
+        new.mark_share_on_all_partitions();
+        assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
+        let moved = |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
+        assert_eq!([moved(&base), moved(&new)], [Some(upgrade::Moved::All), None]);
     }
 
     #[test]

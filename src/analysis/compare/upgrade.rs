@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use super::method::{
-    self, APPLICATION, BODIES, BROKER_LINGER, CLIENT, LINGER, PRODUCERS, RECORDS, THREADS,
+    self, APPLICATION, BODIES, BROKER_LINGER, CLIENT, LINGER, PRODUCERS, RECORDS,
+    SHARED_PARTITIONS, THREADS,
 };
 use crate::analysis::results::method::PAYLOAD_DIGEST;
 use crate::analysis::results::schema::{Cell, RunResult};
@@ -52,8 +53,8 @@ pub(crate) fn moved(before: &str, after: &str, knew_linger_scope: bool) -> Optio
     // A change of layout is the user's, and is judged even together with an upgrade.
     if before.starts_with("journal") != after.starts_with("journal") {
         None
-    } else if has_gained(RECORDS) {
-        // A smaller window may no longer carry the rate.
+    } else if has_gained(RECORDS) || has_gained(SHARED_PARTITIONS) {
+        // With a smaller window or with smaller batches, the cluster may no longer sustain the rate.
         Some(Moved::All)
     } else if [PRODUCERS, CLIENT, LINGER].into_iter().any(has_gained) {
         // These loads have a fixed rate, which the scope of the linger does not move either.

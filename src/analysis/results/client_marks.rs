@@ -11,8 +11,20 @@ pub(crate) const APPLICATION_SETTINGS: &str = "producer_settings";
 pub(crate) const REUSED_BODIES: &str = "compressed_bodies";
 /// The observation of a cell whose threads follow from its load, and not from its machine's cores alone.
 pub(crate) const SIZED_THREADS: &str = "sized_threads";
+/// The observation of a share that wrote to all partitions of an existing topic.
+pub(crate) const ALL_PARTITIONS: &str = "share_partitions";
 
 impl RunResult {
+    pub(crate) fn mark_share_on_all_partitions(&mut self) {
+        for cell in &mut self.cells {
+            cell.observed.push(Observation::confirmed(
+                ALL_PARTITIONS,
+                "all",
+                "the share wrote to all partitions, and read only its own",
+            ));
+        }
+    }
+
     pub(crate) fn mark_application_settings(&mut self) {
         for cell in &mut self.cells {
             cell.observed.push(Observation::confirmed(

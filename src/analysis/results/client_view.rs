@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::schema::Cell;
+use super::schema::{Cell, Counts};
 
 /// What the producers and the topic's metadata showed during one repeat.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -38,6 +38,9 @@ pub(crate) struct ClientView {
     /// The CPUs that the threads of the producers and consumers used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) driver_cpus: Option<f64>,
+    /// The acknowledged records in partitions that other shares of the load read. They were not timed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) records_for_other_readers: Option<u64>,
 }
 
 /// One broker's part in the topic, and how it responded to probes. Only the brokers of an existing
@@ -102,5 +105,16 @@ impl Cell {
     /// The view of the first repeat.
     pub(crate) fn client_view(&self) -> Option<&ClientView> {
         self.steady_state.as_ref()?.windows.first()?.client_view.as_ref()
+    }
+
+    /// The acknowledged records among the first repeat's `counts` that its own consumers had to read.
+    pub(crate) fn awaited_records(&self, counts: &Counts) -> u64 {
+        let for_others = self.client_view().and_then(|view| view.records_for_other_readers);
+        counts.acknowledged_records.saturating_sub(for_others.unwrap_or(0))
+    }
+
+    /// Those of [`Cell::awaited_records`] that the consumers did not get.
+    pub(crate) fn unread_records(&self, counts: &Counts) -> u64 {
+        self.awaited_records(counts).saturating_sub(counts.consumed_records)
     }
 }

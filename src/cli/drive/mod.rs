@@ -192,7 +192,9 @@ impl DriveCommand<'_> {
         let question = Question { need, options, replication, budget: *budget };
         if let Some(times) = self.conduct.timetable {
             times.share.check(need).map_err(Failure::unusable)?;
-            times.share.check_keys(&options.settings).map_err(Failure::unusable)?;
+            if self.conduct.choice.given().is_none() {
+                times.share.check_keys(&options.settings).map_err(Failure::unusable)?;
+            }
             self.tell([briefing::share(times.share, need)])?;
             if !dry_run {
                 self.await_turn(times, &servers, &access, &question)?;

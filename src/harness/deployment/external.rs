@@ -69,10 +69,12 @@ pub(crate) struct ExternalLoad {
     pub(crate) seed_offset: u64,
     /// Set if the login may not read the topic, so that no consumer runs.
     pub(crate) skips_reads: bool,
-    /// Whether a record that is not ackmark's ends the load.
-    pub(crate) is_exclusive: bool,
-    /// The partitions of an existing topic that get the load.
-    pub(crate) stripe: Stripe,
+    /// Whether the batches are marked as written among other records.
+    pub(crate) is_among_others: bool,
+    /// The partitions of an existing topic that the consumers read.
+    pub(crate) read_partitions: Stripe,
+    /// Set if other shares write to the same topic, so that all have the same keys.
+    pub(crate) key_seed: Option<u64>,
     /// If set, the warm-up begins then or never, and no record precedes it.
     pub(crate) start_at: Option<MonotonicTime>,
     /// Whether the load goes on however far it falls behind.

@@ -23,12 +23,6 @@ impl Stripe {
     pub(crate) fn part_of(self, total: usize) -> usize {
         total / self.count + usize::from(self.index < total % self.count)
     }
-
-    /// The number of its item at `position`.
-    #[inline]
-    pub(crate) fn item(self, position: usize) -> usize {
-        position * self.count + self.index
-    }
 }
 
 /// Which of `threads` serves `partition`, if leaders are placed round robin on `brokers`.
@@ -53,8 +47,8 @@ mod tests {
     fn stripes_have_each_item_once() {
         for (count, total) in [(1, 5), (3, 3), (3, 7), (4, 2)] {
             for stripe in (0..count).map(|index| Stripe { index, count }) {
-                let listed = (0..stripe.part_of(total)).map(|position| stripe.item(position));
-                assert!(listed.eq((0..total).filter(|item| stripe.contains(*item))), "{stripe:?}");
+                let contained = (0..total).filter(|item| stripe.contains(*item));
+                assert_eq!(contained.count(), stripe.part_of(total), "{stripe:?}");
             }
         }
     }

@@ -45,6 +45,18 @@ const DESCRIBE_LOG_DIRS_VERSION: i16 = 4;
 /// The offsets to look at, by partition.
 type Spans = BTreeMap<i32, Range<i64>>;
 
+/// Tells who wrote a batch.
+type AuthorOf = fn(&[u8]) -> Author;
+
+/// Who wrote a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Author {
+    Ackmark,
+    /// A run of ackmark that found other records in the topic, or could not have seen them.
+    AckmarkAmongOthers,
+    Application,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TopicFacts {
     pub(crate) name: String,
@@ -73,8 +85,9 @@ pub(crate) struct LogFacts {
     pub(crate) end: i64,
     /// `None` if the broker hides it.
     pub(crate) bytes: Option<u64>,
-    /// The offset of a record that is not ackmark's: its oldest, its newest, or one that was left unread.
-    pub(crate) foreign_offset: Option<i64>,
+    /// The offset and the author of a batch which shows that others use the topic: the log's oldest, its
+    /// newest, or one that was left unread.
+    pub(crate) foreign_batch: Option<(i64, Author)>,
     /// Whether the time ran out before all that was left unread had been looked at.
     pub(crate) has_unseen_records: bool,
 }
@@ -124,9 +137,8 @@ pub(crate) struct TopicClient<'a> {
 }
 
 impl TopicClient<'_> {
-    /// `is_ours` tells ackmark's batches from others.
-    pub(crate) fn read(&self, is_ours: fn(&[u8]) -> bool) -> Result<TopicFacts, ClientError> {
-        let with = |rights| retried(|| self.read_once(rights, is_ours));
+    pub(crate) fn read(&self, author_of: AuthorOf) -> Result<TopicFacts, ClientError> {
+        let with = |rights| retried(|| self.read_once(rights, author_of));
         match with(self.found.rights) {
             // Not every cluster reports a login's rights.
             Err(ClientError::Refused { error, .. }) if errors::is_unauthorized(error) => {
@@ -184,11 +196,7 @@ impl TopicClient<'_> {
         }
     }
 
-    fn read_once(
-        &self,
-        rights: Rights,
-        is_ours: fn(&[u8]) -> bool,
-    ) -> Result<TopicFacts, ClientError> {
+    fn read_once(&self, rights: Rights, author_of: AuthorOf) -> Result<TopicFacts, ClientError> {
         let mut facts = self.describe(rights)?;
         if facts.partitions.is_empty() || facts.is_internal {
             return Ok(facts);
@@ -197,7 +205,7 @@ impl TopicClient<'_> {
             self.read_settings(&mut facts)?;
         }
         let read = in_parallel(Vec::from_iter(&self.found.brokers), |broker| {
-            self.read_logs(broker, &facts, is_ours)
+            self.read_logs(broker, &facts, author_of)
         })?;
         for logs in read {
             for (index, log) in logs? {
@@ -243,7 +251,7 @@ impl TopicClient<'_> {
         &self,
         broker: &LiveBroker,
         facts: &TopicFacts,
-        is_ours: fn(&[u8]) -> bool,
+        author_of: AuthorOf,
     ) -> Result<BTreeMap<i32, LogFacts>, ClientError> {
         let led = (0..).zip(&facts.partitions).filter(|(_, it)| it.leader == broker.endpoint.id);
         let led = Vec::from_iter(led.map(|(index, _)| index));
@@ -282,8 +290,8 @@ impl TopicClient<'_> {
         for (mut spans, time) in
             [(oldest, Duration::MAX), (newest, Duration::MAX), (unread, CATCH_UP_TIME)]
         {
-            if let Some((index, offset)) = self.find_foreign(client, &mut spans, time, is_ours)? {
-                logs.entry(index).or_default().foreign_offset = Some(offset);
+            if let Some((index, author)) = self.find_foreign(client, &mut spans, time, author_of)? {
+                logs.entry(index).or_default().foreign_batch = Some((spans[&index].start, author));
                 break;
             }
             for index in spans.into_keys() {
@@ -293,15 +301,15 @@ impl TopicClient<'_> {
         Ok(logs)
     }
 
-    /// The partition and the offset of a record whose batch is not shown to be ackmark's. What `time` did
-    /// not suffice for is left in `pending`.
+    /// Returns the partition and the author of a batch which shows that others use the topic. The span of
+    /// that partition then begins at the batch. What `time` did not suffice for is left in `pending`.
     fn find_foreign(
         &self,
         client: &mut Client,
         pending: &mut Spans,
         time: Duration,
-        is_ours: fn(&[u8]) -> bool,
-    ) -> Result<Option<(i32, i64)>, ClientError> {
+        author_of: AuthorOf,
+    ) -> Result<Option<(i32, Author)>, ClientError> {
         let started = Instant::now();
         let mut progressed = started;
         while let Some(&first) = pending.keys().next().filter(|_| started.elapsed() < time) {
@@ -310,8 +318,8 @@ impl TopicClient<'_> {
             let before = pending.clone();
             for response in &responses {
                 let Some(span) = pending.get_mut(&response.partition.0) else { continue };
-                if !passes(&response.records, span, is_ours) {
-                    return Ok(Some((response.partition.0, span.start)));
+                if let Some(author) = first_foreign(&response.records, span, author_of) {
+                    return Ok(Some((response.partition.0, author)));
                 }
             }
             pending.retain(|_, span| !span.is_empty());
@@ -319,7 +327,7 @@ impl TopicClient<'_> {
                 progressed = Instant::now();
             } else if !responses.is_empty() {
                 // The first batch of a response is whole, so this one has an older format.
-                return Ok(Some((first, before[&first].start)));
+                return Ok(Some((first, Author::Application)));
             } else if progressed.elapsed() > TIMEOUT {
                 return Err(self.refused(first, ErrorCode::RequestTimedOut));
             } else {
@@ -385,20 +393,21 @@ impl TopicClient<'_> {
     }
 }
 
-/// Moves the start of `span` past ackmark's batches. Returns false if it stops at another.
-fn passes(chunks: &[Bytes], span: &mut Range<i64>, is_ours: fn(&[u8]) -> bool) -> bool {
+/// Moves the start of `span` up to the first batch which shows that others use the topic, and returns
+/// its author.
+fn first_foreign(chunks: &[Bytes], span: &mut Range<i64>, author_of: AuthorOf) -> Option<Author> {
     for chunk in chunks {
         for (header, range) in record::batches(chunk).map_while(Result::ok) {
             if span.start >= span.end || header.end_offset().0 <= span.start {
                 continue;
             }
-            if !is_ours(&chunk[range]) {
-                return false;
+            match author_of(&chunk[range]) {
+                Author::Ackmark => span.start = header.end_offset().0,
+                other => return Some(other),
             }
-            span.start = header.end_offset().0;
         }
     }
-    true
+    None
 }
 
 fn retried<T>(attempt: impl Fn() -> Result<T, ClientError>) -> Result<T, ClientError> {
@@ -431,9 +440,14 @@ mod tests {
             record::stamp(&mut batch, Offset(offset), LeaderEpoch(0));
             Bytes::from(batch)
         }));
-        for (mut span, expected) in [(0..1, (true, 1)), (0..3, (false, 1)), (2..9, (true, 3))] {
-            let has_passed = passes(&chunks, &mut span, |batch| batch.ends_with(b"ours\0"));
-            assert_eq!((has_passed, span.start), expected);
+        let author_of = |batch: &[u8]| match batch.ends_with(b"ours\0") {
+            true => Author::Ackmark,
+            false => Author::Application,
+        };
+        let found = Some(Author::Application);
+        for (mut span, expected) in [(0..1, (None, 1)), (0..3, (found, 1)), (2..9, (None, 3))] {
+            let author = first_foreign(&chunks, &mut span, author_of);
+            assert_eq!((author, span.start), expected);
         }
     }
 }

@@ -90,6 +90,10 @@ pub(crate) struct Defaults {
     pub(crate) retention_check_ms: Option<u64>,
     pub(crate) delete_delay_ms: Option<u64>,
     pub(crate) deletes_topics: Option<bool>,
+    /// Whether the brokers limit the connections from each address.
+    pub(crate) limits_addresses: Option<bool>,
+    /// A broker's `max.connections`.
+    pub(crate) connections_max: Option<u32>,
 }
 
 impl Inspection {
@@ -128,10 +132,11 @@ impl Inspection {
         let (RunTopic::New(name) | RunTopic::Given(name)) = topic;
         found.rights = client.rights(name).unwrap_or_default();
         let mut settings = broker_settings(access, &first.endpoint).unwrap_or_default();
+        let limits_addresses = limits_addresses(&settings);
         if let RunTopic::New(_) = topic {
             settings.extend(validated_settings((bootstrap, access), name));
         }
-        found.defaults = Defaults::of(&settings);
+        found.defaults = Defaults { limits_addresses, ..Defaults::of(&settings) };
         if let RunTopic::New(_) = topic {
             found.undeletable = undeletable(access, &first.endpoint, name, &found);
         }
@@ -219,6 +224,16 @@ fn is_cordoned(path: &str, settings: &[(String, String)]) -> bool {
         end => !name.is_empty() && Path::new(path).ends_with(end),
     };
     names.any(|name| name == "*" || is_it(name))
+}
+
+/// Whether a broker with `settings` limits the connections from each address; `None` if it shows none.
+fn limits_addresses(settings: &[(String, String)]) -> Option<bool> {
+    let is_limit = |(key, value): &(String, String)| match key.as_str() {
+        "max.connections.per.ip" => value.parse().is_ok_and(|count: i32| count < i32::MAX),
+        "max.connections.per.ip.overrides" => !value.trim().is_empty(),
+        _ => false,
+    };
+    (!settings.is_empty()).then(|| settings.iter().any(is_limit))
 }
 
 /// `topic` does not exist, so asking about it changes nothing.
@@ -312,6 +327,8 @@ impl Defaults {
             deletes_topics: by_key
                 .get("delete.topic.enable")
                 .map(|all| !all.iter().any(|it| it.eq_ignore_ascii_case("false"))),
+            limits_addresses: None,
+            connections_max: count("max.connections"),
             segment_bytes: highest("segment.bytes"),
             retention_check_ms: highest("retention.check.interval.ms"),
             delete_delay_ms: highest("segment.delete.delay.ms")
@@ -354,6 +371,20 @@ mod tests {
                 "{list}"
             );
         }
+    }
+
+    #[test]
+    fn only_a_finite_limit_or_an_override_limits_addresses() {
+        for (key, value, expected) in [
+            ("max.connections.per.ip", "60", true),
+            ("max.connections.per.ip", "2147483647", false),
+            ("max.connections.per.ip.overrides", "10.0.0.1:5", true),
+            ("max.connections.per.ip.overrides", "", false),
+            ("max.connections", "60", false),
+        ] {
+            assert_eq!(limits_addresses(&[(key.into(), value.into())]), Some(expected), "{key}");
+        }
+        assert_eq!(limits_addresses(&[]), None);
     }
 
     #[test]

@@ -27,6 +27,7 @@ pub mod metadata_log;
 pub(crate) mod oauth;
 pub mod quorum;
 pub(crate) mod quotas;
+pub(crate) mod retention_room;
 pub(crate) mod rights;
 pub(crate) mod routes;
 pub(crate) mod run_topics;

@@ -40,6 +40,10 @@ const POLL: Duration = Duration::from_millis(1);
 /// A thread leaves its set-up this long before a given start. From then on it sleeps until the start.
 const START_LEAD: Duration = Duration::from_millis(250);
 
+/// After its load, a share goes on reading until no record of any share has arrived for this long, or
+/// its drain ends. It is the most by which their clocks may differ.
+const SHARE_READING_TAIL: Duration = Duration::from_millis(500);
+
 /// How often to check the stop flag, report progress and retry connections.
 pub(super) const TICK: Duration = Duration::from_millis(100);
 
@@ -77,6 +81,8 @@ pub(super) struct CellRun<'a> {
     fetchers: Option<Fetchers>,
     trackers: Trackers,
     fetched: Fetched,
+    /// When the consumer last got a record of this load or of another.
+    load_read_at: MonotonicTime,
     recorder: Recorder,
     /// They wait here until the load begins.
     bodies: Option<Bodies>,
@@ -114,6 +120,7 @@ impl<'a> CellRun<'a> {
         let mut recorder = Recorder::new(facts, spec.clocks.clone());
         recorder.lingering = (!spec.linger.is_zero()).then_some(role.shared.partitioning.batching);
         recorder.slicer.exchange = exchange;
+        recorder.read_partitions = role.shared.topic.read_partitions;
         recorder.tap = TapWriter::new(role.shared.tap.clone());
         if role.produces {
             recorder.stalls = role.shared.tap.stalls.register();
@@ -140,6 +147,7 @@ impl<'a> CellRun<'a> {
             }),
             trackers: Trackers::new(role, spec.partitions),
             fetched: Fetched::new(spec, &role.shared.topic),
+            load_read_at: MonotonicTime::ZERO,
             recorder,
             bodies: accumulator::prepare(role, spec.warmup + spec.duration),
             encoders: None,
@@ -159,6 +167,7 @@ impl<'a> CellRun<'a> {
         };
         let mut consumer = self.fetched.evidence(at);
         consumer.has_own_records = self.recorder.has_seen;
+        consumer.records_for_other_readers = self.recorder.records_for_other_readers;
         if let Some(fetchers) = &self.fetchers {
             fetchers.add_to(&mut consumer);
         }
@@ -186,6 +195,14 @@ impl<'a> CellRun<'a> {
         let now = io.now();
         let Some(metadata) = &mut self.metadata else { return };
         self.connect_error.take_if(|_| self.phase == Phase::Describing);
+        if let Some(gauges) = &self.role.shared.gauges {
+            match metadata.lacks_topic() {
+                false => gauges.found_topic(view.topic_id),
+                // A broker may learn of a new topic late.
+                true if self.phase == Phase::Describing => {}
+                true => gauges.missed_topic(),
+            }
+        }
         if self.phase == Phase::Describing && !view.not_ready.is_empty() {
             metadata.refresh(now);
             self.unready = Some(view);
@@ -200,11 +217,12 @@ impl<'a> CellRun<'a> {
         if let Some(leaders) = self.recorder.leaders(PartitionId(0)) {
             leaders.learned(view.leaders.first().copied().flatten(), now);
         }
-        self.role.shared.topic.restrict(&mut view);
         let whole = self.role.shared.recipe.is_some().then(|| view.clone());
         self.role.restrict(&mut view);
         if let Some(fetchers) = &mut self.fetchers {
-            fetchers.apply(io, &view);
+            let mut read = view.clone();
+            self.role.shared.topic.restrict(&mut read);
+            fetchers.apply(io, &read);
         }
         self.producers.apply(io, whole.unwrap_or(view));
         if self.phase == Phase::Describing {
@@ -247,12 +265,15 @@ impl<'a> CellRun<'a> {
                     {
                         leaders.told(connection.0, broker, told, received);
                     }
-                    let skipped = consumer::take_in(
+                    let intake = consumer::take_in(
                         recorder, tracker, &partition, seed, connection, received,
                     );
-                    self.fetched.skip(skipped.records, received);
-                    if let (1.., Some(gauges)) = (skipped.records, &self.role.shared.gauges) {
-                        gauges.skipped(partition.partition.0, skipped.records, skipped.has_foreign);
+                    if intake.load_records > 0 {
+                        self.load_read_at = received;
+                    }
+                    self.fetched.skip(intake.skipped_records, received);
+                    if let Some(gauges) = &self.role.shared.gauges {
+                        gauges.fetched(partition.partition.0 as usize, intake);
                     }
                 }
             }
@@ -327,7 +348,11 @@ impl<'a> CellRun<'a> {
             if is_sent {
                 self.trackers.close();
             }
-            let is_drained = is_sent && self.trackers.are_drained(self.spec.acks);
+            let awaits_other_shares = self.role.consumes
+                && self.role.shared.topic.read_partitions.count > 1
+                && now < times.load_until.max(self.load_read_at).plus(SHARE_READING_TAIL);
+            let is_drained =
+                is_sent && self.trackers.are_drained(self.spec.acks) && !awaits_other_shares;
             if is_drained || now >= times.drain_until {
                 self.finish(now, false);
             }
@@ -357,10 +382,17 @@ impl<'a> CellRun<'a> {
         self.producers.abandon(&mut self.recorder, warmup_ns);
         self.trackers.close();
         self.role.shared.topic.advance(self.trackers.local.iter().map(|it| it.end_offset()));
+        self.report_consumed();
         let fetch_errors = self.fetchers.as_ref().map_or(0, Fetchers::error_count);
         self.recorder.fetches_failed(fetch_errors);
         self.phase = Phase::Finished;
         self.end = Some(End::Measured { at: now, interrupted });
+    }
+
+    fn report_consumed(&self) {
+        if let Some(gauges) = &self.role.shared.gauges {
+            gauges.consumed(self.trackers.local.iter().map(|tracker| tracker.next_offset()));
+        }
     }
 
     fn on_tick(&mut self, now: MonotonicTime) {
@@ -369,9 +401,7 @@ impl<'a> CellRun<'a> {
         let ticks = now.since(began).as_nanos() / TICK.as_nanos() + 1;
         self.tick_at = began.plus(TICK * u32::try_from(ticks).unwrap_or(u32::MAX));
         self.recorder.publish(now);
-        if let Some(gauges) = &self.role.shared.gauges {
-            gauges.consumed(self.trackers.local.iter().map(|tracker| tracker.next_offset()));
-        }
+        self.report_consumed();
         let load_length = self.warmup() + self.spec.duration;
         let counts = self.recorder.counts();
         (self.progress)(Progress {

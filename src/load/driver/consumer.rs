@@ -5,64 +5,68 @@
 //!
 //! Hot path: no allocation per record; at most each batch's first record is looked at.
 
+use std::cell::LazyCell;
+
 use crate::kafka::record::{self, BatchHeader};
 use crate::kafka::types::{MonotonicTime, PartitionId};
 use crate::kafka::wire::FetchPartitionResponse;
+use crate::load::client::gauges::Intake;
 use crate::load::driver::mark;
 use crate::load::driver::recorder::Recorder;
 use crate::load::driver::tracker::{Received, Tracker};
 use crate::runtime::engine::ConnectionId;
 
-/// What a fetch response held beside the cell's own records.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Skipped {
-    pub records: u64,
-    /// Whether any of them was not written by ackmark.
-    pub has_foreign: bool,
-}
-
 /// Handles one partition of a fetch response: first the high watermark trace, then the batches.
-pub fn take_in(
+pub(super) fn take_in(
     recorder: &mut Recorder,
     tracker: &mut Tracker,
     partition: &FetchPartitionResponse,
     seed: u64,
     source: ConnectionId,
     received: MonotonicTime,
-) -> Skipped {
+) -> Intake {
     if let Some(told) = partition.high_watermark {
         recorder.high_watermark(partition.partition, source.0, told);
     }
     if let Some(trace) = &partition.trace {
         tracker.trace(trace.clock, &trace.steps, recorder.clocks());
     }
-    let mut skipped = Skipped::default();
+    let mut intake = Intake::default();
     for chunk in &partition.records {
         for batch in record::batches(chunk) {
             // Stop at an incomplete or invalid batch; the next fetch requests it again.
-            let Ok((header, range)) = batch else { return skipped };
+            let Ok((header, range)) = batch else { return intake };
             if header.end_offset() <= tracker.next_offset() {
                 continue;
             }
             let batch = &chunk[range];
+            let records = u64::from(header.record_count.unsigned_abs());
+            // Reading the mark of a compressed batch takes time, so it is done once at most.
+            let found = LazyCell::new(|| mark::of(batch));
+            let own_sequence = || found.filter(|mark| mark.seed == seed).map(|mark| mark.sequence);
             let first_sequence = match tracker.labels.is_used() {
-                true => tracker.labels.take(&header, batch, seed).map(|it| it.first_sequence),
-                false => mark::of(batch).filter(|it| it.seed == seed).map(|it| it.sequence),
+                true => tracker
+                    .labels
+                    .take_by(&header, batch, own_sequence)
+                    .map(|label| label.first_sequence),
+                false => own_sequence(),
             };
             if let Some(first_sequence) = first_sequence {
+                intake.load_records += records;
                 on_batch(recorder, tracker, partition.partition, &header, first_sequence, received);
                 continue;
             }
+            if found.is_some_and(mark::is_of_load) {
+                intake.load_records += records;
+            }
             // A duplicate has the cell's mark, but no label is left for it.
-            let other = mark::of(batch);
-            if other.is_none_or(|mark| mark.seed != seed) {
-                skipped.records += u64::from(header.record_count.unsigned_abs());
-                skipped.has_foreign |= other.is_none();
+            if own_sequence().is_none() {
+                intake.skip(mark::author(*found), records, batch.len() as u64);
             }
             tracker.skip_to(header.end_offset());
         }
     }
-    skipped
+    intake
 }
 
 fn on_batch(

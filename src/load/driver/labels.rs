@@ -99,13 +99,21 @@ impl Labels {
 
     /// Takes the label of a fetched `batch`; `None` for a duplicate, or one without the cell's `seed`.
     pub(super) fn take(&mut self, header: &BatchHeader, batch: &[u8], seed: u64) -> Option<Label> {
+        let body_number = || Some(mark::of(batch).filter(|mark| mark.seed == seed)?.sequence);
+        self.take_by(header, batch, body_number)
+    }
+
+    /// As [`Labels::take`]. `body_number` reads the sequence in the mark, if that is the cell's.
+    pub(super) fn take_by(
+        &mut self,
+        header: &BatchHeader,
+        batch: &[u8],
+        body_number: impl FnOnce() -> Option<u64>,
+    ) -> Option<Label> {
         if self.awaited.is_empty() {
             return None;
         }
-        let by_mark = || {
-            let mark = mark::of(batch).filter(|mark| mark.seed == seed)?;
-            self.best_match(Key::Number(mark.sequence), header)
-        };
+        let by_mark = || self.best_match(Key::Number(body_number()?), header);
         let by_bytes = self.best_match(Key::Checksum(checksum(&batch[HEADER_BYTES..])), header);
         let first_sequence = by_bytes.or_else(by_mark)?;
         let label = self.remove(first_sequence)?;

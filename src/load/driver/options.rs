@@ -34,6 +34,8 @@ pub(crate) struct Options {
     pub(crate) assignment: Vec<Vec<BrokerId>>,
     /// The number of distinct keys; at least 1.
     pub(crate) key_count: usize,
+    /// If set, independent producers draw their keys from this seed, which other processes have too.
+    pub(crate) key_seed: Option<u64>,
     /// Raising this while the cell runs extends the warm-up: measurements so far are dropped and
     /// the load continues. The new warm-up must end in the future.
     pub(crate) warmup_ns: Arc<AtomicU64>,
@@ -71,6 +73,7 @@ impl Default for Options {
             other_brokers: Vec::new(),
             assignment: Vec::new(),
             key_count: 1,
+            key_seed: None,
             topic: Arc::default(),
             tap: Arc::default(),
             warmup_ns: Arc::default(),

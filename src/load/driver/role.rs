@@ -137,7 +137,7 @@ impl Role {
     }
 
     pub(super) fn rank_of(&self, partition: usize) -> usize {
-        thread_of(partition / self.shared.topic.stripe.count, self.ranks, self.brokers)
+        thread_of(partition / self.shared.topic.read_partitions.count, self.ranks, self.brokers)
     }
 
     /// The numbers of this thread's producers within the cell.

@@ -14,8 +14,8 @@ pub(crate) struct StandingTopic {
     end_offsets: Vec<AtomicI64>,
     /// Where it ended before the first cell, if it existed by then.
     first_offsets: Vec<i64>,
-    /// The partitions that the cells write and read. Other processes load the rest.
-    pub(super) stripe: Stripe,
+    /// The partitions that the cells read. They write to all, and other processes read the rest.
+    pub(super) read_partitions: Stripe,
 }
 
 impl StandingTopic {
@@ -25,20 +25,20 @@ impl StandingTopic {
     }
 
     /// A topic that exists already, and holds records up to these offsets.
-    pub(crate) fn ending_at(offsets: &[i64], stripe: Stripe) -> StandingTopic {
+    pub(crate) fn ending_at(offsets: &[i64], read_partitions: Stripe) -> StandingTopic {
         let end_offsets = offsets.iter().copied().map(AtomicI64::new).collect();
         StandingTopic {
             exists: AtomicBool::new(true),
             end_offsets,
             first_offsets: offsets.to_vec(),
-            stripe,
+            read_partitions,
         }
     }
 
-    /// Removes the leaders outside the stripe, so that nothing is sent to them.
+    /// Removes the leaders of the partitions that other processes read.
     pub(super) fn restrict(&self, view: &mut View) {
         for (partition, leader) in view.leaders.iter_mut().enumerate() {
-            *leader = leader.filter(|_| self.stripe.contains(partition));
+            *leader = leader.filter(|_| self.read_partitions.contains(partition));
         }
     }
 

@@ -62,6 +62,9 @@ impl Trackers {
 
     pub(super) fn announce(&mut self, partition: usize, produced: Produced) {
         let shared = &self.role.shared;
+        if !shared.topic.read_partitions.contains(partition) {
+            return;
+        }
         if shared.recipe.as_ref().is_some_and(|recipe| recipe.reuses_bodies) {
             shared.tap.inboxes().iter().for_each(|it| it.push((partition, produced.clone())));
         }

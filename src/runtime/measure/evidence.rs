@@ -30,6 +30,7 @@ impl LoadEvidence {
             own.committed_per_s.into_iter().chain(consumer.committed_per_s).reduce(|a, b| a + b);
         own.committed_records = own.committed_records.saturating_add(consumer.committed_records);
         own.fetched_records += consumer.fetched_records;
+        own.records_for_other_readers += consumer.records_for_other_readers;
         own.has_own_records |= consumer.has_own_records;
         own.value_bytes = own.value_bytes.or(consumer.value_bytes);
         own.has_producer_id = own.has_producer_id.or(consumer.has_producer_id);
@@ -158,6 +159,9 @@ pub(crate) struct ConsumerEvidence {
     pub(crate) committed_records: u64,
     /// Records of all fetched batches, readable or not, warm-up included.
     pub(crate) fetched_records: u64,
+    /// Acknowledged records in partitions that other shares of the load read, so that no consumer here
+    /// awaits them.
+    pub(crate) records_for_other_readers: u64,
     /// Whether a fetched record was recognised as one that this cell sent.
     pub(crate) has_own_records: bool,
     /// Value size of the first record read back.

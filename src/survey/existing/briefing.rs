@@ -149,8 +149,7 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     if let (None, Some(settings)) = (&plan.given, &plan.topic_description) {
         lines.push(format!("Topic settings: {settings}."));
     }
-    let placed = (0..counts[0] as usize).zip(external.assignment());
-    let mut loaded = placed.filter(|(partition, _)| external.load.stripe.contains(*partition));
+    let mut loaded = (0..counts[0] as usize).zip(external.assignment());
     for (partition, replicas) in loaded.by_ref().take(PARTITIONS_LISTED) {
         let ids = Vec::from_iter(replicas.iter().map(|id| id.0));
         lines.push(format!("Partition {partition}: {}.", broker_names(&ids)));

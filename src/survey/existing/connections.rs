@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::Remote;
 use crate::config::workload::Workload;
 use crate::load::client::blocking::ClientError;
+use crate::load::client::inspection::Defaults;
 
 /// These watch the free space, the broker's pauses, the topic's leaders and the other clients. The one
 /// that lists the other topics goes to a single broker, and is taken from its spare ones.
@@ -37,6 +38,9 @@ pub(crate) struct ConnectionLimit {
     pub(crate) broker: i32,
     /// The new connections that it answered at one time.
     pub(crate) answered: u32,
+    /// Whether the limit applies to each client's address, and not to all clients together.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_per_address: bool,
 }
 
 impl fmt::Display for ConnectionLimit {
@@ -46,6 +50,16 @@ impl fmt::Display for ConnectionLimit {
 }
 
 impl ConnectionLimit {
+    /// Returns the part of the limit that each of so many `shares` has, which run on different machines.
+    pub(super) fn part_for(self, shares: u32, defaults: &Defaults) -> ConnectionLimit {
+        let answered = match self.is_per_address {
+            // The count ended before it could meet the broker's limit on all clients.
+            true => self.answered.min(defaults.connections_max.unwrap_or(u32::MAX) / shares),
+            false => self.answered / shares,
+        };
+        ConnectionLimit { answered, ..self }
+    }
+
     pub(crate) fn advice(self) -> String {
         if self.answered == 0 {
             return format!(
@@ -141,6 +155,10 @@ pub(super) struct Room {
 }
 
 impl Room {
+    pub(super) fn limit(&self) -> Option<ConnectionLimit> {
+        self.limit
+    }
+
     /// The limit, if a broker has fewer than `wanted` connections free.
     pub(super) fn limit_below(
         &mut self,
@@ -176,6 +194,21 @@ fn confirmed_limit(
 mod tests {
     use super::*;
 
+    fn limit(answered: u32) -> ConnectionLimit {
+        ConnectionLimit { broker: 1, answered, is_per_address: false }
+    }
+
+    #[test]
+    fn shares_divide_only_the_limit_on_all_clients() {
+        for (is_per_address, connections_max, expected) in
+            [(false, None, 7), (true, None, 60), (true, Some(1_000), 60), (true, Some(100), 12)]
+        {
+            let defaults = Defaults { connections_max, ..Defaults::default() };
+            let part = ConnectionLimit { is_per_address, ..limit(60) }.part_for(8, &defaults);
+            assert_eq!(part.answered, expected);
+        }
+    }
+
     #[test]
     fn only_clients_that_the_user_did_not_ask_for_give_way_to_a_limit() {
         let wanted = Clients {
@@ -186,7 +219,7 @@ mod tests {
             further_subscriptions: 0,
         };
         let within = |answered, least| {
-            let fitted = wanted.within(ConnectionLimit { broker: 1, answered }, least)?;
+            let fitted = wanted.within(limit(answered), least)?;
             assert!(answered - fitted.connections() >= answered / 4);
             Some((fitted.producers, fitted.consumers))
         };
@@ -196,9 +229,8 @@ mod tests {
         assert_eq!(within(14, 16), None);
         assert_eq!(within(9, 1), None);
         let threaded = |answered, producers_min, threads_min| {
-            let limit = ConnectionLimit { broker: 1, answered };
             let fitted = Clients { threads: 4, ..wanted }.within_threads(
-                limit,
+                limit(answered),
                 producers_min,
                 threads_min,
             )?;

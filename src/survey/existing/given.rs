@@ -3,6 +3,7 @@
 //! Generated records in a topic that an application reads cannot be taken back, and neither can records
 //! that retention deletes to make room for them. A record is foreign if no run of ackmark wrote it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Question;
@@ -15,8 +16,9 @@ use crate::harness::deployment::kafka::{FLUSH_KEY, RETENTION_KEY};
 use crate::kafka::types::DurabilityMode::Fsync;
 use crate::kafka::types::ErrorCode;
 use crate::load::client::blocking::ClientError;
-use crate::load::client::given_topic::{LogFacts, TopicFacts};
+use crate::load::client::given_topic::{Author, LogFacts, TopicFacts};
 use crate::load::client::inspection::Inspection;
+use crate::load::client::retention_room::RetentionRoom;
 use crate::load::client::rights::Operation;
 use crate::survey::questions::counted;
 
@@ -25,8 +27,11 @@ const BATCH_LIMIT_KEY: &str = "max.message.bytes";
 const FRAMING_BYTES: i64 = 72;
 /// By Kafka's convention, the names of a cluster's own topics begin with this.
 const INTERNAL_PREFIX: &str = "__";
-/// Records without keys may bring a partition this multiple of its even share. The value is a convention.
+/// Before a load, records without keys are taken to bring a partition this multiple of its even part.
+/// Sticky partitioning can exceed any such multiple, so the load also counts what it sends.
 const SKEW: f64 = 2.0;
+/// This fraction of `retention.bytes` is kept for the application's own writes. The value is a convention.
+const APPLICATION_MARGIN: f64 = 0.1;
 
 /// On which terms a topic gets the loads of one command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,11 +46,11 @@ pub(super) enum Terms {
 impl Terms {
     /// `copy_bytes` is the most that all loads write to one replica of all partitions.
     pub(super) fn for_mixing(topic: &TopicFacts, copy_bytes: f64, has_keys: bool) -> Terms {
-        let Some(limit @ 0..) = topic.number(RETENTION_KEY) else { return Terms::Mixed };
-        let share = if has_keys { 1.0 } else { (SKEW / topic.partitions.len() as f64).min(1.0) };
+        let Some(limit) = retention_bytes(topic) else { return Terms::Mixed };
+        let fraction = if has_keys { 1.0 } else { (SKEW / topic.partitions.len() as f64).min(1.0) };
         let fullest = topic.logs().map(|log| bytes_max(topic, log)).fold(0.0, f64::max);
-        if fullest + share * copy_bytes > limit as f64 {
-            Terms::Evicting(limit as u64)
+        if fullest + fraction * copy_bytes > limit as f64 {
+            Terms::Evicting(limit)
         } else {
             Terms::Mixed
         }
@@ -57,9 +62,15 @@ impl Terms {
             let problem = "this user lacks the Read permission, so an application's records in it \
                            would go unseen";
             (problem.to_owned(), "grant Read")
-        } else if let Some((partition, offset)) = foreign_record(topic) {
+        } else if let Some((partition, offset, author)) = foreign_batch(topic) {
+            let finding = match author {
+                Author::AckmarkAmongOthers => {
+                    "is from a run that found other records here, or could not have seen them"
+                }
+                Author::Ackmark | Author::Application => "is not ackmark's",
+            };
             let problem = format!(
-                "the record at offset {offset} of partition {partition} is not ackmark's, so an \
+                "the record at offset {offset} of partition {partition} {finding}, so an \
                  application may read this topic"
             );
             (problem, "name a topic that is only for load tests")
@@ -88,25 +99,78 @@ impl Terms {
 
     /// Set if a topic that was admitted must get no further load.
     pub(super) fn breach(self, topic: &TopicFacts) -> Option<Sign> {
-        let (partition, _) = foreign_record(topic).filter(|_| self != Terms::Mixed)?;
-        Some(Sign::ForeignRecord { partition })
+        let (partition, _, author) = foreign_batch(topic).filter(|_| self != Terms::Mixed)?;
+        Some(match author {
+            Author::AckmarkAmongOthers => Sign::SharedTopic,
+            Author::Ackmark | Author::Application => Sign::ForeignRecord { partition },
+        })
     }
 }
 
-pub(super) fn shows_sizes(topic: &TopicFacts) -> bool {
+/// Whether `topic` holds other records, or a load with so many `subscriptions` would not see them.
+pub(super) fn may_hold_others(topic: &TopicFacts, subscriptions: usize) -> bool {
+    Terms::Exclusive.check(topic, subscriptions).is_err()
+}
+
+/// Whether `topic` was found to hold other records, or has records that the login may not read.
+pub(super) fn is_taken_as_shared(topic: &TopicFacts) -> bool {
+    let has_records = topic.logs().any(|log| log.start < log.end);
+    foreign_batch(topic).is_some() || (topic.rights.lacks(Operation::Read) && has_records)
+}
+
+/// `None` if the topic has no such limit, or hides it.
+fn retention_bytes(topic: &TopicFacts) -> Option<u64> {
+    topic.number(RETENTION_KEY)?.try_into().ok()
+}
+
+/// Yields what loads may add to each partition under a `retention.bytes` of `limit`.
+fn room_bytes(topic: &TopicFacts, limit: u64) -> impl Iterator<Item = f64> {
+    let usable = (1.0 - APPLICATION_MARGIN) * limit as f64;
+    topic.logs().map(move |log| (usable - bytes_max(topic, log)).max(0.0))
+}
+
+/// Returns the room that one of so many `shares` has in `topic`; `None` if no limit is known.
+///
+/// The upper bound on a hidden size would count each record of an earlier load as the largest batch. So
+/// the `earlier` room, which has counted those loads, stays in use then.
+pub(super) fn room(
+    topic: &TopicFacts,
+    shares: u32,
+    earlier: Option<Arc<RetentionRoom>>,
+) -> Option<Arc<RetentionRoom>> {
+    let limit = retention_bytes(topic)?;
+    let is_current = |room: &Arc<RetentionRoom>| {
+        (!shows_sizes(topic) || is_tiered(topic))
+            && (room.retention_bytes, room.partitions()) == (limit, topic.partitions.len())
+    };
+    Some(earlier.filter(is_current).unwrap_or_else(|| {
+        let own_bytes = room_bytes(topic, limit).map(|bytes| bytes as u64 / u64::from(shares));
+        let codec = topic.settings.get("compression.type");
+        let is_recompressed = codec.is_some_and(|codec| codec != "producer");
+        Arc::new(RetentionRoom::new(limit, own_bytes, is_recompressed))
+    }))
+}
+
+fn is_tiered(topic: &TopicFacts) -> bool {
+    topic.settings.get("remote.storage.enable").is_some_and(|value| value == "true")
+}
+
+fn shows_sizes(topic: &TopicFacts) -> bool {
     topic.logs().all(|log| log.bytes.is_some())
 }
 
-fn foreign_record(topic: &TopicFacts) -> Option<(i32, i64)> {
-    (0..).zip(topic.logs()).find_map(|(partition, log)| Some((partition, log.foreign_offset?)))
+/// The partition, the offset and the author of a batch which shows that others use `topic`.
+fn foreign_batch(topic: &TopicFacts) -> Option<(i32, i64, Author)> {
+    (0..).zip(topic.logs()).find_map(|(partition, log)| {
+        log.foreign_batch.map(|(offset, author)| (partition, offset, author))
+    })
 }
 
 /// Where a log's size is hidden, or leaves out a remote tier, each record counts as the largest batch.
 fn bytes_max(topic: &TopicFacts, log: LogFacts) -> f64 {
-    let is_tiered = topic.settings.get("remote.storage.enable").is_some_and(|it| it == "true");
     let batch_bytes = topic.number(BATCH_LIMIT_KEY).unwrap_or(i32::MAX.into());
     match log.bytes {
-        Some(bytes) if !is_tiered => bytes as f64,
+        Some(bytes) if !is_tiered(topic) => bytes as f64,
         _ => log.end.saturating_sub(log.start) as f64 * batch_bytes as f64,
     }
 }
@@ -274,6 +338,10 @@ pub(super) fn notes(topic: &TopicFacts, terms: Terms) -> Vec<String> {
         Terms::Mixed if topic.number(RETENTION_KEY).is_none() => {
             "Warning: the topic's retention is unknown. If it has a retention.bytes, the load may \
              evict its other records. Its consumers will get generated records."
+        }
+        Terms::Mixed if retention_bytes(topic).is_some() => {
+            "The topic's consumers will get generated records. Beside other records, the load stops \
+             before it takes a partition beyond nine tenths of retention.bytes."
         }
         Terms::Mixed => "The topic's consumers will get generated records.",
     };

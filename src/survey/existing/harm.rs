@@ -43,6 +43,15 @@ pub(crate) enum Sign {
     ForeignRecord {
         partition: i32,
     },
+    /// Another run, or another share of this one, has found that someone else writes to the topic.
+    SharedTopic,
+    /// One more batch could have made retention delete an application's records from this partition.
+    NoRoom {
+        partition: i32,
+        retention_bytes: u64,
+    },
+    /// The topic was deleted during the load, and may have been created again.
+    TopicDeleted,
     /// These partitions of the given topic lack a leader or a member of their ISR.
     OutOfSync {
         partitions: usize,
@@ -71,6 +80,15 @@ impl fmt::Display for Sign {
             Sign::ForeignRecord { partition } => {
                 write!(f, "a record that is not ackmark's arrived in partition {partition}")
             }
+            Sign::SharedTopic => f.write_str(
+                "another share or run found records in the topic that are not ackmark's",
+            ),
+            Sign::NoRoom { partition, retention_bytes } => write!(
+                f,
+                "partition {partition} has no more room under retention.bytes={retention_bytes}, so \
+                 further records could evict an application's"
+            ),
+            Sign::TopicDeleted => f.write_str("the topic was deleted during the run"),
             Sign::OutOfSync { partitions } => {
                 write!(
                     f,
@@ -107,7 +125,13 @@ impl Sign {
                 "check the network between the brokers, and num.replica.fetchers".to_owned()
             }
             Sign::Throttled => "raise this client's quota".to_owned(),
-            Sign::ForeignRecord { .. } => {
+            Sign::NoRoom { .. } => {
+                "lower --max-write, have retention.bytes raised, or name a topic that is only for \
+                 load tests"
+                    .to_owned()
+            }
+            Sign::TopicDeleted => "find out who deleted the topic, and repeat".to_owned(),
+            Sign::ForeignRecord { .. } | Sign::SharedTopic => {
                 "find out who else uses the topic, and name one that is only for load tests"
                     .to_owned()
             }
@@ -115,6 +139,17 @@ impl Sign {
                 "run ackmark where the advertised.listeners lead to their brokers".to_owned()
             }
         }
+    }
+
+    /// Whether no later load may run either, however light it is.
+    pub(crate) fn is_final(&self) -> bool {
+        matches!(
+            self,
+            Sign::ForeignRecord { .. }
+                | Sign::SharedTopic
+                | Sign::NoRoom { .. }
+                | Sign::TopicDeleted
+        )
     }
 
     /// For how long before the stop the load may have been held up by something that passes. `None` if

@@ -4,12 +4,15 @@
 //! [`briefing`] says what was found. [`verdict`] runs one load and [`search`] a series. They reach the
 //! cluster only through [`Remote`], behind which the tests put a simulated one. In [`real`], [`guard`]
 //! watches the free space, [`watcher`] reads the signs by which [`harm`] ends a load, and [`blind`]
-//! collects what they could not see.
+//! collects what they could not see. [`deletion`] confirms that the topic is gone, and [`growth`] reads
+//! the end offsets by which shares compare their starts.
 
 pub(crate) mod blind;
 pub(crate) mod briefing;
 pub(crate) mod connections;
+mod deletion;
 mod given;
+mod growth;
 mod guard;
 pub(crate) mod harm;
 mod obstacles;
@@ -22,6 +25,7 @@ pub(crate) mod topic;
 pub(crate) mod verdict;
 pub(super) mod watcher;
 
+use std::ops::Range;
 use std::time::Duration;
 
 use self::blind::BlindSpot;
@@ -32,6 +36,7 @@ use self::topic::Replication;
 use super::capacity::End;
 use super::need::Need;
 use super::run::{Options, SurveyError};
+use super::shares::topic_clock::EndReading;
 use crate::analysis::results::schema::RunResult;
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
@@ -70,6 +75,8 @@ pub(crate) struct Loaded {
     pub(crate) stop: Option<Sign>,
     /// How late a share began on the controller's clock, at least and at most.
     pub(crate) start_offset_ms: Option<[i64; 2]>,
+    /// How a share saw its topic grow, if that clock is hidden.
+    pub(crate) end_readings: Vec<EndReading>,
 }
 
 /// All that planning and judging ask of a running cluster.
@@ -84,8 +91,13 @@ pub(crate) trait Remote: TopicAdmin {
     fn reach(&self) -> Result<External, ClientError>;
     /// Reads the existing topic `name` as it is now.
     fn read_topic(&self, name: &str) -> Result<TopicFacts, ClientError>;
-    /// Writes one record without a key to it.
-    fn write_keyless(&self, name: &str) -> Result<(), ClientError>;
+    /// Writes one record without a key to each of its `partitions`.
+    fn write_keyless(
+        &self,
+        name: &str,
+        partitions: Range<i32>,
+        is_among_others: bool,
+    ) -> Result<(), ClientError>;
     /// What the guards could not see during the loads so far.
     fn blind_spots(&self) -> Vec<BlindSpot>;
     /// Opens `wanted` connections to each broker and closes them. Names the broker that answered the

@@ -1,6 +1,7 @@
 //! A running cluster, reached over the network.
 
 use std::cell::{OnceCell, RefCell};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -10,6 +11,7 @@ use uuid::Uuid;
 
 use super::blind::{BlindSpot, BlindSpots};
 use super::connections::ConnectionLimit;
+use super::growth::GrowthWatch;
 use super::guard::SpaceGuard;
 use super::harm::Sign;
 use super::other_topics::OtherTopics;
@@ -23,12 +25,11 @@ use crate::harness::deployment::external::External;
 use crate::harness::live::Live;
 use crate::harness::runner::run::{self, RunError, Settings};
 use crate::harness::runner::subject::{self, Subject, TopicWishes};
-use crate::kafka::types::Offset;
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::gauges::LoadGauges;
 use crate::load::client::given_topic::{TopicClient, TopicFacts};
-use crate::load::client::inspection::{Inspection, LiveBroker, RunTopic, in_parallel};
+use crate::load::client::inspection::{Defaults, Inspection, LiveBroker, RunTopic, in_parallel};
 use crate::load::client::rights::Operation;
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin, request_deletion};
 use crate::load::driver::mark;
@@ -143,7 +144,7 @@ impl<'a> RealCluster<'a> {
         let load = WatchedLoad {
             gauges: Arc::clone(gauges),
             records_per_s: matrix.pacings[0].rate_per_s().unwrap_or(1) as f64,
-            partitions: plan.external.load.stripe.part_of(matrix.partitions[0] as usize) as u32,
+            partitions: matrix.partitions[0],
             allowed_s: method.p99_limit.unwrap_or(plan.workload.load.linger).as_secs_f64(),
             others: self.others.clone(),
             is_in_use: self.conduct.is_in_use,
@@ -161,6 +162,7 @@ impl<'a> RealCluster<'a> {
         load.start_at = Some(timetable::first_due(times.share, records_per_s));
         // With one seed, all shares would turn to the same broker at the same time.
         load.seed_offset = load.seed_offset.wrapping_add(times.share.index.into());
+        load.key_seed = plan.given.is_some().then_some(times.share.start_at_ms);
         // A share that gives up relieves the others, so it does that only for other clients' sake.
         load.outlasts_backlog = !self.conduct.is_in_use;
     }
@@ -168,6 +170,16 @@ impl<'a> RealCluster<'a> {
     fn start_offset_ms(&self) -> Option<[i64; 2]> {
         let mut client = Client::bootstrap(&self.access, &self.servers(), CLOCK_TIMEOUT).ok()?;
         timetable::start_offset_ms(&mut client)
+    }
+
+    /// Starts the readings by which shares on one topic compare their starts without that clock.
+    fn watch_growth(&self, plan: &Plan) -> Result<Option<GrowthWatch>, RunError> {
+        let share = self.conduct.share().filter(|share| share.count > 1);
+        let Some((topic, start)) = plan.given.as_ref().zip(share.and_then(timetable::start)) else {
+            return Ok(None);
+        };
+        let watch = GrowthWatch::start(&self.access, &self.found.brokers, topic, start);
+        watch.map(Some).map_err(RunError::Thread)
     }
 
     /// A run id names its topics, so the id of the last load selects the topic that it left.
@@ -245,16 +257,21 @@ impl Remote for RealCluster<'_> {
     }
 
     fn read_topic(&self, name: &str) -> Result<TopicFacts, ClientError> {
-        let topic = self.topic_client(name).read(mark::is_ackmarks)?;
+        let topic = self.topic_client(name).read(mark::author_of)?;
         if topic.logs().any(|log| log.has_unseen_records) {
             self.blind.add(BlindSpot::UnreadRecords);
         }
         Ok(topic)
     }
 
-    fn write_keyless(&self, name: &str) -> Result<(), ClientError> {
-        let partition = self.conduct.share().map_or(0, |share| share.index as i32);
-        self.topic_client(name).write(partition, &mark::keyless_batch())
+    fn write_keyless(
+        &self,
+        name: &str,
+        mut partitions: Range<i32>,
+        is_among_others: bool,
+    ) -> Result<(), ClientError> {
+        let (client, batch) = (self.topic_client(name), mark::keyless_batch(is_among_others));
+        partitions.try_for_each(|partition| client.write(partition, &batch))
     }
 
     fn blind_spots(&self) -> Vec<BlindSpot> {
@@ -263,11 +280,14 @@ impl Remote for RealCluster<'_> {
 
     fn count_connections(&self, wanted: u32) -> Result<Option<ConnectionLimit>, ClientError> {
         let access = &self.access;
+        let defaults = &self.found.defaults;
+        let shares = self.conduct.share().map_or(1, |share| share.count);
         let counts = in_parallel(Vec::from_iter(&self.found.brokers), |broker| {
-            count_connections(broker, access, wanted as usize)
+            count_connections(broker, access, wanted as usize, defaults)
         })?;
         let counts: Vec<ConnectionLimit> = counts.into_iter().collect::<Result<_, _>>()?;
-        Ok(counts.into_iter().filter(|it| it.answered < wanted).min_by_key(|it| it.answered))
+        let limits = counts.into_iter().filter(|limit| limit.answered < wanted);
+        Ok(limits.min_by_key(|limit| (limit.part_for(shares, defaults).answered, limit.answered)))
     }
 
     fn trouble(&self) -> Option<Sign> {
@@ -306,15 +326,11 @@ impl Remote for RealCluster<'_> {
         }
         let guard = self.guard(&plan)?;
         let live = (self.conduct.show)(&plan.workload)?;
-        let gauges = Arc::new(LoadGauges::new(
-            plan.workload.matrix.partitions[0],
-            plan.external.load.is_exclusive,
-        ));
-        gauges.consumed(plan.external.load.end_offsets.iter().flatten().copied().map(Offset));
+        let gauges = plan.external.load.gauges.clone().unwrap_or_default();
+        let growth = if start_offset_ms.is_none() { self.watch_growth(&plan)? } else { None };
         let watcher = self.watch(&plan, &gauges)?;
         let Plan { workload, unbroken, mut external, topic_description, .. } = plan;
         external.load.write_limit = Some(guard.limit());
-        external.load.gauges = unbroken.map(|_| Arc::clone(&gauges));
         let run_id = self.next_run_id(&mut external);
         let subject = Subject::External(external.bootstrap(), self.access.clone());
         let settings = Settings { workload, subject, run_id: run_id.clone() };
@@ -327,7 +343,8 @@ impl Remote for RealCluster<'_> {
             &mut live.progress(),
         );
         let stop = watcher.and_then(Watcher::finish);
-        if gauges.is_exclusive {
+        let end_readings = growth.map(GrowthWatch::finish).unwrap_or_default();
+        if external.given_topic().is_some() && !external.load.is_among_others {
             self.read_ends.replace(gauges.consumed_ends());
         }
         let mut end_offsets = gauges.acknowledged_ends();
@@ -348,7 +365,7 @@ impl Remote for RealCluster<'_> {
         if let Some(reason) = guard.reason() {
             explain_stop(&mut result, &reason);
         }
-        Ok(Loaded { result, stop, start_offset_ms })
+        Ok(Loaded { result, stop, start_offset_ms, end_readings })
     }
 
     fn delete_topics(&self) {
@@ -394,18 +411,29 @@ fn count_connections(
     broker: &LiveBroker,
     access: &Access,
     wanted: usize,
+    defaults: &Defaults,
 ) -> Result<ConnectionLimit, ClientError> {
     let mut open = Vec::new();
-    let mut tried = 0;
+    let (mut tried, mut has_timed_out) = (0, false);
     while open.len() == tried && tried < wanted {
         let wave = tried.clamp(1, WAVE_MAX).min(wanted - tried);
         let outcomes = in_parallel(vec![(); wave], |()| {
-            knock(&broker.endpoint, access, answer_timeout(broker))
+            let began = Instant::now();
+            knock(&broker.endpoint, access, answer_timeout(broker)).map_err(|_| began.elapsed())
         })?;
-        open.extend(outcomes.into_iter().flatten());
+        for outcome in outcomes {
+            match outcome {
+                Ok(client) => open.push(client),
+                Err(waited) => has_timed_out |= waited > answer_timeout(broker) / 2,
+            }
+        }
         tried += wave;
     }
-    Ok(ConnectionLimit { broker: broker.endpoint.id, answered: open.len() as u32 })
+    // Kafka closes a connection beyond `max.connections.per.ip` at once. It lets one beyond
+    // `max.connections` wait. Other brokers close both, so the settings count where they are shown.
+    let is_per_address =
+        !open.is_empty() && !has_timed_out && defaults.limits_addresses != Some(false);
+    Ok(ConnectionLimit { broker: broker.endpoint.id, answered: open.len() as u32, is_per_address })
 }
 
 /// Gives `reason` wherever `result` says that the user interrupted it.

@@ -30,8 +30,9 @@ pub(crate) struct ClusterSearch<'a> {
     sample: &'a PlannedVerdict,
     goal: Goal,
     given: Option<TopicFacts>,
-    /// Set once a foreign record has arrived in the given topic.
-    has_met_foreign_record: bool,
+    /// Set once a load was stopped for something that rules out any further one.
+    is_topic_unusable: bool,
+    has_loaded: bool,
     /// What all replicas may write, and what sets that bound.
     bytes_max: (f64, End),
     /// Set if a load could not be run. The search keeps what it had found by then.
@@ -57,7 +58,8 @@ impl<'a> ClusterSearch<'a> {
             sample,
             goal,
             given: plan.given.clone(),
-            has_met_foreign_record: false,
+            is_topic_unusable: false,
+            has_loaded: false,
             bytes_max,
             error: None,
         }
@@ -149,13 +151,23 @@ impl<'a> ClusterSearch<'a> {
         Some(found)
     }
 
-    fn measure(&self, attempt: &Attempt) -> Result<SurveyRun, DriveError> {
+    fn measure(&mut self, attempt: &Attempt) -> Result<SurveyRun, DriveError> {
         let question = Question { need: &attempt.need, ..*self.question };
         let length = RunLength::Step { seconds: attempt.run_s };
         let measured = match self.target.plan_verdict(&question, length)? {
-            Prepared::Known(known) => *known,
+            Prepared::Known(mut known) => {
+                // The record may lie among those of the last load, where a later run would not look.
+                if let Some(&Sign::ForeignRecord { partition }) = known.survey.record.stop()
+                    && self.has_loaded
+                {
+                    let failure = self.target.mark_as_shared(partition..partition + 1);
+                    known.survey.record.notes.extend(failure);
+                }
+                *known
+            }
             Prepared::Planned(planned) => {
                 let (verdict, plan) = *planned;
+                self.has_loaded = true;
                 verdict::run(self.target, verdict, plan)?
             }
         };
@@ -178,7 +190,7 @@ impl Rig for ClusterSearch<'_> {
     fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End> {
         let measured = self.measure(attempt);
         let stop = measured.as_ref().ok().and_then(|run| run.survey.record.stop());
-        self.has_met_foreign_record |= matches!(stop, Some(Sign::ForeignRecord { .. }));
+        self.is_topic_unusable |= stop.is_some_and(Sign::is_final);
         let has_run =
             |run: &SurveyRun| !run.survey.results.is_empty() || run.survey.record.stop().is_some();
         if !measured.as_ref().is_ok_and(has_run) && self.trouble().is_some() {
@@ -202,6 +214,6 @@ impl Rig for ClusterSearch<'_> {
     }
 
     fn halted(&self) -> Option<End> {
-        self.target.remote.halted().or(self.has_met_foreign_record.then_some(End::OtherClients))
+        self.target.remote.halted().or(self.is_topic_unusable.then_some(End::OtherClients))
     }
 }

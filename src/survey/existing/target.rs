@@ -2,9 +2,11 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::connections::{Clients, ConnectionLimit, Room, consumers_for};
+use super::connections::{Clients, Room, consumers_for};
 use super::given::{self, Terms};
 use super::obstacles::{self, Obstacle};
 use super::space::{self, Placement, Retention, SEGMENT_KEY, TopicLoad, Volume, size};
@@ -17,12 +19,14 @@ use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::Method;
 use crate::harness::runner::subject::{self, TopicWishes};
-use crate::kafka::types::ErrorCode;
+use crate::kafka::types::{ErrorCode, Offset};
 use crate::load::client::blocking::ClientError;
 use crate::load::client::errors;
+use crate::load::client::gauges::LoadGauges;
 use crate::load::client::given_topic::TopicFacts;
 use crate::load::client::inspection::{Defaults, Inspection};
 use crate::load::client::quotas::{DRIVER_CLIENT_ID, FETCH_BYTES, Quota};
+use crate::load::client::retention_room::RetentionRoom;
 use crate::load::client::rights::Operation;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::{Need, Outcome};
@@ -47,6 +51,8 @@ pub(crate) struct Target<'a> {
     room: RefCell<Room>,
     /// The terms on which the given topic was admitted, once it was.
     terms: Cell<Option<Terms>>,
+    /// What the last load could add to the given topic's partitions.
+    retention_room: RefCell<Option<Arc<RetentionRoom>>>,
     has_taken_keyless_record: Cell<bool>,
 }
 
@@ -122,6 +128,7 @@ impl<'a> Target<'a> {
             choice,
             room: RefCell::default(),
             terms: Cell::default(),
+            retention_room: RefCell::default(),
             has_taken_keyless_record: Cell::default(),
         }
     }
@@ -129,6 +136,7 @@ impl<'a> Target<'a> {
     /// The same for one `share` of the load. Questions still describe the whole.
     pub(crate) fn for_share(mut self, share: Option<Share>) -> Target<'a> {
         self.cluster.share = share;
+        self.cluster.shares_all_partitions = share.is_some() && self.choice.given().is_some();
         self
     }
 
@@ -189,13 +197,16 @@ impl<'a> Target<'a> {
             assignment: topic::assignment(&endpoints, replicas as usize),
             ..TopicWishes::default()
         };
-        let external = self.probe(&workload, wishes)?;
+        let mut external = self.probe(&workload, wishes)?;
         if let Some(refusal @ ClientError::Refused { error, .. }) = external.refusal()
             && let Some(advice) = advice_on_refusal(error)
         {
             verdict.decide(Outcome::Inconclusive, refusal.to_string(), advice);
             return Ok(Prepared::known(verdict));
         }
+        let partitions = workload.matrix.partitions[0];
+        let gauges = LoadGauges::new(partitions, cluster.read_partitions(), false, None);
+        external.load.gauges = Some(Arc::new(gauges));
         let topic_notes = briefing::topic_notes(self.found, &workload, &external);
         let plan = self.plan_load(question.need, &verdict, &cluster, workload, external, None);
         Ok(Prepared::Planned(Box::new((
@@ -248,17 +259,12 @@ impl<'a> Target<'a> {
         let load = &verdict.workload().load;
         let has_keys =
             matches!(load.partitioner, Partitioner::KeyRandom | Partitioner::KeyRoundRobin);
-        // A share fills its partitions as fast as this multiple of its load would fill all.
-        let partitions = topic.partitions.len();
-        let scale = partitions as f64 / cluster.stripe().part_of(partitions) as f64;
         let terms = match self.terms.get() {
-            // The other producers fill it too, and its limit may have been lowered.
-            Some(Terms::Mixed) if given::shows_sizes(&topic) => {
-                Terms::for_mixing(&topic, scale * verdict.copy_bytes(), has_keys)
-            }
             Some(admitted) => admitted,
             None if mixes_records => {
-                Terms::for_mixing(&topic, scale * verdict.copy_bytes_max(question), has_keys)
+                let copy_bytes =
+                    f64::from(cluster.share_count()) * verdict.copy_bytes_max(question);
+                Terms::for_mixing(&topic, copy_bytes, has_keys)
             }
             None => Terms::Exclusive,
         };
@@ -272,7 +278,11 @@ impl<'a> Target<'a> {
         let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
 
         let mut external = self.remote.reach()?.on_given_topic(&topic, own_settings(&workload));
-        external.load.is_exclusive = terms != Terms::Mixed;
+        let may_hold_others = given::may_hold_others(&topic, workload.load.subscriptions);
+        // Without consumers, shares cannot tell each other's records from an application's.
+        external.load.is_among_others =
+            given::is_taken_as_shared(&topic) || (may_hold_others && cluster.share_count() > 1);
+        external.load.gauges = Some(Arc::new(self.gauges_for(&topic, terms, may_hold_others)));
         let topic_notes = given::notes(&topic, terms);
         let plan = self.plan_load(need, &verdict, &cluster, workload, external, Some(topic));
         Ok(Prepared::Planned(Box::new((
@@ -281,13 +291,44 @@ impl<'a> Target<'a> {
         ))))
     }
 
+    /// Returns the gauges of a load on `topic`, which hold the limits that its `terms` set.
+    fn gauges_for(&self, topic: &TopicFacts, terms: Terms, may_hold_others: bool) -> LoadGauges {
+        let (shares, is_exclusive) = (self.cluster.share_count(), terms != Terms::Mixed);
+        let room = given::room(topic, shares, self.retention_room.take()).filter(|_| !is_exclusive);
+        // A share does not see the records that arrive in the other shares' partitions.
+        if let Some(room) = room.as_ref().filter(|_| may_hold_others || shares > 1) {
+            room.enforce();
+        }
+        self.retention_room.replace(room.clone());
+        let partitions = topic.partitions.len() as u32;
+        let gauges =
+            LoadGauges::new(partitions, self.cluster.read_partitions(), is_exclusive, room);
+        gauges.consumed(topic.logs().map(|log| Offset(log.end)));
+        gauges
+    }
+
+    /// Writes a record that is marked as written among others to each of the given topic's `partitions`.
+    /// Returns a note for the user if that failed.
+    pub(super) fn mark_as_shared(&self, partitions: Range<i32>) -> Option<String> {
+        let name = self.choice.given()?;
+        let error = self.remote.write_keyless(name, partitions, true).err()?;
+        Some(format!(
+            "Topic {name} could not be marked as shared, so a later run may overlook its other \
+             records: {error}"
+        ))
+    }
+
     /// Sends the first record to a given topic that hides its settings. Every other check comes before.
     pub(super) fn rule_out_compaction(&self, plan: &Plan) -> Result<(), DriveError> {
         if let Some(topic) = plan.given.as_ref().filter(|topic| given::may_be_compacted(topic))
             && !self.has_taken_keyless_record.get()
             && self.remote.halted().is_none()
         {
-            self.remote.write_keyless(&topic.name).map_err(|error| {
+            let partition = self.cluster.read_partitions().index as i32;
+            let is_among_others = plan.external.load.is_among_others;
+            let written =
+                self.remote.write_keyless(&topic.name, partition..partition + 1, is_among_others);
+            written.map_err(|error| {
                 given::compaction_shown_by(&error)
                     .map_or(error.into(), |it| refusal(&topic.name, it))
             })?;
@@ -308,17 +349,18 @@ impl<'a> Target<'a> {
     ) -> Plan {
         external.load.fetch_connections = cluster.fetch_connections as usize;
         external.load.skips_reads = cluster.lacks_read;
-        let stripe = cluster.stripe();
-        external.load.stripe = stripe;
-        let lists = external.assignment().iter().skip(stripe.index).step_by(stripe.count);
-        let assignment = &Vec::from_iter(lists.cloned());
+        external.load.read_partitions = cluster.read_partitions();
+        let assignment = external.assignment();
         let replicas =
             assignment.iter().map(Vec::len).fold(workload.cluster.replication_factor, usize::max);
         let seconds = (workload.load.warmup + workload.load.duration).as_secs_f64();
-        let partitions = stripe.part_of(workload.matrix.partitions[0] as usize) as u32;
+        let partitions = workload.matrix.partitions[0];
         let load = TopicLoad { partitions, bytes_per_s: verdict.copy_bytes_per_s, seconds };
-        let stored =
-            space::stored_bytes(&[load], self.retention(&workload, &external, given.as_ref()));
+        // Retention applies to the records of all shares that write to the topic.
+        let writers = cluster.read_partitions().count as f64;
+        let of_topic = TopicLoad { bytes_per_s: writers * load.bytes_per_s, ..load };
+        let retention = self.retention(&workload, &external, given.as_ref());
+        let stored = space::stored_bytes(&[of_topic], retention) / writers;
         let placement = Placement::Topic { partitions: partitions as usize, assignment };
         let stored_by_all = f64::from(cluster.share_count()) * stored;
         let volumes = space::plan(&self.found.brokers, replicas, stored_by_all, placement);
@@ -326,6 +368,14 @@ impl<'a> Target<'a> {
         let mut announcement =
             vec![briefing::cost(load, stored, replicas, readers, given.as_ref())];
         announcement.extend(briefing::clients(need, verdict, cluster));
+        let per_address = self.room.borrow().limit().filter(|limit| limit.is_per_address);
+        announcement.extend(per_address.filter(|_| cluster.share_count() > 1).map(|limit| {
+            format!(
+                "Warning: {limit}, and closed further ones at once. That is taken for a limit on each \
+                 address. If the shares have one address, or the limit is on all clients, they may \
+                 exceed it together."
+            )
+        }));
         Plan {
             unbroken: None,
             room_bytes: replicas as f64 * stored * space::headroom(&volumes),
@@ -390,20 +440,27 @@ impl<'a> Target<'a> {
     ) -> Result<Option<Obstacle>, ClientError> {
         let shares = cluster.share_count();
         let need = &cluster.share.map_or_else(|| need.clone(), |share| share.part_of(need));
-        let partitions = cluster.stripe().part_of(workload.matrix.partitions[0] as usize) as u32;
+        let (read, all) = (cluster.read_partitions(), workload.matrix.partitions[0] as usize);
+        let partitions = read.part_of(all) as u32;
+        // The partitions that it reads hold the records of all shares that write to the topic.
+        let read_bytes_per_s =
+            need.bytes_per_s * (read.count as f64 * f64::from(partitions) / all as f64);
         let leaders = partitions.min(cluster.brokers);
         cluster.fetch_connections_wanted =
-            consumers_for(need.bytes_per_s / f64::from(leaders), self.found.round_trip());
+            consumers_for(read_bytes_per_s / f64::from(leaders), self.found.round_trip());
         cluster.fetch_connections =
             cluster.fetch_connections_wanted.min(partitions.div_ceil(leaders));
         let wanted = Clients::of(workload, cluster.fetch_connections);
         if !self.is_dry_run {
-            cluster.connection_limit =
+            let limit =
                 self.room.borrow_mut().limit_below(shares * wanted.room_needed(), self.remote)?;
+            cluster.connection_limit = limit.filter(|limit| {
+                limit.part_for(shares, &self.found.defaults).answered < wanted.room_needed()
+            });
         }
         let Some(limit) = cluster.connection_limit else { return Ok(None) };
         let least = need.setup.producers.count.unwrap_or(1);
-        let own = ConnectionLimit { answered: limit.answered / shares, ..limit };
+        let own = limit.part_for(shares, &self.found.defaults);
         let threads_min = if are_threads_given { wanted.threads } else { 1 };
         if let Some(fitted) = wanted.within_threads(own, least, threads_min) {
             cluster.threads_max = (fitted.threads < wanted.threads).then_some(fitted.threads);
@@ -413,10 +470,11 @@ impl<'a> Target<'a> {
             return Ok(None);
         }
         let wanted = Clients { threads: threads_min, ..wanted };
-        let needed = shares * Clients { producers: least, consumers: 1, ..wanted }.room_needed();
+        let sharing = if own.answered == limit.answered { 1 } else { shares };
+        let needed = sharing * Clients { producers: least, consumers: 1, ..wanted }.room_needed();
         let reason = format!(
             "{limit}, and a load of {} needs {needed} to leave room for other clients",
-            counted((shares * least) as usize, "producer")
+            counted((sharing * least) as usize, "producer")
         );
         let advice = match wanted.within(own, 1) {
             Some(fewer) => {

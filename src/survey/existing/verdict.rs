@@ -1,13 +1,18 @@
 //! Runs one planned load, and makes a verdict of however it ended.
 
+use std::ops::Range;
+
 use super::obstacles::{self, Obstacle};
 use super::target::{Plan, Target, advice_on_refusal};
 use super::{DriveError, Loaded};
 use crate::harness::runner::run::RunError;
+use crate::kafka::types::striping::Stripe;
+use crate::load::client::gauges::LoadGauges;
 use crate::load::driver::error::DriverError;
 use crate::survey::need::Outcome;
 use crate::survey::run::SurveyRun;
 use crate::survey::run::existing::PlannedVerdict;
+use crate::survey::shares::ledger::Ledger;
 
 /// The judge counts whole seconds.
 const MEASURED_S_MIN: f64 = 1.0;
@@ -22,7 +27,22 @@ pub(crate) fn run(
         return Ok(unrun(verdict, obstacle));
     }
     target.rule_out_compaction(&plan)?;
+    let load = plan.external.load.clone();
+    let has_consumers = !load.skips_reads && plan.workload.load.subscriptions > 0;
     let loaded = target.remote.load(plan);
+    if let Some((gauges, first_offsets)) = load.gauges.as_ref().zip(load.end_offsets.as_ref()) {
+        if gauges.read_partitions.count > 1 {
+            verdict.note_ledger(Ledger::of(gauges, first_offsets));
+        }
+        let partitions = match has_consumers {
+            _ if load.is_among_others => None,
+            true => partitions_to_mark(gauges),
+            false => partition_with_gaps(gauges, first_offsets).map(|index| index..index + 1),
+        };
+        if let Some(failure) = partitions.and_then(|partitions| target.mark_as_shared(partitions)) {
+            verdict.note(failure);
+        }
+    }
     verdict.note_blind_spots(target.remote.blind_spots());
     let error = match loaded {
         Ok(loaded) => return Ok(ended(target, verdict, loaded)),
@@ -43,9 +63,37 @@ pub(crate) fn run(
     Ok(verdict.finish(None))
 }
 
+/// Returns the partitions that must be marked as shared after a load whose own batches were not.
+///
+/// Those batches may now hide an application's record from a later run, which looks only at the oldest
+/// and the newest. Other shares do not see that record either, so each gets a mark in a partition that it
+/// reads.
+fn partitions_to_mark(gauges: &LoadGauges) -> Option<Range<i32>> {
+    let Stripe { index, count } = gauges.read_partitions;
+    let has_written = gauges.acknowledged_ends().iter().any(|end| *end > 0);
+    let partition = match gauges.foreign_partition() {
+        _ if gauges.is_topic_replaced() => return None,
+        Some(_) if count > 1 => return Some(0..count as i32),
+        Some(partition) => partition,
+        None => gauges.has_met_mark().then_some(index as i32)?,
+    };
+    has_written.then_some(partition..partition + 1)
+}
+
+/// Returns a partition whose offsets show that someone else wrote to it during a load without consumers.
+fn partition_with_gaps(gauges: &LoadGauges, first_offsets: &[i64]) -> Option<i32> {
+    let has_gaps = |partition: &usize| {
+        let (records, span) = gauges.acknowledged_in(*partition);
+        // The record that tests for compaction may precede the load in the first partition.
+        let start = span.start.min(first_offsets[*partition] + i64::from(*partition == 0));
+        records > 0 && span.end.abs_diff(start) > records
+    };
+    (0..first_offsets.len()).find(has_gaps).map(|partition| partition as i32)
+}
+
 fn ended(target: &Target<'_>, mut verdict: PlannedVerdict, loaded: Loaded) -> SurveyRun {
-    let Loaded { result, stop, start_offset_ms } = loaded;
-    verdict.note_start_offset(start_offset_ms);
+    let Loaded { result, stop, start_offset_ms, end_readings } = loaded;
+    verdict.note_timing(start_offset_ms, end_readings);
     let repeats = result.cells.iter().flat_map(|cell| &cell.repeats);
     let measured_s = repeats.map(|repeat| repeat.measured_s).reduce(f64::max);
     if let Some(sign) = stop {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::TopicName;
 
 use super::blind::{BlindSpot, BlindSpots, Readings};
+use super::deletion::DeletionWatch;
 use super::harm::{self, Harm, Knock, Sign};
 use super::other_topics::{Listings, OtherTopics};
 use crate::load::client::access::Access;
@@ -51,7 +52,7 @@ pub(super) struct WatchedLoad {
     pub(super) allowed_s: f64,
     /// `None` if the cluster does not list its topics.
     pub(super) others: Option<Arc<OtherTopics>>,
-    /// Without other clients, only the routes are watched.
+    /// Without other clients, only the routes and the existence of the topic are watched.
     pub(super) is_in_use: bool,
     pub(super) blind: BlindSpots,
 }
@@ -115,6 +116,13 @@ impl Watcher {
                 routes.look();
             }
         })?;
+        let of_topic = Arc::clone(&shared);
+        let mut deletion = DeletionWatch::new(access.clone(), endpoints.clone());
+        threads.add("deletion", INTERVAL, move |is_last| {
+            if of_topic.sign.get().is_none() && deletion.poll(&of_topic.load.gauges, is_last) {
+                of_topic.report(Some(Sign::TopicDeleted));
+            }
+        })?;
         if !shared.load.is_in_use {
             return Ok(Watcher { threads, shared });
         }
@@ -156,14 +164,28 @@ impl Watcher {
     pub(super) fn finish(self) -> Option<Sign> {
         drop(self.threads);
         let WatchedLoad { gauges, records_per_s, blind, .. } = &self.shared.load;
-        if let Some(partition) = gauges.foreign_partition() {
-            return Some(Sign::ForeignRecord { partition });
+        let watched = self.shared.sign.get().cloned();
+        if let Some(sign) = sign_of(gauges).or(watched.clone().filter(Sign::is_final)) {
+            return Some(sign);
         }
         if gauges.is_exclusive && gauges.unread_records() as f64 > harm::BACKLOG_S * records_per_s {
             blind.add(BlindSpot::UnreadRecords);
         }
-        if gauges.has_stopped() { self.shared.sign.get().cloned() } else { None }
+        watched.filter(|_| gauges.has_stopped())
     }
+}
+
+/// Returns what the load has found itself that rules out its topic.
+pub(in crate::survey) fn sign_of(gauges: &LoadGauges) -> Option<Sign> {
+    if gauges.is_topic_replaced() {
+        return Some(Sign::TopicDeleted);
+    }
+    if gauges.is_exclusive {
+        let foreign = gauges.foreign_partition().map(|partition| Sign::ForeignRecord { partition });
+        return foreign.or(gauges.has_met_mark().then_some(Sign::SharedTopic));
+    }
+    let room = gauges.room.as_ref()?;
+    Some(Sign::NoRoom { partition: room.full_partition()?, retention_bytes: room.retention_bytes })
 }
 
 impl Shared {
@@ -178,10 +200,12 @@ impl Shared {
         self.report(rule(&mut lock(&self.harm), self.started.elapsed().as_secs_f64()));
     }
 
-    /// How fast the topic grows, with the records of other producers.
+    /// How fast the topic grows, with the records of other shares and other producers.
     fn offsets_per_s(&self) -> f64 {
-        let skipped = self.load.gauges.skipped_records.load(Relaxed) as f64;
-        self.load.records_per_s + skipped / self.started.elapsed().as_secs_f64()
+        let WatchedLoad { gauges, records_per_s, .. } = &self.load;
+        let skipped = gauges.skipped_records.load(Relaxed) as f64 / gauges.read_fraction();
+        let of_all_shares = gauges.read_partitions.count as f64 * records_per_s;
+        of_all_shares.max(records_per_s + skipped / self.started.elapsed().as_secs_f64())
     }
 
     fn throttling(&self) -> Option<Sign> {
@@ -192,7 +216,8 @@ impl Shared {
             behind_s = gauges.waiting_records.load(Relaxed) as f64 / records_per_s;
         }
         if gauges.fetch_throttle.is_in_force(now) {
-            behind_s = behind_s.max(gauges.unread_records() as f64 / self.offsets_per_s());
+            let read_per_s = gauges.read_fraction() * self.offsets_per_s();
+            behind_s = behind_s.max(gauges.unread_records() as f64 / read_per_s);
         }
         harm::on_throttle(behind_s, *allowed_s)
     }

@@ -41,7 +41,9 @@ impl Account {
             && record.stop().is_none()
             && repeat.measured_s >= planned_s;
         let after_drain = |records: u64| if is_drained { records } else { 0 };
-        let unread = counts.acknowledged_records.saturating_sub(counts.consumed_records);
+        let lost_between_shares =
+            record.cluster.as_ref().map_or(0, |cluster| cluster.balance.lost_records);
+        let unread = cell.unread_records(counts).max(lost_between_shares);
         let is_volatile = record.profile().shows_machine
             && cell.factors.durability != Direct.name()
             && ignores_syncs(&result.environment);

@@ -22,7 +22,7 @@ use crate::runtime::measure::stage::Stage;
 use crate::survey::budget::VERDICT_S_MIN;
 use crate::survey::existing::connections::ConnectionLimit;
 use crate::survey::existing::harm::Sign;
-use crate::survey::need::asked_mode;
+use crate::survey::need::{Need, asked_mode};
 use crate::survey::pool::Pool;
 use crate::survey::rolls::Rolls;
 use crate::survey::slices::{LATE_TIMER, Slice};
@@ -65,6 +65,8 @@ pub(in crate::survey) struct Evidence {
     pub(in crate::survey) followers: Queue,
     pub(in crate::survey) drive: Queue,
     pub(in crate::survey) consumers: Queue,
+    /// Whether a share timed too few reads to judge its end-to-end limit.
+    pub(in crate::survey) leaves_reads_to_whole: bool,
     /// `None` without a limit.
     pub(in crate::survey) lateness: Option<Lateness>,
     /// The load that every part of the system was seen to pass on at the end of the run.
@@ -215,6 +217,14 @@ impl Evidence {
             is_own && record.drive.is_at_request_cap(stored, writes / copies)
         });
         let account = Account::of(run);
+        let leaves_reads_to_whole = run.leaves_reads_to_whole();
+        let end_to_end_p99_ms = need.end_to_end_p99_ms.filter(|_| !leaves_reads_to_whole);
+        let judged_need = Need { end_to_end_p99_ms, ..need.clone() };
+        // Shares on one topic time the reads of only a part of their batches.
+        let timed_fraction = match need.end_to_end_p99_ms {
+            Some(_) if run.read_fraction() > 0.0 => run.read_fraction(),
+            _ => 1.0,
+        };
         Evidence {
             balance: account.balance(run),
             account,
@@ -239,7 +249,7 @@ impl Evidence {
             system: need.system,
             planned_s,
             measured_s: repeat.measured_s,
-            run_s_min: need.run_s_min(),
+            run_s_min: need.run_s_min() / timed_fraction,
             full_send_buffer_bytes: full_send_buffer_bytes(run),
             is_only_disturbed: run.is_only_disturbed(),
             quota: quota_kind(run),
@@ -248,7 +258,8 @@ impl Evidence {
             followers: run.followers(),
             drive: run.drive(),
             consumers: run.consumers(),
-            lateness: Lateness::worst(need, cell, tail, rolls.as_ref()),
+            leaves_reads_to_whole,
+            lateness: Lateness::worst(&judged_need, cell, tail, rolls.as_ref()),
             carried_bytes_per_s: delivered.min(mean).min(drive_bytes_per_s),
             stored_bytes_per_s: run.stored_bytes_per_s(),
             final_bytes_per_s: if counted.is_some() {
@@ -355,17 +366,23 @@ impl Evidence {
     }
 }
 
-fn flaw(Run { need, record, cell, repeat, planned_s, .. }: Run<'_>) -> Option<Flaw> {
+fn flaw(run: Run<'_>) -> Option<Flaw> {
+    let Run { need, record, cell, repeat, planned_s, .. } = run;
     let mode = &cell.factors.durability;
     let was_refused = repeat.counts.failed_records > 0
         && repeat.status_reason.as_deref() == Some(NOTHING_DELIVERED);
-    if repeat.status != Status::Complete && !was_refused {
+    // A deletion explains whatever else went wrong.
+    let was_deleted = record.stop() == Some(&Sign::TopicDeleted);
+    if repeat.status != Status::Complete && !was_refused && !was_deleted {
         Some(Flaw::EndedEarly(repeat.status_reason.clone().unwrap_or("no reason given".into())))
     } else if let Some(sign) = record.stop() {
         Some(Flaw::Stopped(sign.clone()))
     } else if mode != PageCache.name() && cell.differs_in("durability") {
         Some(Flaw::NotInMode(mode.clone()))
-    } else if need.end_to_end_p99_ms.is_some() && repeat.counts.consumed_records == 0 {
+    } else if need.end_to_end_p99_ms.is_some()
+        && repeat.counts.consumed_records == 0
+        && !run.leaves_reads_to_whole()
+    {
         Some(Flaw::Unread)
     } else {
         (!need.is_decided_by(mode) || planned_s < VERDICT_S_MIN).then_some(Flaw::Brief(planned_s))
@@ -433,7 +450,7 @@ fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
     if let (true, [.., period, _] | [period]) = (run.consumers().has_grown(), &run.cell.periods[..])
         && period.consumed.count > 0
     {
-        per_s = per_s.min(period.consumed.count as f64 / period.length_s);
+        per_s = per_s.min(period.consumed.count as f64 / period.length_s / run.read_fraction());
     }
     per_s * f64::from(run.need.record_bytes)
 }

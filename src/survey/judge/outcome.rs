@@ -76,6 +76,8 @@ fn had_failed(evidence: &Evidence, reason: &Reason, sign: &Sign) -> bool {
     match reason {
         // The load's own connections may have been among those that were shut out or led astray.
         _ if matches!(sign, Sign::ShutOut { .. } | Sign::Misrouted { .. }) => false,
+        // The brokers refuse records and stop replicating once the topic is gone.
+        _ if *sign == Sign::TopicDeleted => false,
         Reason::Lag(Lag::LeftIsr) => true,
         Reason::Lag(_) => !evidence.is_only_disturbed,
         _ => evidence.lateness.as_ref().is_some_and(|it| {

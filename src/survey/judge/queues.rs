@@ -3,7 +3,7 @@
 use super::backlog::Backlog;
 use super::drive_use::Sustained;
 use super::write_back::WriteBack;
-use super::{BACKLOG_S_MIN, DRIVE_TOLERANCE, ON_DISK_SHARE_MIN};
+use super::{BACKLOG_S_MIN, DRIVE_TOLERANCE, LATE_SHARE_MAX, ON_DISK_SHARE_MIN};
 use crate::analysis::results::observed::{Verdict, keeps_up};
 use crate::analysis::results::periods::Period;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
@@ -17,6 +17,7 @@ use crate::survey::plan::REPLICAS;
 use crate::survey::rolls::{has_journal, is_zero_filled, stored_record_bytes};
 use crate::survey::segments;
 use crate::survey::stored::Record;
+use crate::survey::tail::Tail;
 
 /// Derived: one stall lengthens up to two periods, so a rise takes three to show.
 const RISING_PERIODS: usize = 3;
@@ -102,6 +103,26 @@ impl Run<'_> {
         self.need.records_per_s() as f64
     }
 
+    /// The fraction of the acknowledged records that the run's own consumers had to read. It is below 1
+    /// for shares on one topic.
+    pub(super) fn read_fraction(&self) -> f64 {
+        let counts = &self.repeat.counts;
+        match counts.acknowledged_records {
+            0 => 1.0,
+            all => self.cell.awaited_records(counts) as f64 / all as f64,
+        }
+    }
+
+    /// Whether this is one share that timed too few of its reads to judge an end-to-end limit, which the
+    /// merged shares then do.
+    pub(super) fn leaves_reads_to_whole(&self) -> bool {
+        let supports_p99 = |reads: Tail<'_>| reads.records.supports(1.0 - LATE_SHARE_MAX);
+        self.need.end_to_end_p99_ms.is_some()
+            && self.record.share().is_some()
+            && self.read_fraction() < 1.0
+            && !Tail::of_reads(self.cell).is_some_and(supports_p99)
+    }
+
     pub(super) fn producers(&self) -> Queue {
         let backlog = Backlog::of(self.repeat, self.rate());
         let grew = Queue::Grew(Lag::Acknowledged(backlog.acknowledged_share));
@@ -163,7 +184,8 @@ impl Run<'_> {
         if self.need.acks != "1" || self.consumers() == Queue::Level {
             return Queue::Level;
         }
-        if self.record.cluster.as_ref().is_some_and(|cluster| cluster.lacks_read) {
+        let lacks_read = self.record.cluster.as_ref().is_some_and(|cluster| cluster.lacks_read);
+        if lacks_read || self.read_fraction() == 0.0 {
             return Queue::Unseen;
         }
         // Other brokers do not report when they commit.
@@ -178,7 +200,7 @@ impl Run<'_> {
         let is_absent = self.cell.observation("consumer").is_some_and(|consumer| {
             consumer.verdict == Verdict::Unobserved || consumer.detail.contains("AUTHORIZATION")
         });
-        if is_absent {
+        if is_absent || self.read_fraction() == 0.0 {
             return Queue::Unseen;
         }
         // The fastest record gives the part of the delay that is distance, and no backlog.
@@ -190,8 +212,8 @@ impl Run<'_> {
             (read - written - least_ns as f64) / 1e9
         };
         let lags_s = Vec::from_iter(self.cell.periods.iter().rev().take(RISING_PERIODS).map(lag_s));
-        let unread = counts.acknowledged_records.saturating_sub(counts.consumed_records);
-        let unread_s = unread as f64 / self.rate();
+        let unread = self.cell.unread_records(counts);
+        let unread_s = unread as f64 / (self.read_fraction() * self.rate());
         let behind_s = lags_s.first().map_or(unread_s, |last_s| last_s.max(unread_s));
         // A load that is stopped is not drained.
         let is_read = unread == 0 || self.record.stop().is_some();

@@ -63,10 +63,14 @@ pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
         End::MaxWrite => "by --max-write",
         End::Space => "by the free space",
         End::Interrupt => "by Ctrl-C",
-        End::OtherClients if matches!(last_sign, Some(Sign::ForeignRecord { .. })) => {
-            "by someone else's record in the topic"
-        }
-        End::OtherClients => "by a load that was stopped twice to protect other clients",
+        End::OtherClients => match last_sign {
+            Some(Sign::ForeignRecord { .. } | Sign::SharedTopic) => {
+                "by someone else's record in the topic"
+            }
+            Some(Sign::NoRoom { .. }) => "by the topic's retention.bytes",
+            Some(Sign::TopicDeleted) => "by the deletion of the topic",
+            _ => "by a load that was stopped twice to protect other clients",
+        },
         End::Unhealthy => "by a cluster that did not recover",
         End::Error => "by a run that did not finish",
     })

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::preset;
+use crate::survey::existing::harm::Sign;
 use crate::survey::judge::account::Account;
 use crate::survey::judge::advice::{Change, Effect};
 use crate::survey::judge::decision::Decision;
@@ -69,7 +70,7 @@ fn result(evidence: &Evidence, decision: &Decision) -> String {
             )
         }
         Reason::Flaw(Flaw::Brief(run_s)) => format!("a run of {run_s} s is too short to tell"),
-        Reason::FewBatches => "too few batches were sent to measure a p99".to_owned(),
+        Reason::FewBatches => "too few batches were timed to measure a p99".to_owned(),
         Reason::FewStalls => {
             format!("{late}, but the run was too short to tell whether that stays under 1 %")
         }
@@ -100,6 +101,7 @@ fn late(evidence: &Evidence) -> String {
 fn seen(evidence: &Evidence, decision: &Decision) -> String {
     let late = late(evidence);
     match &decision.reason {
+        Reason::Flaw(Flaw::Stopped(sign @ Sign::TopicDeleted)) => sign.to_string(),
         Reason::Flaw(Flaw::Stopped(sign)) => {
             format!("the load was stopped to protect other clients: {sign}")
         }

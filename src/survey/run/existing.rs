@@ -22,6 +22,8 @@ use crate::survey::need::{self, Finding, Need};
 use crate::survey::plan::Plan;
 use crate::survey::producers;
 use crate::survey::schedule::{Cost, Step};
+use crate::survey::shares::ledger::Ledger;
+use crate::survey::shares::topic_clock::EndReading;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{ALL_MODES, Part, Site};
 
@@ -162,8 +164,19 @@ impl PlannedVerdict {
         self.record.cluster.get_or_insert_default().blind_spots = spots;
     }
 
-    pub(crate) fn note_start_offset(&mut self, offset_ms: Option<[i64; 2]>) {
-        self.record.cluster.get_or_insert_default().start_offset_ms = offset_ms;
+    /// Stores what shows whether a share ran in step with the others.
+    pub(crate) fn note_timing(&mut self, offset_ms: Option<[i64; 2]>, readings: Vec<EndReading>) {
+        let cluster = self.record.cluster.get_or_insert_default();
+        cluster.start_offset_ms = offset_ms;
+        cluster.end_readings = readings;
+    }
+
+    pub(crate) fn note_ledger(&mut self, ledger: Ledger) {
+        self.record.cluster.get_or_insert_default().ledger = Some(ledger);
+    }
+
+    pub(crate) fn note(&mut self, text: String) {
+        self.record.notes.push(text);
     }
 
     /// What to run and how; `None` if the verdict is known without it.
@@ -211,6 +224,14 @@ impl PlannedVerdict {
             if let Some(share) = self.record.share() {
                 let topic = result.topic().map(|topic| format!("{topic}, ")).unwrap_or_default();
                 result.mark_topic(format!("{topic}{share}"));
+            }
+            if self
+                .record
+                .cluster
+                .as_ref()
+                .is_some_and(|cluster| cluster.read_partitions().count > 1)
+            {
+                result.mark_share_on_all_partitions();
             }
             if let Some(usual) = &self.usual {
                 result.continue_cluster_series_of(&described::workload(usual));

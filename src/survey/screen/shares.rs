@@ -3,7 +3,9 @@
 use super::lines::Line;
 use crate::analysis::report::document::{Block, Entry, Table};
 use crate::analysis::results::schema::Latency;
+use crate::survey::findings::verdict::UnbrokenRun;
 use crate::survey::need::Outcome;
+use crate::survey::questions::counted;
 use crate::survey::shares::Share;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::number;
@@ -31,6 +33,21 @@ pub(super) fn line(record: &Record) -> Line {
         ))
     });
     ("Share", words)
+}
+
+/// The end of the line *Untested*, for shares on one topic.
+pub(super) fn untested(record: &Record, run: &UnbrokenRun) -> String {
+    let unread = record.cluster.as_ref().filter(|cluster| !cluster.lacks_read);
+    match unread.map_or(0, |cluster| cluster.balance.unchecked_records) {
+        _ if run.evidence.leaves_reads_to_whole => {
+            "; the end-to-end limit, since this share timed too few reads".to_owned()
+        }
+        0 => String::new(),
+        records => format!(
+            "; the delivery of up to {}, which arrived while no share read them",
+            counted(records as usize, "record")
+        ),
+    }
 }
 
 /// Advice from one share's figures would not fit flags that describe the whole.

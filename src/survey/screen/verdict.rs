@@ -59,7 +59,8 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
         stacked(others.chain(comparison(verdict, mode)).chain(tried_in_vain(mode))),
     ));
     if mode.outcome == Outcome::Holds {
-        lines.push(("Untested", run.map(|run| lines::untested(survey, run))));
+        let untested = |run| lines::untested(survey, run) + &shares::untested(&survey.record, run);
+        lines.push(("Untested", run.map(untested)));
     }
     lines.push(("Next", stacked(next_steps(survey, need, mode).into_iter().take(STEPS_MAX))));
     let sentence =

@@ -2,10 +2,13 @@
 //!
 //! They have only their flags in common, so whatever they must agree on follows from those. [`timetable`]
 //! says when a share does what. Afterwards [`roll_call`] checks that the stored shares are those of one
-//! run, and [`whole`] joins them into one survey for the judge.
+//! run, and [`whole`] joins them into one survey for the judge. On an existing topic, [`topic_clock`]
+//! compares their starts and [`ledger`] their records.
 
+pub(crate) mod ledger;
 mod roll_call;
 pub(crate) mod timetable;
+pub(crate) mod topic_clock;
 pub(crate) mod whole;
 
 use std::collections::BTreeMap;
@@ -99,12 +102,13 @@ impl Share {
         Ok(())
     }
 
-    /// Refuses `settings` with so few keys that the shares would spread one over several partitions.
+    /// Refuses `settings` with so few keys that shares with their own topics would spread one over several
+    /// partitions.
     pub(crate) fn check_keys(self, settings: &BTreeMap<String, String>) -> Result<(), String> {
         let count = self.count;
         match settings.get("key_count").and_then(|text| text.parse::<u32>().ok()) {
             Some(keys) if keys < count => Err(format!(
-                "--set key_count={keys}: must be at least {count}, since each share needs a key"
+                "--set key_count={keys}: must be at least {count}, since each share has a topic of its own"
             )),
             _ => Ok(()),
         }

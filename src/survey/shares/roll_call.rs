@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::topic_clock::{self, EndReading, Skew};
 use super::whole::StoredShare;
 use crate::analysis::results::schema::Status;
 use crate::survey::need::Finding;
@@ -10,6 +11,7 @@ use crate::survey::summary::number;
 /// Derived: it is half of the shortest warm-up, so that every share measures under the whole load.
 const SKEW_MS_MAX: i64 = 500;
 const FOR_ONE_RUN: &str = "name the folders of one run, whose shares all had the same flags";
+const FOR_CLOCKS: &str = "synchronise the machines' clocks, and repeat all shares";
 const FOR_REPEAT: &str = "repeat all shares";
 
 /// Why `shares` say nothing of the whole load, if they do not. There is at least one.
@@ -20,6 +22,7 @@ pub(super) fn objection(shares: &[StoredShare]) -> Option<Finding> {
         .or_else(|| shares.iter().find_map(unfinished))
         .or_else(|| difference(shares, measured))
         .or_else(|| skew(shares))
+        .or_else(|| skew_in_topic(shares))
 }
 
 fn other_start(shares: &[StoredShare]) -> Option<Finding> {
@@ -43,11 +46,13 @@ fn asked(stored: &StoredShare) -> Value {
     need.setup.producers.payload_file = None;
     need.setup.producers.client_id = None;
     need.setup.unapplied.clear();
+    need.setup.uses_defaults = false;
     json!({
         "their number": stored.share.count,
         "need": need,
         "settings": stored.survey.record.settings,
         "--topic": stored.cluster.given_topic,
+        "whether their release writes to all partitions": stored.cluster.shares_all_partitions,
     })
 }
 
@@ -134,6 +139,24 @@ fn skew(shares: &[StoredShare]) -> Option<Finding> {
         "the shares are out of step: by the controller's clock, share {late} began {} s after share {early}",
         number(skew_ms as f64 / 1e3)
     );
-    let advice = "synchronise the machines' clocks, and repeat all shares";
-    (skew_ms > SKEW_MS_MAX).then(|| Finding::inconclusive(reason).advising(advice))
+    (skew_ms > SKEW_MS_MAX).then(|| Finding::inconclusive(reason).advising(FOR_CLOCKS))
+}
+
+/// As [`skew`], for shares that see nothing of the cluster but their topic.
+fn skew_in_topic(shares: &[StoredShare]) -> Option<Finding> {
+    let Skew { ms, early, late } = topic_clock::least_skew(&end_readings(shares))?;
+    let reason = format!(
+        "the shares are out of step: by the order of their records, share {late} began at least {} s after share {early}",
+        number(ms as f64 / 1e3)
+    );
+    (ms > SKEW_MS_MAX).then(|| Finding::inconclusive(reason).advising(FOR_CLOCKS))
+}
+
+/// Whether the growth of their topic proves that all shares began within the shortest warm-up.
+pub(super) fn began_together(shares: &[StoredShare]) -> bool {
+    topic_clock::skew_ms_max(&end_readings(shares)).is_some_and(|ms| ms <= 2 * SKEW_MS_MAX)
+}
+
+fn end_readings(shares: &[StoredShare]) -> Vec<(u32, &[EndReading])> {
+    shares.iter().map(|stored| (stored.share.index, &stored.cluster.end_readings[..])).collect()
 }

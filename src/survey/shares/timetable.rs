@@ -83,7 +83,12 @@ pub(crate) fn wait_until(time: SystemTime, stop: &AtomicBool) -> bool {
 pub(in crate::survey) fn first_due(share: Share, records_per_s: u64) -> MonotonicTime {
     let gap = Duration::from_secs(1).div_f64(records_per_s as f64);
     let delay = gap * share.index / share.count;
-    share.time_left().map_or(MonotonicTime::ZERO, |left| clock::now().plus(left + delay))
+    start(share).map_or(MonotonicTime::ZERO, |start| start.plus(delay))
+}
+
+/// Returns `--start-at` on this machine's monotonic clock; `None` once it has passed.
+pub(in crate::survey) fn start(share: Share) -> Option<MonotonicTime> {
+    share.time_left().map(|left| clock::now().plus(left))
 }
 
 /// The least and the most by which the active controller's clock is ahead of this machine's, and so by

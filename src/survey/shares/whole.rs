@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::ledger::{self, Ledger};
 use super::{SHARES_MAX, Share, roll_call};
 use crate::analysis::results::concurrent;
 use crate::analysis::results::schema::{Latency, Repeat};
@@ -117,8 +118,15 @@ fn cluster(shares: &[StoredShare]) -> Cluster {
     let with_few_consumers = all().find(|it| it.fetch_connections < it.fetch_connections_wanted);
     let mut figures = Vec::from_iter(shares.iter().map(StoredShare::figures));
     figures.cold_sort_by_key(|share| share.index);
+    if roll_call::began_together(shares) {
+        figures.iter_mut().for_each(|share| share.is_clock_known = true);
+    }
+    let ledgers: Vec<&Ledger> = all().filter_map(|cluster| cluster.ledger.as_ref()).collect();
     Cluster {
         share: None,
+        ledger: None,
+        end_readings: Vec::new(),
+        balance: ledger::balance(&ledgers),
         shares: figures,
         stop: first_stopped.and_then(|it| it.cluster.stop.clone()),
         round_trip_ms: all().filter_map(|it| it.round_trip_ms).reduce(f64::max),

@@ -4,9 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
+use std::time::{Duration, SystemTime};
 
 use ackmark::record::BatchBuilder;
 use ackmark::results::folder;
+use ackmark::results::time::rfc3339;
 use ackmark::types::{ErrorCode, PartitionId};
 use ackmark::wire::{ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
 
@@ -100,6 +102,62 @@ fn mixed_records_are_not_counted_and_the_oldest_batch_still_bars_a_later_load() 
     let counts = &result.cells[0].counts;
     assert_eq!([counts.acknowledged_records, counts.consumed_records], [counts.due_records; 2]);
     assert_ends(drive("--need 20/s --topic t"), &[2], &["offset 0 of partition 1"]);
+}
+
+#[test]
+fn a_mixed_run_that_covers_an_applications_record_still_bars_a_later_load() {
+    let foreign = with_topic();
+    let (folder, proxy, bootstrap) =
+        (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
+    let load = "--need 50/s --topic t --set partitioner=round-robin --budget 16s";
+    thread::scope(|scope| {
+        let run = scope.spawn(|| drive(folder.path(), bootstrap, load));
+        wait("the load", || proxy.produced.load(Relaxed) > 20);
+        write_order(&foreign);
+        assert_ends(run.join().unwrap(), &[5], &["not ackmark's arrived in partition 1"]);
+    });
+    let refusal = ["is from a run that found other records"];
+    assert_ends(drive(folder.path(), bootstrap, load), &[2], &refusal);
+    assert_ends(
+        drive(folder.path(), bootstrap, &format!("{load} --mix-records")),
+        &[0],
+        &["HOLDS"],
+    );
+    assert_ends(drive(folder.path(), bootstrap, load), &[2], &refusal);
+}
+
+#[test]
+fn a_foreign_record_stops_the_share_that_reads_it_and_through_that_the_other() {
+    let foreign = with_topic();
+    let (folder, proxy, bootstrap) =
+        (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
+    let start = rfc3339(SystemTime::now() + Duration::from_secs(8));
+    thread::scope(|scope| {
+        let path = folder.path();
+        let [other, reader] = [0, 1].map(|index| {
+            let words =
+                format!("--need 50/s --topic t --budget 3m --share {index}/2 --start-at {start}");
+            scope.spawn(move || drive(path, bootstrap, &words))
+        });
+        wait("the load", || proxy.produced.load(Relaxed) > 20);
+        write_order(&foreign);
+        assert_ends(reader.join().unwrap(), &[5], &["not ackmark's arrived in partition 1"]);
+        assert_ends(other.join().unwrap(), &[5], &["another share or run found records"]);
+    });
+}
+
+#[test]
+fn a_topic_that_is_deleted_under_load_is_named_as_the_cause() {
+    let foreign = with_topic();
+    let (folder, proxy, bootstrap) =
+        (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
+    let words = "--need 50/s --topic t --budget 3m --not-in-use";
+    thread::scope(|scope| {
+        let run = scope.spawn(|| drive(folder.path(), bootstrap, words));
+        wait("the load", || proxy.produced.load(Relaxed) > 150);
+        command(bootstrap, &["topics", "--delete", "--topic=t"]);
+        assert_ends(run.join().unwrap(), &[5], &["topic was deleted during the run"]);
+    });
 }
 
 #[test]

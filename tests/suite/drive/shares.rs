@@ -54,8 +54,14 @@ fn leaders(folder: &Path) -> Vec<u64> {
     view["leaders"].as_array().unwrap().iter().map(|it| it["broker"].as_u64().unwrap()).collect()
 }
 
+fn read_partitions(folder: &Path) -> Vec<u64> {
+    let survey = valid_survey(folder);
+    let entries = survey["cluster"]["ledger"]["consumed"].as_array().unwrap();
+    entries.iter().map(|entry| entry["partition"].as_u64().unwrap()).collect()
+}
+
 #[test]
-fn shares_keep_to_their_topics_or_partitions_and_are_judged_together() {
+fn shares_load_all_partitions_of_their_topics_and_are_judged_together() {
     let cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path();
@@ -82,7 +88,11 @@ fn shares_keep_to_their_topics_or_partitions_and_are_judged_together() {
     await_lone_topic(bootstrap);
     for out in ["sticky", "keyed"] {
         let shares = surveys(&path.join(out));
-        assert_eq!([leaders(&shares[0]), leaders(&shares[1])], [vec![1, 3], vec![2]]);
+        assert_eq!([leaders(&shares[0]), leaders(&shares[1])], [[1, 2, 3]; 2]);
+        assert_eq!(
+            [read_partitions(&shares[0]), read_partitions(&shares[1])],
+            [vec![0, 2], vec![1]]
+        );
         assert_ends(report(&shares), &[0], &["from 2 shares", "3 partitions", "3 producers"]);
     }
     let own = surveys(&path.join("own"));

@@ -39,6 +39,7 @@ fn add(whole: &mut ClientView, part: &ClientView, has_one_topic: bool) {
     whole.throttled_fetches += part.throttled_fetches;
     whole.longest_throttle_ms = whole.longest_throttle_ms.max(part.longest_throttle_ms);
     whole.first_loss = whole.first_loss.take().or_else(|| part.first_loss.clone());
+    combine(&mut whole.records_for_other_readers, part.records_for_other_readers, |a, b| a + b);
     combine(&mut whole.transit_bytes, part.transit_bytes, |a, b| a + b);
     combine(&mut whole.fastest_response_ms, part.fastest_response_ms, f64::min);
     combine(&mut whole.driver_cpus, part.driver_cpus, f64::max);

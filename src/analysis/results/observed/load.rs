@@ -192,7 +192,7 @@ pub(super) fn consumer(context: &Context<'_>) -> Observation {
     }
     let expected = match context.cell.factors.acks.as_str() {
         "0" => counts.sent_records,
-        _ => counts.acknowledged_records,
+        _ => counts.acknowledged_records.saturating_sub(consumer.records_for_other_readers),
     };
     let observed = format!("{} of {expected}", counts.consumed_records);
     if counts.consumed_records >= expected {
@@ -226,6 +226,13 @@ pub(super) fn followers(context: &Context<'_>) -> Observation {
     let Some(committed_per_s) = consumer.committed_per_s.filter(|_| is_current) else {
         return context.unobserved("no consumer followed the high watermark");
     };
+    // A share of a load follows only the partitions that it reads.
+    let acknowledged_records = measured.counts.acknowledged_records.max(1) as f64;
+    let read_fraction = 1.0 - consumer.records_for_other_readers as f64 / acknowledged_records;
+    if read_fraction <= 0.0 {
+        return context.unobserved("other shares read all of these records");
+    }
+    let committed_per_s = committed_per_s / read_fraction;
     let observed = format!("{committed_per_s:.0}/s committed");
     let [committed, acknowledged] =
         [committed_per_s, measured.achieved_per_s].map(|rate| rate * measured.measured_s);

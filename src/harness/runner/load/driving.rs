@@ -64,6 +64,7 @@ impl BlockRun<'_, '_> {
             options.fetch_connections = external.load.fetch_connections;
             options.backs_off = true;
             options.may_reuse_bodies = true;
+            options.key_seed = external.load.key_seed;
             options.start_at = external.load.start_at;
         }
         if workload.has_distance() || self.run.deployment.hosts().is_some() {

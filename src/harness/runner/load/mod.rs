@@ -42,6 +42,7 @@ use crate::load::client::blocking::Client;
 use crate::load::client::clocks::DriftTracker;
 use crate::load::client::traffic::traffic;
 use crate::load::driver::error::DriverError;
+use crate::load::driver::mark;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
 use crate::runtime::measure::clocks::ClockHistory;
@@ -227,6 +228,9 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         if let System::External(external) = &self.system {
             spec.topic = external.topic(&spec.topic, &self.run.settings.run_id);
             spec.seed = spec.seed.wrapping_add(external.load.seed_offset);
+            if external.load.is_among_others {
+                spec.seed = mark::among_others(spec.seed);
+            }
             spec.consume &= !external.load.skips_reads;
         }
         spec.topic_configs.retain(|(key, _)| self.system.knows(key));

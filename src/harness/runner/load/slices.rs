@@ -26,6 +26,7 @@ use crate::harness::runner::run::RunError;
 use crate::kafka::types::{Acks, DurabilityMode};
 use crate::load::driver::error::DriverError;
 use crate::load::driver::load::LoadMode;
+use crate::load::driver::mark;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
 use crate::load::driver::{Phase, Progress};
@@ -223,7 +224,7 @@ impl BlockRun<'_, '_> {
             };
             if let Some(slices) = &mut self.run.slices {
                 let existing = external.and_then(|load| {
-                    Some(StandingTopic::ending_at(load.end_offsets.as_ref()?, load.stripe))
+                    Some(StandingTopic::ending_at(load.end_offsets.as_ref()?, load.read_partitions))
                 });
                 let topic = existing.unwrap_or_else(|| StandingTopic::new(cell.partitions));
                 slices.topics.insert(cell.index, Arc::new(topic));
@@ -248,7 +249,7 @@ impl BlockRun<'_, '_> {
                 warmup: Duration::ZERO,
                 duration,
                 drain_timeout: spec.setup_timeout,
-                seed: !spec.seed,
+                seed: mark::sibling_seed(spec.seed),
                 ..spec
             };
             match self.drive_every_partition(&spec) {

@@ -93,7 +93,10 @@ impl<'a> Subscribers<'a> {
             let mut driven = drive()?;
             let expected_records = match shared.spec.acks {
                 Acks::None => driven.outcome.counts.records_sent,
-                Acks::Leader | Acks::All => driven.outcome.counts.records_acknowledged,
+                Acks::Leader | Acks::All => {
+                    driven.outcome.counts.records_acknowledged
+                        - driven.load.consumer.records_for_other_readers
+                }
             };
             let awaited = if driven.outcome.interrupted { 0 } else { expected_records };
             shared.end.get_or_init(|| (awaited, clock::now().plus(shared.spec.drain_timeout)));

@@ -162,6 +162,8 @@ impl ClientWatch {
             first_loss: producer.first_loss.map(|(_, code)| ErrorCode::from_code(code).to_string()),
             driver_cpus: Some(load.threads.cpus),
             fastest_response_ms: producer.fastest_response.map(|took| 1e3 * took.as_secs_f64()),
+            records_for_other_readers: Some(load.consumer.records_for_other_readers)
+                .filter(|records| *records > 0),
             throttled_fetches: load.consumer.throttle.responses,
             leaders: leaders.collect(),
             leader_changes: deposed.into_iter().map(event).collect(),

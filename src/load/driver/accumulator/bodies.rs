@@ -70,7 +70,7 @@ pub(in crate::load::driver) struct Bodies {
 impl Bodies {
     /// An empty store for one of so many `threads`.
     pub(super) fn new(recipe: &Recipe, threads: usize) -> Bodies {
-        let keyed_partitions = recipe.stripe.part_of(recipe.partitions).min(recipe.keys.len());
+        let keyed_partitions = recipe.partitions.min(recipe.keys.len());
         Bodies {
             by_shape: BTreeMap::new(),
             sent_bytes: 0,

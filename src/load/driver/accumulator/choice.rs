@@ -7,12 +7,10 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::kafka::types::BrokerId;
-use crate::kafka::types::striping::Stripe;
 
 #[derive(Debug)]
 pub(super) struct Choice {
-    stripe: Stripe,
-    /// Its partitions that have a leader, or all if none has.
+    /// The partitions that have a leader, or all if none has.
     available: Vec<usize>,
     /// The unsent batches of each partition; `None` before its first.
     lengths: Vec<Option<usize>>,
@@ -24,14 +22,12 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    pub(super) fn new(partitions: usize, stripe: Stripe) -> Choice {
-        let loaded = stripe.part_of(partitions);
+    pub(super) fn new(partitions: usize) -> Choice {
         Choice {
-            stripe,
-            available: (0..loaded).map(|position| stripe.item(position)).collect(),
+            available: (0..partitions).collect(),
             lengths: vec![None; partitions],
-            unused: loaded,
-            counts: vec![loaded],
+            unused: partitions,
+            counts: vec![partitions],
             shortest: 0,
         }
     }
@@ -39,8 +35,8 @@ impl Choice {
     pub(super) fn set_leaders(&mut self, leaders: &[Option<BrokerId>]) {
         let has_none = leaders.iter().all(Option::is_none);
         self.available.clear();
-        let loaded = (0..leaders.len()).filter(|index| self.stripe.contains(*index));
-        self.available.extend(loaded.filter(|index| has_none || leaders[*index].is_some()));
+        self.available
+            .extend((0..leaders.len()).filter(|index| has_none || leaders[*index].is_some()));
     }
 
     pub(super) fn set_length(&mut self, partition: usize, length: usize) {
@@ -81,7 +77,7 @@ mod tests {
 
     #[test]
     fn shorter_queues_are_drawn_more_often_and_leaderless_ones_never() {
-        let mut choice = Choice::new(4, Stripe::default());
+        let mut choice = Choice::new(4);
         let mut random = ChaCha8Rng::seed_from_u64(1);
         for (partition, length) in [(1, 90), (0, 50), (2, 51), (3, 52), (1, 53)] {
             choice.set_length(partition, length);

@@ -101,7 +101,7 @@ impl Accumulator {
         random.set_stream(number as u64);
         Accumulator {
             next: recipe.draw(schedule.next_ns(), number, &mut random),
-            phase: if number == 0 { 1.0 } else { random.random() },
+            phase: if number == 0 && recipe.has_first_producer { 1.0 } else { random.random() },
             drawn: VecDeque::new(),
             schedule,
             end_ns,
@@ -112,7 +112,7 @@ impl Accumulator {
             changed: Vec::new(),
             batches: 0,
             is_exhausted: false,
-            choice: Choice::new(recipe.partitions, recipe.stripe),
+            choice: Choice::new(recipe.partitions),
             sticky: None,
             sticky_until_ns: 0,
             unanswered: Unanswered::default(),
@@ -216,10 +216,7 @@ impl Accumulator {
     /// Where the next record goes.
     fn partition(&mut self) -> usize {
         match self.recipe.partitioner {
-            Partitioner::RoundRobin => {
-                let stripe = self.recipe.stripe;
-                stripe.item(self.turn % stripe.part_of(self.queues.len()))
-            }
+            Partitioner::RoundRobin => self.turn % self.queues.len(),
             Partitioner::KeyRoundRobin | Partitioner::KeyRandom => {
                 self.recipe.keys[self.next.key as usize].0
             }

@@ -10,7 +10,6 @@ use rand_chacha::ChaCha8Rng;
 use super::Record;
 use crate::config::workload::{Client, Codec, Partitioner, Samples};
 use crate::kafka::record::{Compression, varint};
-use crate::kafka::types::striping::Stripe;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::options::Options;
 use crate::load::driver::partitioner::{KEY_BYTES, Key, partition_of, random_key};
@@ -35,8 +34,8 @@ pub(in crate::load::driver) struct Recipe {
     /// How long librdkafka keeps keyless records on one partition.
     pub(super) sticky_ns: u64,
     pub(super) partitions: usize,
-    /// Those of the partitions that get records.
-    pub(super) stripe: Stripe,
+    /// False if another share of the load runs its first producer on the same topic.
+    pub(super) has_first_producer: bool,
     pub(super) rate: Rate,
     pub(super) arrivals: Arrivals,
     pub(super) seed: u64,
@@ -72,13 +71,11 @@ impl Recipe {
             Partitioner::KeyRoundRobin | Partitioner::KeyRandom => options.key_count,
             Partitioner::RoundRobin | Partitioner::Sticky => 0,
         };
-        let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
+        let mut random = ChaCha8Rng::seed_from_u64(options.key_seed.unwrap_or(spec.seed));
         random.set_stream(u64::MAX);
-        let stripe = options.topic.stripe;
         let keys = std::iter::repeat_with(|| random_key(&mut random))
             .map(|key| (partition_of(&key, spec.partitions) as usize, key))
-            .filter(|(partition, _)| stripe.contains(*partition))
-            .take(key_count.div_ceil(stripe.count));
+            .take(key_count);
         let (batches_max, batch_records_max) = match later.client {
             Client::Java => (
                 (later.buffer_bytes as usize / spec.batch_bytes.max(spec.record_bytes)).max(1),
@@ -94,7 +91,7 @@ impl Recipe {
             sticky_ns: 1_000_000 * u64::from(later.sticky_ms),
             producers,
             partitions: spec.partitions as usize,
-            stripe,
+            has_first_producer: options.topic.read_partitions.index == 0,
             rate,
             arrivals,
             seed: spec.seed,

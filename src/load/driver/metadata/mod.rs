@@ -117,6 +117,7 @@ pub struct MetadataClient {
     /// Set under `acks=0`, where no produce response would report a missing permission.
     wants_operations: bool,
     lacks_write_permission: bool,
+    lacks_topic: bool,
     /// The retriable error of the latest response.
     last_error: Option<DriverError>,
     backs_off: bool,
@@ -150,6 +151,7 @@ impl MetadataClient {
             request_timeout: spec.request_timeout,
             wants_operations: spec.acks == Acks::None,
             lacks_write_permission: false,
+            lacks_topic: false,
             last_error: None,
             backs_off: false,
             throttled: Duration::ZERO,
@@ -220,6 +222,11 @@ impl MetadataClient {
     /// Whether the cluster reported that the user may not write to the topic.
     pub(super) fn lacks_write_permission(&self) -> bool {
         self.lacks_write_permission
+    }
+
+    /// Whether the broker that responded last did not know the topic.
+    pub(super) fn lacks_topic(&self) -> bool {
+        self.lacks_topic
     }
 
     /// Requests new metadata, unless a request is in flight.
@@ -452,6 +459,7 @@ impl MetadataClient {
         if let Some(topic) = response.topics.first() {
             self.check(ApiKey::Metadata, topic.error_code)?;
             self.lacks_write_permission = Rights::of(topic).lacks(Operation::Write);
+            self.lacks_topic = topic.error_code == ErrorCode::UnknownTopicOrPartition.code();
         }
         let mut view = self.learn(response)?;
         // A cluster with `inter.broker.protocol.version` below 2.8 assigns no topic ids.

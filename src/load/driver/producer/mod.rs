@@ -328,6 +328,7 @@ impl Producer {
 
     pub(super) fn is_at_write_limit(&self) -> bool {
         self.rules.write_limit.as_deref().is_some_and(WriteLimit::is_reached)
+            || self.rules.gauges.as_deref().is_some_and(LoadGauges::is_out_of_room)
     }
 
     /// The error that ends the cell: the user may not write to its topic.

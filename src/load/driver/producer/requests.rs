@@ -9,6 +9,7 @@
 use bytes::Bytes;
 
 use crate::config::workload::LingerScope;
+use crate::kafka::record::HEADER_BYTES;
 use crate::kafka::types::{Acks, MonotonicTime};
 use crate::load::driver::recorder::BatchFacts;
 use crate::load::driver::spec::Retry;
@@ -23,6 +24,9 @@ pub(super) const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 /// The approximate limit on bytes in flight per connection, as Kafka's `buffer.memory`.
 pub(super) const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
+
+/// The most that a generated record takes beside its value: its lengths, its deltas and its key.
+const RECORD_OVERHEAD_BYTES_MAX: u64 = 24;
 
 impl Producer {
     /// Sends one request over connection `index`, if it has room and a batch is ready. Returns the
@@ -74,6 +78,9 @@ impl Producer {
                 next => next,
             };
             let Some((facts, batch)) = next else { break };
+            if !self.is_admitted(&facts, &batch) {
+                break;
+            }
             last_bytes = batch.len();
             bytes += last_bytes;
             batches.push((facts, batch));
@@ -88,6 +95,16 @@ impl Producer {
         }
         encoders.taken = batches;
         count
+    }
+
+    /// Counts `batch` against the room in its partition. The cell ends if it does not fit.
+    fn is_admitted(&self, facts: &BatchFacts, batch: &Bytes) -> bool {
+        self.rules.gauges.as_ref().is_none_or(|gauges| {
+            let record_bytes = facts.value_bytes_each + RECORD_OVERHEAD_BYTES_MAX;
+            let uncompressed_bytes =
+                HEADER_BYTES as u64 + u64::from(facts.dues.records()) * record_bytes;
+            gauges.admit(index_of(facts.partition), batch.len() as u64, uncompressed_bytes)
+        })
     }
 
     /// The next ready batch for connection `index`, of a partition with one of the first `places`. A

@@ -97,8 +97,9 @@ impl Producer {
             if result.error == ErrorCode::None {
                 self.has_acknowledgement = true;
                 if let Some((gauges, base)) = self.rules.gauges.as_ref().zip(result.base_offset) {
-                    let end = base.plus(i64::from(out.facts.dues.records()));
-                    gauges.acknowledged(index_of(partition), broker, end);
+                    let records = out.facts.dues.records();
+                    let end = base.plus(i64::from(records));
+                    gauges.acknowledged(index_of(partition), broker, records, end);
                 }
                 self.evidence.note_response(received.since(request.sent));
                 round.recorder.stalls.leader = Some(broker);

@@ -10,6 +10,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::kafka::types::striping::Stripe;
 use crate::kafka::types::{Acks, BrokerStamps, ClockId, MonotonicTime, Offset, PartitionId};
 use crate::load::checker::history::History;
 use crate::load::driver::leaders::LeaderWatch;
@@ -87,6 +88,10 @@ pub struct Recorder {
     pub(super) has_seen: bool,
     /// Set if batches linger.
     pub(super) lingering: Option<Batching>,
+    /// The partitions that the cell's consumers read.
+    pub(super) read_partitions: Stripe,
+    /// The measured records that were acknowledged in the other partitions.
+    pub(super) records_for_other_readers: u64,
 }
 
 impl Recorder {
@@ -133,6 +138,8 @@ impl Recorder {
             clocks,
             has_seen: false,
             lingering: None,
+            read_partitions: Stripe::default(),
+            records_for_other_readers: 0,
         }
     }
 
@@ -168,6 +175,7 @@ impl Recorder {
         self.outcome.warmup_failures = old.outcome.warmup_failures + failures;
         self.outcome.history = old.outcome.history;
         self.tap = old.tap;
+        self.read_partitions = old.read_partitions;
         self.stalls = old.stalls;
         self.stalls.restart();
         self.slicer.exchange = old.slicer.exchange;
@@ -256,6 +264,9 @@ impl Recorder {
         let records = u64::from(dues.records());
         self.tap.advance(at, &self.outcome);
         self.tap.acknowledged(&dues, at);
+        if !self.read_partitions.contains(batch.partition.0 as usize) {
+            self.records_for_other_readers += records;
+        }
         let counts = &mut self.outcome.counts;
         counts.records_acknowledged += records;
         counts.batches_acknowledged += 1;

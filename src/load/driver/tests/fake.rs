@@ -171,6 +171,14 @@ impl Fake {
         }
     }
 
+    /// Replaces the topic by an empty one, whose partitions the brokers lead in turn.
+    pub fn create_topic(&mut self, name: &str, partitions: usize) {
+        self.topic = StrBytes::from_string(name.to_owned());
+        let brokers = self.is_alive.len();
+        let log = |partition| Log { leader: partition % brokers, ..Log::default() };
+        self.logs = (0..partitions).map(log).collect();
+    }
+
     /// Where broker `broker` listens.
     pub fn address(&self, broker: usize) -> SocketAddr {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), self.port + broker as u16)
@@ -321,11 +329,7 @@ impl Fake {
             }
             Request::CreateTopics(request) => {
                 let topic = &request.topics[0];
-                self.topic = topic.name.0.clone();
-                let brokers = self.is_alive.len();
-                let log =
-                    |partition: i32| Log { leader: partition as usize % brokers, ..Log::default() };
-                self.logs = (0..topic.num_partitions).map(log).collect();
+                self.create_topic(&topic.name.0, topic.num_partitions.max(0) as usize);
                 let result = CreatableTopicResult::default().with_name(topic.name.clone());
                 Response::CreateTopics(CreateTopicsResponse::default().with_topics(vec![result]))
             }

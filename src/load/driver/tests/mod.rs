@@ -2,6 +2,7 @@
 
 mod door;
 mod evidence;
+mod existing_topic;
 mod fake;
 mod independent;
 mod linger;

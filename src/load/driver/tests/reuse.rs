@@ -53,7 +53,7 @@ fn keys_and_distances(log: &fake::Log) -> (BTreeSet<Vec<u8>>, Vec<usize>) {
     let (mut keys, mut distances) = (BTreeSet::new(), Vec::new());
     let (mut positions, mut position) = (BTreeMap::new(), 0);
     for batch in &log.batches {
-        assert!(mark::is_ackmarks(batch));
+        assert!(mark::of(batch).is_some());
         let previous = positions.insert(&batch[record::HEADER_BYTES..], position);
         distances.extend(previous.map(|previous| position - previous));
         position += batch.len();

@@ -20,7 +20,8 @@ use crate::survey::tail::Late;
 use crate::survey::tests::blank_record;
 use crate::survey::tests::verdict::need;
 
-pub(super) const FEW_CONNECTIONS: ConnectionLimit = ConnectionLimit { broker: 2, answered: 9 };
+pub(super) const FEW_CONNECTIONS: ConnectionLimit =
+    ConnectionLimit { broker: 2, answered: 9, is_per_address: false };
 pub(super) const FEW_PRODUCERS: FewProducers =
     FewProducers { are_the_users: true, enough: 8, linger_ms: None };
 pub(super) const SMALL_WRITES: Sustained =

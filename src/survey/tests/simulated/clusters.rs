@@ -28,6 +28,7 @@ pub(super) const HEALTHY: Conditions = Conditions {
     mutations_per_s: UNLIMITED,
     round_trip_s: 2e-4,
     free_connections: u32::MAX,
+    is_limit_per_address: false,
     surge_at_s: UNLIMITED,
     outage_s: 0.0..0.0,
     is_restart: false,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::clusters::{self, HEALTHY, ask, need, options, target};
 use super::model::UNLIMITED;
-use super::running::{Conditions, GIVEN_NAME, Given, Running, STORED_BYTES};
+use super::running::{Conditions, GIVEN_NAME, Given, Running};
 use super::worlds::{Dice, asked_seeds, tally};
 use crate::load::client::rights::Operation::{Describe, DescribeConfigs, Read, Write};
 use crate::load::client::run_topics::TopicAdmin;
@@ -18,12 +18,13 @@ use crate::survey::need::Need;
 use crate::survey::run::Options;
 use crate::survey::{questions, screen, tests};
 
-const PLAIN: Given = Given {
+pub(super) const PLAIN: Given = Given {
     partitions: 3,
     is_internal: false,
     is_compacted: false,
     retention_bytes: -1,
     foreign_at_s: UNLIMITED,
+    sticky_s: 0.05,
     mixes_records: false,
 };
 const MINUTE: Duration = Duration::from_secs(60);
@@ -50,6 +51,7 @@ fn draw(seed: u64) -> (Conditions, Need, Options) {
         retention_bytes: dice.perhaps(0.4, 1e6, 1e12).unwrap_or(-1.0) as i64,
         foreign_at_s: if dice.chance(0.25) { 0.0 } else { arrives_at_s },
         mixes_records: dice.chance(0.35),
+        sticky_s: Dice::new(seed).between(0.05, 2.0),
     };
     let chances = [(Describe, 0.02), (Write, 0.05), (Read, 0.2), (DescribeConfigs, 0.5)];
     let denied = chances.into_iter().filter(|(_, chance)| dice.chance(*chance));
@@ -105,9 +107,11 @@ fn score(seed: u64) -> Vec<Count> {
         time.start >= given.foreign_at_s || time.end > given.foreign_at_s + NOTICE_S
     });
     assert!(given.mixes_records || !has_mixed, "records were mixed; {context}");
-    let added = writes.iter().map(|(_, bytes)| bytes).sum::<f64>() / f64::from(given.partitions);
-    let has_evicted = STORED_BYTES as f64 + added > given.retention_bytes as f64;
-    assert!(!(has_mixed && shows_limit && has_evicted), "records were evicted; {context}");
+    assert!(cluster.late_marks.get() <= 1, "it was marked again and again; {context}");
+    // With the flag, a hidden limit only gets a warning.
+    let is_protected = shows_limit || !given.mixes_records;
+    let has_evicted = cluster.logs.borrow().evicted_foreign_bytes > 0;
+    assert!(!(is_protected && has_evicted), "records were evicted; {context}");
 
     let loads = cluster.loads.borrow();
     let was_stopped = loads.iter().any(|load| matches!(load.1, Some(Sign::ForeignRecord { .. })));

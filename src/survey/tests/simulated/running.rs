@@ -8,11 +8,13 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
+use std::rc::Rc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use serde_json::json;
 
+use super::logs::Logs;
 use super::machine::Simulated;
 use super::model::{Cluster, DriveState, Load, World};
 use crate::analysis::results::client_view::ClientView;
@@ -23,7 +25,8 @@ use crate::kafka::types::{Acks, BrokerId, ErrorCode};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::endpoint::Endpoint;
-use crate::load::client::given_topic::{LogFacts, PartitionFacts, TopicFacts};
+use crate::load::client::gauges::{Intake, LoadGauges};
+use crate::load::client::given_topic::{Author, PartitionFacts, TopicFacts};
 use crate::load::client::inspection::{Defaults, Inspection, LiveBroker};
 use crate::load::client::rights::{Operation, Rights};
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin};
@@ -32,7 +35,7 @@ use crate::survey::existing::blind::BlindSpot;
 use crate::survey::existing::connections::ConnectionLimit;
 use crate::survey::existing::harm::{self, Harm, Knock, Sign};
 use crate::survey::existing::target::Plan;
-use crate::survey::existing::watcher::{INTERVAL, answer_timeout};
+use crate::survey::existing::watcher::{INTERVAL, answer_timeout, sign_of};
 use crate::survey::existing::{DriveError, Loaded, Remote};
 use crate::survey::run::machine::Machine;
 
@@ -44,7 +47,8 @@ const BATCH_BYTES: f64 = 15_360.0;
 const SEND_BUFFER_BYTES: f64 = 102_400.0;
 pub(super) const GIVEN_NAME: &str = "loadtest";
 /// What each partition of the given topic holds at first.
-pub(super) const STORED_BYTES: u64 = 1_000_000;
+const STORED_BYTES: u64 = 1_000_000;
+const SMALL_BATCH_BYTES: u64 = 100;
 
 #[derive(Clone, Debug)]
 pub(super) struct Conditions {
@@ -55,6 +59,8 @@ pub(super) struct Conditions {
     pub(super) mutations_per_s: f64,
     pub(super) round_trip_s: f64,
     pub(super) free_connections: u32,
+    /// Whether each machine has that many to itself.
+    pub(super) is_limit_per_address: bool,
     /// From this time on, other clients hold half of those.
     pub(super) surge_at_s: f64,
     /// When broker 1 is away.
@@ -74,8 +80,10 @@ pub(super) struct Given {
     pub(super) is_internal: bool,
     pub(super) is_compacted: bool,
     pub(super) retention_bytes: i64,
-    /// From this time on it has a foreign record.
+    /// At this time an application writes one record to its last partition.
     pub(super) foreign_at_s: f64,
+    /// How long the producers stay on one partition.
+    pub(super) sticky_s: f64,
     pub(super) mixes_records: bool,
 }
 
@@ -96,10 +104,36 @@ pub(super) struct Running {
     pub(super) admin_requests: Cell<u32>,
     /// When each write or load began and ended, with its bytes.
     pub(super) writes: RefCell<Vec<(Range<f64>, f64)>>,
+    /// The records that marked the topic as shared after a load. They are not among the writes.
+    pub(super) late_marks: Cell<usize>,
+    pub(super) logs: Rc<RefCell<Logs>>,
+    has_foreign_record: Cell<bool>,
+}
+
+/// The producers and consumers of one load on the given topic.
+struct Traffic<'a> {
+    gauges: &'a LoadGauges,
+    author: Author,
+    bytes_per_s: f64,
+    /// So many seconds of the load were sent.
+    sent_s: f64,
+    /// The current partition, and the second of the load until which the producers stay on it.
+    sticky: (usize, f64),
 }
 
 impl Running {
     pub(super) fn new(conditions: Conditions) -> Running {
+        let (partitions, retention_bytes) =
+            conditions.given.map_or((0, -1), |given| (given.partitions, given.retention_bytes));
+        let mut logs = Logs::new(partitions, retention_bytes, conditions.bytes_per_s as u64);
+        for partition in 0..partitions as usize {
+            logs.append(partition, Author::Ackmark, STORED_BYTES);
+        }
+        Running::with_logs(conditions, Rc::new(RefCell::new(logs)))
+    }
+
+    /// A cluster whose given topic has `logs`, to which other runs may write too.
+    pub(super) fn with_logs(conditions: Conditions, logs: Rc<RefCell<Logs>>) -> Running {
         let broker = |id| LiveBroker {
             endpoint: Endpoint { id, address: String::new(), rack: None },
             host: [127, 0, 0, 1].into(),
@@ -136,6 +170,9 @@ impl Running {
             loads: RefCell::default(),
             admin_requests: Cell::default(),
             writes: RefCell::default(),
+            late_marks: Cell::default(),
+            logs,
+            has_foreign_record: Cell::default(),
         }
     }
 
@@ -147,10 +184,45 @@ impl Running {
         self.conditions.outage_s.contains(&self.now_s.get())
     }
 
-    /// Only a login that may read the topic sees one.
-    fn shows_foreign_record(&self) -> bool {
-        let has_one = self.conditions.given.is_some_and(|it| it.foreign_at_s <= self.now_s.get());
-        has_one && !self.found.rights.lacks(Operation::Read)
+    /// Lets the application write its record once that is due, and then returns the partition.
+    fn write_foreign_record(&self) -> Option<usize> {
+        let given = self.conditions.given.filter(|given| given.foreign_at_s <= self.now_s.get())?;
+        let partition = (given.partitions as usize).checked_sub(1)?;
+        if self.has_foreign_record.replace(true) {
+            return None;
+        }
+        self.logs.borrow_mut().append(partition, Author::Application, SMALL_BATCH_BYTES);
+        Some(partition)
+    }
+
+    /// Sends the load that is due by its second `until_s`, and reads what has arrived.
+    fn exchange(&self, traffic: &mut Traffic<'_>, until_s: f64) -> Option<Sign> {
+        let Traffic { gauges, author, bytes_per_s, .. } = *traffic;
+        while traffic.sent_s < until_s {
+            let mut logs = self.logs.borrow_mut();
+            if traffic.sent_s >= traffic.sticky.1 {
+                let sticky_s = self.conditions.given?.sticky_s;
+                traffic.sticky = (logs.draw_partition(), traffic.sent_s + sticky_s);
+            }
+            let end_s = until_s.min(traffic.sticky.1);
+            let bytes = (bytes_per_s * (end_s - traffic.sent_s)).ceil() as u64;
+            if !logs.send(gauges, traffic.sticky.0, author, bytes) {
+                break;
+            }
+            traffic.sent_s = end_s;
+        }
+        if let Some(partition) = self.write_foreign_record() {
+            // A batch that was already on its way lands behind the record.
+            self.logs.borrow_mut().send(gauges, partition, author, SMALL_BATCH_BYTES);
+            if !self.found.rights.lacks(Operation::Read)
+                && gauges.read_partitions.contains(partition)
+            {
+                let mut intake = Intake::default();
+                intake.skip(Author::Application, 1, SMALL_BATCH_BYTES);
+                gauges.fetched(partition, intake);
+            }
+        }
+        sign_of(gauges)
     }
 
     fn free_connections(&self) -> u32 {
@@ -168,7 +240,7 @@ impl Running {
         model: &mut Cluster<'_>,
         connections: u32,
         throttled_limit_s: Option<f64>,
-        is_exclusive: bool,
+        mut traffic: Option<Traffic<'_>>,
     ) -> Option<Sign> {
         let began_s = self.now_s.get();
         let mut harm = Harm::default();
@@ -203,8 +275,9 @@ impl Running {
             let lag_s = model.at.acknowledged - model.at.replicated;
             self.longest_lag_s.update(|most| most.max(lag_s));
             let signs = [
-                (is_exclusive && self.shows_foreign_record())
-                    .then_some(Sign::ForeignRecord { partition: 0 }),
+                traffic
+                    .as_mut()
+                    .and_then(|traffic| self.exchange(traffic, time_s.min(model.load_s))),
                 harm.on_knock(time_s, 1, knock),
                 harm.on_lag(time_s, 1, lag_s),
                 harm.on_under_replicated(usize::from(self.is_away() && self.conditions.is_restart)),
@@ -218,6 +291,10 @@ impl Running {
         }
         None
     }
+}
+
+fn author(is_among_others: bool) -> Author {
+    if is_among_others { Author::AckmarkAmongOthers } else { Author::Ackmark }
 }
 
 impl TopicAdmin for Running {
@@ -274,17 +351,12 @@ impl Remote for Running {
         let Conditions { brokers, hides_space, .. } = self.conditions;
         let given = self.conditions.given.unwrap();
         let rights = self.found.rights;
+        self.write_foreign_record();
         let partition = |index: u32| {
             let ids = (index..index + 3).map(|rank| BrokerId(1 + (rank % brokers) as i32));
             let replicas = Vec::from_iter(ids);
-            let is_last = index + 1 == given.partitions;
-            let log = LogFacts {
-                start: 0,
-                end: 1_000,
-                bytes: (!hides_space).then_some(STORED_BYTES),
-                foreign_offset: (is_last && self.shows_foreign_record()).then_some(999),
-                has_unseen_records: false,
-            };
+            let may_read = !rights.lacks(Operation::Read);
+            let log = self.logs.borrow().facts(index as usize, !hides_space, may_read);
             PartitionFacts { leader: replicas[0].0, in_sync: 3, replicas, log: Some(log) }
         };
         let settings = [
@@ -307,12 +379,26 @@ impl Remote for Running {
         })
     }
 
-    fn write_keyless(&self, name: &str) -> Result<(), ClientError> {
+    fn write_keyless(
+        &self,
+        name: &str,
+        partitions: Range<i32>,
+        is_among_others: bool,
+    ) -> Result<(), ClientError> {
         if self.conditions.given.unwrap().is_compacted {
             let error = ErrorCode::InvalidRecord;
             return Err(ClientError::Refused { what: name.to_owned(), error, message: None });
         }
-        self.writes.borrow_mut().push((self.now_s.get()..self.now_s.get(), 100.0));
+        if self.loads.borrow().is_empty() {
+            let now_s = self.now_s.get();
+            self.writes.borrow_mut().push((now_s..now_s, SMALL_BATCH_BYTES as f64));
+        } else {
+            self.late_marks.update(|count| count + partitions.len());
+        }
+        for partition in partitions {
+            let mut logs = self.logs.borrow_mut();
+            logs.append(partition as usize, author(is_among_others), SMALL_BATCH_BYTES);
+        }
         Ok(())
     }
 
@@ -328,7 +414,8 @@ impl Remote for Running {
         }
         self.pass(self.timeout_s());
         self.locked_out_s.update(|most| most.max(self.timeout_s()));
-        Ok(Some(ConnectionLimit { broker: 1, answered }))
+        let is_per_address = self.conditions.is_limit_per_address;
+        Ok(Some(ConnectionLimit { broker: 1, answered, is_per_address }))
     }
 
     fn trouble(&self) -> Option<Sign> {
@@ -390,12 +477,19 @@ impl Remote for Running {
         let load_s = (workload.load.warmup + workload.load.duration).as_secs_f64();
         let mut model = Cluster::new(&world, load, drive, load_s);
         let limit_s = method.p99_limit.unwrap_or_default().as_secs_f64();
+        let traffic = self.conditions.given.map(|_| Traffic {
+            gauges: external.load.gauges.as_deref().unwrap(),
+            author: author(external.load.is_among_others),
+            bytes_per_s,
+            sent_s: 0.0,
+            sticky: (0, 0.0),
+        });
         // Five more connections read the metadata and watch.
         let stop = self.watch(
             &mut model,
             producers + consumers + 5,
             is_throttled.then_some(limit_s),
-            external.load.is_exclusive,
+            traffic,
         );
         self.writes
             .borrow_mut()
@@ -438,7 +532,7 @@ impl Remote for Running {
                 Some(5e9 * request_s * by_producers / most);
         }
         self.loads.borrow_mut().push((bytes_per_s, stop.clone()));
-        Ok(Loaded { result, stop, start_offset_ms: None })
+        Ok(Loaded { result, stop, start_offset_ms: None, end_readings: Vec::new() })
     }
 
     fn delete_topics(&self) {

@@ -1,14 +1,17 @@
 //! Shares of one load on simulated running clusters, and the verdict on all of them.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use super::clusters::{HEALTHY, need, options, target};
+use super::given_topics::PLAIN;
 use super::running::{Conditions, Running};
 use crate::analysis::results::measured::latency;
 use crate::analysis::results::schema::{INTERRUPTED, Repeat, Status};
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::survey::cluster::Cluster;
 use crate::survey::existing::connections::Clients;
+use crate::survey::existing::harm::Sign;
 use crate::survey::existing::target::{Plan, Prepared};
 use crate::survey::existing::topic::Replication;
 use crate::survey::existing::{Question, verdict};
@@ -16,6 +19,8 @@ use crate::survey::need::{Need, Outcome};
 use crate::survey::run::Options;
 use crate::survey::run::existing::PlannedVerdict;
 use crate::survey::shares::Share;
+use crate::survey::shares::ledger::{Entry, Ledger};
+use crate::survey::shares::topic_clock::EndReading;
 use crate::survey::shares::whole::{StoredShare, join};
 use crate::survey::stored::Survey;
 use crate::survey::{questions, screen};
@@ -24,7 +29,7 @@ use crate::survey::{questions, screen};
 const START_AT_MS: u64 = 1 << 44;
 const WRITE_BYTES_MAX: u64 = 5_000_000_000;
 
-fn share(index: u32, count: u32) -> Option<Share> {
+pub(super) fn share(index: u32, count: u32) -> Option<Share> {
     Some(Share { index, count, start_at_ms: START_AT_MS })
 }
 
@@ -39,9 +44,12 @@ fn planned(cluster: &Running, need: &Need, share: Option<Share>) -> (PlannedVerd
 }
 
 fn run(conditions: Conditions, need: &Need, share: Option<Share>) -> Survey {
-    let cluster = Running::new(conditions);
-    let (verdict, plan) = planned(&cluster, need, share);
-    verdict::run(&target(&cluster, false).for_share(share), verdict, plan).unwrap().survey
+    run_on(&Running::new(conditions), need, share)
+}
+
+fn run_on(cluster: &Running, need: &Need, share: Option<Share>) -> Survey {
+    let (verdict, plan) = planned(cluster, need, share);
+    verdict::run(&target(cluster, false).for_share(share), verdict, plan).unwrap().survey
 }
 
 fn healthy(need: &Need, count: u32) -> Vec<Survey> {
@@ -104,6 +112,89 @@ fn shares_together_leave_a_quarter_of_the_free_connections() {
         Clients::of(&plan.workload, plan.external.load.fetch_connections as u32).connections()
     });
     assert_eq!(taken.sum::<u32>(), 27);
+}
+
+#[test]
+fn a_limit_for_each_address_leaves_every_share_what_one_process_would_get() {
+    let limited = Conditions { free_connections: 36, is_limit_per_address: true, ..HEALTHY };
+    let mut need = need(8.0);
+    need.setup.producers.count = Some(16);
+    let mut survey = run(limited, &need, share(0, 8));
+    assert_eq!(cluster(&mut survey).connection_limit, None);
+    assert_eq!(questions::answer(&survey).verdict.unwrap().outcome, Outcome::Holds);
+}
+
+fn two_on_one_topic() -> Vec<Survey> {
+    let conditions = Conditions { given: Some(PLAIN), ..HEALTHY };
+    let first = Running::new(conditions.clone());
+    let second = Running::with_logs(conditions, Rc::clone(&first.logs));
+    vec![run_on(&first, &need(6.0), share(0, 2)), run_on(&second, &need(6.0), share(1, 2))]
+}
+
+#[test]
+fn the_growth_of_their_topic_shows_whether_shares_ran_together() {
+    let with = |late_records: i64| {
+        let mut shares = two_on_one_topic();
+        for (survey, first) in shares.iter_mut().zip([0, late_records]) {
+            let reading = |ms| EndReading { sent_ms: ms, answered_ms: ms + 2, records: first + ms };
+            cluster(survey).end_readings = [0, 400, 800, 8_000].map(reading).into();
+        }
+        shares
+    };
+    assert_whole(with(20_000), Outcome::Inconclusive, "share 1 began at least 8.0 s after share 0");
+    assert_whole(with(801), Outcome::Inconclusive, "share 1 began at least 0.80 s after");
+    let whole = assert_whole(with(401), Outcome::Holds, "from 2 shares");
+    assert!(whole.record.shares().iter().all(|share| share.is_clock_known));
+    assert_whole(two_on_one_topic(), Outcome::Holds, "whether the shares' clocks agreed");
+}
+
+#[test]
+fn a_share_awaits_its_own_records_in_the_partitions_that_it_reads_and_counts_the_others() {
+    let with = |own_missing: u64, others_missing: u64| {
+        let mut shares = two_on_one_topic();
+        for (survey, partition) in shares.iter_mut().zip([0, 1]) {
+            let missing = [own_missing, others_missing].map(|count| count * partition as u64);
+            let counts = &mut repeat(survey).counts;
+            let for_others = counts.acknowledged_records / 2;
+            counts.consumed_records -= for_others + missing[0];
+            let window = &mut survey.results[0].cells[0].steady_state.as_mut().unwrap().windows[0];
+            window.client_view.as_mut().unwrap().records_for_other_readers = Some(for_others);
+            let entry = |partition, records| Entry { partition, records, start: 0, end: 100 };
+            cluster(survey).ledger = Some(Ledger {
+                acknowledged: vec![entry(0, 50), entry(1, 50)],
+                consumed: vec![entry(partition, 100 - missing[0] - missing[1])],
+            });
+        }
+        shares
+    };
+    assert_whole(with(0, 0), Outcome::Holds, "from 2 shares");
+    assert_whole(with(1, 0), Outcome::Fails, ", 1 reached no consumer");
+    assert_whole(with(1, 2), Outcome::Fails, ", 3 reached no consumer");
+    assert_whole(with(0, 1), Outcome::Fails, ", 1 reached no consumer");
+}
+
+#[test]
+fn a_share_that_timed_no_read_leaves_the_end_to_end_limit_to_the_whole() {
+    let need = Need { end_to_end_p99_ms: Some(500.0), ..need(6.0) };
+    let mut survey = run(Conditions { given: Some(PLAIN), ..HEALTHY }, &need, share(1, 2));
+    let counts = &mut repeat(&mut survey).counts;
+    counts.consumed_records = 0;
+    let for_others = Some(counts.acknowledged_records);
+    let window = &mut survey.results[0].cells[0].steady_state.as_mut().unwrap().windows[0];
+    window.client_view.as_mut().unwrap().records_for_other_readers = for_others;
+    let summary = questions::answer(&survey);
+    let screen = screen::render(&survey, &summary).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(summary.verdict.unwrap().outcome, Outcome::Holds, "{screen}");
+    assert!(screen.contains("the end-to-end limit, since this share timed too few"), "{screen}");
+}
+
+#[test]
+fn a_deleted_topic_leaves_the_verdict_open_however_far_the_load_fell_behind() {
+    let slow = Conditions { bytes_per_s: 1e6, given: Some(PLAIN), ..HEALTHY };
+    let mut shares: Vec<Survey> =
+        (0..2).map(|index| run(slow.clone(), &need(6.0), share(index, 2))).collect();
+    cluster(&mut shares[1]).stop = Some(Sign::TopicDeleted);
+    assert_whole(shares, Outcome::Inconclusive, "topic was deleted during the run");
 }
 
 #[test]

@@ -1,0 +1,132 @@
+//! Cells on a topic that exists already: shares of one load, and the room under `retention.bytes`.
+
+use std::sync::Arc;
+
+use super::independent::{java, sticky};
+use super::*;
+use crate::config::workload::{Client, Partitioner};
+use crate::kafka::types::striping::Stripe;
+use crate::load::client::gauges::LoadGauges;
+use crate::load::client::retention_room::RetentionRoom;
+use crate::load::driver::standing_topic::StandingTopic;
+
+const PRODUCERS: u32 = 8;
+const RECORDS_PER_S: f64 = 2_400.0;
+
+fn cluster_for(spec: &CellSpec) -> Fake {
+    let mut fake = Fake::new(3);
+    fake.create_topic(&spec.topic, spec.partitions as usize);
+    fake
+}
+
+fn on_existing_topic(spec: &CellSpec, read_partitions: Stripe, options: Options) -> Options {
+    let topic = StandingTopic::ending_at(&vec![0; spec.partitions as usize], read_partitions);
+    Options { topic: Arc::new(topic), ..options }
+}
+
+/// The batches and the records that each partition gets from so many `shares` of one load.
+fn sent_by(shares: usize, partitions: u32, partitioner: Partitioner, keys: usize) -> Vec<[f64; 2]> {
+    let mut sums = vec![[0.0; 2]; partitions as usize];
+    for index in 0..shares {
+        let spec = CellSpec {
+            partitions,
+            record_bytes: 100,
+            batch_bytes: 2_048,
+            seed: 42 + index as u64,
+            ..java(RECORDS_PER_S / shares as f64, 50)
+        };
+        let producers = sticky(PRODUCERS / shares as u32);
+        let options = Options { partitioner, key_count: keys, key_seed: Some(7), ..producers };
+        let read_partitions = Stripe { index, count: shares };
+        let mut fake = cluster_for(&spec);
+        let options = on_existing_topic(&spec, read_partitions, options);
+        let Part { outcome, evidence } = run_with(&mut fake, &spec, &options).unwrap();
+        let for_others = evidence.consumer.records_for_other_readers;
+        assert_eq!(outcome.counts.records_acknowledged, outcome.counts.records_due);
+        assert_eq!(outcome.counts.records_consumed + for_others, outcome.counts.records_due);
+        let logs = fake.logs.iter().enumerate();
+        let readable = logs.filter(|(partition, _)| read_partitions.contains(*partition));
+        let readable: i64 = readable.map(|(_, log)| log.end).sum();
+        assert_eq!(evidence.consumer.fetched_records, readable as u64);
+        for (sum, log) in sums.iter_mut().zip(&fake.logs) {
+            *sum = [sum[0] + log.batches.len() as f64, sum[1] + log.end as f64];
+        }
+    }
+    sums
+}
+
+#[test]
+fn four_shares_send_the_batches_of_one_process_with_and_without_keys() {
+    for partitioner in [Partitioner::Sticky, Partitioner::KeyRandom, Partitioner::RoundRobin] {
+        let [alone, shared] = [1, 4].map(|shares| {
+            let sums = sent_by(shares, 24, partitioner, 999);
+            let total = |column: usize| sums.iter().map(|sum| sum[column]).sum::<f64>();
+            1_000.0 * total(0) / total(1)
+        });
+        assert!((0.85..1.15).contains(&(shared / alone)), "{partitioner:?}: {shared} and {alone}");
+    }
+}
+
+#[test]
+fn shares_spread_their_records_as_one_process_does_however_few_the_keys_or_partitions() {
+    for (partitions, partitioner, keys) in [
+        (3, Partitioner::RoundRobin, 1),
+        (12, Partitioner::KeyRoundRobin, 3),
+        (4, Partitioner::KeyRandom, 1),
+    ] {
+        let [alone, shared] = [1, 2].map(|shares| sent_by(shares, partitions, partitioner, keys));
+        for ([_, own], [_, of_shares]) in alone.into_iter().zip(shared) {
+            assert!(
+                (own - of_shares).abs() <= 0.02 * own,
+                "{partitioner:?}: {own} and {of_shares}"
+            );
+        }
+    }
+}
+
+/// Runs sticky producers whose partitions each have `room_bytes`, and returns whether they were stopped.
+fn run_within(fake: &mut Fake, spec: &CellSpec, client: Client, room_bytes: u64) -> bool {
+    let rooms = (0..spec.partitions).map(|_| room_bytes);
+    let room = Arc::new(RetentionRoom::new(u64::MAX, rooms, false));
+    room.enforce();
+    let gauges =
+        LoadGauges::new(spec.partitions, Stripe::default(), false, Some(Arc::clone(&room)));
+    let mut options = Options { gauges: Some(Arc::new(gauges)), ..sticky(2) };
+    options.later.client = client;
+    let options = on_existing_topic(spec, Stripe::default(), options);
+    let outcome = run_with(fake, spec, &options).unwrap().outcome;
+    assert_eq!(outcome.interrupted, room.full_partition().is_some());
+    outcome.interrupted
+}
+
+fn fullest_bytes(fake: &Fake) -> u64 {
+    let bytes = |log: &fake::Log| log.batches.iter().map(|batch| batch.len() as u64).sum::<u64>();
+    fake.logs.iter().map(bytes).max().unwrap()
+}
+
+#[test]
+fn a_load_ends_only_when_a_batch_would_exceed_the_room_of_its_partition() {
+    let spec = CellSpec { partitions: 6, ..java(300.0, 100) };
+    for client in [Client::Java, Client::Librdkafka] {
+        let mut unlimited = cluster_for(&spec);
+        assert!(!run_within(&mut unlimited, &spec, client, u64::MAX));
+        let needed = fullest_bytes(&unlimited);
+        for (room_bytes, is_stopped) in
+            [(needed, false), (needed - 1, true), (needed / 3, true), (0, true)]
+        {
+            let mut fake = cluster_for(&spec);
+            assert_eq!(run_within(&mut fake, &spec, client, room_bytes), is_stopped, "{client:?}");
+            assert!(fullest_bytes(&fake) <= room_bytes, "{client:?}");
+        }
+    }
+}
+
+#[test]
+fn retries_take_room_since_a_failed_attempt_may_have_been_stored() {
+    let spec = CellSpec { partitions: 1, ..java(100.0, 5) };
+    let mut unlimited = cluster_for(&spec);
+    run_within(&mut unlimited, &spec, Client::Java, u64::MAX);
+    let mut refusing = cluster_for(&spec);
+    refusing.refuse.extend([ErrorCode::NotEnoughReplicasAfterAppend; 20]);
+    assert!(run_within(&mut refusing, &spec, Client::Java, fullest_bytes(&unlimited)));
+}
