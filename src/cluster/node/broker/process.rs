@@ -16,7 +16,7 @@ use crate::cluster::node::logging::warn;
 use crate::cluster::node::{announce, clean_shutdown};
 use crate::cluster::object_storage;
 use crate::cluster::object_storage::service::{Reply, Service};
-use crate::cluster::shard::{HostError, Log as _, Message, Opened, ShardEnv, ShardId};
+use crate::cluster::shard::{HostError, Message, Opened, ShardEnv, ShardId};
 use crate::cluster::storage::activity::{Disk, Waiter};
 use crate::cluster::storage::{self, ShardStorage, StorageError, reserve};
 use crate::config::node::BrokerConfig;
@@ -34,6 +34,17 @@ use crate::runtime::measure::traffic::Traffic;
 /// The most protocol errors that a shard logs.
 const PROTOCOL_ERRORS_LOGGED_MAX: u32 = 10;
 
+/// Where a shard is in its life. No acknowledgement depends on its recovery or its clean shutdown,
+/// so these may take any time without the disk counting as hung.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    WithoutLogs,
+    /// The batch of events in which the shard opens its first logs.
+    Recovering,
+    Serving,
+    Closing,
+}
+
 pub(super) struct Process {
     config: Arc<BrokerConfig>,
     mailboxes: Vec<Mailbox>,
@@ -49,9 +60,7 @@ pub(super) struct Process {
     pub(super) heartbeats: Option<Arc<HeartbeatRepeater>>,
     /// Waits while the event loop is inside one step, in which any call may block on the disk.
     loop_waiter: Waiter,
-    /// Whether acknowledgements depend on the event loop: from its first append until it closes its
-    /// logs. Recovery and a clean shutdown may therefore take any time.
-    is_serving: bool,
+    phase: Phase,
     has_refused: bool,
     /// The number of protocol errors logged so far.
     protocol_errors: u32,
@@ -81,7 +90,7 @@ impl Process {
     ) -> Process {
         Process {
             loop_waiter: storage.preparer().activity().waiter(Disk::Either),
-            is_serving: false,
+            phase: Phase::WithoutLogs,
             storage: LogManager::new(config.clone(), storage, open, |line| warn(line)),
             config,
             mailboxes,
@@ -115,7 +124,7 @@ impl Process {
 
     /// Tells the disk monitor that the event loop has made progress, and begins another step.
     pub(super) fn begin_step(&mut self) {
-        if self.is_serving {
+        if matches!(self.phase, Phase::WithoutLogs | Phase::Serving) {
             self.loop_waiter.restart();
         }
     }
@@ -123,6 +132,9 @@ impl Process {
     /// Tells the disk monitor that the event loop has no work left.
     pub(super) fn end_steps(&mut self) {
         self.loop_waiter.end();
+        if self.phase == Phase::Recovering {
+            self.phase = Phase::Serving;
+        }
     }
 
     fn directory_error(&self, source: io::Error) -> HostError {
@@ -146,6 +158,10 @@ impl ShardEnv for Process {
         name: &str,
         io: &mut dyn Io,
     ) -> Result<Opened<Log>, StorageError> {
+        if self.phase == Phase::WithoutLogs {
+            self.phase = Phase::Recovering;
+            self.loop_waiter.end();
+        }
         self.begin_step();
         self.storage.open_log(id, name, io)
     }
@@ -157,7 +173,6 @@ impl ShardEnv for Process {
         io: &mut dyn Io,
         next_operation: &mut u64,
     ) -> Result<Option<Offset>, StorageError> {
-        self.is_serving = self.is_serving || log.undurable_bytes() > 0;
         self.begin_step();
         self.storage.start_writes(id, log, io, next_operation)
     }
@@ -244,7 +259,7 @@ impl ShardEnv for Process {
         logs: Vec<(TopicPartition, Log)>,
         io: &mut dyn Io,
     ) -> Vec<Result<VouchedLog, StorageError>> {
-        self.is_serving = false;
+        self.phase = Phase::Closing;
         self.end_steps();
         self.storage.close_logs(logs, io)
     }
