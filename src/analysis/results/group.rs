@@ -178,7 +178,7 @@ pub(super) fn cell<'a>(repeats: impl Iterator<Item = &'a Watched> + Clone) -> Op
 /// A warning for each member that dropped out. The figures cover only the other members.
 pub(super) fn warnings<'a>(repeats: impl Iterator<Item = &'a Watched>) -> Vec<String> {
     let failed: BTreeSet<(u32, Trouble)> =
-        repeats.flat_map(|repeat| &repeat.account.failed).copied().collect();
+        repeats.flat_map(|repeat| &repeat.account.failed).copied().cold_collect();
     let warning = |(member, trouble): (u32, Trouble)| match trouble {
         Trouble::Refused(code) => {
             let error = ErrorCode::from_code(code);

@@ -9,6 +9,7 @@ use crate::config::secrets;
 use crate::config::setup::brokers::{DAY_MS, Flushing, PROPERTIES_KEY, SHARED, fit_control};
 use crate::harness::deployment::kafka::UnstoredProperties;
 use crate::kafka::types::DurabilityMode::Fsync;
+use crate::kafka::types::cold::ColdCollect;
 use crate::survey::need::Need;
 
 /// Only these families are taken from a file. The others hold a deployment's addresses, plug-ins and
@@ -160,8 +161,8 @@ impl BrokerFile {
                 settings.insert(key.to_owned(), value + unit);
             }
         }
-        let mut fitted =
-            BTreeMap::from_iter(settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
+        let mut fitted: BTreeMap<_, _> =
+            settings.iter().map(|(key, value)| (key.as_str(), value.clone())).cold_collect();
         fit_control(&mut fitted, need.record_bytes);
         let followed = followed.into_iter().map(|(key, pair)| match &fitted[key] {
             same if *same == settings[key] => pair,

@@ -24,6 +24,7 @@ use super::need::{Need, Outcome};
 use super::stored::Record;
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
+use crate::kafka::types::cold::ColdCollect;
 
 /// An answer whose two loads are further apart than this factor is only a lower bound.
 const VAGUE: f64 = 2.0;
@@ -141,7 +142,7 @@ impl Capacity {
     /// The last trial of each load, the lightest first.
     pub(super) fn by_load(&self) -> Vec<&Trial> {
         let each = self.trials.iter().map(|trial| (trial.bytes_per_s as u64, trial));
-        BTreeMap::from_iter(each).into_values().collect()
+        each.cold_collect::<BTreeMap<_, _>>().into_values().collect()
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{command, mode_label};
 use crate::kafka::types::DurabilityMode::{Fsync, PageCache};
+use crate::kafka::types::cold::ColdCollect;
 use crate::survey::findings::verdict::{ModeVerdict, Verdict};
 use crate::survey::need::{Need, Outcome};
 use crate::survey::producers::describe;
@@ -104,9 +105,8 @@ pub(super) fn cautions(survey: &Survey) -> Vec<String> {
 /// The flags that give Kafka the nearest modes, since its default is another and it has no O_DIRECT.
 pub(in crate::survey) fn kafka_modes(need: &Need) -> String {
     let modes = need.durability.iter().filter_map(|name| mode_named(name));
-    let names = BTreeSet::from_iter(
-        modes.map(|mode| if mode.is_synced() { Fsync } else { PageCache }.name()),
-    );
+    let names: BTreeSet<_> =
+        modes.map(|mode| if mode.is_synced() { Fsync } else { PageCache }.name()).cold_collect();
     format!("--durability {}", Vec::from_iter(names).join(","))
 }
 

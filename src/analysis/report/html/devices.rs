@@ -9,6 +9,7 @@ use crate::analysis::results::devices::{
     DIRTY, TEMPERATURE, THROTTLED, TimeSeries, UTILISATION, WRITTEN,
 };
 use crate::analysis::results::schema::Cell;
+use crate::kafka::types::cold::ColdCollect;
 
 /// Metric, title, unit and the factor to that unit.
 const CHARTS: [(&str, &str, &str, f64); 4] = [
@@ -51,7 +52,7 @@ fn picture(
     let highest = of(metric).flat_map(points).map(|(_, value)| value).reduce(f64::max)?;
     let high = if metric == UTILISATION { 100.0 } else { (1.1 * highest).clamp(4.0, 1e12) };
     let y = LinearScale { high };
-    let sources: BTreeSet<&String> = of(metric).map(|series| &series.source).collect();
+    let sources: BTreeSet<&String> = of(metric).map(|series| &series.source).cold_collect();
     let legend: Vec<(String, String)> = (0..)
         .zip(sources)
         .map(|(n, it)| (format!("c{} d{}", n % 4, n / 4 % 3), it.clone()))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::analysis::report::{numbers, stalls};
 use crate::analysis::results::schema::{Cell, Event, Interval, Repeat};
-use crate::kafka::types::cold::ColdSort;
+use crate::kafka::types::cold::{ColdCollect, ColdSort};
 
 use super::chart::{
     Chart, Line, LinearScale, LogScale, Mark, dots, path, round_latency, stagger, thin_labels,
@@ -169,7 +169,7 @@ fn storage_marks(cell: &Cell, kind: &str, starts: &[f64], seconds_per_point: usi
     let marks =
         cell.storage.iter().flat_map(|storage| &storage.marks).filter(|mark| mark.kind == kind);
     let points: BTreeSet<(usize, u64)> =
-        marks.map(|mark| (mark.repeat, mark.second / seconds_per_point as u64)).collect();
+        marks.map(|mark| (mark.repeat, mark.second / seconds_per_point as u64)).cold_collect();
     let place = |(repeat, point): (usize, u64)| {
         let index = cell.repeats.iter().position(|known| known.repeat == repeat)?;
         Some(starts[index] + (point as f64 + 0.5) * seconds_per_point as f64)

@@ -8,6 +8,7 @@ use super::{Varying, listing, merged};
 use crate::analysis::report::document::{Block, Entry};
 use crate::analysis::report::{entries, numbers};
 use crate::analysis::results::schema::{Cell, RunResult, Status};
+use crate::kafka::types::cold::ColdCollect;
 
 const COLUMNS: [&str; 9] = [
     "ack\np50",
@@ -33,7 +34,7 @@ pub(crate) fn shape(result: &RunResult) -> String {
         _ => format!("open loop, {} arrivals", setting(&workload.load, "arrival")),
     };
     let engines: BTreeSet<&str> =
-        result.cells.iter().map(|cell| cell.factors.engine.as_str()).collect();
+        result.cells.iter().map(|cell| cell.factors.engine.as_str()).cold_collect();
     let engines: Vec<&str> = engines.into_iter().collect();
     let subject = match result.cells.first().map(|cell| &cell.factors.system) {
         Some(system) if result.cells.iter().all(|cell| cell.factors.system != "ackmark") => {

@@ -14,6 +14,7 @@ use crate::config::hosts::Host;
 use crate::config::log_dirs;
 use crate::harness::deployment::child::keep::NODES;
 use crate::harness::deployment::child::{Launch, banner, end_with_parent};
+use crate::kafka::types::cold::ColdCollect;
 
 /// Options of ssh: no password prompt, a connection counts as lost after 15 s of silence, and no
 /// shared connection persists.
@@ -58,7 +59,7 @@ impl Login {
 
     /// The shell-quoted paths of `name` in each distinct folder.
     fn in_each(&self, name: &str) -> String {
-        let folders = BTreeSet::from_iter(&self.folders);
+        let folders: BTreeSet<_> = self.folders.iter().cold_collect();
         Vec::from_iter(folders.iter().map(|folder| quoted(&folder.join(name)))).join(" ")
     }
 
