@@ -82,10 +82,18 @@ class Program:
             process.terminate()
             process.communicate(timeout=TIMEOUT_S)
 
+    def await_unfenced(self, bootstrap: str, count: int) -> None:
+        def unfenced() -> int:
+            brokers = self.run("brokers", "--json", "--bootstrap", bootstrap).stdout
+            return brokers.replace(" ", "").count('"fenced":false')
+
+        wait_until(f"{count} unfenced brokers", lambda: unfenced() == count)
+
     @contextmanager
-    def cluster(self, name: str, controllers: int = 1) -> Iterator[Cluster]:
-        """A cluster of three unfenced brokers."""
-        with self.background("cluster", name, "--port=0", f"--controllers={controllers}") as process:
+    def cluster(self, name: str, controllers: int = 1, brokers: int = 3) -> Iterator[Cluster]:
+        """A cluster whose brokers are all unfenced."""
+        counts = [f"--controllers={controllers}", f"--brokers={brokers}"]
+        with self.background("cluster", name, "--port=0", *counts) as process:
             pids: list[int] = []
             for line in process.stdout or []:
                 words = line.split()
@@ -95,10 +103,5 @@ class Program:
             else:
                 raise SystemExit(f"cluster {name} did not start")
             bootstrap = words[2].rstrip(";")
-
-            def unfenced() -> int:
-                brokers = self.run("brokers", "--json", "--bootstrap", bootstrap).stdout
-                return brokers.replace(" ", "").count('"fenced":false')
-
-            wait_until("three brokers", lambda: unfenced() == 3)
+            self.await_unfenced(bootstrap, brokers)
             yield Cluster(bootstrap, pids)

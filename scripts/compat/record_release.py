@@ -19,11 +19,14 @@ import gzip
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import tempfile
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack
+from datetime import datetime, timedelta, timezone
 from functools import partial
 from pathlib import Path
 
@@ -70,6 +73,15 @@ SURVEYS = {
 }
 PRODUCER_FILE = "acks=all\nbatch.size=32768\nlinger.ms=10\ncompression.type=lz4\n"
 DRIVE = f"drive --budget=20s {KAFKA_NEED}"
+# Each load has two shares, whose fixtures are NAME-0 and NAME-1.
+SHARED_LOADS = {
+    "own-topic-share": "--producer-config=application.log",
+    "existing-topic-share": "--topic=shared",
+}
+APPLICATION_LOG = "ProducerConfig values:\n\tacks = -1\n\tbatch.size = 8192\n\tlinger.ms = 10\n"
+# The records that both replicas of the `superseded` fixture have, and those of broker 1.
+COMMON_RECORDS = 20
+LONGEST_RECORDS = 25
 
 # Writes one fixture into a release's folder.
 Recording = Callable[[Path], None]
@@ -201,6 +213,63 @@ def record_fast(program: Program, out: Path) -> None:
     pack(folder, out)
 
 
+def record_superseded(program: Program, out: Path) -> None:
+    """Stops a cluster in which both logs of a partition missed a rebuild, and wait for its leader."""
+    folder = program.directory / "superseded"
+    with program.cluster(folder.name, brokers=5):
+        pass
+    configure(folder, dict.fromkeys(range(1, 6), '"fsync"'))
+    nodes = {file.stem: ExitStack() for file in folder.glob("*.toml")}
+    controller, majority = "controller-100", ["broker-3", "broker-4", "broker-5"]
+
+    def start(*names: str) -> None:
+        for name in names:
+            role = name.partition("-")[0]
+            nodes[name].enter_context(program.background(role, "--config", folder / f"{name}.toml"))
+
+    def stop(*names: str) -> None:
+        for name in names:
+            nodes[name].close()
+
+    def address(name: str) -> str:
+        return str(re.findall(r'listen = "(.*)"', (folder / f"{name}.toml").read_text())[0])
+
+    def create(topic: str, replicas: str) -> None:
+        settings = ["--replica-assignment", replicas, "--config", "min.insync.replicas=1"]
+        program.output("topics", "--create", "--topic", topic, *settings, "--bootstrap", first)
+        wait_until(topic, lambda: f'"{topic}"' in kcat(first, "-L"))
+
+    first = address("broker-1")
+    try:
+        start(*nodes)
+        program.await_unfenced(first, 5)
+        create("others", "3,4,5")
+        create("waiting", "1:2")
+        kcat(first, "-P", "-t", "waiting", stdin=lines(range(COMMON_RECORDS)))
+        # The controller is rebuilt from the majority's copy, which lacks all that follows.
+        stop(*majority)
+        create("later", "2")
+        stop("broker-2")
+        kcat(first, "-P", "-t", "waiting", stdin=lines(range(COMMON_RECORDS, LONGEST_RECORDS)))
+        stop("broker-1", controller)
+        shutil.rmtree(folder / controller)
+        (folder / controller).mkdir()
+        shutil.copy(folder / "broker-5/metadata-copy", folder / controller)
+        start(*majority, controller)
+        program.await_unfenced(address("broker-5"), 3)
+        # The partition gets no leader unless both its replicas run at once.
+        for name in ("broker-1", "broker-2"):
+            start(name)
+            wait_until(f"the mark of {name}", (folder / name / "waiting-0/superseded").exists)
+            program.await_unfenced(address(name), 4)
+            stop(name)
+    finally:
+        stop(*sorted(nodes))
+    if len(list(folder.glob("*/waiting-0/superseded"))) != 2:
+        raise SystemExit("a log was elected or set aside before the stop; record again")
+    pack(folder, out)
+
+
 def require_stale_records(folder: Path, broker: int, starts: dict[str, int]) -> None:
     active = max(folder.glob(f"broker-{broker}/retained-{broker}-0/*.log"))
     oldest = min(map(int, re.findall(rb"(\d+)x{3990}", active.read_bytes())))
@@ -229,6 +298,22 @@ def record_drive(program: Program, out: Path) -> None:
             if ready := re.search(r"--bootstrap (\S+);", line):
                 return record_survey(program, "cluster-verdicts", f"{DRIVE} --bootstrap={ready[1]}", out)
     raise SystemExit("Kafka did not start")
+
+
+def record_shares(program: Program, out: Path) -> None:
+    with program.cluster("shares") as cluster:
+        bootstrap = f"--bootstrap={cluster.bootstrap}"
+        program.output("topics", "--create", "--topic=shared", "--replica-assignment=1:2,2:3,3:1", bootstrap)
+        wait_until("the topic", lambda: '"shared"' in kcat(cluster.bootstrap, "-L"))
+        start = datetime.now(timezone.utc) + timedelta(seconds=10)
+        drive = f"drive --budget=16s --need=60/s --start-at={start:%Y-%m-%dT%H:%M:%SZ} {bootstrap}"
+        commands = {
+            f"{name}-{index}": f"{drive} {flags} --share={index}/2"
+            for name, flags in SHARED_LOADS.items()
+            for index in range(2)
+        }
+        with ThreadPoolExecutor(len(commands)) as pool:
+            list(pool.map(lambda name: record_survey(program, name, commands[name], out), commands))
 
 
 def record_result(program: Program, out: Path) -> None:
@@ -261,6 +346,10 @@ def stages(program: Program) -> list[dict[str, Recording]]:
         survey("kafka-verdicts") | {"cluster-verdicts": partial(record_drive, program)},
         survey("capacities") | survey("producer-verdicts"),
         survey("surveys"),
+        {
+            "superseded.tar.gz": partial(record_superseded, program),
+            "own-topic-share-0": partial(record_shares, program),
+        },
     ]
 
 
@@ -286,6 +375,7 @@ def main() -> None:
         program = Program(arguments.binary.resolve(), Path(scratch).resolve())
         (program.directory / "jars").symlink_to(arguments.kafka.resolve())
         (program.directory / "producer.properties").write_text(PRODUCER_FILE)
+        (program.directory / "application.log").write_text(APPLICATION_LOG)
         ended: dict[str, Future[None]] = {}
         for stage in stages(program):
             with ThreadPoolExecutor(len(stage)) as pool:

@@ -20,23 +20,30 @@ use tempfile::TempDir;
 use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_for};
 use crate::runs::Run;
 
-const RELEASES: [&str; 8] =
-    ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28", "f01d27b8", "656da782"];
+const RELEASES: [&str; 9] = [
+    "1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28", "f01d27b8", "656da782",
+    "2afb42f6",
+];
 /// Those with journals and retention, and the log end offset of their `retained-*` topics.
-const WITH_STORAGE: [(&str, i64); 6] = [
+const WITH_STORAGE: [(&str, i64); 7] = [
     ("ce0d03a", 905),
     ("be93aa37", 1805),
     ("5c88aec4", 1805),
     ("e33e8d28", 1805),
     ("f01d27b8", 1805),
     ("656da782", 1805),
+    ("2afb42f6", 1805),
 ];
 /// Those with the preset `fast` and with verdicts from unbroken runs.
-const WITH_FAST: [&str; 4] = ["5c88aec4", "e33e8d28", "f01d27b8", "656da782"];
+const WITH_FAST: [&str; 5] = ["5c88aec4", "e33e8d28", "f01d27b8", "656da782", "2afb42f6"];
 /// Those with verdicts on Apache Kafka.
-const WITH_KAFKA: [&str; 3] = ["e33e8d28", "f01d27b8", "656da782"];
+const WITH_KAFKA: [&str; 4] = ["e33e8d28", "f01d27b8", "656da782", "2afb42f6"];
 /// Those with capacities and with verdicts that read a producer's file.
-const WITH_CAPACITIES: [&str; 2] = ["f01d27b8", "656da782"];
+const WITH_CAPACITIES: [&str; 3] = ["f01d27b8", "656da782", "2afb42f6"];
+/// Those that mark a log which has missed a rebuild of the controllers.
+const WITH_SUPERSEDED_LOGS: [&str; 1] = ["2afb42f6"];
+/// Those with `drive --share`.
+const WITH_SHARES: [&str; 1] = ["2afb42f6"];
 /// Record counts, as in `scripts/compat/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
@@ -249,6 +256,44 @@ fn a_killed_fast_cluster_of_every_release_serves_every_record() {
         let cluster = Upgraded::start(&folder);
         for (topic, start) in &starts {
             cluster.assert_continues(topic, *start, 1805);
+        }
+    }
+}
+
+/// Both replicas have missed a rebuild. Broker 1 has 25 records, and broker 2 only the first 20.
+#[test]
+fn of_the_logs_that_a_release_marked_as_superseded_the_longest_leads_and_the_other_is_kept() {
+    for release in WITH_SUPERSEDED_LOGS {
+        let folder = unpack(release, "superseded");
+        let marks =
+            [1, 2].map(|id| folder.path().join(format!("broker-{id}/waiting-0/superseded")));
+        assert!(marks.iter().all(|mark| mark.exists()));
+        let cluster = Upgraded::start(&folder);
+        cluster.assert_continues("waiting", 0, 25);
+        assert!(!marks.iter().any(|mark| mark.exists()));
+        let [of_leader, of_follower]: [Vec<PathBuf>; 2] =
+            [1, 2].map(|id| children(&folder.path().join(format!("broker-{id}/stray"))).collect());
+        assert_eq!((of_leader.len(), of_follower.len()), (0, 1));
+        let last_batch = StoredBatches::open(&of_follower[0]).unwrap().last();
+        assert_eq!(last_batch.unwrap().unwrap().header.end_offset(), Offset(20));
+    }
+}
+
+#[test]
+fn released_shares_are_judged_together() {
+    for release in WITH_SHARES {
+        for (name, partitions) in
+            [("own-topic-share", "6 partitions"), ("existing-topic-share", "3 partitions")]
+        {
+            let shares =
+                [0, 1].map(|index| fixture(release, &format!("{name}-{index}/survey/stored")));
+            let [first, second] = [&shares[0], &shares[1]].map(|path| path.to_str().unwrap());
+            let output = ackmark(&["report", first, second]);
+            let text = String::from_utf8_lossy(&output.stdout);
+            let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+            for phrase in ["HOLDS: 0.061 MB/s", "from 2 shares", partitions] {
+                assert!(output.status.success() && text.contains(phrase), "{phrase}: {output:?}");
+            }
         }
     }
 }

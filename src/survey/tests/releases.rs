@@ -92,6 +92,25 @@ fn verdicts_with_independent_producers_and_capacities_keep_their_outcomes() {
     }
 }
 
+#[test]
+fn shares_and_the_verdicts_of_their_release_keep_their_outcomes() {
+    for (name, count) in [
+        ("own-topic-share-0", 0),
+        ("own-topic-share-1", 0),
+        ("existing-topic-share-0", 0),
+        ("existing-topic-share-1", 0),
+        ("verdicts", 1),
+        ("producer-verdicts", 1),
+        ("kafka-verdicts", 2),
+        ("cluster-verdicts", 0),
+        ("capacities", 1),
+    ] {
+        let (then, now) = summaries("2afb42f6", name);
+        assert_same_figures(&then, &now, count);
+        assert_same_outcomes(&then["verdict"], &now["verdict"]);
+    }
+}
+
 /// An object may have gained fields.
 fn assert_fields_kept(then: &Value, now: &Value, path: &str) {
     let Some(fields) = then.as_object() else { return assert_eq!(now, then, "{path}") };
