@@ -290,8 +290,10 @@ impl TopicClient<'_> {
         for (mut spans, time) in
             [(oldest, Duration::MAX), (newest, Duration::MAX), (unread, CATCH_UP_TIME)]
         {
-            if let Some((index, author)) = self.find_foreign(client, &mut spans, time, author_of)? {
-                logs.entry(index).or_default().foreign_batch = Some((spans[&index].start, author));
+            if let Some((index, offset, author)) =
+                self.find_foreign(client, &mut spans, time, author_of)?
+            {
+                logs.entry(index).or_default().foreign_batch = Some((offset, author));
                 break;
             }
             for index in spans.into_keys() {
@@ -301,17 +303,19 @@ impl TopicClient<'_> {
         Ok(logs)
     }
 
-    /// Returns the partition and the author of a batch which shows that others use the topic. The span of
-    /// that partition then begins at the batch. What `time` did not suffice for is left in `pending`.
+    /// Returns the partition, the offset and the author of a batch which shows that others use the topic.
+    /// An application's batch tells the user more than a mark, so it is preferred. What `time` did not
+    /// suffice for is left in `pending`.
     fn find_foreign(
         &self,
         client: &mut Client,
         pending: &mut Spans,
         time: Duration,
         author_of: AuthorOf,
-    ) -> Result<Option<(i32, Author)>, ClientError> {
+    ) -> Result<Option<(i32, i64, Author)>, ClientError> {
         let started = Instant::now();
         let mut progressed = started;
+        let mut marked = None;
         while let Some(&first) = pending.keys().next().filter(|_| started.elapsed() < time) {
             let mut responses = self.fetch(client, pending, FETCH_WAIT)?;
             responses.retain(|response| response.records.iter().any(|chunk| !chunk.is_empty()));
@@ -319,7 +323,12 @@ impl TopicClient<'_> {
             for response in &responses {
                 let Some(span) = pending.get_mut(&response.partition.0) else { continue };
                 if let Some(author) = first_foreign(&response.records, span, author_of) {
-                    return Ok(Some((response.partition.0, author)));
+                    let found = (response.partition.0, span.start, author);
+                    if author == Author::Application {
+                        return Ok(Some(found));
+                    }
+                    marked.get_or_insert(found);
+                    span.start = span.end;
                 }
             }
             pending.retain(|_, span| !span.is_empty());
@@ -327,7 +336,7 @@ impl TopicClient<'_> {
                 progressed = Instant::now();
             } else if !responses.is_empty() {
                 // The first batch of a response is whole, so this one has an older format.
-                return Ok(Some((first, Author::Application)));
+                return Ok(Some((first, before[&first].start, Author::Application)));
             } else if progressed.elapsed() > TIMEOUT {
                 return Err(self.refused(first, ErrorCode::RequestTimedOut));
             } else {
@@ -335,7 +344,7 @@ impl TopicClient<'_> {
                 thread::sleep(RETRY_BACKOFF);
             }
         }
-        Ok(None)
+        Ok(marked)
     }
 
     fn fetch(

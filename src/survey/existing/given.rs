@@ -161,9 +161,10 @@ fn shows_sizes(topic: &TopicFacts) -> bool {
 
 /// The partition, the offset and the author of a batch which shows that others use `topic`.
 fn foreign_batch(topic: &TopicFacts) -> Option<(i32, i64, Author)> {
-    (0..).zip(topic.logs()).find_map(|(partition, log)| {
+    let batches = (0..).zip(topic.logs()).filter_map(|(partition, log)| {
         log.foreign_batch.map(|(offset, author)| (partition, offset, author))
-    })
+    });
+    batches.min_by_key(|(_, _, author)| *author != Author::Application)
 }
 
 /// Where a log's size is hidden, or leaves out a remote tier, each record counts as the largest batch.
