@@ -69,8 +69,9 @@ fn is_known(
 ) -> bool {
     let name = plain(key).1;
     let value = setting.value.split(" #").next().unwrap_or_default().trim();
-    let is_one_value =
-        !value.is_empty() && !value.contains(char::is_whitespace) && !value.ends_with(',');
+    // A list of brokers may have a space after each comma.
+    let has_words = value.replace(", ", ",").contains(char::is_whitespace);
+    let is_one_value = !value.is_empty() && !has_words && !value.ends_with(',');
     if keys::find(&name).is_some() {
         // A word such as `DEBUG` or `Retries` can also begin a line of a log.
         let is_valid = match name.as_str() {

@@ -514,6 +514,7 @@ fn an_empty_file_and_one_with_any_known_key_are_accepted() {
         ("f.yml", "acks: all"),
         ("f", "lingr.ms=5"),
         ("f", "kafka.bootstrap.servers=a:1"),
+        ("f", "kafka.bootstrap.servers=a:1, b:1"),
         ("f", "KAFKA_BOOTSTRAP_SERVERS=a:1"),
         ("f", "application.id=orders"),
         ("f", "name=a\nconnector.class=Source"),
