@@ -26,7 +26,7 @@ import tempfile
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
@@ -305,7 +305,7 @@ def record_shares(program: Program, out: Path) -> None:
         bootstrap = f"--bootstrap={cluster.bootstrap}"
         program.output("topics", "--create", "--topic=shared", "--replica-assignment=1:2,2:3,3:1", bootstrap)
         wait_until("the topic", lambda: '"shared"' in kcat(cluster.bootstrap, "-L"))
-        start = datetime.now(timezone.utc) + timedelta(seconds=10)
+        start = datetime.now(UTC) + timedelta(seconds=10)
         drive = f"drive --budget=16s --need=60/s --start-at={start:%Y-%m-%dT%H:%M:%SZ} {bootstrap}"
         commands = {
             f"{name}-{index}": f"{drive} {flags} --share={index}/2"

@@ -127,7 +127,7 @@ impl Sign {
             Sign::Throttled => "raise this client's quota".to_owned(),
             Sign::NoRoom { .. } => {
                 "lower --max-write, have retention.bytes raised, or name a topic that is only for \
-                 load tests"
+                 load tests and leave out --mix-records"
                     .to_owned()
             }
             Sign::TopicDeleted => "find out who deleted the topic, and repeat".to_owned(),

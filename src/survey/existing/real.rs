@@ -344,7 +344,8 @@ impl Remote for RealCluster<'_> {
         );
         let stop = watcher.and_then(Watcher::finish);
         let end_readings = growth.map(GrowthWatch::finish).unwrap_or_default();
-        if external.given_topic().is_some() && !external.load.is_among_others {
+        let has_consumer = settings.workload.load.subscriptions > 0;
+        if external.given_topic().is_some() && !external.load.is_among_others && has_consumer {
             self.read_ends.replace(gauges.consumed_ends());
         }
         let mut end_offsets = gauges.acknowledged_ends();
