@@ -13,8 +13,7 @@ skips=$(mktemp) times=$(mktemp) phases=$(mktemp) deferred=$(mktemp)
 trap 'rm -f "$skips" "$times" "$phases" "$deferred"' EXIT
 
 if (($# == 0)); then
-    # An incremental build inlines nothing across code generation units, not even from the standard
-    # library. In a full run, its slower tests cost more time than it saves.
+    # A full run usually follows a fresh clone or many edits, where an incremental build takes longer.
     export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0} TEST_DEFERRED=$deferred
 fi
 

@@ -4,7 +4,7 @@
 //! Time stands still but for the lag clock, so that sessions do not expire by themselves: fencing
 //! is a step of its own, through the same heartbeat that a broker sends to be fenced.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -195,10 +195,10 @@ impl Hash for Cluster {
     }
 }
 
+/// The standard library's hasher would take nearly half of a search's time, because the test
+/// profile links the copy that an unoptimised dependency has instantiated.
 fn digest(part: &impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    part.hash(&mut hasher);
-    hasher.finish()
+    foldhash::quality::FixedState::default().hash_one(part)
 }
 
 impl Cluster {
