@@ -50,7 +50,7 @@ impl fmt::Display for ConnectionLimit {
 }
 
 impl ConnectionLimit {
-    /// Returns the part of the limit that each of so many `shares` has, which run on different machines.
+    /// Returns the part of the limit that each of the `shares` has, which run on different machines.
     pub(super) fn part_for(self, shares: u32, defaults: &Defaults) -> ConnectionLimit {
         let answered = match self.is_per_address {
             // The count ended before it could meet the broker's limit on all clients.

@@ -20,7 +20,7 @@ const DENIALS_MIN: u32 = 2;
 enum Answer {
     Exists,
     Unknown,
-    /// It did not respond, or has no metadata yet.
+    /// The broker did not respond, or has no metadata yet.
     Silent,
     LoginRefused,
 }

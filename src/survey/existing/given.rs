@@ -107,7 +107,7 @@ impl Terms {
     }
 }
 
-/// Whether `topic` holds other records, or a load with so many `subscriptions` would not see them.
+/// Whether `topic` holds other records, or the load has no `subscriptions` that would see them.
 pub(super) fn may_hold_others(topic: &TopicFacts, subscriptions: usize) -> bool {
     Terms::Exclusive.check(topic, subscriptions).is_err()
 }
@@ -129,7 +129,7 @@ fn room_bytes(topic: &TopicFacts, limit: u64) -> impl Iterator<Item = f64> {
     topic.logs().map(move |log| (usable - bytes_max(topic, log)).max(0.0))
 }
 
-/// Returns the room that one of so many `shares` has in `topic`; `None` if no limit is known.
+/// Returns the room that each of the `shares` has in `topic`; `None` if no limit is known.
 ///
 /// The upper bound on a hidden size would count each record of an earlier load as the largest batch. So
 /// the `earlier` room, which has counted those loads, stays in use then.

@@ -51,7 +51,7 @@ pub(crate) struct Target<'a> {
     room: RefCell<Room>,
     /// The terms on which the given topic was admitted, once it was.
     terms: Cell<Option<Terms>>,
-    /// What the last load could add to the given topic's partitions.
+    /// What the last load could add to the existing topic's partitions.
     retention_room: RefCell<Option<Arc<RetentionRoom>>>,
     has_taken_keyless_record: Cell<bool>,
 }
@@ -307,7 +307,7 @@ impl<'a> Target<'a> {
         gauges
     }
 
-    /// Writes a record that is marked as written among others to each of the given topic's `partitions`.
+    /// Writes a record that is marked as written among others to each of the topic's `partitions`.
     /// Returns a note for the user if that failed.
     pub(super) fn mark_as_shared(&self, partitions: Range<i32>) -> Option<String> {
         let name = self.choice.given()?;

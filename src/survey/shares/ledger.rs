@@ -51,9 +51,9 @@ impl Ledger {
 /// The acknowledged records that no share got.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Balance {
-    /// Their reader passed their offsets.
+    /// The records whose offsets their reader passed.
     pub(crate) lost_records: u64,
-    /// They may lie before or behind what their reader fetched.
+    /// The records that may lie before or behind what their reader fetched.
     pub(crate) unchecked_records: u64,
 }
 

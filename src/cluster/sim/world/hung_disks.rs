@@ -22,11 +22,11 @@ const LOAD_DURATION: Duration = Duration::from_secs(2);
 /// What the device shows while the broker's operations are stuck.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Device {
-    /// It completes nothing.
+    /// The device completes nothing.
     Stopped,
-    /// It completes nothing, and its counters cannot be read.
+    /// The device completes nothing, and its counters cannot be read.
     StoppedWithoutCounters,
-    /// It completes other requests, as during a long sync or below a frozen file system.
+    /// The device completes other requests, as during a long sync or below a frozen file system.
     Busy,
 }
 

@@ -24,7 +24,7 @@ fn on_existing_topic(spec: &CellSpec, read_partitions: Stripe, options: Options)
     Options { topic: Arc::new(topic), ..options }
 }
 
-/// The batches and the records that each partition gets from so many `shares` of one load.
+/// The batches and the records that each partition gets from a load that is split into `shares`.
 fn sent_by(shares: usize, partitions: u32, partitioner: Partitioner, keys: usize) -> Vec<[f64; 2]> {
     let mut sums = vec![[0.0; 2]; partitions as usize];
     for index in 0..shares {

@@ -14,7 +14,7 @@ const RECORD_BYTES: u64 = 1_000;
 /// A protection that the simulated load generator lacks, to show that the tests would notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Omission {
-    /// It relies on the estimate before the load.
+    /// The load generator relies on the estimate before the load.
     Counting,
     Marks,
 }

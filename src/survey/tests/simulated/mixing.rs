@@ -37,7 +37,7 @@ enum Count {
     Evicted,
 }
 
-/// Runs one command as so many `shares`, which all plan before any of them sends.
+/// Runs one command split into `shares`, which all plan before any of them sends.
 fn command(
     conditions: &Conditions,
     logs: &Rc<RefCell<Logs>>,

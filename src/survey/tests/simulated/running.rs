@@ -110,7 +110,7 @@ pub(super) struct Running {
     has_foreign_record: Cell<bool>,
 }
 
-/// The producers and consumers of one load on the given topic.
+/// The producers and consumers of one load on the existing topic.
 struct Traffic<'a> {
     gauges: &'a LoadGauges,
     author: Author,
@@ -132,7 +132,7 @@ impl Running {
         Running::with_logs(conditions, Rc::new(RefCell::new(logs)))
     }
 
-    /// A cluster whose given topic has `logs`, to which other runs may write too.
+    /// A cluster whose existing topic has `logs`, to which other runs may write too.
     pub(super) fn with_logs(conditions: Conditions, logs: Rc<RefCell<Logs>>) -> Running {
         let broker = |id| LiveBroker {
             endpoint: Endpoint { id, address: String::new(), rack: None },
