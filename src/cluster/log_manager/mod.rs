@@ -13,7 +13,7 @@ mod stored_logs;
 mod superseded;
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
@@ -83,6 +83,11 @@ impl LogManager {
         &self.open
     }
 
+    /// Returns the directory of the partition `id` of the topic `name`.
+    pub(crate) fn log_directory(&self, id: TopicPartition, name: &str) -> PathBuf {
+        self.config.data_dir.join(format!("{name}-{}", id.partition))
+    }
+
     /// Where a limit is reached, one partition is not served, and the others are; any other error
     /// means that what is stored cannot be trusted.
     pub(crate) fn open_log(
@@ -101,7 +106,7 @@ impl LogManager {
         }
         // Opening blocks, and responses must not wait for it.
         io.submit_now();
-        let directory = self.config.data_dir.join(format!("{name}-{}", id.partition));
+        let directory = self.log_directory(id, name);
         let config = match name {
             OFFSETS_TOPIC => self.config.offsets_log(),
             _ => self.config.log,

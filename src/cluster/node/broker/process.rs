@@ -38,8 +38,9 @@ const PROTOCOL_ERRORS_LOGGED_MAX: u32 = 10;
 /// so these may take any time without the disk counting as hung.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    WithoutLogs,
-    /// The batch of events in which the shard opens its first logs.
+    /// The shard has neither recovered a log nor written to one.
+    Starting,
+    /// The batch of events in which the shard opens the logs that it found on its disk.
     Recovering,
     Serving,
     Closing,
@@ -90,7 +91,7 @@ impl Process {
     ) -> Process {
         Process {
             loop_waiter: storage.preparer().activity().waiter(Disk::Either),
-            phase: Phase::WithoutLogs,
+            phase: Phase::Starting,
             storage: LogManager::new(config.clone(), storage, open, |line| warn(line)),
             config,
             mailboxes,
@@ -124,7 +125,7 @@ impl Process {
 
     /// Tells the disk monitor that the event loop has made progress, and begins another step.
     pub(super) fn begin_step(&mut self) {
-        if matches!(self.phase, Phase::WithoutLogs | Phase::Serving) {
+        if matches!(self.phase, Phase::Starting | Phase::Serving) {
             self.loop_waiter.restart();
         }
     }
@@ -158,11 +159,12 @@ impl ShardEnv for Process {
         name: &str,
         io: &mut dyn Io,
     ) -> Result<Opened<Log>, StorageError> {
-        if self.phase == Phase::WithoutLogs {
+        self.begin_step();
+        // Creating a log is no recovery: it takes a few calls, and a disk that blocks them hangs.
+        if self.phase == Phase::Starting && self.storage.log_directory(id, name).exists() {
             self.phase = Phase::Recovering;
             self.loop_waiter.end();
         }
-        self.begin_step();
         self.storage.open_log(id, name, io)
     }
 
@@ -173,6 +175,9 @@ impl ShardEnv for Process {
         io: &mut dyn Io,
         next_operation: &mut u64,
     ) -> Result<Option<Offset>, StorageError> {
+        if self.phase == Phase::Starting {
+            self.phase = Phase::Serving;
+        }
         self.begin_step();
         self.storage.start_writes(id, log, io, next_operation)
     }
