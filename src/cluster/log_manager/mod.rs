@@ -83,8 +83,13 @@ impl LogManager {
         &self.open
     }
 
+    /// Whether [`LogManager::open_log`] would recover stored files instead of creating a log.
+    pub(crate) fn has_log_to_recover(&self, id: TopicPartition, name: &str) -> bool {
+        self.log_directory(id, name).exists() || self.stored.has_stray_to_restore(id)
+    }
+
     /// Returns the directory of the partition `id` of the topic `name`.
-    pub(crate) fn log_directory(&self, id: TopicPartition, name: &str) -> PathBuf {
+    fn log_directory(&self, id: TopicPartition, name: &str) -> PathBuf {
         self.config.data_dir.join(format!("{name}-{}", id.partition))
     }
 

@@ -103,13 +103,18 @@ impl StoredLogs {
             self.retire_stray(id).map_err(not_set_aside(directory))?;
             return self.mark_addition(metadata_end);
         }
-        let path = self.stray_path(id);
-        if self.has_strays && path.is_dir() && !directory.exists() {
+        if self.has_stray_to_restore(id) && !directory.exists() {
+            let path = self.stray_path(id);
             (self.warn)(format_args!("{}: restoring from {}", directory.display(), path.display()));
             let moved = storage::move_log(&path, directory);
             moved.map_err(|source| StorageError::Io { action: "restore the log", path, source })?;
         }
         Ok(())
+    }
+
+    /// Whether a log of `id` was set aside, and [`StoredLogs::claim`] may move it back.
+    pub(super) fn has_stray_to_restore(&self, id: TopicPartition) -> bool {
+        self.has_strays && !self.adding.contains_key(&id) && self.stray_path(id).is_dir()
     }
 
     /// Blocks for one sync per batch of metadata that adds replicas.

@@ -160,8 +160,8 @@ impl ShardEnv for Process {
         io: &mut dyn Io,
     ) -> Result<Opened<Log>, StorageError> {
         self.begin_step();
-        // Creating a log is no recovery: it takes a few calls, and a disk that blocks them hangs.
-        if self.phase == Phase::Starting && self.storage.log_directory(id, name).exists() {
+        // Creating a log is no recovery, so the disk monitor keeps watching the event loop.
+        if self.phase == Phase::Starting && self.storage.has_log_to_recover(id, name) {
             self.phase = Phase::Recovering;
             self.loop_waiter.end();
         }

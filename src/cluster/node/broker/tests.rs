@@ -2,6 +2,7 @@
 //! these tests cover the wiring: passing on epochs, awaiting responses and writing the shutdown
 //! marker.
 
+use std::fs;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
@@ -22,6 +23,8 @@ use crate::cluster::log_manager::OpenReplicas;
 use crate::cluster::node::clean_shutdown;
 use crate::cluster::shard::{ControllerLink, Host, Message, ShardId, ToController};
 use crate::cluster::storage::Preparer;
+use crate::cluster::storage::activity::DiskActivity;
+use crate::cluster::storage::watch::{DeviceCompletions, DiskWatch, Hang, LAG_LIMITS_MAX};
 use crate::config::node::BrokerConfig;
 use crate::kafka::protocol::metadata::{
     DirectoryId, Endpoint, IncarnationId, PartitionRegistration, Record, RegisterBroker,
@@ -141,6 +144,7 @@ struct Broker {
     io: Sockets,
     others: Vec<crossbeam::channel::Receiver<Message>>,
     metadata_end: i64,
+    activity: Arc<DiskActivity>,
 }
 
 impl Broker {
@@ -173,7 +177,8 @@ impl Broker {
             now: MonotonicTime(1_000_000_000),
             closed: None,
         };
-        let mut broker = Broker { shard, io, others: inboxes.collect(), metadata_end: 0 };
+        let (others, activity) = (inboxes.collect(), preparer.activity());
+        let mut broker = Broker { shard, io, others, metadata_end: 0, activity };
         broker.shard.start(&mut broker.io);
         broker.on(Event::Connected { connection: ConnectionId(0) });
         broker
@@ -212,12 +217,26 @@ impl Broker {
     }
 
     fn apply(&mut self, records: Vec<Record>) {
+        self.begin_to_apply(records);
+        self.shard.on_batch_end(&mut self.io);
+    }
+
+    /// Applies `records`, which opens their logs, but does not end the batch of events.
+    fn begin_to_apply(&mut self, records: Vec<Record>) {
         let first = self.metadata_end;
         self.metadata_end += records.len() as i64;
         let records = records.into_iter().zip(first..).map(|(record, at)| (Offset(at), record));
         let message = Message::Metadata(Arc::new(records.collect()));
         self.shard.host.on_message(&mut self.io, message);
-        self.shard.on_batch_end(&mut self.io);
+    }
+
+    /// Returns what the disk monitor would find if the event loop stayed in its current step for
+    /// more than the longest allowed wait, while the device completed nothing.
+    fn hang_if_blocked(&self) -> Option<Hang> {
+        let lag_limit = Duration::from_secs(30);
+        let mut watch = DiskWatch::new(lag_limit);
+        let stopped = DeviceCompletions { data: Some(0), journal: Some(0) };
+        (0..LAG_LIMITS_MAX + 2).find_map(|_| watch.observe(&self.activity, stopped, lag_limit))
     }
 
     fn hosts(&self, id: TopicPartition) -> bool {
@@ -373,6 +392,44 @@ fn a_clean_stop_leaves_the_mark_of_its_epoch_once_every_shard_has_closed() {
     next.apply(vec![registration(OWN_ID, epoch, "127.0.0.1:9094")]);
     let left = clean_shutdown::take_marker(dir.path()).unwrap();
     assert_eq!(left.previous_epoch, None, "once");
+}
+
+#[test]
+fn a_shard_that_is_blocked_in_creating_its_first_log_has_a_hung_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut broker = Broker::registered(dir.path(), 1);
+    broker.apply(vec![registration(OWN_ID, OWN_EPOCH, "127.0.0.1:9094")]);
+    broker.begin_to_apply(followed_partition());
+    assert!(broker.hosts(PARTITION));
+    assert_eq!(broker.hang_if_blocked(), Some(Hang::NoProgress));
+    broker.shard.on_batch_end(&mut broker.io);
+    assert_eq!(broker.hang_if_blocked(), None, "an idle event loop waits for nothing");
+}
+
+#[test]
+fn only_the_first_recovery_of_stored_logs_may_take_any_time() {
+    let partition = |index| TopicPartition { partition: PartitionId(index), ..PARTITION };
+    let stray = format!("stray/{}-1", uuid::Uuid::from_bytes(PARTITION.topic.0).simple());
+    for stored in ["t-1", &stray] {
+        let dir = tempfile::tempdir().unwrap();
+        for directory in [stored, "t-3"] {
+            fs::create_dir_all(dir.path().join(directory)).unwrap();
+        }
+        let mut broker = Broker::registered(dir.path(), 1);
+        broker.apply(vec![registration(OWN_ID, OWN_EPOCH, "127.0.0.1:9094")]);
+        // The shard creates a log before and after the one that it recovers.
+        let mut records = followed_partition();
+        records.extend([1, 2].map(|index| partition_led_by(LEADER_ID, partition(index))));
+        broker.begin_to_apply(records);
+        assert!((0..3).all(|index| broker.hosts(partition(index))), "{stored}");
+        assert!(dir.path().join("t-1").is_dir(), "{stored}");
+        assert_eq!(broker.hang_if_blocked(), None, "{stored}");
+        broker.shard.on_batch_end(&mut broker.io);
+
+        broker.begin_to_apply(vec![partition_led_by(LEADER_ID, partition(3))]);
+        assert!(broker.hosts(partition(3)), "{stored}");
+        assert_eq!(broker.hang_if_blocked(), Some(Hang::NoProgress), "{stored}");
+    }
 }
 
 /// TCP alone would take minutes to detect a lost network.
