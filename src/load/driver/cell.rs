@@ -19,6 +19,7 @@ use crate::load::driver::error::DriverError;
 use crate::load::driver::fetched::Fetched;
 use crate::load::driver::fetcher::Fetchers;
 use crate::load::driver::fleet::Fleet;
+use crate::load::driver::known_marks::KnownMarks;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::merge::{self, Part};
 use crate::load::driver::metadata::{MetadataClient, View};
@@ -81,6 +82,7 @@ pub(super) struct CellRun<'a> {
     fetchers: Option<Fetchers>,
     trackers: Trackers,
     fetched: Fetched,
+    known_marks: KnownMarks,
     /// When the consumer last got a record of this load or of another.
     load_read_at: MonotonicTime,
     recorder: Recorder,
@@ -147,6 +149,7 @@ impl<'a> CellRun<'a> {
             }),
             trackers: Trackers::new(role, spec.partitions),
             fetched: Fetched::new(spec, &role.shared.topic),
+            known_marks: KnownMarks::default(),
             load_read_at: MonotonicTime::ZERO,
             recorder,
             bodies: accumulator::prepare(role, spec.warmup + spec.duration),
@@ -266,7 +269,13 @@ impl<'a> CellRun<'a> {
                         leaders.told(connection.0, broker, told, received);
                     }
                     let intake = consumer::take_in(
-                        recorder, tracker, &partition, seed, connection, received,
+                        recorder,
+                        tracker,
+                        &mut self.known_marks,
+                        &partition,
+                        seed,
+                        connection,
+                        received,
                     );
                     if intake.load_records > 0 {
                         self.load_read_at = received;

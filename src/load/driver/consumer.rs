@@ -11,6 +11,7 @@ use crate::kafka::record::{self, BatchHeader};
 use crate::kafka::types::{MonotonicTime, PartitionId};
 use crate::kafka::wire::FetchPartitionResponse;
 use crate::load::client::gauges::Intake;
+use crate::load::driver::known_marks::KnownMarks;
 use crate::load::driver::mark;
 use crate::load::driver::recorder::Recorder;
 use crate::load::driver::tracker::{Received, Tracker};
@@ -20,6 +21,7 @@ use crate::runtime::engine::ConnectionId;
 pub(super) fn take_in(
     recorder: &mut Recorder,
     tracker: &mut Tracker,
+    known_marks: &mut KnownMarks,
     partition: &FetchPartitionResponse,
     seed: u64,
     source: ConnectionId,
@@ -42,9 +44,13 @@ pub(super) fn take_in(
             let batch = &chunk[range];
             let records = u64::from(header.record_count.unsigned_abs());
             // Reading the mark of a compressed batch takes time, so it is done once at most.
-            let found = LazyCell::new(|| mark::of(batch));
+            let reuses_bodies = tracker.labels.is_used();
+            let found = LazyCell::new(|| match reuses_bodies {
+                true => known_marks.mark_of(batch),
+                false => mark::of(batch),
+            });
             let own_sequence = || found.filter(|mark| mark.seed == seed).map(|mark| mark.sequence);
-            let first_sequence = match tracker.labels.is_used() {
+            let first_sequence = match reuses_bodies {
                 true => tracker
                     .labels
                     .take_by(&header, batch, own_sequence)

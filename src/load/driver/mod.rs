@@ -22,6 +22,7 @@ mod fetcher;
 mod fleet;
 pub mod group;
 pub mod inspect;
+mod known_marks;
 mod labels;
 mod leaders;
 pub mod load;
