@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::client::gauges::LoadGauges;
 
-/// One share's records in an existing topic, with those of its warm-up.
+/// The records that one share wrote to and read from an existing topic, including its warm-up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ShareLedger")]
 pub(crate) struct Ledger {
-    /// Its own records, for each partition that got any.
+    /// The share's own records that the brokers acknowledged. A partition without any has no entry.
     pub(crate) acknowledged: Vec<Entry>,
-    /// The records of all shares, for each partition that it read.
+    /// The records of all shares that this share consumed, with an entry for each partition that it read.
     pub(crate) consumed: Vec<Entry>,
 }
 
-/// So many of a partition's offsets from `start` to before `end` hold the records in question.
+/// A number of records in one partition, whose offsets are at least `start` and less than `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ShareLedgerEntry")]
 pub(crate) struct Entry {

@@ -58,7 +58,7 @@ impl Share {
         time::rfc3339(self.start())
     }
 
-    /// `None` once the start has passed.
+    /// Returns the time until the start, or `None` once the start has passed.
     pub(crate) fn time_left(self) -> Option<Duration> {
         self.start().duration_since(SystemTime::now()).ok()
     }
@@ -102,8 +102,8 @@ impl Share {
         Ok(())
     }
 
-    /// Refuses `settings` with so few keys that shares with their own topics would spread one over several
-    /// partitions.
+    /// Refuses `settings` with fewer keys than shares. Where each share has its own topic, a key would
+    /// then be spread over several partitions.
     pub(crate) fn check_keys(self, settings: &BTreeMap<String, String>) -> Result<(), String> {
         let count = self.count;
         match settings.get("key_count").and_then(|text| text.parse::<u32>().ok()) {
@@ -114,7 +114,8 @@ impl Share {
         }
     }
 
-    /// Its part of the records and of `--producers`. The first shares take the remainders.
+    /// Returns this share's part of the records and of `--producers`. The first shares take the
+    /// remainders.
     pub(super) fn part_of(self, whole: &Need) -> Need {
         let stripe = self.stripe();
         let records_per_s = stripe.part_of(whole.records_per_s() as usize);

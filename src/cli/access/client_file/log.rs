@@ -123,9 +123,11 @@ pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
     if logged.is_empty() {
         return Err(without_block(file));
     }
-    let mut settings = merged(&Vec::from_iter(logged.iter().map(|block| &block.producer)));
+    let producers: Vec<_> = logged.iter().map(|block| &block.producer).collect();
+    let mut settings = merged(&producers);
     settings.retain(|name, _| is_of_connection(name));
-    if !settings.get("security.protocol").is_some_and(|it| it.value.starts_with("SASL")) {
+    if !settings.get("security.protocol").is_some_and(|protocol| protocol.value.starts_with("SASL"))
+    {
         settings.remove("sasl.mechanism");
     }
     let application = Application { logged, ..Application::default() };
@@ -134,7 +136,7 @@ pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
 
 fn blocks(file: &str, text: &str) -> Result<Vec<Block>, String> {
     let is_bare = is_bare_block(text);
-    let mut all = Vec::from_iter(is_bare.then(|| Block::new(file, 1)));
+    let mut all = if is_bare { vec![Block::new(file, 1)] } else { Vec::new() };
     // The last block takes keys up to this line.
     let mut open_until = if is_bare { GAP_LINES_MAX } else { 0 };
     for (line, number) in text.lines().zip(1..) {
@@ -211,7 +213,7 @@ pub(super) fn choose(
     application: &mut Application,
     wanted: Option<&str>,
 ) -> Result<BTreeMap<String, Setting>, String> {
-    let all = Vec::from_iter(&application.logged);
+    let all: Vec<&Block> = application.logged.iter().collect();
     let file = all.first().map_or("", |block| &block.file);
     let mut chosen = all.clone();
     chosen.retain(|block| {
@@ -265,9 +267,9 @@ fn listing(blocks: &[&Block]) -> String {
     let lines = kinds.iter().take(KINDS_SHOWN).map(|(pairs, members)| {
         let names =
             members.values().take(NAMES_SHOWN).map(name).chain(more(members.len(), NAMES_SHOWN));
-        let names = Vec::from_iter(names).join(", ");
+        let names = names.collect::<Vec<_>>().join(", ");
         let own = pairs.iter().filter(|pair| !kinds.keys().all(|other| other.contains(pair)));
-        let own = Vec::from_iter(own.cloned()).join(" ");
+        let own = own.cloned().collect::<Vec<_>>().join(" ");
         if own.is_empty() { names } else { format!("{names} ({own})") }
     });
     lines.chain(more(kinds.len(), KINDS_SHOWN)).flat_map(|line| ["\n  ".to_owned(), line]).collect()
