@@ -154,6 +154,27 @@ fn processes_are_killed_paused_and_stopped_by_the_plan() {
     assert!(unknown >= counts.failed_records, "{check:?} {counts:?}");
 }
 
+/// The controller would give each new topic another leader, and with four brokers other replicas.
+#[test]
+fn a_fault_on_a_named_broker_hits_the_same_role_in_every_cell() {
+    let ended = run_on(
+        "[cluster]\nbrokers = 4\nreplication_factor = 2\nsegment_bytes = '2MiB'\n",
+        "[load]\nwarmup = '100ms'\nduration = '400ms'\nrepeats = 1\n\
+         [matrix]\nrate = ['200/s']\npartitions = [1, 2]\nhwm_gate = ['kip966', 'legacy']\n\
+         [[fault]]\nkind = 'pause'\ntarget = 'leader'\nat = '50ms'\nfor = '50ms'\n\
+         [[fault]]\nkind = 'pause'\ntarget = 'follower'\nat = '200ms'\nfor = '50ms'\n",
+    );
+    let result = ended.result();
+    assert_eq!(result.cells.len(), 4);
+    for cell in &result.cells {
+        let events = &cell.repeats[0].events;
+        for node in ["broker-1 (leader)", "broker-2 (follower)"] {
+            let is_hit = events.iter().any(|event| event.what.starts_with(node));
+            assert!(is_hit, "{}: {node}: {events:?}", cell.name);
+        }
+    }
+}
+
 #[test]
 fn keyed_records_of_several_threads_are_stored_once_across_a_failover() {
     let ended = run("[load]\nwarmup = \"100ms\"\nduration = \"1s\"\nrepeats = 1\nthreads = 2\n\

@@ -1,14 +1,18 @@
-//! The replica assignment of every cell's topic where brokers are at a distance.
+//! The replica assignment of every cell's topic on a cluster that the run starts.
 //!
 //! A controller starts each new topic at another broker. Cells would then differ in the leader's
-//! distance to the controller and to the driver, which no factor names.
+//! disk, CPUs and distance to the controller, and a fault that names a broker would hit a leader in
+//! one cell and a follower in the next. No factor names these differences.
 
 use crate::config::workload::{Cluster, Site};
 use crate::kafka::types::BrokerId;
 
-/// One replica list per broker, each spanning as many zones as it can. The first is led from outside
-/// the first controller's zone, as most partitions of a real cluster are.
-pub(super) fn assignment(cluster: &Cluster) -> Vec<Vec<BrokerId>> {
+/// Returns one replica list per broker, each spanning as many zones as it can.
+///
+/// If the brokers `are_apart`, the first list is led from outside the first controller's zone, as most
+/// partitions of a real cluster are. Otherwise broker 1 leads it, as the controller would choose for
+/// its first topic, so that results stay comparable with those of releases that left the choice to it.
+pub(super) fn assignment(cluster: &Cluster, are_apart: bool) -> Vec<Vec<BrokerId>> {
     let zone = |id: &BrokerId| cluster.zones.name(Site::Broker(*id));
     let in_zone_of = |id: &BrokerId, others: &[BrokerId]| {
         others.iter().filter(|other| zone(other) == zone(id)).count()
@@ -20,7 +24,7 @@ pub(super) fn assignment(cluster: &Cluster) -> Vec<Vec<BrokerId>> {
     brokers.sort_by_cached_key(|id| in_zone_of(id, &by_id[..id.0 as usize]));
     let led_by = |position: usize| {
         let (mut left, mut replicas) = (brokers.clone(), Vec::new());
-        left.rotate_left(position);
+        left.rotate_left(position + usize::from(are_apart));
         while replicas.len() < cluster.replication_factor
             && let Some(index) = (0..left.len()).min_by_key(|&it| in_zone_of(&left[it], &replicas))
         {
@@ -28,7 +32,7 @@ pub(super) fn assignment(cluster: &Cluster) -> Vec<Vec<BrokerId>> {
         }
         replicas
     };
-    (1..=brokers.len()).map(led_by).collect()
+    (0..brokers.len()).map(led_by).collect()
 }
 
 #[cfg(test)]
@@ -46,7 +50,15 @@ mod tests {
             let text = format!("name = 't'\n[cluster]\nreplication_factor = 2\n{keys}");
             let cluster = Workload::from_text("t.toml".as_ref(), &text).unwrap().cluster;
             let expected = Vec::from_iter(expected.iter().map(|ids| ids.map(BrokerId).to_vec()));
-            assert_eq!(assignment(&cluster), expected, "{keys}");
+            assert_eq!(assignment(&cluster, true), expected, "{keys}");
         }
+    }
+
+    #[test]
+    fn on_one_machine_the_brokers_lead_in_the_order_of_their_ids() {
+        let text = "name = 't'\n[cluster]\nreplication_factor = 2\nbrokers = 4";
+        let cluster = Workload::from_text("t.toml".as_ref(), text).unwrap().cluster;
+        let expected = [[1, 2], [2, 3], [3, 4], [4, 1]].map(|ids| ids.map(BrokerId).to_vec());
+        assert_eq!(assignment(&cluster, false), expected);
     }
 }

@@ -66,9 +66,9 @@ impl BlockRun<'_, '_> {
             options.may_reuse_bodies = true;
             options.key_seed = external.load.key_seed;
             options.start_at = external.load.start_at;
-        }
-        if workload.has_distance() || self.run.deployment.hosts().is_some() {
-            options.assignment = assignment(&workload.cluster);
+        } else {
+            let are_apart = workload.has_distance() || self.run.deployment.hosts().is_some();
+            options.assignment = assignment(&workload.cluster, are_apart);
             self.await_unfenced(options.assignment.len());
         }
         options
