@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use crate::analysis::history::entry::Entry;
-use crate::analysis::history::export::Format;
+use crate::analysis::history::export::{Export, Format};
 use crate::analysis::history::{file, page, text, trend};
 use crate::config::files::expand_home;
 
@@ -36,21 +36,21 @@ pub struct TrendArguments {
     /// Write a page with all charts
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Write figures for another tool: github-smaller, github-bigger, bencher, prometheus (RESULT,
-    /// or else the newest run) or csv (all runs); may be given several times
+    /// Write figures for another tool: github-smaller, github-bigger, bencher, bencher-v1,
+    /// prometheus (RESULT, or else the newest run) or csv (all runs); may be given several times
     #[arg(long, value_name = "FORMAT=FILE", value_parser = parse_export)]
-    export: Vec<(Format, PathBuf)>,
+    export: Vec<(Export, PathBuf)>,
     #[command(flatten)]
     common: Common,
 }
 
-fn parse_export(text: &str) -> Result<(Format, PathBuf), String> {
-    let names = Format::ALL.map(Format::name).join(", ");
+fn parse_export(text: &str) -> Result<(Export, PathBuf), String> {
+    let names = Export::all().map(Export::name).collect::<Vec<_>>().join(", ");
     let (name, file) = text
         .split_once('=')
         .filter(|(_, file)| !file.is_empty())
         .ok_or_else(|| format!("must be FORMAT=FILE with a format of {names}"))?;
-    let format = Format::ALL.into_iter().find(|format| format.name().eq_ignore_ascii_case(name));
+    let format = Export::all().find(|format| format.name().eq_ignore_ascii_case(name));
     Ok((format.ok_or_else(|| format!("{name}: must be one of {names}"))?, expand_home(file)))
 }
 
@@ -70,7 +70,8 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     // Not the history's newest run: a job that began later may have been recorded first.
     let own = entries.iter().rposition(|entry| added.iter().any(|it| it.run_id == entry.run_id));
     for (format, target) in &arguments.export {
-        let last = own.filter(|_| *format != Format::Csv).unwrap_or(entries.len() - 1);
+        let has_all_runs = *format == Export::Released(Format::Csv);
+        let last = own.filter(|_| !has_all_runs).unwrap_or(entries.len() - 1);
         write(target, &format.write(&entries[..=last]))?;
     }
     if let Some(target) = &arguments.html {

@@ -183,7 +183,7 @@ fn a_trend_keeps_runs_and_writes_every_export() {
         result.started_at = format!("2026-12-{:02}T00:00:00Z", at + 1);
         trend(&files.store(&format!("{at}.json"), &result), &[]);
     }
-    let exports = ["github-smaller", "github-bigger", "bencher", "prometheus", "csv"];
+    let exports = ["github-smaller", "github-bigger", "bencher", "bencher-v1", "prometheus", "csv"];
     let page = files.path("page.html");
     let mut arguments = vec!["trend".to_owned(), "--history".to_owned(), history.clone()];
     arguments.extend(["--html".to_owned(), page.clone()]);

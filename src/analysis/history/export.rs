@@ -17,7 +17,7 @@ pub enum Format {
     GithubSmaller,
     /// github-action-benchmark, `customBiggerIsBetter`: the rates.
     GithubBigger,
-    /// Bencher Metric Format.
+    /// Bencher Metric Format, version 0.
     Bencher,
     /// Prometheus text exposition format 0.0.4, for a textfile collector or a push gateway.
     Prometheus,
@@ -26,7 +26,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// Every export format.
+    /// Every format of this type. `ackmark trend --export` also takes `bencher-v1`.
     pub const ALL: [Format; 5] = [
         Format::GithubSmaller,
         Format::GithubBigger,
@@ -52,9 +52,43 @@ impl Format {
         match self {
             Format::GithubSmaller => github(newest, false),
             Format::GithubBigger => github(newest, true),
-            Format::Bencher => bencher(newest),
+            Format::Bencher => bencher(newest, |measures| measures),
             Format::Prometheus => prometheus(newest),
             Format::Csv => csv(entries),
+        }
+    }
+}
+
+/// Any format of `ackmark trend --export`. [`Format`] is released as exhaustive, so later formats
+/// are variants of this type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Export {
+    Released(Format),
+    /// Bencher Metric Format, version 1. A project of either version refuses the other one.
+    BencherV1,
+}
+
+impl Export {
+    pub(crate) fn all() -> impl Iterator<Item = Export> {
+        Format::ALL.into_iter().map(Export::Released).chain([Export::BencherV1])
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Export::Released(format) => format.name(),
+            Export::BencherV1 => "bencher-v1",
+        }
+    }
+
+    /// As [`Format::write`].
+    pub(crate) fn write(self, entries: &[Entry]) -> String {
+        match (self, entries.last()) {
+            (Export::Released(format), _) => format.write(entries),
+            (Export::BencherV1, None) => String::new(),
+            // Benchmarks have no parameters, so they keep the names that they have in version 0.
+            (Export::BencherV1, Some(newest)) => {
+                bencher(newest, |measures| json!([{ "measures": measures }]))
+            }
         }
     }
 }
@@ -89,8 +123,8 @@ fn github(entry: &Entry, bigger_is_better: bool) -> String {
 }
 
 /// Benchmarks by name, each with one of the two built-in measures: `latency` is nanoseconds,
-/// `throughput` operations per second.
-fn bencher(entry: &Entry) -> String {
+/// `throughput` operations per second. `wrap` gives the measures the form of a version.
+fn bencher(entry: &Entry, wrap: fn(Value) -> Value) -> String {
     let benchmark = |(cell, figure): (&EntryCell, &Figure)| {
         let measure = if figure.bigger_is_better { "throughput" } else { "latency" };
         let mut metric = json!({ "value": figure.value });
@@ -98,7 +132,7 @@ fn bencher(entry: &Entry) -> String {
             metric["lower_value"] = low.into();
             metric["upper_value"] = high.into();
         }
-        (full_name(entry, cell, figure), json!({ measure: metric }))
+        (full_name(entry, cell, figure), wrap(json!({ measure: metric })))
     };
     pretty(&Value::Object(figures(entry).map(benchmark).collect::<Map<_, _>>()))
 }

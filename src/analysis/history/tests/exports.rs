@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::entry;
 use crate::analysis::history::entry::Entry;
-use crate::analysis::history::export::Format;
+use crate::analysis::history::export::{Export, Format};
 
 fn two_runs() -> [Entry; 2] {
     [entry(0, 100.0), entry(1, 120.0)]
@@ -74,6 +74,22 @@ fn bencher_metric_format() {
     assert_eq!(rate["value"], 2_000.0);
 }
 
+/// Bencher's JSON Schema `v1/bmf.json`: each benchmark is an array of objects with `measures`
+/// (required) and `parameters`, and each measure maps the names of metrics to numbers.
+#[test]
+fn bencher_metric_format_version_1_has_the_benchmarks_of_version_0_in_arrays() {
+    let [old, new] = [Export::Released(Format::Bencher), Export::BencherV1].map(|format| {
+        serde_json::from_str::<Map<String, Value>>(&format.write(&two_runs())).unwrap()
+    });
+    assert!(new.len() == 4 && old.keys().eq(new.keys()));
+    for (name, variants) in &new {
+        let [variant] = &variants.as_array().expect("an array")[..] else { panic!("{variants}") };
+        assert_eq!(object(variant, &["parameters", "measures"])["measures"], old[name]);
+    }
+    let p50 = &new["nightly / acks=all \"fsync\" / acknowledged p50"][0];
+    assert_eq!(p50["measures"]["latency"]["value"], 120_000.0);
+}
+
 /// Prometheus documentation, "Exposition formats", text format 0.0.4: `# HELP` and `# TYPE` once per
 /// metric and before its samples, which stand in one group; label values escape backslash, double
 /// quote and line feed; each name with its labels once; the last line ends with a line feed.
@@ -138,7 +154,7 @@ fn csv() {
 
 #[test]
 fn nothing_is_written_for_no_run() {
-    assert!(Format::ALL.into_iter().all(|format| format.write(&[]).is_empty()));
+    assert!(Export::all().all(|format| format.write(&[]).is_empty()));
 }
 
 #[test]
