@@ -3,13 +3,14 @@
 //!
 //! Reading order: [`entry`] (what is kept of a run), [`file`](mod@file) (one line of JSON a run),
 //! [`series`] (a history as series), [`changes`] (steps and drifts), `gate`, `level` and `baseline`
-//! (a new run against the accepted level), [`text`], [`page`] and [`export`] (output). Reads no result
-//! folder and starts no run.
+//! (a new run against the accepted level), `events` (the changes of all series, grouped by cause),
+//! [`text`], [`page`] and [`export`] (output). Reads no result folder and starts no run.
 
 mod baseline;
 pub mod changes;
 pub mod entry;
 mod environment;
+mod events;
 pub mod export;
 pub mod file;
 pub(crate) mod gate;
@@ -23,6 +24,8 @@ pub(crate) mod run;
 mod segments;
 pub mod series;
 pub mod text;
+mod timeline;
+mod titles;
 pub(crate) mod trend;
 
 #[cfg(test)]

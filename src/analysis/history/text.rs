@@ -1,136 +1,231 @@
-//! A history as text for the terminal.
-
-use std::collections::BTreeSet;
+//! A history's events in words, for the terminal and the top of the page.
 
 use crate::analysis::report::document::{self, Block, UNLIMITED};
 use crate::analysis::report::numbers;
 use crate::kafka::types::cold::ColdSort;
 
 use super::changes::RUNS_MIN;
-use super::series::{MethodChange, Series, Step};
-use super::trend::{Drift, EnvironmentChange, StepRange, Trend};
+use super::events::{Event, Finding, Kind, Movement, Overview};
+use super::series::{Series, Step};
+use super::titles;
+use super::trend::{StepRange, Trend};
 
 /// Digits of a commit id that are shown.
 const COMMIT_WIDTH: usize = 12;
 /// Digits of a full commit id, at least.
 const COMMIT_ID_DIGITS: usize = 40;
+/// The most metrics and cells that an event's line names. Its details have all of them.
+const METRICS_NAMED_MAX: usize = 6;
+const CELLS_NAMED_MAX: usize = 3;
 
 /// The series with their changes, lines ended with `\n`.
 pub fn render(workload: &str, series: &[Series]) -> String {
-    render_trends(workload, &Vec::from_iter(series.iter().cloned().map(Trend::from)))
+    let trends: Vec<Trend> = series.iter().cloned().map(Trend::from).collect();
+    render_trends(workload, &trends)
 }
 
 /// As [`render`], with drifts and changes of environment.
 pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
-    document::text(&[summary(workload, trends)], UNLIMITED)
+    let overview = Overview::of(trends);
+    let mut summary = vec![Block::Paragraph(format!("{workload}: {}", headline(&overview)))];
+    let mut details = Vec::new();
+    for (number, event) in overview.newest_first() {
+        let line =
+            vec![format!("{number}. {}: {}", when(&overview, event), what(&overview, event))];
+        summary.push(if event.is_worse() { Block::Warnings(line) } else { Block::List(line) });
+        let rows = Block::List(detail_lines(&overview, event));
+        details.push(Block::section(format!("Change {number}"), vec![rows]));
+    }
+    summary.extend(scope(trends).into_iter().map(Block::Paragraph));
+    details.insert(0, Block::group(summary));
+    document::text(&details, UNLIMITED)
 }
 
-/// What changed, for the terminal and the top of the page.
-pub(super) fn summary(workload: &str, trends: &[Trend]) -> Block {
+/// `2 changes in 36 series of up to 14 runs`
+pub(super) fn headline(overview: &Overview<'_>) -> String {
+    let trends = overview.trends;
     let runs = trends.iter().map(|trend| trend.series.points.len()).max().unwrap_or(0);
-    let mut blocks =
-        vec![Block::Paragraph(format!("{workload}: {} series, up to {runs} runs", trends.len()))];
-    for trend in trends {
-        let Series { cell, figure, machine_name, .. } = &trend.series;
-        blocks.push(Block::section(format!("{cell}: {figure} ({machine_name})"), findings(trend)));
+    let history = format!("{} series of up to {}", trends.len(), counted(runs, "run"));
+    match overview.events.len() {
+        0 if runs < RUNS_MIN => history,
+        0 => format!("no change in {history}"),
+        events => format!("{} in {history}", counted(events, "change")),
     }
-    blocks.extend(marks(trends).into_iter().map(Block::Paragraph));
+}
+
+/// Says which series were searched in vain or not at all, and where they were measured.
+pub(super) fn scope(trends: &[Trend]) -> Vec<String> {
     let (long, short): (Vec<&Trend>, Vec<&Trend>) =
         trends.iter().partition(|trend| trend.series.is_long_enough());
     let steady = long.iter().filter(|trend| trend.is_steady()).count();
+    let mut lines = Vec::new();
     if !long.is_empty() {
-        blocks.push(Block::Paragraph(format!("{steady} series without a step or drift")));
+        lines.push(format!("{steady} series without a step or drift"));
     }
     if !short.is_empty() {
-        let text = format!("{} series too short: detection needs {RUNS_MIN} runs", short.len());
-        blocks.push(Block::Paragraph(text));
+        lines.push(format!("{} series too short: detection needs {RUNS_MIN} runs", short.len()));
     }
-    Block::group(blocks)
+    match &titles::machines(trends)[..] {
+        [only] => lines.push(format!("Measured on {only}")),
+        several => lines.extend(
+            (1..).zip(several).map(|(number, machine)| format!("Machine {number}: {machine}")),
+        ),
+    }
+    lines
 }
 
-/// Steps and drifts in order of time. Those for the worse are warnings.
-fn findings(trend: &Trend) -> Vec<Block> {
-    let series = &trend.series;
-    let steps = series.steps.iter().zip(&trend.step_ranges);
-    let steps = steps.map(|(step, range)| (step.at, step.is_worse, ranged(series, step, range)));
-    let drifts = trend.drifts.iter().map(|it| (it.first, it.is_worse, drift(series, it)));
-    let of_environment = trend.environment_changes.iter().filter_map(|change| {
-        let step = change.step.as_ref()?;
-        let size = size(series, step.is_worse, step.before, step.after);
-        Some((step.at, step.is_worse, format!("{size}, at a {}", environment(series, change))))
-    });
-    let mut all = Vec::from_iter(steps.chain(of_environment).chain(drifts));
-    all.cold_sort_by_key(|(at, ..)| *at);
-    let block = |(_, is_worse, words)| match is_worse {
-        true => Block::Warnings(vec![words]),
-        false => Block::List(vec![words]),
+/// Says where an event lies: a range of commits for a step, and dates for anything else.
+pub(super) fn when(overview: &Overview<'_>, event: &Event<'_>) -> String {
+    let first = &event.findings[0];
+    let day = |slot: usize| date(&overview.timeline.slots[slot].started_at);
+    match first.kind {
+        Kind::Step(step, range) => format!("{} on {}", commits(step, range), day(first.slot)),
+        Kind::Drift(_) => {
+            let slots = || event.findings.iter().map(|finding| &finding.slots);
+            let start = slots().map(|slots| *slots.start()).min().unwrap_or(first.slot);
+            let end = slots().map(|slots| *slots.end()).max().unwrap_or(first.slot);
+            format!("drift from {} to {}", day(start), day(end))
+        }
+        Kind::Environment(what, _) => {
+            format!("change of environment ({what}) on {}", day(first.slot))
+        }
+        Kind::Method(..) => {
+            let commit = commit(&overview.timeline.slots[first.slot].commit);
+            format!("change of method at {commit} on {}", day(first.slot))
+        }
+    }
+}
+
+/// `worse by 48 to 55 % in acknowledged p50, consumed p50 of acks=all fsync`
+pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
+    let in_direction = |is_worse: bool| {
+        let (mut findings, percents): (Vec<&Finding<'_>>, Vec<f64>) = (event.movements())
+            .filter(|(_, movement)| movement.is_worse == is_worse)
+            .map(|(finding, movement)| (finding, movement.percent().round()))
+            .unzip();
+        let least = percents.iter().copied().reduce(f64::min)?;
+        let most = percents.iter().copied().fold(least, f64::max);
+        let size = if least < most { format!("{least} to {most}") } else { least.to_string() };
+        findings.cold_sort_by_key(|finding| finding.series);
+        let metrics = findings.iter().map(|finding| &overview.trends[finding.series].series.figure);
+        let cells = findings.iter().map(|finding| &overview.titles[finding.series].whole);
+        Some(format!(
+            "{} by {size} % in {} of {}",
+            direction(is_worse),
+            listed(metrics, METRICS_NAMED_MAX, "metric"),
+            listed(cells, CELLS_NAMED_MAX, "cell")
+        ))
     };
-    all.into_iter().map(block).collect()
+    let mut parts: Vec<String> = [true, false].into_iter().filter_map(in_direction).collect();
+    parts.extend(event.findings.iter().find_map(stolen_time));
+    match event.findings[0].kind {
+        Kind::Method(..) => {
+            let cells = event.findings.iter().map(|finding| &overview.titles[finding.series].whole);
+            let cells = listed(cells, CELLS_NAMED_MAX, "cell");
+            format!("runs of {cells} are not compared across it")
+        }
+        _ if parts.is_empty() => "no step was found".to_owned(),
+        _ => parts.join("; "),
+    }
 }
 
-/// Each change of method or environment once.
-fn marks(trends: &[Trend]) -> BTreeSet<String> {
-    let mut marks = BTreeSet::new();
-    for Trend { series, environment_changes, .. } in trends {
-        let methods = series.method_changes.iter();
-        marks.extend(methods.map(|it| format!("{}: {}", series.cell, method_change(series, it))));
-        marks.extend(environment_changes.iter().map(|change| environment(series, change)));
+/// Gives a line to each series that moved, or to each cell whose method changed.
+pub(super) fn detail_lines(overview: &Overview<'_>, event: &Event<'_>) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (finding, movement) in in_order_of_series(event) {
+        let series = &overview.trends[finding.series].series;
+        let (cell, size) = (&overview.titles[finding.series].whole, size(series, movement));
+        let position = position(overview, finding).map(|words| format!(", {words}"));
+        lines.push(format!("{cell}: {} {size}{}", series.figure, position.unwrap_or_default()));
     }
-    marks
+    for finding in &event.findings {
+        let Kind::Method(before, after) = finding.kind else { continue };
+        let cell = &overview.titles[finding.series].whole;
+        let line = format!("{cell}: change of method ({before} -> {after})");
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    lines
+}
+
+fn in_order_of_series<'a>(event: &'a Event<'a>) -> Vec<(&'a Finding<'a>, Movement)> {
+    let mut movements: Vec<_> = event.movements().collect();
+    movements.cold_sort_by_key(|(finding, _)| finding.series);
+    movements
+}
+
+/// Says where a step or a drift lies, judged by its own series alone.
+fn position(overview: &Overview<'_>, finding: &Finding<'_>) -> Option<String> {
+    match finding.kind {
+        Kind::Step(step, range) => {
+            let stolen = stolen_time(finding).map(|words| format!(", {words}"));
+            Some(commits(step, range) + &stolen.unwrap_or_default())
+        }
+        Kind::Drift(drift) => {
+            let points = &overview.trends[finding.series].series.points;
+            let [from, to] = [drift.first, drift.last].map(|at| date(&points[at].started_at));
+            Some(format!("over {} runs from {from} to {to}", drift.last - drift.first + 1))
+        }
+        Kind::Environment(..) | Kind::Method(..) => None,
+    }
+}
+
+fn stolen_time(finding: &Finding<'_>) -> Option<String> {
+    let Kind::Step(_, range) = finding.kind else { return None };
+    range.steal.map(|steal| format!("but {steal}"))
+}
+
+/// Names all commits that may have caused a step.
+fn commits(step: &Step, range: &StepRange) -> String {
+    let (from, to) = (commit(&range.last_before), commit(&range.first_after));
+    match range.latest - range.earliest + 1 {
+        _ if range.last_before == range.first_after => format!("at the unchanged commit {to}"),
+        1 => format!("between {from} and {to}"),
+        runs => format!(
+            "between {from} and {to} ({runs} candidate runs, most likely {})",
+            commit(&step.first_after)
+        ),
+    }
+}
+
+/// Joins the distinct `names`, and counts those beyond `most` if they are several.
+fn listed<'a>(names: impl Iterator<Item = &'a String>, most: usize, noun: &str) -> String {
+    let mut distinct: Vec<&str> = Vec::new();
+    for name in names {
+        if !distinct.contains(&name.as_str()) {
+            distinct.push(name);
+        }
+    }
+    match distinct.len().saturating_sub(most) {
+        0 | 1 => distinct.join(", "),
+        more => format!("{} and {more} more {noun}s", distinct[..most].join(", ")),
+    }
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// `worse by 15 %: 66.4 us -> 76.1 us, between 1f3a… and 9c2b…`
 pub fn described(series: &Series, step: &Step) -> String {
-    let size = size(series, step.is_worse, step.before, step.after);
+    let size =
+        size(series, Movement { before: step.before, after: step.after, is_worse: step.is_worse });
     format!("{size}, between {} and {}", commit(&step.last_before), commit(&step.first_after))
 }
 
-/// As [`described`], over all commits that may have caused the step.
-pub(super) fn ranged(series: &Series, step: &Step, range: &StepRange) -> String {
-    let steal = range.steal.map(|steal| format!(", but {steal}")).unwrap_or_default();
-    if range.earliest == range.latest {
-        return described(series, step) + &steal;
-    }
+fn size(series: &Series, movement: Movement) -> String {
     format!(
-        "{}, between {} and {} ({} candidate runs, most likely {}){steal}",
-        size(series, step.is_worse, step.before, step.after),
-        commit(&range.last_before),
-        commit(&range.first_after),
-        range.latest - range.earliest + 1,
-        commit(&step.first_after)
+        "{} by {} %: {} -> {}",
+        direction(movement.is_worse),
+        movement.percent().round(),
+        value(series, movement.before),
+        value(series, movement.after)
     )
 }
 
-fn drift(series: &Series, drift: &Drift) -> String {
-    format!(
-        "drift, {} over {} runs from {} to {}",
-        size(series, drift.is_worse, drift.before, drift.after),
-        drift.last - drift.first + 1,
-        date(&series.points[drift.first].started_at),
-        date(&series.points[drift.last].started_at)
-    )
-}
-
-fn size(series: &Series, is_worse: bool, before: f64, after: f64) -> String {
-    format!(
-        "{} by {:.0} %: {} -> {}",
-        if is_worse { "worse" } else { "better" },
-        100.0 * (after / before - 1.0).abs(),
-        value(series, before),
-        value(series, after)
-    )
-}
-
-/// `change of method (segments, zero-fill -> segments, fallocate) at 9c2b…`
-pub(super) fn method_change(series: &Series, change: &MethodChange) -> String {
-    let first = commit(&series.points[change.at].commit);
-    format!("change of method ({} -> {}) at {first}", change.before, change.after)
-}
-
-/// `change of environment (kernel.release 6.1 -> 6.12) on 2026-03-01`
-pub(super) fn environment(series: &Series, change: &EnvironmentChange) -> String {
-    let day = date(&series.points[change.at].started_at);
-    format!("change of environment ({}) on {day}", change.what)
+fn direction(is_worse: bool) -> &'static str {
+    if is_worse { "worse" } else { "better" }
 }
 
 /// A figure of `series` with its unit.

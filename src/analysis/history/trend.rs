@@ -1,9 +1,12 @@
 //! A series with everything that was found in it: steps, drifts and changes of environment.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use crate::analysis::compare::steal::Rise;
 use crate::analysis::statistics::median::median;
+use crate::runtime::measure::machine::Facts;
 
 use super::changes::{self, Change, SEGMENT_MIN, Stretch};
 use super::environment;
@@ -21,6 +24,12 @@ pub(crate) struct Trend {
     pub(super) environment_changes: Vec<EnvironmentChange>,
     #[serde(skip)]
     pub(super) stretches: Vec<Stretch>,
+    /// The workload's settings in the latest run, without those that changed within the series.
+    #[serde(skip)]
+    pub(super) settings: BTreeMap<String, String>,
+    /// The machine's facts in the latest run.
+    #[serde(skip)]
+    pub(super) machine_facts: Facts,
 }
 
 /// Where a step lies, with 95 % confidence.
@@ -67,6 +76,8 @@ impl From<Series> for Trend {
             drifts: Vec::new(),
             environment_changes: Vec::new(),
             stretches: Vec::new(),
+            settings: BTreeMap::new(),
+            machine_facts: Facts::new(),
         }
     }
 }
@@ -80,6 +91,13 @@ pub(crate) fn of(runs: &[Run], same_within: f64) -> Vec<Trend> {
             marks.map(|(at, what)| EnvironmentChange { at, what, step: None }).collect();
         trend.analyse(same_within);
         trend.mark_steal(&runs);
+        if let Some((first, last)) = runs.first().zip(runs.last()) {
+            trend.machine_facts.clone_from(&last.machine_facts);
+            trend.settings.clone_from(&last.workload_settings);
+            trend.settings.retain(|key, value| {
+                first.workload_settings.get(key).is_none_or(|earlier| earlier == value)
+            });
+        }
         trend
     };
     series::collect(runs).into_iter().map(analysed).collect()

@@ -117,7 +117,7 @@ fn a_history_is_told_as_series_with_what_changed() {
     assert!(page.contains("acks=all &quot;fsync&quot;"), "names are escaped");
     assert!(page.contains("worse by 50 %"));
     assert!(page.contains("prefers-color-scheme: dark"));
-    assert_eq!(page.matches("h0").count(), 3 * 20, "a dot is a path of no length");
+    assert_eq!(page.matches("<circle").count(), 3 * 20);
     for outside in ["http:", "https:", "<script", "src=", "url("] {
         assert!(!page.contains(outside), "the page fetches nothing, but has {outside}");
     }

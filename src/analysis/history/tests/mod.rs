@@ -4,6 +4,7 @@ mod exports;
 mod files;
 mod gate;
 mod machines;
+mod page;
 mod properties;
 mod steal;
 mod trends;

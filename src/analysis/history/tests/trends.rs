@@ -29,8 +29,8 @@ fn a_new_kernel_firmware_or_mount_option_is_marked_and_takes_the_blame() {
         assert_eq!((trends.len(), trends[0].series.points.len()), (3, 20), "{key}");
         assert!(trends[0].series.steps.is_empty(), "{key}");
         let text = text::render_trends("nightly", &trends);
-        let line = format!("us, at a change of environment ({key} old -> <new>) on 2026-01-13");
-        assert!(text.contains("worse by 50 %") && text.contains(&line), "{text}");
+        let line = format!("change of environment ({key} old -> <new>) on 2026-01-13: worse by");
+        assert!(text.contains("worse by 50 %") && text.matches(&line).count() == 1, "{text}");
         let page = page::render_trends("nightly", &trends);
         assert_eq!(page.matches("class=\"mark\"").count(), 3);
         assert!(!page.contains("<new>"));
@@ -54,10 +54,13 @@ fn a_drift_names_no_commit_and_the_axes_have_dates_commits_and_round_values() {
     runs[19].entry.commit = "<last>".to_owned();
     let trends = trend::of(&runs, 0.03);
     let text = text::render_trends("nightly", &trends);
-    assert!(text.contains("drift, worse by") && !text.contains("between"), "{text}");
+    assert!(text.contains("drift from 2026-01-01 to 2026-01-20: worse by"), "{text}");
+    assert!(!text.contains("between"), "{text}");
     assert!(text.contains("over 20 runs from 2026-01-01 to 2026-01-20"), "{text}");
     let page = page::render_trends("nightly", &trends);
-    for label in ["2026-01-01", "2026-01-20", "&lt;last&gt;", "50.0 us", "150 us", "1500"] {
+    for label in
+        ["commits from 2026-01-01 to 2026-01-20", "&lt;last&gt;", "50.0 us", "150 us", "1500"]
+    {
         assert!(page.contains(&format!(">{label}</")), "{label}");
     }
 }

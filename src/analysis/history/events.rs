@@ -1,0 +1,165 @@
+//! Groups what was found in the single series into events: one change of the code, the environment
+//! or the method, with all the metrics that it moved.
+
+use std::cmp::Reverse;
+use std::ops::RangeInclusive;
+
+use crate::kafka::types::cold::ColdSort;
+
+use super::series::Step;
+use super::timeline::Timeline;
+use super::titles::{self, Title};
+use super::trend::{Drift, StepRange, Trend};
+
+/// The series of a history with their common axis, their titles and their events.
+pub(super) struct Overview<'a> {
+    pub(super) trends: &'a [Trend],
+    pub(super) timeline: Timeline<'a>,
+    /// One for each series.
+    pub(super) titles: Vec<Title>,
+    /// Oldest first. An event's number is its index plus one.
+    pub(super) events: Vec<Event<'a>>,
+}
+
+/// Findings of one kind that can have one cause.
+pub(super) struct Event<'a> {
+    /// Never empty. Of steps, the first is the one whose position is known best.
+    pub(super) findings: Vec<Finding<'a>>,
+}
+
+/// A change in one series.
+pub(super) struct Finding<'a> {
+    /// The index of the series.
+    pub(super) series: usize,
+    /// The slots of the timeline in which the change may lie, or over which a drift extends.
+    pub(super) slots: RangeInclusive<usize>,
+    /// The most likely slot, or the first of a drift.
+    pub(super) slot: usize,
+    pub(super) kind: Kind<'a>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Kind<'a> {
+    Step(&'a Step, &'a StepRange),
+    Drift(&'a Drift),
+    /// What changed, and the step that coincides with it.
+    Environment(&'a str, Option<&'a Step>),
+    /// The old method and the new one.
+    Method(&'a str, &'a str),
+}
+
+/// How a metric moved.
+#[derive(Clone, Copy)]
+pub(super) struct Movement {
+    pub(super) before: f64,
+    pub(super) after: f64,
+    pub(super) is_worse: bool,
+}
+
+impl<'a> Overview<'a> {
+    pub(super) fn of(trends: &'a [Trend]) -> Overview<'a> {
+        let timeline = Timeline::of(trends);
+        let mut ungrouped: Vec<Finding<'a>> = (trends.iter().zip(&timeline.slots_of).enumerate())
+            .flat_map(|(series, (trend, slots))| findings(series, trend, slots))
+            .collect();
+        let mut events = Vec::new();
+        while let Some(event) = take_largest_event(&mut ungrouped) {
+            events.push(event);
+        }
+        events.cold_sort_by_key(|event| event.findings[0].slot);
+        Overview { trends, timeline, titles: titles::of(trends), events }
+    }
+
+    /// Yields the events with their numbers, newest first.
+    pub(super) fn newest_first(&self) -> impl Iterator<Item = (usize, &Event<'a>)> {
+        self.events.iter().enumerate().rev().map(|(index, event)| (index + 1, event))
+    }
+}
+
+impl<'a> Event<'a> {
+    /// Yields the findings in which a metric moved.
+    pub(super) fn movements(&self) -> impl Iterator<Item = (&Finding<'a>, Movement)> {
+        self.findings.iter().filter_map(|finding| Some((finding, finding.movement()?)))
+    }
+
+    pub(super) fn is_worse(&self) -> bool {
+        self.movements().any(|(_, movement)| movement.is_worse)
+    }
+}
+
+impl Finding<'_> {
+    fn movement(&self) -> Option<Movement> {
+        match self.kind {
+            Kind::Step(&Step { before, after, is_worse, .. }, _)
+            | Kind::Environment(_, Some(&Step { before, after, is_worse, .. }))
+            | Kind::Drift(&Drift { before, after, is_worse, .. }) => {
+                Some(Movement { before, after, is_worse })
+            }
+            Kind::Environment(_, None) | Kind::Method(..) => None,
+        }
+    }
+
+    /// Whether this finding can have the cause of `other`, if that lies in its most likely slot.
+    fn fits(&self, other: &Finding<'_>) -> bool {
+        match (self.kind, other.kind) {
+            (Kind::Step(..), Kind::Step(..)) | (Kind::Method(..), Kind::Method(..)) => {
+                self.slots.contains(&other.slot)
+            }
+            (Kind::Drift(_), Kind::Drift(_)) => {
+                self.slots.contains(&other.slots.start().midpoint(*other.slots.end()))
+            }
+            (Kind::Environment(what, _), Kind::Environment(other_what, _)) => {
+                self.slots.contains(&other.slot) && what == other_what
+            }
+            _ => false,
+        }
+    }
+
+    fn width(&self) -> usize {
+        self.slots.end() - self.slots.start()
+    }
+}
+
+impl Movement {
+    pub(super) fn percent(&self) -> f64 {
+        100.0 * (self.after / self.before - 1.0).abs()
+    }
+}
+
+/// Lists the changes of one series, whose points lie in `slots`.
+fn findings<'a>(series: usize, trend: &'a Trend, slots: &[usize]) -> Vec<Finding<'a>> {
+    // A series may skip slots, and a change that its point `at` shows may lie in any of those.
+    let after_point_before = |at: usize| at.checked_sub(1).map_or(0, |before| slots[before] + 1);
+    let finding = |first: usize, at: usize, last: usize, kind| {
+        let (slot, last) = (*slots.get(at)?, *slots.get(last)?);
+        Some(Finding { series, slots: first.min(slot)..=last.max(slot), slot, kind })
+    };
+    let instant = |at: usize, kind| finding(after_point_before(at.min(slots.len())), at, at, kind);
+    let steps = trend.series.steps.iter().zip(&trend.step_ranges).map(|(step, range)| {
+        let first = after_point_before(range.earliest.min(slots.len()));
+        finding(first, step.at, range.latest, Kind::Step(step, range))
+    });
+    let drifts = (trend.drifts.iter())
+        .map(|drift| finding(slots[drift.first], drift.first, drift.last, Kind::Drift(drift)));
+    let environments = (trend.environment_changes.iter())
+        .map(|change| instant(change.at, Kind::Environment(&change.what, change.step.as_ref())));
+    let methods = (trend.series.method_changes.iter())
+        .map(|change| instant(change.at, Kind::Method(&change.before, &change.after)));
+    steps.chain(drifts).chain(environments).chain(methods).flatten().collect()
+}
+
+/// Removes the largest group of findings that fit one of them. Of equally large groups, it takes the
+/// one around the most precise finding.
+fn take_largest_event<'a>(ungrouped: &mut Vec<Finding<'a>>) -> Option<Event<'a>> {
+    let centre = (0..ungrouped.len()).min_by_key(|&index| {
+        let centre = &ungrouped[index];
+        (Reverse(ungrouped.iter().filter(|finding| finding.fits(centre)).count()), centre.width())
+    })?;
+    let centre = ungrouped.remove(centre);
+    let (mut findings, others): (Vec<_>, Vec<_>) =
+        std::mem::take(ungrouped).into_iter().partition(|finding| finding.fits(&centre));
+    *ungrouped = others;
+    findings.insert(0, centre);
+    findings.cold_sort_by_key(Finding::width);
+    Some(Event { findings })
+}

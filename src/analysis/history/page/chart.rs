@@ -1,0 +1,239 @@
+//! The chart of one metric over time. Unlike a report's chart, it draws each point as an element of
+//! its own, so that the browser can show the point's title on hover.
+
+use askama::Template;
+
+use crate::analysis::history::events::{Kind, Overview};
+use crate::analysis::history::series::Series;
+use crate::analysis::history::text;
+use crate::analysis::history::titles::MODES;
+use crate::analysis::report::html::chart::{
+    LinearScale, LogScale, Mark, Tick, path, percent, stagger,
+};
+use crate::analysis::report::numbers;
+use crate::kafka::types::cold::ColdSort;
+
+/// The most commits that label the axis. So many slanted labels fit on a phone.
+const LABELS_MAX: usize = 14;
+/// The digits of a commit id on the axis, as git abbreviates it.
+const ID_DIGITS: usize = 7;
+/// Any other label keeps this many of its last characters.
+const LABEL_CHARACTERS_MAX: usize = 12;
+/// With more runs than this, dots are small and have no confidence intervals, which would hide them.
+const SPARSE_RUNS_MAX: usize = 100;
+/// Values that span more than this ratio get a logarithmic axis, on which the lowest stay readable.
+const LINEAR_RATIO_MAX: f64 = 10.0;
+/// The distance between the dots of one run's durability modes, as a fraction of a run's width. It
+/// keeps equal values from hiding each other.
+const MODES_APART: f64 = 0.14;
+
+#[derive(Template)]
+#[template(path = "trend.html")]
+struct Chart<'a> {
+    title: &'a str,
+    description: String,
+    y_title: String,
+    x_title: String,
+    y_ticks: Vec<Tick>,
+    x_ticks: Vec<Tick>,
+    /// SVG path data.
+    grid: String,
+    curves: Vec<Curve<'a>>,
+    /// Each is labelled with the number of its event.
+    marks: Vec<Mark>,
+    is_dense: bool,
+}
+
+/// One series in a chart.
+struct Curve<'a> {
+    name: &'a str,
+    /// The CSS class of its colour.
+    class: String,
+    dots: Vec<Dot>,
+    /// SVG path data of the confidence intervals.
+    intervals: String,
+    /// SVG path data of the baselines and drifts.
+    fitted: String,
+}
+
+struct Dot {
+    /// Percentages of the plot, from its left and its top.
+    x: String,
+    y: String,
+    hover: String,
+}
+
+enum Scale {
+    /// It starts at zero, so that half the latency is half the height.
+    Linear(LinearScale),
+    Logarithmic(LogScale),
+}
+
+/// Draws the series of `metric`, of which none is empty, over the slots of `axis`.
+pub(super) fn render(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) -> String {
+    let first = &overview.trends[metric[0]].series;
+    let points = metric.iter().flat_map(|&series| &overview.trends[series].series.points);
+    let scale = Scale::of(&points.map(|point| point.value).collect::<Vec<_>>());
+    let is_dense = axis.len() > SPARSE_RUNS_MAX;
+    let curve = |(rank, &series): (usize, &usize)| {
+        let shift = MODES_APART * (rank as f64 - (metric.len() - 1) as f64 / 2.0);
+        let x = |&slot: &usize| left_edge(axis, slot) + (0.5 + shift) / axis.len() as f64;
+        let xs: Vec<f64> = overview.timeline.slots_of[series].iter().map(x).collect();
+        curve(overview, series, &xs, &scale, is_dense)
+    };
+    let (x_ticks, y_ticks) = (commit_ticks(overview, axis), scale.ticks(first));
+    let columns = x_ticks.iter().map(|tick| [Some((tick.at, 0.0)), Some((tick.at, 1.0)), None]);
+    let rows =
+        y_ticks.iter().map(|tick| 1.0 - tick.at).map(|y| [Some((0.0, y)), Some((1.0, y)), None]);
+    let [from, to] = [axis[0], axis[axis.len() - 1]]
+        .map(|slot| text::date(&overview.timeline.slots[slot].started_at));
+    let unit = if first.bigger_is_better { "records/s" } else { "latency" };
+    let chart = Chart {
+        title: &first.figure,
+        description: format!("{}, {}", overview.titles[metric[0]].without_mode, first.figure),
+        y_title: match scale {
+            Scale::Linear(_) => unit.to_owned(),
+            Scale::Logarithmic(_) => format!("{unit}, logarithmic"),
+        },
+        x_title: format!("commits from {from} to {to}"),
+        grid: path(columns.chain(rows).flatten()),
+        y_ticks,
+        x_ticks,
+        curves: metric.iter().enumerate().map(curve).collect(),
+        marks: marks(overview, metric, axis),
+        is_dense,
+    };
+    chart.to_string()
+}
+
+/// The name of a series within its chart: its durability mode, or else its cell.
+pub(super) fn name<'a>(overview: &Overview<'a>, series: usize) -> &'a str {
+    let cell = overview.trends[series].series.cell.as_str();
+    overview.titles[series].mode.map_or(cell, |mode| MODES[mode])
+}
+
+/// Draws a series whose points lie at the fractions `xs` of the plot's width.
+fn curve<'a>(
+    overview: &Overview<'a>,
+    series: usize,
+    xs: &[f64],
+    scale: &Scale,
+    is_dense: bool,
+) -> Curve<'a> {
+    let (trend, name) = (&overview.trends[series], name(overview, series));
+    let stroke = |first: usize, last: usize, (from, to): (f64, f64)| {
+        [Some((xs[first], scale.height(from))), Some((xs[last], scale.height(to))), None]
+    };
+    let points = || trend.series.points.iter().enumerate();
+    let dots = points().map(|(index, point)| Dot {
+        x: percent(xs[index]),
+        y: percent(1.0 - scale.height(point.value)),
+        hover: format!(
+            "{name}: {}\n{}\n{}",
+            text::value(&trend.series, point.value),
+            text::commit(&point.commit),
+            point.started_at
+        ),
+    });
+    let intervals = points()
+        .filter(|_| !is_dense)
+        .filter_map(|(index, point)| Some(stroke(index, index, point.interval?)));
+    let fitted = (trend.stretches.iter())
+        .map(|stretch| stroke(stretch.runs.start, stretch.runs.end - 1, stretch.ends));
+    Curve {
+        name,
+        class: format!("m{}", overview.titles[series].mode.unwrap_or(0)),
+        dots: dots.collect(),
+        intervals: path(intervals.flatten()),
+        fitted: path(fitted.flatten()),
+    }
+}
+
+/// Where `slot`, or the next slot that `axis` has, begins, as a fraction of the plot's width.
+fn left_edge(axis: &[usize], slot: usize) -> f64 {
+    axis.partition_point(|&earlier| earlier < slot) as f64 / axis.len() as f64
+}
+
+/// Labels the newest run and evenly spaced earlier ones.
+fn commit_ticks(overview: &Overview<'_>, axis: &[usize]) -> Vec<Tick> {
+    let labelled = axis.iter().enumerate().rev().step_by(axis.len().div_ceil(LABELS_MAX));
+    let tick = |(index, &slot): (usize, &usize)| Tick {
+        at: (index as f64 + 0.5) / axis.len() as f64,
+        label: abbreviated(&overview.timeline.slots[slot].commit),
+    };
+    labelled.map(tick).collect()
+}
+
+fn abbreviated(commit: &str) -> String {
+    if text::commit(commit) != commit {
+        return commit[..ID_DIGITS].to_owned();
+    }
+    match commit.chars().count().saturating_sub(LABEL_CHARACTERS_MAX) {
+        0 => commit.to_owned(),
+        excess => ['…'].into_iter().chain(commit.chars().skip(excess + 1)).collect(),
+    }
+}
+
+/// Marks each event that concerns a series of `metric` once, where that event's best finding is.
+fn marks(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) -> Vec<Mark> {
+    let marks = overview.newest_first().filter_map(|(number, event)| {
+        let finding = event.findings.iter().find(|finding| metric.contains(&finding.series))?;
+        let (first, last) = match finding.kind {
+            Kind::Step(..) => (*finding.slots.start(), *finding.slots.end()),
+            _ => (finding.slot, finding.slot),
+        };
+        let (from, to) = (left_edge(axis, first), left_edge(axis, last));
+        Some(Mark { from, to, label: number.to_string(), level: 0 })
+    });
+    let mut marks: Vec<Mark> = marks.collect();
+    marks.cold_sort_by(|a, b| a.from.total_cmp(&b.from));
+    stagger(&mut marks);
+    marks
+}
+
+impl Chart<'_> {
+    fn percent(&self, fraction: &f64) -> String {
+        percent(*fraction)
+    }
+
+    fn width(&self, mark: &Mark) -> String {
+        percent(mark.to - mark.from)
+    }
+}
+
+impl Scale {
+    fn of(values: &[f64]) -> Scale {
+        let highest = values.iter().copied().fold(0.0, f64::max);
+        let lowest = values.iter().copied().fold(highest, f64::min);
+        // Zero has no place on a logarithmic axis.
+        let is_wide = lowest > 0.0 && highest > LINEAR_RATIO_MAX * lowest;
+        match LogScale::of([lowest, highest]).filter(|_| is_wide && highest < u64::MAX as f64) {
+            Some(scale) => Scale::Logarithmic(scale),
+            // From 6 on, ticks are whole numbers.
+            None => Scale::Linear(LinearScale { high: (1.1 * highest).max(6.0) }),
+        }
+    }
+
+    /// The height of `value` as a fraction of the plot's.
+    fn height(&self, value: f64) -> f64 {
+        match self {
+            Scale::Linear(scale) => scale.share(value),
+            Scale::Logarithmic(scale) => scale.share(value),
+        }
+    }
+
+    /// The ticks, placed from the top.
+    fn ticks(&self, series: &Series) -> Vec<Tick> {
+        let label = |value: f64| match series.bigger_is_better {
+            true => numbers::count(value),
+            false => numbers::latency(value.round() as u64),
+        };
+        match self {
+            Scale::Linear(scale) => {
+                let from_bottom = scale.x_ticks(label).into_iter();
+                from_bottom.map(|tick| Tick { at: 1.0 - tick.at, ..tick }).collect()
+            }
+            Scale::Logarithmic(scale) => scale.y_ticks(label),
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! A history as one HTML file, without a script or a request to the network. It opens with a line
+//! for each event, and then has a chart for each metric with a colour for each durability mode.
+
+mod chart;
+
+use std::cmp::Reverse;
+
+use crate::analysis::report::document::{self, Block, Fold, Section, Table};
+use crate::kafka::types::cold::ColdSort;
+
+use super::events::{Event, Overview};
+use super::series::Series;
+use super::text;
+use super::trend::Trend;
+
+/// How many of the latest runs the table below a chart has. `--export csv` has all runs.
+const TABLE_RUNS_MAX: usize = 20;
+
+const LEGEND: &str = "Each dot is a run: point at it to see its commit, date and value. Thin bars \
+    are 95 % confidence intervals, and lines are the fitted baselines and drifts. A flag has the \
+    number of a change above, and the shade behind it covers the runs in which a step may lie.";
+
+/// The page.
+pub fn render(workload: &str, series: &[Series]) -> String {
+    let trends: Vec<Trend> = series.iter().cloned().map(Trend::from).collect();
+    render_trends(workload, &trends)
+}
+
+/// As [`render`], with drifts and changes of environment.
+pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
+    let overview = Overview::of(trends);
+    let mut blocks = vec![Block::Headline(capitalised(&text::headline(&overview)))];
+    blocks.extend(overview.newest_first().map(|(number, event)| line(&overview, number, event)));
+    blocks.extend([Block::Note(text::scope(trends).join("\n")), Block::note(LEGEND)]);
+
+    let drawn = (0..trends.len()).filter(|&series| !trends[series].series.points.is_empty());
+    let mut cells = grouped(drawn, |series| &overview.titles[series].without_mode);
+    // Cells that are no longer measured come last.
+    cells.cold_sort_by_key(|cell| {
+        Reverse(cell.iter().filter_map(|&series| overview.timeline.slots_of[series].last()).max())
+    });
+    let sections: Vec<Section> =
+        (1..).zip(&cells).map(|(number, cell)| section(&overview, number, cell)).collect();
+    if sections.len() > 1 {
+        let links = sections.iter().map(|section| (section.id.clone(), section.title.clone()));
+        blocks.push(Block::Links(links.collect()));
+    }
+    blocks.extend(sections.into_iter().map(Block::Section));
+    document::page(&format!("{workload} over time"), &blocks)
+}
+
+/// An event's line, which opens to the series that moved.
+fn line(overview: &Overview<'_>, number: usize, event: &Event<'_>) -> Block {
+    let mut details = text::detail_lines(overview, event);
+    if details.is_empty() {
+        details.push(format!("{} series continue across this change.", event.findings.len()));
+    }
+    Block::Section(Section {
+        title: format!("{number}. {}", capitalised(&text::when(overview, event))),
+        id: format!("change-{number}"),
+        fold: Some(Fold { is_open: false, gist: text::what(overview, event) }),
+        blocks: vec![Block::List(details)],
+    })
+}
+
+/// The charts of the series of `cell`, which differ only in their metric and their durability mode.
+fn section(overview: &Overview<'_>, number: usize, cell: &[usize]) -> Section {
+    let axis = slots(overview, cell);
+    let figure = |mut metric: Vec<usize>| {
+        metric.cold_sort_by_key(|&series| overview.titles[series].mode);
+        let chart = chart::render(overview, &metric, &axis);
+        Block::group(vec![Block::Html(chart), latest_runs(overview, &metric)])
+    };
+    let metrics = grouped(cell.iter().copied(), |series| &overview.trends[series].series.figure);
+    Section {
+        title: overview.titles[cell[0]].without_mode.clone(),
+        id: format!("cell-{number}"),
+        fold: None,
+        blocks: vec![Block::Gallery(metrics.into_iter().map(figure).collect())],
+    }
+}
+
+/// The values of a chart's latest runs, for readers without a mouse.
+fn latest_runs(overview: &Overview<'_>, metric: &[usize]) -> Block {
+    let names: Vec<&str> = metric.iter().map(|&series| chart::name(overview, series)).collect();
+    let mut table = Table::new(&["commit"]).numbers(&names).numbers(&["started", "ackmark"]);
+    for slot in slots(overview, metric).iter().rev().take(TABLE_RUNS_MAX) {
+        let point_of = |series: usize| {
+            let index = overview.timeline.slots_of[series].binary_search(slot).ok()?;
+            Some(&overview.trends[series].series.points[index])
+        };
+        let Some(run) = metric.iter().find_map(|&series| point_of(series)) else { continue };
+        let mut row = vec![Some(text::commit(&run.commit).to_owned())];
+        row.extend(metric.iter().map(|&series| {
+            point_of(series).map(|point| text::value(&overview.trends[series].series, point.value))
+        }));
+        row.extend([Some(run.started_at.clone()), Some(run.version.clone())]);
+        table.push(row);
+    }
+    Block::folded("Latest runs", vec![table.into()])
+}
+
+/// The slots of the timeline in which any of `series` has a point, ascending.
+fn slots(overview: &Overview<'_>, series: &[usize]) -> Vec<usize> {
+    let mut is_used = vec![false; overview.timeline.slots.len()];
+    for &slot in series.iter().flat_map(|&series| &overview.timeline.slots_of[series]) {
+        is_used[slot] = true;
+    }
+    (0..is_used.len()).filter(|&slot| is_used[slot]).collect()
+}
+
+/// Groups the indexes of series by `name`, in the order in which the names first appear.
+fn grouped<'a>(
+    series: impl Iterator<Item = usize>,
+    name: impl Fn(usize) -> &'a String,
+) -> Vec<Vec<usize>> {
+    let mut groups: Vec<Vec<usize>> = Vec::new();
+    for series in series {
+        match groups.iter_mut().find(|group| name(group[0]) == name(series)) {
+            Some(group) => group.push(series),
+            None => groups.push(vec![series]),
+        }
+    }
+    groups
+}
+
+fn capitalised(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
+}

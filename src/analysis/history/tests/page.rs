@@ -1,0 +1,174 @@
+//! The events, titles and charts of the trend page.
+
+use super::entry;
+use crate::analysis::history::entry::{Entry, EntryCell};
+use crate::analysis::history::events::Overview;
+use crate::analysis::history::run::Run;
+use crate::analysis::history::timeline::Timeline;
+use crate::analysis::history::{page, text, titles, trend};
+
+/// A run of commit `c{index}`, with a cell for each durability mode and its p50 in microseconds.
+fn run(index: usize, modes: &[(&str, f64)]) -> Run {
+    let cell = |&(mode, p50_us): &(&str, f64)| EntryCell {
+        name: format!("acks=all {mode}"),
+        settings: mode.to_owned(),
+        ..entry(index, p50_us * (1.0 + (index % 3) as f64 / 100.0)).cells.remove(0)
+    };
+    let cells = modes.iter().map(cell).collect();
+    let started_at = format!("2026-01-01T{:02}:{:02}:00Z", index / 60, index % 60);
+    Entry { commit: format!("c{index}"), started_at, cells, ..entry(index, 0.0) }.into()
+}
+
+/// The same run as another job, whose cells have the digest `job`.
+fn job(mut run: Run, job: &str, settings: &[(&str, &str)]) -> Run {
+    run.entry.cells.iter_mut().for_each(|cell| cell.settings.push_str(job));
+    run.entry.started_at.push_str(job);
+    run.workload_settings =
+        settings.iter().map(|&(key, value)| (key.into(), value.into())).collect();
+    run
+}
+
+/// The line of each event, newest first.
+fn lines(runs: &[Run]) -> Vec<String> {
+    let trends = trend::of(runs, 0.03);
+    let overview = Overview::of(&trends);
+    let line =
+        |(_, event)| format!("{}: {}", text::when(&overview, event), text::what(&overview, event));
+    overview.newest_first().map(line).collect()
+}
+
+fn cell_titles(runs: &[Run]) -> Vec<String> {
+    let mut titles: Vec<String> =
+        titles::of(&trend::of(runs, 0.03)).into_iter().map(|title| title.whole).collect();
+    titles.dedup();
+    titles
+}
+
+fn level(index: usize, step_at: usize, before: f64, after: f64) -> f64 {
+    if index < step_at { before } else { after }
+}
+
+#[test]
+fn steps_at_one_commit_share_a_line_and_steps_at_the_next_commit_do_not() {
+    let history = |fsync_at: usize| -> Vec<Run> {
+        let modes = |index| {
+            let fsync = level(index, fsync_at, 1_000.0, 500.0);
+            run(index, &[("page-cache", level(index, 9, 100.0, 150.0)), ("fsync", fsync)])
+        };
+        (0..21).map(modes).collect()
+    };
+    let worse = "worse by 50 % in acknowledged p50, acknowledged p99 of acks=all page-cache";
+    let better = "better by 50 % in acknowledged p50, acknowledged p99 of acks=all fsync";
+    assert_eq!(lines(&history(9)), [format!("between c8 and c9 on 2026-01-01: {worse}; {better}")]);
+    assert_eq!(
+        lines(&history(10)),
+        [
+            format!("between c9 and c10 on 2026-01-01: {better}"),
+            format!("between c8 and c9 on 2026-01-01: {worse}")
+        ]
+    );
+}
+
+#[test]
+fn a_series_that_skipped_runs_joins_the_step_that_lies_in_its_gap() {
+    let modes = |index: usize| {
+        let p50_us = level(index, 12, 100.0, 200.0);
+        let count = if (10..15).contains(&index) { 1 } else { 2 };
+        run(index, &[("page-cache", p50_us), ("fsync", p50_us)][..count])
+    };
+    let runs: Vec<Run> = (0..24).map(modes).collect();
+    let [line] = &lines(&runs)[..] else { panic!("{:?}", lines(&runs)) };
+    assert!(line.starts_with("between c11 and c12") && line.ends_with("acks=all fsync"), "{line}");
+    let text = text::render_trends("nightly", &trend::of(&runs, 0.03));
+    assert_eq!(text.matches("between c9 and c15").count(), 2, "{text}");
+}
+
+#[test]
+fn the_jobs_of_a_matrix_share_a_slot_and_repeated_runs_of_a_commit_do_not() {
+    let jobs = |index: usize| {
+        let mut run = run(index, &[("fsync", level(index, 9, 100.0, 200.0))]);
+        "same".clone_into(&mut run.entry.commit);
+        ["a", "b"].map(|name| job(run.clone(), name, &[("load.client_id", name)]))
+    };
+    let runs: Vec<Run> = (0..18).flat_map(jobs).collect();
+    assert_eq!(Timeline::of(&trend::of(&runs, 0.03)).slots.len(), 18);
+    let [line] = &lines(&runs)[..] else { panic!("{:?}", lines(&runs)) };
+    assert!(line.starts_with("at the unchanged commit same"), "{line}");
+}
+
+#[test]
+fn titles_name_the_settings_that_differ_and_no_others() {
+    let titles = |one: &[(&str, &str)], other: &[(&str, &str)]| {
+        let common = [("cluster.brokers", "3")];
+        cell_titles(&[("a", one), ("b", other)].map(|(name, settings)| {
+            job(run(0, &[("fsync", 100.0)]), name, &[&common, settings].concat())
+        }))
+    };
+    let expected = |remarks: [&str; 2]| remarks.map(|remark| format!("acks=all fsync ({remark})"));
+    assert_eq!(
+        titles(&[("load.linger", "0s")], &[("load.linger", "5ms")]),
+        expected(["load.linger=0s", "load.linger=5ms"])
+    );
+    assert_eq!(
+        titles(
+            &[("matrix.record_bytes", "[100]"), ("matrix.durability", r#"["fsync"]"#)],
+            &[("matrix.record_bytes", "[1024]"), ("matrix.durability", r#"["direct"]"#)]
+        ),
+        expected(["record_bytes=100", "record_bytes=1024"])
+    );
+    assert_eq!(titles(&[], &[("topic", "orders")]), expected(["no topic", "topic=orders"]));
+    assert_eq!(
+        titles(&[], &[]),
+        expected(["settings of 2026-01-01T00:00:00Za", "settings of 2026-01-01T00:00:00Zb"])
+    );
+}
+
+#[test]
+fn a_setting_that_changed_within_a_series_is_not_named() {
+    let runs = [("fsync", "1"), ("fsync", "2"), ("direct", "1")]
+        .map(|(mode, threads)| job(run(0, &[(mode, 100.0)]), "", &[("load.threads", threads)]));
+    assert_eq!(cell_titles(&runs), ["acks=all fsync", "acks=all direct"]);
+}
+
+#[test]
+fn modes_share_a_chart_only_if_their_settings_and_machine_agree() {
+    let charts = |runs: &[Run]| {
+        let page = page::render_trends("nightly", &trend::of(runs, 0.03));
+        (page.matches("<figure class=\"trend").count(), page)
+    };
+    let [cached, synced] = [run(0, &[("page-cache", 60.0)]), run(1, &[("fsync", 2_000.0)])];
+    let (count, page) = charts(&[cached.clone(), synced.clone()]);
+    assert_eq!(count, 3);
+    assert!(page.contains("<h2>acks=all</h2>") && page.contains("latency, logarithmic"), "{page}");
+    assert_eq!(page.matches("AMD EPYC").count(), 1);
+
+    let lingering = job(synced.clone(), "", &[("load.linger", "<5ms>")]);
+    let (count, page) = charts(&[job(cached.clone(), "", &[("load.linger", "0s")]), lingering]);
+    assert_eq!(count, 6);
+    assert!(page.contains("<h2>acks=all (load.linger=&lt;5ms&gt;)</h2>"), "{page}");
+    assert!(!page.contains("<5ms>") && !page.contains("latency, logarithmic"), "{page}");
+
+    let mut runs = [cached, synced];
+    for (run, disk) in runs.iter_mut().zip(["a", "b"]) {
+        disk.clone_into(&mut run.entry.machine);
+        run.machine_facts.insert("device.model".to_owned(), disk.to_owned());
+    }
+    let (count, page) = charts(&runs);
+    assert_eq!(count, 6);
+    assert!(page.contains("<h2>acks=all (machine 2)</h2>"), "{page}");
+    assert!(page.contains("vda (device.model=b)"), "{page}");
+}
+
+#[test]
+fn each_point_has_its_commit_date_and_value_and_the_axis_has_at_most_fourteen_commits() {
+    for (count, labels) in [(1, 1), (14, 14), (15, 8), (120, 14)] {
+        let mut runs: Vec<Run> = (0..count).map(|index| run(index, &[("fsync", 100.0)])).collect();
+        runs[count - 1].entry.commit = "nightly-2026-03-11-<é>".to_owned();
+        let page = page::render_trends("nightly", &trend::of(&runs, 0.03));
+        assert_eq!(page.matches("</title></circle>").count(), 3 * count);
+        assert_eq!(page.matches("<span class=\"x\"").count(), 3 * labels);
+        assert!(page.contains(">…6-03-11-") && !page.contains("<é>"), "{page}");
+        let hover = "<title>fsync: 101 us\nc1\n2026-01-01T00:01:00Z</title>";
+        assert_eq!(page.contains(hover), count > 1, "{page}");
+    }
+}

@@ -1,0 +1,51 @@
+//! Puts the points of all series on one axis of time, so that their changes can be matched and
+//! their charts aligned.
+
+use crate::kafka::types::cold::ColdSort;
+
+use super::series::Point;
+use super::trend::Trend;
+
+/// The runs of a history in order. Each run has a *slot* of its own, except that consecutive runs
+/// of one commit share a slot if they have no series in common, as the jobs of a matrix do.
+pub(super) struct Timeline<'a> {
+    /// The first point of each slot.
+    pub(super) slots: Vec<&'a Point>,
+    /// For each series, the slot of each of its points.
+    pub(super) slots_of: Vec<Vec<usize>>,
+}
+
+impl<'a> Timeline<'a> {
+    pub(super) fn of(trends: &'a [Trend]) -> Timeline<'a> {
+        // A run is known by its start and, among those of the same second, by its rank.
+        let mut points: Vec<((&str, usize, &str), usize, usize)> = Vec::new();
+        for (series, trend) in trends.iter().enumerate() {
+            let seconds = trend.series.points.chunk_by(|a, b| a.started_at == b.started_at);
+            let ranked = seconds.flat_map(|second| second.iter().enumerate());
+            points.extend(ranked.enumerate().map(|(index, (rank, point))| {
+                ((point.started_at.as_str(), rank, point.commit.as_str()), series, index)
+            }));
+        }
+        points.cold_sort_by(|a, b| a.0.cmp(&b.0));
+
+        let mut slots: Vec<&Point> = Vec::new();
+        let mut slots_of: Vec<Vec<usize>> =
+            trends.iter().map(|trend| vec![0; trend.series.points.len()]).collect();
+        // For each series, how many slots there were when its latest point was placed.
+        let mut placed_at = vec![0; trends.len()];
+        for run in points.chunk_by(|a, b| a.0 == b.0) {
+            let (_, series, index) = run[0];
+            let first = &trends[series].series.points[index];
+            let joins_slot = slots.last().is_some_and(|slot| slot.commit == first.commit)
+                && run.iter().all(|&(_, series, _)| placed_at[series] < slots.len());
+            if !joins_slot {
+                slots.push(first);
+            }
+            for &(_, series, index) in run {
+                slots_of[series][index] = slots.len() - 1;
+                placed_at[series] = slots.len();
+            }
+        }
+        Timeline { slots, slots_of }
+    }
+}

@@ -1,0 +1,162 @@
+//! Names each series by its cell and by the settings and the machine that tell it from the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::runtime::measure::machine::differences;
+
+use super::names::without_rate;
+use super::trend::Trend;
+
+/// The durability modes as they appear in the names of cells, in the order of their colours.
+pub(super) const MODES: [&str; 6] =
+    ["page-cache", "fsync", "direct-dsync", "direct-fsync", "direct", "page-cache-flush"];
+
+/// The most keys that only one of two series may have for those keys to be named. More than these
+/// were added by a release, not by the user. It is a plain choice.
+const ONE_SIDED_KEYS_MAX: usize = 3;
+
+/// The name of a series, without its metric.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Title {
+    /// `acks=all fsync (load.linger=5ms, machine 2)`
+    pub(super) whole: String,
+    /// The title without the durability mode. Series that agree in it can share a chart.
+    pub(super) without_mode: String,
+    /// The durability mode's index in [`MODES`], if the cell's name has one.
+    pub(super) mode: Option<usize>,
+}
+
+/// The title of each series.
+pub(super) fn of(trends: &[Trend]) -> Vec<Title> {
+    let keys = differing_keys(trends);
+    let machines = first_of_each_machine(trends);
+    let settings: Vec<Vec<String>> =
+        trends.iter().map(|trend| named_settings(trend, &keys)).collect();
+    let title = |(trend, named): (&Trend, &Vec<String>)| {
+        let mut remarks = named.clone();
+        let mut others = trends.iter().zip(&settings);
+        if others.any(|(other, also_named)| are_namesakes(trend, other) && also_named == named) {
+            remarks.push(format!("settings of {}", first_start(trend, trends)));
+        }
+        if machines.len() > 1 {
+            let earlier =
+                machines.iter().take_while(|first| first.series.machine != trend.series.machine);
+            remarks.push(format!("machine {}", earlier.count() + 1));
+        }
+        Title::new(&trend.series.cell, &remarks)
+    };
+    trends.iter().zip(&settings).map(title).collect()
+}
+
+/// Describes the machines in the order of their numbers. Machines of one name get the facts in which
+/// they differ.
+pub(super) fn machines(trends: &[Trend]) -> Vec<String> {
+    let machines = first_of_each_machine(trends);
+    let describe = |machine: &&Trend| {
+        let name = &machine.series.machine_name;
+        let mut facts = BTreeSet::new();
+        for other in machines.iter().filter(|other| other.series.machine_name == *name) {
+            for (key, value, _) in differences(&machine.machine_facts, &other.machine_facts) {
+                facts.insert(format!("{key}={value}"));
+            }
+        }
+        with_remarks(name, &facts.into_iter().collect::<Vec<_>>())
+    };
+    machines.iter().map(describe).collect()
+}
+
+impl Title {
+    fn new(cell: &str, remarks: &[String]) -> Title {
+        let mode = MODES.iter().position(|mode| cell.split(' ').any(|word| word == *mode));
+        let other_words: Vec<&str> =
+            cell.split(' ').filter(|word| mode.is_none_or(|mode| *word != MODES[mode])).collect();
+        Title {
+            whole: with_remarks(cell, remarks),
+            without_mode: with_remarks(&other_words.join(" "), remarks),
+            mode,
+        }
+    }
+}
+
+fn with_remarks(name: &str, remarks: &[String]) -> String {
+    if remarks.is_empty() { name.to_owned() } else { format!("{name} ({})", remarks.join(", ")) }
+}
+
+fn first_of_each_machine(trends: &[Trend]) -> Vec<&Trend> {
+    let mut seen = BTreeSet::new();
+    trends.iter().filter(|trend| seen.insert(trend.series.machine.as_str())).collect()
+}
+
+/// Whether only their settings tell two series' cells apart.
+fn are_namesakes(one: &Trend, other: &Trend) -> bool {
+    let (one, other) = (&one.series, &other.series);
+    one.machine == other.machine && one.cell == other.cell && one.settings != other.settings
+}
+
+/// When the cell of `trend` first ran with its settings.
+fn first_start<'a>(trend: &Trend, trends: &'a [Trend]) -> &'a str {
+    let own = &trend.series;
+    let of_cell = trends.iter().map(|other| &other.series).filter(|other| {
+        other.machine == own.machine && other.cell == own.cell && other.settings == own.settings
+    });
+    let starts = of_cell.filter_map(|series| Some(series.points.first()?.started_at.as_str()));
+    starts.min().unwrap_or_default()
+}
+
+/// The keys of the settings in which the series differ. The value says whether a series that lacks
+/// the key must say so, because nothing else tells it from a namesake.
+fn differing_keys(trends: &[Trend]) -> BTreeMap<&str, bool> {
+    let mut first_values = BTreeMap::new();
+    let mut keys = BTreeMap::new();
+    for trend in trends {
+        for key in trend.settings.keys().map(String::as_str) {
+            let Some(value) = value(trend, key) else { continue };
+            if *first_values.entry(key).or_insert(value) != value {
+                keys.insert(key, false);
+            }
+        }
+    }
+    let named: Vec<Vec<String>> = trends.iter().map(|trend| named_settings(trend, &keys)).collect();
+    for (trend, settings) in trends.iter().zip(&named) {
+        for (other, other_settings) in trends.iter().zip(&named) {
+            let is_same_metric = trend.series.figure == other.series.figure;
+            if !is_same_metric || !are_namesakes(trend, other) || settings != other_settings {
+                continue;
+            }
+            let own = trend.settings.keys().filter(|key| !other.settings.contains_key(*key));
+            if !other.settings.is_empty() && own.clone().count() <= ONE_SIDED_KEYS_MAX {
+                keys.extend(own.map(|key| (key.as_str(), true)));
+            }
+        }
+    }
+    keys
+}
+
+fn named_settings(trend: &Trend, keys: &BTreeMap<&str, bool>) -> Vec<String> {
+    let name = |(key, is_absence_named): (&&str, &bool)| {
+        let shown = key.strip_prefix("matrix.").unwrap_or(key);
+        match value(trend, key) {
+            Some("") => Some(format!("{shown}=\"\"")),
+            Some(value) => Some(format!("{shown}={value}")),
+            None => (*is_absence_named
+                && !trend.settings.is_empty()
+                && !trend.settings.contains_key(*key))
+            .then(|| format!("no {shown}")),
+        }
+    };
+    keys.iter().filter_map(name).collect()
+}
+
+/// Returns the value of a setting, unless the name of the series' cell gives it already.
+fn value<'a>(trend: &'a Trend, key: &str) -> Option<&'a str> {
+    let (cell, value) = (&trend.series.cell, trend.settings.get(key)?);
+    let factor = key.strip_prefix("matrix.");
+    match factor.unwrap_or(key) {
+        "acks" | "durability" => None,
+        "rate_per_s" | "rate_percent" if without_rate(cell) != cell => None,
+        // A matrix stores a list of values, and a factor with several is part of each cell's name.
+        _ if factor.is_some() => Some(value.trim_matches(['[', ']', '"']))
+            .filter(|only| !only.is_empty() && !only.contains(',')),
+        _ => Some(value),
+    }
+}
