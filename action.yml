@@ -6,7 +6,7 @@ inputs:
     description: A shipped workload or a workload file
     default: ci
   set:
-    description: Overrides of workload keys, one KEY=VALUE per line
+    description: Overrides of workload keys, one KEY=VALUE per line; name=NAME gives a job of a matrix its own history
     default: ""
   data:
     description: Directory on the disk to measure
@@ -15,7 +15,7 @@ inputs:
     description: HOST:PORT of a running Kafka cluster to measure instead of starting brokers
     default: ""
   program:
-    description: An ackmark executable or the archive of `make dist`; without it the action's version is built with cargo
+    description: An ackmark executable or the archive of `make dist`; without it the action's version is built with cargo, once, and kept for later jobs
     default: ""
   against:
     description: Another ackmark build to run alternately with, instead of judging against the history
@@ -41,17 +41,38 @@ outputs:
     description: no-regression, regression, inconclusive (fails only with --fail-on-inconclusive), accepted or not-compared
     value: ${{ steps.judge.outputs.verdict }}
   directory:
-    description: Contains the result, report.html, trend.html and the exports
+    description: Contains the result, summary.md, report.html, trend.html and the exports
     value: ${{ steps.install.outputs.work }}/out
 
 runs:
   using: composite
   steps:
+    - id: locate
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/scripts/action/locate.sh"'
+      env:
+        PROGRAM: ${{ inputs.program }}
+    # A runner that keeps its disk has the program already. Any other gets it from GitHub's cache.
+    - id: restore
+      if: steps.locate.outputs.missing == 'true'
+      uses: actions/cache/restore@v4
+      continue-on-error: true
+      with:
+        path: ${{ steps.locate.outputs.path }}
+        key: ${{ steps.locate.outputs.key }}
     - id: install
       shell: bash
       run: '"$GITHUB_ACTION_PATH/scripts/action/install.sh"'
       env:
         PROGRAM: ${{ inputs.program }}
+    # Saved at once, because a job that ends with a regression would save nothing at its end.
+    - id: save
+      if: steps.install.outputs.built == 'true'
+      uses: actions/cache/save@v4
+      continue-on-error: true
+      with:
+        path: ${{ steps.locate.outputs.path }}
+        key: ${{ steps.locate.outputs.key }}
     - id: measure
       shell: bash
       run: '"$GITHUB_ACTION_PATH/scripts/action/measure.sh"'

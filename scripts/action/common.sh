@@ -8,10 +8,24 @@ refuse() {
     exit 2
 }
 
-# summarise TITLE FILE: to the log and the job summary. Indented text cannot become Markdown.
+# Indents standard input, so that it cannot become Markdown. A carriage return would end a line there.
+indented() { tr '\r' ' ' | sed 's/^/    /'; }
+
+# GitHub refuses a comment of over 65,536 characters, so each of up to three parts gets this many.
+PART_CHARACTERS_MAX=20000
+
+# summarise TITLE FILE [folded]: to the log, to the job summary, and to summary.md for a comment.
 summarise() {
+    local opening="### $1" closing="" text
+    [[ -z ${3-} ]] || opening="<details><summary>$1</summary>" closing=$'</details>\n\n'
     cat "$2"
-    printf '### %s\n\n%s\n\n' "$1" "$(sed 's/^/    /' "$2")" >> "$GITHUB_STEP_SUMMARY"
+    text=$(indented < "$2")
+    printf '%s\n\n%s\n\n%s' "$opening" "$text" "$closing" >> "$GITHUB_STEP_SUMMARY"
+    if ((${#text} > PART_CHARACTERS_MAX)); then
+        text=${text:0:PART_CHARACTERS_MAX}
+        text=${text%$'\n'*}$'\n\nThe rest is in the summary of the job.'
+    fi
+    printf '%s\n\n%s\n\n%s' "$opening" "$text" "$closing" >> "$WORK/out/summary.md"
 }
 
 # fail_with_git MESSAGE: refuses, with what git wrote to WORK/git.log, also in the job summary.

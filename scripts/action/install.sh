@@ -3,14 +3,15 @@
 set -euo pipefail
 # shellcheck source=scripts/action/common.sh
 source "$(dirname "$0")/common.sh"
+# shellcheck source=scripts/action/build.sh
+source "$(dirname "$0")/build.sh"
 
 reason=$(checkout_git remote get-url origin 2>&1 > /dev/null) ||
     refuse "no checkout with a remote named origin ($reason): run actions/checkout first"
 WORK=$(mktemp -d "$RUNNER_TEMP/ackmark.XXXXXX")
 mkdir "$WORK/out"
 if [[ -z $PROGRAM ]]; then
-    # Outside the checkout, whose toolchain file may name an older Rust.
-    (cd "$WORK" && cargo install --locked --path "$GITHUB_ACTION_PATH" --root "$WORK")
+    reuse_or_build
     PROGRAM=$WORK/bin/ackmark
 elif [[ $PROGRAM == *.tar.gz ]]; then
     mkdir "$WORK/dist"

@@ -29,7 +29,7 @@ esac
 title=${verdict/-/ }
 [[ $outcome != "INCONCLUSIVE for "* ]] || title=${outcome,,}
 summarise "ackmark: $title" "$log"
-summarise "Measurements" "$WORK/out/report.txt"
+summarise "Measurements of $(basename "$(dirname "$RESULT")")" "$WORK/out/report.txt" folded
 [[ $verdict != error ]] || exit "$status"
 [[ $verdict != not-compared ]] || echo "::warning::ackmark found no comparable run in $BRANCH"
 printf 'verdict=%s\nstatus=%s\n' "$verdict" "$status" >> "$GITHUB_OUTPUT"

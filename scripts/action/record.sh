@@ -27,6 +27,15 @@ esac
 name=$(basename "$(dirname "$RESULT")")
 out=$WORK/out
 run=("$RESULT" --history "$WORK/history" --commit "$commit" ${ALLOW:+--allow "$ALLOW"})
+exports=(--export csv="$out/history.csv" --export prometheus="$out/ackmark.prom"
+    --export github-smaller="$out/latency.json" --export github-bigger="$out/rate.json"
+    --export bencher="$out/bencher.json")
+# The input `program` may name an earlier release.
+if [[ $(ackmark trend --help) == *bencher-v1* ]]; then
+    exports+=(--export bencher-v1="$out/bencher-v1.json")
+else
+    echo "ackmark: this version of the program cannot write bencher-v1.json"
+fi
 # A push is rejected when another job wins the race. One job wins each time, and a matrix has at
 # most 256.
 for ((attempt = 1; attempt <= 300; attempt++)); do
@@ -37,9 +46,7 @@ for ((attempt = 1; attempt <= 300; attempt++)); do
         fail_with_git "cannot push to $BRANCH, for the reason above; $hint"
     fi
     if accepts; then ackmark gate "${run[@]}" --accept > /dev/null; fi
-    ackmark trend "${run[@]}" --html "$out/trend.html" --export csv="$out/history.csv" \
-        --export github-smaller="$out/latency.json" --export github-bigger="$out/rate.json" \
-        --export bencher="$out/bencher.json" --export prometheus="$out/ackmark.prom"
+    ackmark trend "${run[@]}" --html "$out/trend.html" "${exports[@]}"
     [[ $RECORD == true ]] || exit 0
 
     cp "$out/trend.html" "$WORK/history/$name.html"

@@ -1,8 +1,9 @@
 //! The steps of `action.yml`, run as GitHub runs them, in a clone of a local bare repository.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use ackmark::results::schema::RunResult;
@@ -11,13 +12,21 @@ use saphyr::{LoadableYamlNode as _, Yaml};
 use crate::installed::{ACKMARK, replaying, script};
 use crate::judging::scaled;
 
-struct Repository(tempfile::TempDir);
+struct Repository {
+    folder: tempfile::TempDir,
+    /// Where the runner has put the action.
+    action: PathBuf,
+    /// The jobs' `PATH`.
+    programs: OsString,
+}
 
 #[derive(Debug)]
 struct Job {
     status: i32,
     verdict: String,
     summary: String,
+    /// The action's output `directory`.
+    directory: PathBuf,
     log: String,
 }
 
@@ -32,7 +41,11 @@ impl Job {
 impl Repository {
     fn new() -> Repository {
         let folder = tempfile::TempDir::with_prefix_in("a job ", env!("CARGO_TARGET_TMPDIR"));
-        let repository = Repository(folder.unwrap());
+        let repository = Repository {
+            folder: folder.unwrap(),
+            action: env!("CARGO_MANIFEST_DIR").into(),
+            programs: std::env::var_os("PATH").unwrap(),
+        };
         fs::create_dir(repository.path("checkout")).unwrap();
         repository.sh("git init -q --bare ../origin; git clone -q ../origin .
             echo code > source; git add source
@@ -41,14 +54,53 @@ impl Repository {
         repository
     }
 
+    /// Gives the jobs a copy of the action with sources of its own, and a `cargo` that counts its
+    /// calls and installs a program that replays a result. The machine's own `cargo` is out of reach.
+    fn with_stand_in_for_cargo(mut self) -> Repository {
+        let program = replaying(self.folder.path(), &scaled(1.0, 0.002));
+        let prepare = r#"mkdir -p ../action/{.cargo,src,templates,fixtures/workloads} ../bin
+            for folder in ${PATH//:/ }; do ln -s "$folder"/* ../bin 2> /dev/null || true; done
+            rm -f ../bin/cargo
+            cp -r "$ACTION"/{scripts,Cargo.toml,Cargo.lock,build.rs} ../action
+            touch ../action/src/main.rs ../builds"#;
+        assert!(self.bash(prepare).env("ACTION", &self.action).status().unwrap().success());
+        let (builds, program) = (self.path("builds"), program.display());
+        let cargo = format!(
+            "echo >> '{}'\ninstall -D '{program}' \"${{!#}}/bin/ackmark\"",
+            builds.display()
+        );
+        script(&self.path("bin/cargo"), &cargo);
+        (self.action, self.programs) = (self.path("action"), self.path("bin").into());
+        self
+    }
+
+    /// Runs a job without the input `program`. Returns it and the calls of `cargo` so far.
+    fn build(&self) -> (Job, usize) {
+        let job = self.run("pull_request", &[]).ends(0, "not-compared");
+        (job, fs::read_to_string(self.path("builds")).unwrap().lines().count())
+    }
+
+    /// Stands in for the steps of `actions/cache`, with a folder as GitHub's cache.
+    fn cache(&self, action: &str, path: &Path, key: &str) {
+        let stored = self.path("cache").join(key);
+        let (from, to) = match action.split_once('@').unwrap().0 {
+            "actions/cache/restore" if !stored.exists() => return,
+            "actions/cache/restore" => (stored.as_path(), path),
+            "actions/cache/save" => (path, stored.as_path()),
+            other => panic!("no stand-in for {other}"),
+        };
+        fs::create_dir_all(to.parent().unwrap()).unwrap();
+        fs::copy(from, to).unwrap();
+    }
+
     fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.folder.path().join(name)
     }
 
     fn bash(&self, script: &str) -> Command {
         let mut bash = Command::new("bash");
         bash.args(["-eo", "pipefail", "-c", script]).current_dir(self.path("checkout"));
-        bash.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
+        bash.env_clear().env("PATH", &self.programs);
         bash
     }
 
@@ -65,7 +117,7 @@ impl Repository {
     /// A job whose measurement is `result`.
     fn replay(&self, event: &str, result: &RunResult, inputs: &[(&str, &str)]) -> Job {
         let result = RunResult { run_id: uuid::Uuid::new_v4().to_string(), ..result.clone() };
-        let program = replaying(self.0.path(), &result);
+        let program = replaying(self.folder.path(), &result);
         self.run(event, &[&[("program", program.to_str().unwrap())], inputs].concat())
     }
 
@@ -85,17 +137,29 @@ impl Repository {
         let (mut status, mut log) = (0, String::new());
         fs::write(self.path("summary"), "").unwrap();
         for step in action["runs"]["steps"].as_sequence().unwrap() {
+            if let Some(condition) = step.as_mapping_get("if").map(text) {
+                let output = expression(condition.strip_suffix(" == 'true'").unwrap());
+                if context.get(&output).is_none_or(|value| value != "true") {
+                    continue;
+                }
+            }
+            if let Some(action) = step.as_mapping_get("uses") {
+                let [path, key] = ["path", "key"].map(|name| &context[&text(&step["with"][name])]);
+                self.cache(&text(action), Path::new(path), key);
+                continue;
+            }
             fs::write(self.path("output"), "").unwrap();
             let env = step["env"].as_mapping().unwrap().iter();
             let output = self
                 .bash(&text(&step["run"]))
                 .envs(env.map(|(name, value)| (text(name), &context[&text(value)])))
-                .env("GITHUB_ACTION_PATH", env!("CARGO_MANIFEST_DIR"))
+                .env("GITHUB_ACTION_PATH", &self.action)
                 .env("GITHUB_OUTPUT", self.path("output"))
                 .env("GITHUB_STEP_SUMMARY", self.path("summary"))
                 .env("GITHUB_EVENT_NAME", event)
                 .envs([("GITHUB_REF", "refs/heads/main"), ("GITHUB_SHA", "abc123")])
-                .env("RUNNER_TEMP", self.0.path())
+                .env("RUNNER_TEMP", self.folder.path())
+                .env("RUNNER_TOOL_CACHE", self.path("tools"))
                 .output()
                 .unwrap();
             log += &String::from_utf8_lossy(&[output.stdout, output.stderr].concat());
@@ -111,7 +175,10 @@ impl Repository {
         }
         let verdict = context.remove(&text(&action["outputs"]["verdict"]["value"]));
         let summary = fs::read_to_string(self.path("summary")).unwrap();
-        Job { status, verdict: verdict.unwrap_or_default(), summary, log }
+        let directory = text(&action["outputs"]["directory"]["value"]);
+        let directory =
+            context.iter().fold(directory, |path, (name, value)| path.replace(name, value)).into();
+        Job { status, verdict: verdict.unwrap_or_default(), summary, directory, log }
     }
 }
 
@@ -131,6 +198,75 @@ fn the_first_job_creates_a_branch_of_results_only_and_leaves_the_checkout_alone(
     let job =
         repository.run("push", &[("program", ACKMARK), ("set", "repeats=$(true)")]).ends(2, "");
     assert!(job.summary.contains("--set repeats=$(true): "), "{job:?}");
+
+    let named = format!("{set}name=gate-b");
+    repository.run("push", &[&inputs[..], &[("set", &named)]].concat()).ends(0, "not-compared");
+    let histories = "git -C ../origin ls-tree --name-only ackmark-history | grep jsonl";
+    assert_eq!(repository.sh(histories), "gate-b.jsonl\ngate.jsonl");
+}
+
+#[test]
+fn a_second_job_builds_nothing_until_the_sources_change() {
+    let repository = Repository::new().with_stand_in_for_cargo();
+    assert_eq!(repository.build().1, 1);
+    // A hosted runner begins with an empty disk.
+    repository.sh("rm -r ../tools");
+    assert_eq!(repository.build().1, 1);
+    // A self-hosted runner needs nothing from GitHub's cache, and adds nothing to it.
+    repository.sh("rm -r ../cache");
+    let (job, builds) = repository.build();
+    assert!(builds == 1 && job.log.contains("reusing"), "{job:?}");
+    assert!(!repository.path("cache").exists());
+
+    repository.sh("echo changed > ../action/src/main.rs");
+    assert_eq!([repository.build().1, repository.build().1], [2, 2]);
+    // The build of the earlier sources is still there, until it has been unused for a month.
+    assert_eq!(repository.sh("ls ../tools/ackmark | wc -l"), "2");
+    repository.sh("touch -d '40 days ago' ../tools/ackmark/*; touch ../action/templates/new");
+    assert_eq!(repository.build().1, 3);
+    assert_eq!(repository.sh("ls ../tools/ackmark | wc -l"), "1");
+}
+
+#[test]
+fn a_program_that_cannot_be_kept_or_run_is_built_again_and_a_missing_cargo_is_named() {
+    let repository = Repository::new().with_stand_in_for_cargo();
+    repository.sh("touch ../tools");
+    let (job, builds) = repository.build();
+    assert!(builds == 1 && job.log.contains("the next job builds ackmark again"), "{job:?}");
+    repository.sh("rm ../tools");
+    assert_eq!(repository.build().1, 2);
+    repository.sh("echo 'exit 1' | tee ../tools/ackmark/*");
+    let (job, builds) = repository.build();
+    assert!(builds == 3 && job.log.contains("does not run"), "{job:?}");
+
+    repository.sh("rm ../bin/cargo");
+    assert_eq!(repository.build().1, 3);
+    repository.sh("rm -r ../tools ../cache");
+    let job = repository.run("pull_request", &[]).ends(2, "");
+    let advice = format!("install Rust {} or later", env!("CARGO_PKG_RUST_VERSION"));
+    assert!(job.log.contains(&advice) && job.log.contains("'program'"), "{job:?}");
+}
+
+#[test]
+fn a_failed_job_leaves_its_summary_for_a_comment_and_its_exports() {
+    let repository = Repository::new();
+    repository.replay("push", &scaled(1.0, 0.002), &[]).ends(0, "not-compared");
+    let job = repository.replay("pull_request", &scaled(3.0, 0.002), &[]).ends(1, "regression");
+    let comment = fs::read_to_string(job.directory.join("summary.md")).unwrap();
+    assert!(comment.starts_with("### ackmark: regression\n") && comment == job.summary, "{job:?}");
+    assert!(job.directory.join("bencher-v1.json").exists());
+
+    // This program prints a long report with markup in it, and does not know the newest export.
+    let body = r#"[ "$1" != run ] || printf '\r# line %s\n' {1..9000}
+        [ "$2" != --help ] || exit 0
+        exec ../replay "$@""#;
+    script(&repository.path("earlier"), body);
+    let job = repository.run("pull_request", &[("program", "../earlier")]).ends(1, "regression");
+    let comment = fs::read_to_string(job.directory.join("summary.md")).unwrap();
+    assert!(comment.len() < 65_536 && comment.contains("The rest is in the summary"), "{comment}");
+    assert!(job.summary.contains("# line 9000") && !comment.contains('\r'));
+    assert!(job.directory.join("bencher.json").exists());
+    assert!(!job.directory.join("bencher-v1.json").exists());
 }
 
 #[test]
