@@ -1,14 +1,16 @@
 //! Whether a cell measured a steady state or a burst.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::client_view::ClientView;
-use super::outages::Outage;
+use super::outages::{LATE_NS, Outage};
 use super::schema::{Cell, Interval};
 use super::stalls::{Pauses, Stall};
+use crate::runtime::measure::stalls::spans::Spans;
 use crate::runtime::measure::write_back::LogWriteBack;
 
 /// Part of the warning that Kafka's warm-up ended early. Stored results are searched for it.
@@ -67,6 +69,13 @@ pub struct SteadyWindow {
     /// Absent at full speed, under `acks=0` and in results of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pauses: Option<Pauses>,
+    /// The longest time for which the machine or the load generator's process did not run, from the
+    /// warm-up to the last response. It is absent unless that was 10 ms or more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) longest_pause_ns: Option<u64>,
+    /// When each such pause happened. Building the result moves them into its outages.
+    #[serde(skip)]
+    pub(crate) long_pauses: Spans,
     /// What each absence of a follower cost, in order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Outage>,
@@ -82,6 +91,15 @@ pub struct SteadyRound {
     pub p50_ns: Option<u64>,
     /// Null where the sample is too small.
     pub p99_ns: Option<u64>,
+}
+
+impl SteadyWindow {
+    /// Keeps those of `pauses` that are long enough to pass for a hold-up of the clients.
+    pub(crate) fn note_long_pauses(&mut self, pauses: &Spans) {
+        let length = |pause: &Range<u64>| pause.end - pause.start;
+        self.long_pauses = pauses.iter().filter(|pause| length(pause) >= LATE_NS).collect();
+        self.longest_pause_ns = self.long_pauses.iter().map(|pause| length(&pause)).max();
+    }
 }
 
 impl SteadyState {

@@ -182,13 +182,16 @@ impl Member {
 
     /// SIGCONT. Returns the time of the action.
     pub fn resume(&mut self) -> MonotonicTime {
+        // The woken process may take this thread's CPU, so the clock is read before the signal.
+        let at = clock::now();
         self.change(|state| match state {
             State::Paused(mut child) => {
                 child.resume();
                 State::Running(child)
             }
             other => other,
-        })
+        });
+        at
     }
 
     /// As [`Member::resume`], then gives it the orders that it missed, such as the end of a fault.

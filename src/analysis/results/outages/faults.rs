@@ -66,12 +66,22 @@ fn name(faults: &[&Fault]) -> Option<String> {
             }
             Target::Node(Role::Leader | Role::GroupCoordinator) => return None,
         };
-        Some(match alike.len() {
-            1 => format!("one {noun} {one}"),
-            2 => format!("two {noun}s {several}"),
-            count => format!("{count} {noun}s {several}"),
-        })
+        Some(counted(alike.len(), noun, (one, several)))
     };
     let clauses = faults.chunk_by(|a, b| a.kind == b.kind && a.target == b.target).map(clause);
     Some(clauses.collect::<Option<Vec<_>>>()?.join(" and "))
+}
+
+/// Returns the name of the event in which `count` followers are paused.
+pub(crate) fn followers_stop(count: usize) -> String {
+    counted(count, "follower", ("stops", "stop"))
+}
+
+/// Returns a clause such as `two followers stop`, given the verb's singular and plural.
+fn counted(count: usize, noun: &str, (singular, plural): (&str, &str)) -> String {
+    match count {
+        1 => format!("one {noun} {singular}"),
+        2 => format!("two {noun}s {plural}"),
+        _ => format!("{count} {noun}s {plural}"),
+    }
 }

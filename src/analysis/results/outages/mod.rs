@@ -7,20 +7,29 @@ mod faults;
 mod repeat;
 #[cfg(test)]
 mod tests;
+pub(crate) mod timing;
 mod waits;
+
+use std::ptr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::faults::followers_stop;
+use self::timing::Timing;
 use super::measured::Measured;
 use super::observed::evidence::Evidence;
 use super::schema::Cell;
 use crate::config::workload::Fault;
 use crate::kafka::types::Acks;
+use crate::kafka::types::cold::ColdSort;
 
 /// The event names of outages in which followers are paused.
 pub(crate) const ONE_FOLLOWER: &str = "one follower stops";
 pub(crate) const TWO_FOLLOWERS: &str = "two followers stop";
+
+/// A record is late if it takes this much longer than twice the usual latency.
+pub(crate) const LATE_NS: u64 = 10_000_000;
 
 /// The steps of [`HoldUp::timeline_us`] that the fault lasts.
 pub(crate) const TIMELINE_STEPS: u64 = 50;
@@ -50,6 +59,14 @@ pub struct Outage {
     /// leaders changed or reported no stall; Apache Kafka's report none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub causes: Option<Causes>,
+    /// When the ISR changed and the clients resumed. It is absent unless a leader proposed to remove
+    /// a follower, and in the results of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) timing: Option<Timing>,
+    /// Whether the machine or the load generator's process was paused for 10 ms or more during the
+    /// outage or just before it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) machine_paused: bool,
 }
 
 /// How an outage affected producers or consumers.
@@ -65,7 +82,8 @@ pub struct HoldUp {
     /// The latency above which a record counted as late.
     pub threshold_ns: u64,
     /// The age of the oldest waiting record in each step from the start of the outage; a step is a
-    /// fiftieth of `fault_ns`. Kept for the median outage of each event and repeat.
+    /// fiftieth of `fault_ns`. It is kept for the median outage of each event, within each repeat
+    /// and over all repeats.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub timeline_us: Vec<u64>,
 }
@@ -110,15 +128,77 @@ pub(crate) fn apply(
 ) {
     let mut has_recovered = true;
     for window in cell.steady_state.iter_mut().flat_map(|state| &mut state.windows) {
+        let pauses = std::mem::take(&mut window.long_pauses);
         let own = repeats.iter().zip(evidence).find(|(it, _)| it.repeat == window.repeat);
         let Some((measured, evidence)) = own else { continue };
-        window.outages = repeat::outages(faults, acks, measured, &evidence.load.waits);
+        window.outages = repeat::outages(faults, acks, measured, &evidence.load.waits, &pauses);
         has_recovered &= window.outages.iter().all(|outage| outage.recovered);
     }
+    drop_spare_timelines(cell);
     if !has_recovered {
         let warning = "an outage lasted until the next fault or the end of the load: raise the \
                        fault's `every` or load.duration";
         cell.warnings.push(warning.to_owned());
+    }
+}
+
+/// Drops the timelines of all outages but the median ones, to keep the result small.
+fn drop_spare_timelines(cell: &mut Cell) {
+    let Some(state) = &mut cell.steady_state else { return };
+    let all: Vec<&Outage> = state.windows.iter().flat_map(|window| &window.outages).collect();
+    let mut medians = median_outages(&all);
+    for window in &state.windows {
+        medians.extend(median_outages(&window.outages.iter().collect::<Vec<_>>()));
+    }
+    let is_median = |outage: &&Outage| medians.iter().any(|median| ptr::eq(*median, *outage));
+    let are_kept: Vec<bool> = all.iter().map(is_median).collect();
+    let outages = state.windows.iter_mut().flat_map(|window| &mut window.outages);
+    for (outage, _) in outages.zip(are_kept).filter(|(_, is_kept)| !is_kept) {
+        for hold_up in outage.writes.iter_mut().chain(&mut outage.reads) {
+            hold_up.timeline_us = Vec::new();
+        }
+    }
+}
+
+/// Returns the median outage of each event among `outages`, for writes and for reads.
+fn median_outages<'a>(outages: &[&'a Outage]) -> Vec<&'a Outage> {
+    let mut sorted = outages.to_vec();
+    sorted.cold_sort_by_key(|outage| outage.event.as_str());
+    let events = sorted.chunk_by(|one, other| one.event == other.event);
+    events
+        .flat_map(|alike| [Side::Writes.median(alike), Side::Reads.median(alike)])
+        .flatten()
+        .collect()
+}
+
+/// Returns the outages that no pause of the machine touched, or all if it touched every one.
+pub(crate) fn unpaused<'a>(outages: &[&'a Outage]) -> Vec<&'a Outage> {
+    let is_hopeless = outages.iter().all(|outage| outage.machine_paused);
+    outages.iter().copied().filter(|outage| is_hopeless || !outage.machine_paused).collect()
+}
+
+/// Which clients an outage holds up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Side {
+    Writes,
+    Reads,
+}
+
+impl Side {
+    pub(crate) fn of(self, outage: &Outage) -> Option<&HoldUp> {
+        match self {
+            Side::Writes => outage.writes.as_ref(),
+            Side::Reads => outage.reads.as_ref(),
+        }
+    }
+
+    /// Returns the one of the [`unpaused`] outages that held this side up for the median time. Of
+    /// two middle ones it is the shorter.
+    pub(crate) fn median<'a>(self, outages: &[&'a Outage]) -> Option<&'a Outage> {
+        let mut sorted = unpaused(outages);
+        sorted.retain(|outage| self.of(outage).is_some());
+        sorted.cold_sort_by_key(|outage| self.of(outage).map(|hold_up| hold_up.held_ns));
+        sorted.get(sorted.len().checked_sub(1)? / 2).copied()
     }
 }
 

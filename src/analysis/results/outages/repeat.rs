@@ -1,14 +1,16 @@
 //! Finds the outages of one repeat in what the driver and the leaders recorded.
 
 use super::faults::{self, Injected};
+use super::timing::Timing;
 use super::waits::{Waits, length};
-use super::{Outage, causes};
+use super::{HoldUp, Outage, causes};
 use crate::analysis::results::measured::Measured;
 use crate::config::workload::Fault;
 use crate::kafka::types::Acks;
 use crate::kafka::types::cold::ColdSort;
 use crate::runtime::measure::evidence::WaitEvidence;
 use crate::runtime::measure::isr::{IsrChange, IsrEvent, IsrEventKind, IsrOutcome};
+use crate::runtime::measure::stalls::spans::Spans;
 
 /// The usual latency is measured for this long before a fault, but for at most half the time since
 /// the previous one.
@@ -23,6 +25,8 @@ struct Repeat<'a> {
     refused: &'a [(u64, u64)],
     /// The ISR events, sorted by start time.
     events: Vec<&'a IsrEvent>,
+    /// The long pauses of the machine.
+    pauses: &'a Spans,
 }
 
 pub(super) fn outages(
@@ -30,6 +34,7 @@ pub(super) fn outages(
     acks: Acks,
     measured: &Measured,
     evidence: &WaitEvidence,
+    pauses: &Spans,
 ) -> Vec<Outage> {
     let length_ns = (measured.measured_s * 1e9) as u64;
     let injected = faults::injected(planned, &measured.events, length_ns);
@@ -39,8 +44,8 @@ pub(super) fn outages(
     let acknowledged = measured.spans.acknowledged.iter().map(|it| it.dues.oldest().0..it.until.0);
     let mut events = Vec::from_iter(&measured.isr_events);
     events.cold_sort_by_key(|event| event.began_ns());
-    let pauses = [0].into_iter().chain(injected.iter().map(|it| it.over_ns)).zip(&injected);
-    let calm = Vec::from_iter(pauses.map(|(since_ns, next): (u64, &Injected)| {
+    let gaps = [0].into_iter().chain(injected.iter().map(|it| it.over_ns)).zip(&injected);
+    let calm = Vec::from_iter(gaps.map(|(since_ns, next): (u64, &Injected)| {
         let until_ns = zero_ns + next.first_ns.start;
         until_ns - CALM_NS.min((next.first_ns.start - since_ns) / 2)..until_ns
     }));
@@ -53,21 +58,9 @@ pub(super) fn outages(
         reads: Waits::new(evidence.consumed.clone(), &[], &calm, fault_ns),
         refused: &evidence.refused,
         events,
+        pauses,
     };
-    let mut outages = Vec::from_iter(injected.iter().map(|it| repeat.outage(it)));
-    for index in medians(&outages) {
-        repeat.add_timelines(&injected[index], &mut outages[index]);
-    }
-    outages
-}
-
-/// For each event, the index of the outage that held consumers up for the median time.
-fn medians(outages: &[Outage]) -> Vec<usize> {
-    let held_ns = |outage: &Outage| outage.reads.as_ref().map(|reads| reads.held_ns);
-    let mut sorted =
-        Vec::from_iter(outages.iter().zip(0..).map(|(it, at)| (&it.event, held_ns(it), at)));
-    sorted.sort_unstable();
-    sorted.chunk_by(|a, b| a.0 == b.0).map(|alike| alike[alike.len() / 2].2).collect()
+    injected.iter().map(|injected| repeat.outage(injected)).collect()
 }
 
 impl Repeat<'_> {
@@ -90,7 +83,13 @@ impl Repeat<'_> {
         let span = from_ns..ends.fold(over_ns, u64::max);
         let clients = [self.writes.as_ref(), self.reads.as_ref()];
         let held = clients.map(|waits| waits?.held(&span, limit_ns));
-        let [writes, reads] = clients.map(|it| Some(it?.hold_up(&span, return_ns, limit_ns)));
+        let [writes, reads] = clients.map(|waits| {
+            let timeline_us = waits?.timeline_us(&(from_ns..return_ns), limit_ns);
+            Some(HoldUp { timeline_us, ..waits?.hold_up(&span, return_ns, limit_ns) })
+        });
+        // After a pause, the leader drops every follower at once, and needs time to readmit them.
+        let end_ns = held.iter().flatten().map(|held| held.end).fold(span.end, u64::max);
+        let exposed = from_ns.saturating_sub(CALM_NS)..end_ns;
         let has_new_leader = events
             .iter()
             .any(|it| matches!(it.kind, IsrEventKind::Led { known_ns, .. } if known_ns >= from_ns));
@@ -106,17 +105,9 @@ impl Repeat<'_> {
             reads,
             refused_records: refused.map(|(_, records)| records).sum(),
             causes: divided.and_then(|held| causes::of(held, return_ns, self.acks, &events)),
-        }
-    }
-
-    fn add_timelines(&self, injected: &Injected, outage: &mut Outage) {
-        let fault = self.zero_ns + injected.first_ns.start..self.zero_ns + injected.first_ns.end;
-        for (waits, hold_up) in
-            [(&self.writes, &mut outage.writes), (&self.reads, &mut outage.reads)]
-        {
-            if let (Some(waits), Some(hold_up)) = (waits, hold_up) {
-                hold_up.timeline_us = waits.timeline_us(&fault, self.limit_ns(injected));
-            }
+            timing: Timing::of(&(from_ns..return_ns), self.acks, &events, clients, &held)
+                .filter(|_| !has_new_leader),
+            machine_paused: !self.pauses.touching(&exposed).is_empty(),
         }
     }
 }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::*;
 use crate::analysis::results::schema::Event;
+use crate::analysis::results::steady::SteadyWindow;
 use crate::config::workload::Workload;
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::measure::around::Span;
@@ -21,6 +22,7 @@ struct Scene {
     /// Records due in one of these arrive at its end.
     held: Vec<Range<u64>>,
     events: Vec<IsrEventKind>,
+    machine_pauses: Vec<Range<u64>>,
 }
 
 impl Scene {
@@ -56,7 +58,10 @@ impl Scene {
         }));
         let evidence =
             WaitEvidence { consumed, refused: vec![(356 * MS, 7)], given_up: Vec::new() };
-        repeat::outages(&workload.faults, acks, &measured, &evidence)
+        let mut window = SteadyWindow::default();
+        let pauses = self.machine_pauses.iter().map(|pause| pause.start * MS..pause.end * MS);
+        window.note_long_pauses(&pauses.collect());
+        repeat::outages(&workload.faults, acks, &measured, &evidence, &window.long_pauses)
     }
 
     /// Detection, away, catch-up, queue, commit and backlog of the first outage.
@@ -200,4 +205,38 @@ fn an_overloaded_cluster_does_not_read_as_unaffected() {
     scene.held[0] = 0..9_000;
     let outage = &scene.outages(Acks::All)[0];
     assert_eq!((outage.writes.as_ref().unwrap().held_ns, outage.recovered), (1_000 * MS, false));
+}
+
+#[test]
+fn an_outage_is_timed_from_its_fault() {
+    let timing = |scene: Scene, acks| scene.outages(acks)[0].timing.clone().unwrap();
+    let one = timing(one_follower(1_000, 3), Acks::Leader);
+    let changes: Vec<_> = one
+        .changes
+        .iter()
+        .map(|change| (change.is_shrink, change.proposed_ns / MS, change.committed_ns / MS))
+        .collect();
+    assert_eq!(changes, [(true, 250, 255), (false, 410, 415)]);
+    assert_eq!((one.writes_resumed_ns, one.reads_resumed_ns), (None, Some(256 * MS)));
+    assert_eq!((one.restored_ns, one.write_at_shrink_ns), (None, MS));
+
+    let both = timing(two_followers(3, 515, 515, 530), Acks::All);
+    assert_eq!((both.restored_ns, both.writes_resumed_ns), (Some(415 * MS), Some(430 * MS)));
+    assert_eq!(both.backoff_ns(), 15 * MS);
+}
+
+#[test]
+fn only_a_long_pause_during_an_outage_or_just_before_it_marks_it() {
+    for (pause, expected) in [
+        (1_200..1_210, [false, true, false, false]),
+        (1_200..1_209, [false; 4]),
+        (1_950..2_001, [false, false, true, false]),
+        (1_516..2_000, [false; 4]),
+        (1_400..2_400, [false, true, true, false]),
+    ] {
+        let scene = Scene { machine_pauses: [pause.clone()].into(), ..one_follower(1_000, 3) };
+        let marks: Vec<bool> =
+            scene.outages(Acks::All).iter().map(|outage| outage.machine_paused).collect();
+        assert_eq!(marks, expected, "{pause:?}");
+    }
 }

@@ -2,10 +2,7 @@
 
 use std::ops::Range;
 
-use super::{HoldUp, TIMELINE_STEPS};
-
-/// A record is late if it takes this much longer than twice the usual latency.
-const MARGIN_NS: u64 = 10_000_000;
+use super::{HoldUp, LATE_NS, TIMELINE_STEPS};
 
 /// For each batch, from the due time of its oldest record until it arrived or was given up.
 pub(super) struct Waits {
@@ -43,7 +40,7 @@ impl Waits {
         // Records may take longer than a calm period lasts.
         let usual_ns = calm_ns.max(decile(arrived.iter().map(length).collect(), 1))?;
         // An overloaded cluster must show as never recovering, not as unaffected by its faults.
-        let threshold_ns = MARGIN_NS + (2 * usual_ns).min(fault_ns / 2);
+        let threshold_ns = LATE_NS + (2 * usual_ns).min(fault_ns / 2);
         let mut all = arrived;
         all.extend_from_slice(given_up);
         all.sort_unstable_by_key(|wait| wait.start);
@@ -63,6 +60,18 @@ impl Waits {
         let first = self.periods.partition_point(|period| period.end <= outage.start);
         let periods = self.periods[first..].iter().take_while(|period| period.start < outage.end);
         periods.map(|it| it.start.max(outage.start)..it.end.min(limit_ns)).max_by_key(length)
+    }
+
+    /// Returns the end of the period in which late records were waiting at `at_ns`, if any were.
+    pub(super) fn held_until(&self, at_ns: u64) -> Option<u64> {
+        let period =
+            self.periods.get(self.periods.partition_point(|period| period.end <= at_ns))?;
+        (period.start <= at_ns).then_some(period.end)
+    }
+
+    /// Returns the wait of the first batch that was due at or after `at_ns`.
+    pub(super) fn next_wait_ns(&self, at_ns: u64) -> Option<u64> {
+        self.all.get(self.all.partition_point(|wait| wait.start < at_ns)).map(length)
     }
 
     /// The figures of an `outage` whose first fault ended at `return_ns`.

@@ -9,6 +9,7 @@ use crate::kafka::types::cold::ColdSort;
 use crate::kafka::types::{Acks, MonotonicTime};
 use crate::runtime::measure::stalls::attribution::{Evidence, Rules};
 use crate::runtime::measure::stalls::finder::Episodes;
+use crate::runtime::measure::stalls::spans::Spans;
 use crate::runtime::measure::stalls::unpaused;
 
 /// The worst stalls that a result lists of each repeat.
@@ -39,6 +40,10 @@ impl ObservedStalls {
                     unpaused_histogram_v2_deflate_base64: rest.to_base64(),
                 }
             });
+        if window.pauses.is_some() {
+            let of_machine = evidence.pauses.iter().flat_map(Spans::iter);
+            window.note_long_pauses(&of_machine.chain(evidence.stops.iter()).collect());
+        }
         window.stall_threshold_ns = Some(episodes.threshold_ns);
         window.stall_count = Some(stalls.len() as u64 + episodes.dropped);
         stalls.cold_sort_by_key(|stall| Reverse(stall.worst_ns));

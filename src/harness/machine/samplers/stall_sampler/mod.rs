@@ -15,7 +15,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use self::pauses::PauseWatch;
+use self::pauses::{Delays, PauseWatch};
 use self::target::Target;
 use super::contamination::parse_cpu_line;
 use super::drives::dirty_bytes;
@@ -110,11 +110,13 @@ impl StallSampler {
     /// The evidence still lacks what the brokers report.
     pub(crate) fn finish(self) -> Evidence {
         drop(self.running);
-        let (pauses, crowded) =
-            self.pauses.finish().map(|[pauses, crowded]| (pauses, crowded)).unzip();
+        let delays = self.pauses.finish();
+        let is_watched = delays.is_some();
+        let Delays { pauses, stops, crowded } = delays.unwrap_or_default();
         Evidence {
-            pauses,
-            crowded: crowded.unwrap_or_default(),
+            pauses: is_watched.then_some(pauses),
+            stops,
+            crowded,
             samples: self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
             drive_sharers: self.drive_sharers,
             misses_short_pauses: self.effort.sleep > Effort::PACED.sleep,

@@ -23,10 +23,21 @@ const LARGE_MACHINE_SLEEPERS: usize = 2;
 /// Derived: a CPU leaves its deepest idle state in less.
 const LATE_MIN_NS: u64 = 1_000_000;
 
+/// What kept the sleepers from waking on time.
+#[derive(Default)]
+pub(super) struct Delays {
+    /// The machine did not run.
+    pub(super) pauses: Spans,
+    /// The machine ran, but this process was stopped or throttled.
+    pub(super) stops: Spans,
+    /// A sleeper waited for a CPU.
+    pub(super) crowded: Spans,
+}
+
 /// Dropping it ends the threads.
 pub(super) struct PauseWatch {
     running: Arc<()>,
-    sleepers: Vec<JoinHandle<Option<[Spans; 2]>>>,
+    sleepers: Vec<JoinHandle<Option<Delays>>>,
     watches_every_cpu: bool,
 }
 
@@ -46,25 +57,27 @@ impl PauseWatch {
         Ok(PauseWatch { running, sleepers, watches_every_cpu })
     }
 
-    /// The pauses, and the sleepers' waits for a CPU. `None` if the kernel does not count those, or
-    /// refuses to pin a thread.
-    pub(super) fn finish(self) -> Option<[Spans; 2]> {
+    /// Returns `None` if the kernel does not count the waits for a CPU, or refuses to pin a thread.
+    pub(super) fn finish(self) -> Option<Delays> {
         drop(self.running);
         self.sleepers.iter().for_each(|sleeper| sleeper.thread().unpark());
         let each = self
             .sleepers
             .into_iter()
             .map(|sleeper| sleeper.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-        each.collect::<Option<Vec<_>>>()?.into_iter().reduce(|all, one| {
-            [0, 1].map(|kind| match self.watches_every_cpu {
-                true => all[kind].iter().chain(one[kind].iter()).collect(),
-                false => all[kind].intersection(&one[kind]),
-            })
+        let combined = |all: &Spans, one: &Spans| match self.watches_every_cpu {
+            true => all.iter().chain(one.iter()).collect(),
+            false => all.intersection(one),
+        };
+        each.collect::<Option<Vec<_>>>()?.into_iter().reduce(|all, one| Delays {
+            pauses: combined(&all.pauses, &one.pauses),
+            stops: combined(&all.stops, &one.stops),
+            crowded: combined(&all.crowded, &one.crowded),
         })
     }
 }
 
-fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<[Spans; 2]> {
+fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<Delays> {
     affinity::confine_to(&[cpu]).ok()?;
     clock::use_finest_timers().ok()?;
     let schedstat = File::open("/proc/thread-self/schedstat").ok()?;
@@ -74,7 +87,8 @@ fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<[Spans; 
         let [_, queued_ns, turns] = numbers(str::from_utf8(&bytes[..length]).ok()?);
         (turns > 0).then_some([queued_ns, turns])
     };
-    let (mut pauses, mut crowded, mut before) = (Vec::new(), Vec::new(), counters()?);
+    let (mut pauses, mut stops, mut crowded) = (Vec::new(), Vec::new(), Vec::new());
+    let mut before = counters()?;
     while running.strong_count() > 0 {
         let from_ns = clock::now().0;
         thread::park_timeout(period);
@@ -83,20 +97,26 @@ fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<[Spans; 
         if queued_ns >= LATE_MIN_NS {
             crowded.push(slept_ns.end.saturating_sub(queued_ns)..slept_ns.end);
         }
-        pauses.extend(pause(slept_ns, period.as_nanos() as u64, queued_ns, turns));
+        let kind = if is_stopped(turns) { &mut stops } else { &mut pauses };
+        kind.extend(oversleep(slept_ns, period.as_nanos() as u64, queued_ns));
         before = after;
     }
-    Some([pauses, crowded].map(Spans::from_iter))
+    let [pauses, stops, crowded] = [pauses, stops, crowded].map(Spans::from_iter);
+    Some(Delays { pauses, stops, crowded })
 }
 
-/// The pause within one sleep. A thread that took several `turns` on its CPU was stopped, throttled
-/// or blocked in between, while the machine ran.
-fn pause(slept_ns: Range<u64>, period_ns: u64, queued_ns: u64, turns: u64) -> Option<Range<u64>> {
+/// A thread that took several `turns` on its CPU within one sleep was stopped, throttled or blocked
+/// in between, while the machine ran.
+fn is_stopped(turns: u64) -> bool {
+    turns > 1
+}
+
+/// Returns the part of one sleep that neither the timer nor a wait for a CPU explains.
+fn oversleep(slept_ns: Range<u64>, period_ns: u64, queued_ns: u64) -> Option<Range<u64>> {
     let due_ns = slept_ns.start + period_ns;
     let late_ns = slept_ns.end.saturating_sub(due_ns + queued_ns);
     // On average, a long pause began half a period before the timer was due.
-    (late_ns >= LATE_MIN_NS && turns <= 1)
-        .then(|| due_ns - late_ns.min(period_ns / 2)..due_ns + late_ns)
+    (late_ns >= LATE_MIN_NS).then(|| due_ns - late_ns.min(period_ns / 2)..due_ns + late_ns)
 }
 
 #[cfg(test)]
@@ -106,7 +126,9 @@ mod tests {
     #[test]
     fn neither_a_wait_for_a_cpu_nor_a_stopped_process_is_a_pause() {
         const MS: u64 = 1_000_000;
-        let found = |queued_ms: u64, turns| pause(0..34 * MS, 4 * MS, queued_ms * MS, turns);
+        let found = |queued_ms: u64, turns| {
+            oversleep(0..34 * MS, 4 * MS, queued_ms * MS).filter(|_| !is_stopped(turns))
+        };
         assert_eq!([found(0, 1), found(10, 1)], [Some(2 * MS..34 * MS), Some(2 * MS..24 * MS)]);
         assert_eq!([found(30, 1), found(0, 2)], [None, None]);
     }

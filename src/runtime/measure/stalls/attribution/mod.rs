@@ -61,6 +61,8 @@ pub(crate) struct Evidence {
     pub(crate) drive_sharers: Vec<Vec<BrokerId>>,
     /// `None` if they could not be watched.
     pub(crate) pauses: Option<Spans>,
+    /// When the load generator's process was stopped or throttled while the machine ran.
+    pub(crate) stops: Spans,
     /// When a thread that only sleeps waited for a CPU.
     pub(crate) crowded: Spans,
     /// Whether only long pauses were watched for, to spare a cluster at full speed.
