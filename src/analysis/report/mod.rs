@@ -18,6 +18,7 @@ pub mod numbers;
 pub mod origin;
 pub(crate) mod outages;
 pub mod rebalance;
+pub(crate) mod rule_costs;
 pub mod scale;
 pub mod stages;
 pub(crate) mod stalls;

@@ -34,6 +34,7 @@ pub mod packed;
 pub mod percentiles;
 pub mod periods;
 pub mod readers;
+pub(crate) mod rule_costs;
 pub mod schema;
 pub mod stalls;
 pub mod steady;

@@ -2,6 +2,7 @@
 
 use super::{counted_repeats, find, has, rounds};
 use crate::analysis::results::outages::{self, ONE_FOLLOWER, TWO_FOLLOWERS};
+use crate::analysis::results::rule_costs::{self, Added, Client, Rule, Variant};
 use crate::analysis::results::schema::{Cell, Factors, Repeat};
 use crate::analysis::statistics::median::median;
 use crate::kafka::types::cold::ColdSort;
@@ -21,13 +22,10 @@ pub(in crate::survey) struct Outages {
     pub(in crate::survey) rejoins: [Rejoin; 2],
     /// The rejoin in the page cache across emulated zones.
     pub(in crate::survey) distant_rejoin: Rejoin,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::survey) enum Rule {
-    Kip966,
-    NoGate,
-    NoWait,
+    /// What the min-ISR gate adds to reads of `acks=1` records when both followers stop.
+    pub(in crate::survey) gate: Added,
+    /// What the wait for the controller adds to `acks=all` writes then.
+    pub(in crate::survey) controller_wait: Added,
 }
 
 /// How long an outage held clients up.
@@ -45,7 +43,7 @@ pub(in crate::survey) struct Held {
 #[derive(Debug)]
 pub(in crate::survey) struct BothStop {
     pub(in crate::survey) mode: DurabilityMode,
-    pub(in crate::survey) rule: Rule,
+    pub(in crate::survey) variant: Variant,
     pub(in crate::survey) held: Held,
     pub(in crate::survey) watermark_stall: Option<Figure>,
     pub(in crate::survey) mean_visible: Option<Figure>,
@@ -72,37 +70,29 @@ pub(in crate::survey) struct Rejoin {
 impl Outages {
     pub(super) fn of(survey: &Survey, drift: f64) -> Outages {
         let cached = DurabilityMode::PageCache;
-        let rules = [Rule::Kip966, Rule::NoGate, Rule::NoWait];
         let one = [Acks::Leader, Acks::All]
             .map(|acks| find(survey, Part::OneFollower, |factors| has(factors, cached, acks)));
         Outages {
             one: Held::of(one, ONE_FOLLOWER),
             both: OUTAGE_MODES
                 .into_iter()
-                .flat_map(|mode| rules.map(|rule| BothStop::of(survey, mode, rule)))
+                .flat_map(|mode| Variant::ALL.map(|variant| BothStop::of(survey, mode, variant)))
                 .collect(),
             rejoins: OUTAGE_MODES.map(|mode| Rejoin::of(survey, Part::Gate, mode, drift)),
             distant_rejoin: Rejoin::of(survey, Part::DistantGate, cached, drift),
+            gate: added(survey, Rule::Gate, Client::Acks1Reads),
+            controller_wait: added(survey, Rule::ControllerWait, Client::AcksAllWrites),
         }
     }
 
     /// The counterpart of [`Outages::one`] when both followers stop, and the rejoin that ends it.
     pub(in crate::survey) fn both_in_page_cache(&self) -> Option<(Held, &Rejoin)> {
         let cached = DurabilityMode::PageCache;
-        let outage =
-            self.both.iter().find(|outage| (outage.mode, outage.rule) == (cached, Rule::Kip966))?;
+        let outage = self
+            .both
+            .iter()
+            .find(|outage| (outage.mode, outage.variant) == (cached, Variant::Kip966))?;
         Some((outage.held, self.rejoins.iter().find(|rejoin| rejoin.mode == cached)?))
-    }
-}
-
-impl Rule {
-    /// The values of `hwm_gate` and `isr_wait`.
-    fn factors(self) -> (&'static str, &'static str) {
-        match self {
-            Rule::Kip966 => ("kip966", "controller"),
-            Rule::NoGate => ("legacy", "controller"),
-            Rule::NoWait => ("kip966", "none"),
-        }
     }
 }
 
@@ -110,8 +100,8 @@ impl Held {
     /// Takes the cells of `acks=1` and `acks=all`.
     fn of([leader, all]: [Option<&Cell>; 2], event: &str) -> Held {
         let figure = |cell: Option<&Cell>, ns: fn(&outages::Outage) -> Option<u64>| {
-            let outages = counted_outages(cell?).filter(|outage| outage.event == event);
-            Figure::of(&Vec::from_iter(outages.map(|outage| Some(ns(outage)? as f64 / 1e6))))
+            let outages = counted_outages(cell?, event).into_iter();
+            Figure::of(&outages.map(|outage| Some(ns(outage)? as f64 / 1e6)).collect::<Vec<_>>())
         };
         Held {
             reads: figure(leader, |outage| {
@@ -126,19 +116,12 @@ impl Held {
 }
 
 impl BothStop {
-    fn of(survey: &Survey, mode: DurabilityMode, rule: Rule) -> BothStop {
-        let [leader, all] = [Acks::Leader, Acks::All].map(|acks| {
-            let matches = |factors: &Factors| {
-                has(factors, mode, acks)
-                    && (factors.hwm_gate.as_str(), factors.isr_wait.as_str()) == rule.factors()
-            };
-            [Part::Gate, Part::NoGate, Part::NoWait]
-                .into_iter()
-                .find_map(|part| find(survey, part, matches))
-        });
+    fn of(survey: &Survey, mode: DurabilityMode, variant: Variant) -> BothStop {
+        let [leader, all] =
+            [Acks::Leader, Acks::All].map(|acks| both_stop_cell(survey, mode, variant, acks));
         BothStop {
             mode,
-            rule,
+            variant,
             held: Held::of([leader, all], TWO_FOLLOWERS),
             watermark_stall: under_min_isr(leader, stall_ms),
             mean_visible: under_min_isr(leader, |_, repeat| Some(repeat.consumed.mean_ns? / 1e6)),
@@ -164,10 +147,11 @@ impl BothStop {
 
 impl Rejoin {
     fn of(survey: &Survey, part: Part, mode: DurabilityMode, drift: f64) -> Rejoin {
-        let (gate, _) = Rule::Kip966.factors();
         let cells = survey.cells(part).iter();
-        let cells = cells
-            .filter(|cell| cell.factors.durability == mode.name() && cell.factors.hwm_gate == gate);
+        let cells = cells.filter(|cell| {
+            cell.factors.durability == mode.name()
+                && Variant::of(&cell.factors) == Some(Variant::Kip966)
+        });
         let repeats =
             cells.flat_map(|cell| counted_repeats(cell).map(move |(_, repeat)| (cell, repeat)));
         let mut events =
@@ -215,6 +199,30 @@ impl Expansion {
     }
 }
 
+/// Returns the cell in which both followers were paused.
+fn both_stop_cell(
+    survey: &Survey,
+    mode: DurabilityMode,
+    variant: Variant,
+    acks: Acks,
+) -> Option<&Cell> {
+    let matches =
+        |factors: &Factors| has(factors, mode, acks) && Variant::of(factors) == Some(variant);
+    [Part::Gate, Part::NoGate, Part::NoWait]
+        .into_iter()
+        .find_map(|part| find(survey, part, matches))
+}
+
+/// Returns what `rule` adds for `client` when both followers stop, in the page cache.
+fn added(survey: &Survey, rule: Rule, client: Client) -> Added {
+    let acks = if client.acks() == "all" { Acks::All } else { Acks::Leader };
+    let [with, without] = [Variant::Kip966, rule.control()].map(|variant| {
+        let cell = both_stop_cell(survey, DurabilityMode::PageCache, variant, acks);
+        cell.map_or_else(Vec::new, |cell| counted_outages(cell, TWO_FOLLOWERS))
+    });
+    rule_costs::events::added(client, &with, &without)
+}
+
 /// A figure of the rounds in which the ISR fell below its minimum.
 fn under_min_isr(cell: Option<&Cell>, of: fn(&Cell, &Repeat) -> Option<f64>) -> Option<Figure> {
     let is_under = |event: &&IsrEvent| matches!(event.kind, IsrEventKind::UnderMinIsr { .. });
@@ -224,12 +232,14 @@ fn under_min_isr(cell: Option<&Cell>, of: fn(&Cell, &Repeat) -> Option<f64>) -> 
     }))
 }
 
-fn counted_outages(cell: &Cell) -> impl Iterator<Item = &outages::Outage> {
-    let counted = Vec::from_iter(counted_repeats(cell).map(|(_, repeat)| repeat.repeat));
+/// Returns the outages of `event` in the rounds that count, without those in which the machine paused.
+fn counted_outages<'a>(cell: &'a Cell, event: &str) -> Vec<&'a outages::Outage> {
+    let counted: Vec<usize> = counted_repeats(cell).map(|(_, repeat)| repeat.repeat).collect();
     let windows = cell.steady_state.iter().flat_map(|state| &state.windows);
-    windows
-        .filter(move |window| counted.contains(&window.repeat))
-        .flat_map(|window| &window.outages)
+    let all = windows
+        .filter(|window| counted.contains(&window.repeat))
+        .flat_map(|window| &window.outages);
+    outages::unpaused(&all.filter(|outage| outage.event == event).collect::<Vec<_>>())
 }
 
 /// The events that reach into the measured part; `None` if some are missing.

@@ -1,8 +1,11 @@
 //! The sentences and tables on the min-ISR gate and the wait for the controller.
 
 use super::{mode_label, rate_text};
+use crate::analysis::report::rule_costs::milliseconds;
+use crate::analysis::results::rule_costs::{Added, Client, Finding, Rule, Statistic, Variant};
 use crate::kafka::types::DurabilityMode;
-use crate::survey::findings::outages::{BothStop, Held, Outages, Rule};
+use crate::survey::figure::Figure;
+use crate::survey::findings::outages::{BothStop, Held, Outages};
 use crate::survey::outage::Outage;
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Column, Metric, Row, Section, Table};
@@ -33,9 +36,37 @@ pub(super) fn section(survey: &Survey, outages: &Outages) -> Section {
              committed it (the wait). With fewer than two replicas in sync, acks=all is refused and \
              retried, and KIP-966 hides new records from consumers (the min-ISR gate). \"No gate\" is Kafka \
              before 3.7; \"no wait\" can lose data and is a control. The load is light and on one \
-             partition; `ackmark run isr-events` measures more events, under load."
+             partition; `ackmark isr-cost` measures enough events for a confidence interval."
         ),
     }
+}
+
+/// Returns the summary's lines on both followers being paused, if that was measured.
+pub(in crate::survey) fn min_isr_lines(outages: &Outages, outage: Outage) -> Option<String> {
+    let (held, _) = outages.both_in_page_cache()?;
+    let Outage { away_ms, lag_ms, .. } = outage;
+    let line = |client: Client, total: Figure, rule: Rule, added: &Added| {
+        let amount = added.added_ms.and_then(|ms| match added.finding {
+            Finding::Cost => Some(format!("{} ms", milliseconds(ms))),
+            Finding::None => Some("nothing".to_owned()),
+            Finding::Undecided => (ms > Statistic::Held.cost_min_ms())
+                .then(|| format!("roughly {} ms", milliseconds(ms))),
+        });
+        let cost = amount.map(|amount| format!("; the {} added {amount}", rule.label()));
+        format!("{} waited {} ms{}.\n", client.label(), total.in_words(), cost.unwrap_or_default())
+    };
+    // The results of earlier releases lack the instants from which a difference is taken.
+    let wait = match held.controller.filter(|_| outages.controller_wait.added_ms.is_none()) {
+        Some(commit) => Added::new(Statistic::Held, Some(commit.value()), None, 0),
+        None => outages.controller_wait,
+    };
+    let writes = line(Client::AcksAllWrites, held.writes?, Rule::ControllerWait, &wait);
+    let reads = held.reads.map(|total| line(Client::Acks1Reads, total, Rule::Gate, &outages.gate));
+    Some(format!(
+        "Both followers were paused for {away_ms} ms, under a lag limit of {lag_ms} ms.\n{writes}{}\
+         `ackmark isr-cost` measures each rule's cost precisely",
+        reads.unwrap_or_default()
+    ))
 }
 
 fn answers(outages: &Outages, Outage { lag_ms, away_ms, .. }: Outage) -> Vec<String> {
@@ -64,25 +95,20 @@ fn answers(outages: &Outages, Outage { lag_ms, away_ms, .. }: Outage) -> Vec<Str
     answers.into_iter().flatten().collect()
 }
 
-fn label(mode: DurabilityMode, rule: Rule) -> String {
-    let rule = match rule {
-        Rule::Kip966 => "KIP-966",
-        Rule::NoGate => "no gate",
-        Rule::NoWait => "no wait",
-    };
-    format!("{}, {rule}", mode_label(mode.name()))
+fn label(mode: DurabilityMode, variant: Variant) -> String {
+    format!("{}, {}", mode_label(mode.name()), variant.label())
 }
 
 fn events(outages: &Outages, Outage { lag_ms, away_ms, .. }: Outage) -> Table {
-    let row = |who: &str, mode, rule, held: Held| {
+    let row = |who: &str, mode, variant, held: Held| {
         Row::new(
-            format!("{who}, {}", label(mode, rule)),
+            format!("{who}, {}", label(mode, variant)),
             [held.reads, held.writes, held.controller],
         )
     };
-    let mut rows = vec![row("one", DurabilityMode::PageCache, Rule::Kip966, outages.one)];
+    let mut rows = vec![row("one", DurabilityMode::PageCache, Variant::Kip966, outages.one)];
     rows.extend(
-        outages.both.iter().map(|outage| row("both", outage.mode, outage.rule, outage.held)),
+        outages.both.iter().map(|outage| row("both", outage.mode, outage.variant, outage.held)),
     );
     let title = format!(
         "How long clients are held up when one follower or both stop for {away_ms} ms, under a lag \
@@ -121,7 +147,7 @@ fn means(survey: &Survey, outages: &Outages) -> Table {
             outage.mean_acknowledged,
             outage.refused_batches,
         ];
-        Row::new(label(outage.mode, outage.rule), figures)
+        Row::new(label(outage.mode, outage.variant), figures)
     };
     Table {
         id: "outage",
@@ -145,7 +171,7 @@ fn details(outages: &Outages) -> Table {
     let row = |outage: &BothStop| {
         let figures =
             [outage.commit, outage.rejoin_to_move, outage.worst_visible, outage.worst_acknowledged];
-        Row::new(label(outage.mode, outage.rule), figures)
+        Row::new(label(outage.mode, outage.variant), figures)
     };
     Table {
         id: "outage_details",

@@ -8,7 +8,7 @@ use crate::kafka::types::DurabilityMode::{DirectDsync, Fsync, PageCache};
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::latency::{Load, Writer};
-use crate::survey::outage::Outage;
+use crate::survey::questions::isr::min_isr_lines;
 use crate::survey::questions::{drive, loaded_linger, rate_text};
 use crate::survey::stored::Survey;
 use crate::survey::summary::number;
@@ -94,20 +94,7 @@ fn limit(findings: &Findings) -> Option<String> {
 }
 
 fn outage(survey: &Survey, findings: &Findings) -> Option<String> {
-    let (held, _) = findings.outages.both_in_page_cache()?;
-    let Outage { away_ms, lag_ms, .. } = survey.record.outage();
-    let controller = held
-        .controller
-        .map(|time| format!(", of which {} ms for the controller to readmit one", time.in_words()));
-    let writes = format!(
-        "a test paused both followers for {away_ms} ms, with a lag limit of {lag_ms}: acks=all waited {} ms{}",
-        held.writes?.in_words(),
-        controller.unwrap_or_default()
-    );
-    let reads = held.reads.map(|time| {
-        format!("acks=1 went on, but its consumers got nothing for {} ms", time.in_words())
-    });
-    stacked([writes].into_iter().chain(reads))
+    min_isr_lines(&findings.outages, survey.record.outage())
 }
 
 fn long_run(findings: &Findings) -> Option<String> {

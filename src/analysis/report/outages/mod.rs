@@ -1,12 +1,14 @@
 //! What each event cost `acks=1` and `acks=all`, under each set of rules.
 
-mod pictures;
+mod differences;
+pub(crate) mod pictures;
 
 use super::document::{Block, Entry, Table};
 use super::numbers;
-use crate::analysis::results::outages::{HoldUp, Outage};
+use crate::analysis::results::outages::{Outage, Side, unpaused};
+use crate::analysis::results::rule_costs::Variant;
 use crate::analysis::results::schema::{Cell, Factors, RunResult};
-use crate::analysis::statistics::median::median;
+use crate::analysis::statistics::median::{lower_median, median};
 use crate::config::keys;
 use crate::kafka::types::cold::ColdSort;
 
@@ -44,6 +46,7 @@ struct Group<'a> {
 
 struct Row<'a> {
     rules: String,
+    variant: Option<Variant>,
     acks_1: Vec<&'a Outage>,
     acks_all: Vec<&'a Outage>,
 }
@@ -51,12 +54,17 @@ struct Row<'a> {
 /// One table for all `results`, and on a page a timeline of each event. Empty without outages.
 pub(crate) fn section(results: &[&RunResult]) -> Block {
     let groups = Vec::from_iter(results.iter().copied().flat_map(groups));
-    let mut blocks = vec![table(&groups).into()];
+    let mut blocks = vec![differences::table(&groups).into(), table(&groups).into()];
     blocks.extend(groups.iter().map(pictures::of));
     let mut cells = results.iter().flat_map(|result| &result.cells);
     let has_controls =
         cells.any(|it| it.factors.hwm_gate == "legacy" || it.factors.isr_wait == "none");
     Block::section([TITLE, if has_controls { CONTROLS } else { "" }].concat(), blocks)
+}
+
+/// Returns what each rule that `result` switches off adds to its events, in a sentence for each.
+pub(crate) fn rule_sentences(result: &RunResult) -> Vec<String> {
+    differences::sentences(&groups(result))
 }
 
 fn groups(result: &RunResult) -> Vec<Group<'_>> {
@@ -68,6 +76,7 @@ fn groups(result: &RunResult) -> Vec<Group<'_>> {
                 entry(&mut groups, new, |a, b| a.event == b.event && a.conditions == b.conditions);
             let new = Row {
                 rules: rules(result, &cell.factors),
+                variant: Variant::of(&cell.factors),
                 acks_1: Vec::new(),
                 acks_all: Vec::new(),
             };
@@ -148,10 +157,14 @@ impl Group<'_> {
 
     fn heading(&self) -> String {
         let (initial, rest) = self.event.split_at_checked(1).unwrap_or(("", self.event));
-        let sample = match self.cells().map(<[_]>::len).min().unwrap_or(0) {
+        let mut sample = match self.cells().map(|cell| unpaused(cell).len()).min().unwrap_or(0) {
             1 => "once".to_owned(),
             count => format!("median of {count}"),
         };
+        let left_out: usize = self.cells().map(|cell| cell.len() - unpaused(cell).len()).sum();
+        if left_out > 0 {
+            sample += &format!("; {left_out} left out for a pause of the machine");
+        }
         let away = numbers::latency(self.fault_ns() as u64);
         format!(
             "{}{rest}, back after {away} ({sample}): {}",
@@ -177,39 +190,51 @@ fn table(groups: &[Group<'_>]) -> Table {
     for group in groups {
         table.push_heading(group.heading());
         for row in &group.rows {
+            let [acks_1, acks_all] = [&row.acks_1, &row.acks_all].map(|outages| unpaused(outages));
             let mut entries = vec![Entry::from(row.rules.as_str())];
             if has_1 {
-                entries.extend(clients(&row.acks_1));
+                entries.extend(clients(&acks_1));
             }
             if has_all {
-                entries.extend(clients(&row.acks_all));
-                let refused = median(row.acks_all.iter().map(|it| it.refused_records as f64));
+                entries.extend(clients(&acks_all));
+                let refused = median(acks_all.iter().map(|outage| outage.refused_records as f64));
                 entries.push(refused.map(numbers::count).into());
             }
-            let outages = if has_all { &row.acks_all } else { &row.acks_1 };
+            let outages = if has_all { &acks_all } else { &acks_1 };
             let part = |index: usize| time(outages, &|it| Some(it.causes?.parts_ns()[index]));
             table.push(entries.into_iter().chain((0..CAUSES.len()).map(part)));
         }
     }
-    table
+    match groups.iter().flat_map(Group::cells).any(are_all_paused) {
+        true => table.with_note("* The machine paused during every one of these events."),
+        false => table,
+    }
+}
+
+fn are_all_paused(outages: &[&Outage]) -> bool {
+    !outages.is_empty() && outages.iter().all(|outage| outage.machine_paused)
 }
 
 /// The entries of [`CLIENTS`]. They are lower bounds unless most outages had ended.
 fn clients(outages: &[&Outage]) -> [Entry; 3] {
-    let held = |it: Option<&HoldUp>| it.map(|it| it.held_ns);
+    let held = |side: Side| time(outages, &|outage| Some(side.of(outage)?.held_ns));
     let entries = [
-        time(outages, &|it| held(it.writes.as_ref())),
-        time(outages, &|it| held(it.reads.as_ref())),
+        held(Side::Writes),
+        held(Side::Reads),
         time(outages, &|it| it.writes.iter().chain(&it.reads).map(|it| it.worst_ns).max()),
     ];
     let is_open = 2 * outages.iter().filter(|it| !it.recovered).count() >= outages.len().max(1);
-    entries.map(|it| if is_open { Entry { text: format!(">={}", it.text), ..it } } else { it })
+    let bound = if is_open { ">=" } else { "" };
+    let mark = if are_all_paused(outages) { "*" } else { "" };
+    entries.map(|entry| Entry { text: format!("{bound}{}{mark}", entry.text), ..entry })
 }
 
-/// The median, with the range as its tooltip; missing unless most outages have the figure.
+/// Returns the median, with the range as its tooltip. It is missing unless most outages have the
+/// value. Of two middle values it is the lower, so that a chart can show that very outage.
 fn time(outages: &[&Outage], figure_ns: &dyn Fn(&Outage) -> Option<u64>) -> Entry {
     let values = Vec::from_iter(outages.iter().filter_map(|it| Some(figure_ns(it)? as f64 / 1e6)));
-    let Some(middle) = median(values.clone()).filter(|_| 2 * values.len() > outages.len()) else {
+    let Some(middle) = lower_median(values.clone()).filter(|_| 2 * values.len() > outages.len())
+    else {
         return Entry::missing();
     };
     let text = |ms: f64| format!("{ms:.0$}", usize::from((0.05..9.95).contains(&ms)));
@@ -223,7 +248,8 @@ mod tests {
     use super::*;
     use crate::analysis::report::document::{WIDTH, page, text};
     use crate::analysis::results::folder;
-    use crate::analysis::results::outages::{Causes, ONE_FOLLOWER};
+    use crate::analysis::results::outages::{Causes, HoldUp, ONE_FOLLOWER};
+    use crate::analysis::results::rule_costs::tests::Model;
     use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 
     #[test]
@@ -267,5 +293,38 @@ mod tests {
         let page = page("", &blocks);
         assert!(page.contains("title=\"240 to 900 ms\""));
         assert_eq!(page.matches("<svg").count(), 2);
+    }
+
+    #[test]
+    fn the_table_gives_differences_and_marks_pauses_of_the_machine() {
+        let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        let mut model = Model::new(200.0, 25.0, 1);
+        result.cells = Variant::ALL.map(|variant| model.outage_cell(variant, "1", 12)).into();
+        let words = |result: &RunResult| {
+            text(&[section(&[result])], WIDTH).split_whitespace().collect::<Vec<_>>().join(" ")
+        };
+        let calm = words(&result);
+        assert!(calm.contains("min-ISR gate none (±") && calm.contains(") 25.0 ("), "{calm}");
+        assert!(!calm.contains("pause"), "{calm}");
+        let [gate, wait] = &rule_sentences(&result)[..] else { panic!("{calm}") };
+        assert!(gate.ends_with("ms, to acks=1 reads when two followers stop."), "{gate}");
+        assert!(wait.starts_with("The controller wait adds up to 25."), "{wait}");
+
+        let mut pause = |cell: usize, count: usize| {
+            let outages = &mut result.cells[cell].steady_state.as_mut().unwrap().windows[0].outages;
+            outages.iter_mut().take(count).for_each(|outage| outage.machine_paused = true);
+        };
+        pause(0, 2);
+        pause(2, 24);
+        let paused = words(&result);
+        assert!(
+            paused.contains("(median of 11; 1 left out for a pause of the machine)"),
+            "{paused}"
+        );
+        assert!(
+            paused.contains("no wait 0* ") && paused.contains("* The machine paused"),
+            "{paused}"
+        );
+        assert_eq!(rule_sentences(&result).len(), 1);
     }
 }

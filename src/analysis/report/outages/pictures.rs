@@ -3,58 +3,124 @@
 use super::{Group, Row};
 use crate::analysis::report::document::{Block, Picture};
 use crate::analysis::report::html::chart::{
-    Chart, Line, LinearScale, Mark, Tick, path, thin_labels,
+    Chart, Line, LinearScale, Mark, Tick, path, stagger, thin_labels,
 };
-use crate::analysis::results::outages::{HoldUp, Outage, TIMELINE_STEPS};
+use crate::analysis::results::outages::{Outage, Side, TIMELINE_STEPS, unpaused};
 
 /// Rules that make no difference draw the same line, so later ones are dashed.
-const CLASSES: [&str; 4] = ["c0", "c1 d1", "c2 d2", "c3 d2"];
+pub(crate) const CLASSES: [&str; 4] = ["c0", "c1 d1", "c2 d2", "c3 d2"];
 
-/// The time since the fault and the age of the oldest waiting record, both in ms.
-type Points = Vec<(f64, f64)>;
+/// One line of a timeline: how long the oldest record of one side had waited during one outage.
+pub(crate) struct Series<'a> {
+    pub(crate) class: &'static str,
+    pub(crate) label: String,
+    pub(crate) outage: &'a Outage,
+    pub(crate) side: Side,
+}
+
+impl Series<'_> {
+    /// Returns the time since the fault and the age of the oldest waiting record, both in ms.
+    fn points(&self) -> impl Iterator<Item = (f64, f64)> {
+        let step_ms = (self.outage.fault_ns / TIMELINE_STEPS) as f64 / 1e6;
+        let ages_us = self.side.of(self.outage).into_iter().flat_map(|held| &held.timeline_us);
+        ages_us.zip(1_u32..).map(move |(us, step)| (f64::from(step) * step_ms, *us as f64 / 1e3))
+    }
+}
 
 pub(super) fn of(group: &Group<'_>) -> Block {
+    let back = [(group.fault_ns() / 1e6, "back")];
+    let picture = |title: &str, side: Side, of: for<'a> fn(&'a Row<'a>) -> &'a [&'a Outage]| {
+        let rows = group.rows.iter().zip(CLASSES.into_iter().cycle());
+        let series = rows.filter_map(|(row, class)| {
+            Some(Series { class, label: row.rules.clone(), outage: shown(of(row), side)?, side })
+        });
+        timeline(title, group.event, &series.collect::<Vec<_>>(), &back)
+    };
     let pictures = [
-        picture(group, "acks=1 reads", |row| points(&row.acks_1, |it| it.reads.as_ref())),
-        picture(group, "acks=all writes", |row| points(&row.acks_all, |it| it.writes.as_ref())),
+        picture("acks=1 reads", Side::Reads, |row| &row.acks_1),
+        picture("acks=all writes", Side::Writes, |row| &row.acks_all),
     ];
     let pictures = pictures.into_iter().flatten().map(Block::from).collect();
     Block::section(group.heading(), vec![Block::Gallery(pictures)])
 }
 
-fn points(outages: &[&Outage], side: fn(&Outage) -> Option<&HoldUp>) -> Option<Points> {
-    outages.iter().find_map(|outage| {
-        let step_ms = (outage.fault_ns / TIMELINE_STEPS) as f64 / 1e6;
-        let ages = side(outage)?.timeline_us.iter().zip(1_u32..);
-        let points =
-            Vec::from_iter(ages.map(|(us, step)| (f64::from(step) * step_ms, *us as f64 / 1e3)));
-        (!points.is_empty()).then_some(points)
-    })
+/// Returns the outage whose value stands in the table. The results of earlier releases may lack its
+/// timeline, and then the nearest outage that has one stands in.
+fn shown<'a>(outages: &[&'a Outage], side: Side) -> Option<&'a Outage> {
+    let median_ns = side.of(side.median(outages)?)?.held_ns;
+    let distances = unpaused(outages).into_iter().filter_map(|outage| {
+        let held = side.of(outage).filter(|held| !held.timeline_us.is_empty())?;
+        Some((held.held_ns.abs_diff(median_ns), outage))
+    });
+    distances.min_by_key(|(distance_ns, _)| *distance_ns).map(|(_, outage)| outage)
 }
 
-fn picture(group: &Group<'_>, title: &str, of: fn(&Row<'_>) -> Option<Points>) -> Option<Picture> {
-    let rows = group.rows.iter().zip(CLASSES.into_iter().cycle());
-    let series =
-        Vec::from_iter(rows.filter_map(|(row, class)| Some((class, &row.rules, of(row)?))));
-    let points = series.iter().flat_map(|(_, _, points)| points).copied();
+/// Draws `series` during `event`. `marks` are labelled instants in ms, in order of time. Series with
+/// the same label share an entry of the legend.
+pub(crate) fn timeline(
+    title: &str,
+    event: &str,
+    series: &[Series<'_>],
+    marks: &[(f64, &str)],
+) -> Option<Picture> {
+    let points = series.iter().flat_map(Series::points);
     let (last_ms, oldest_ms) = points.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1)))?;
-    let [x, y] = [last_ms, 1.1 * oldest_ms].map(|high| LinearScale { high: high.max(6.0) });
+    // The labels of several marks take up to three rows above the lines.
+    let headroom = if marks.len() > 1 { 1.35 } else { 1.1 };
+    let [x, y] = [last_ms, headroom * oldest_ms].map(|high| LinearScale { high: high.max(6.0) });
     let ticks = |scale: LinearScale| scale.x_ticks(|ms| format!("{ms:.0}"));
-    let lines = series.iter().map(|(class, _, points)| Line {
-        class: (*class).to_owned(),
-        path: path(points.iter().map(|(at, age)| Some((x.share(*at), y.share(*age))))),
+    let lines = series.iter().map(|series| Line {
+        class: series.class.to_owned(),
+        path: path(series.points().map(|(at, age)| Some((x.share(at), y.share(age))))),
         values: String::new(),
     });
-    let back = x.share(group.fault_ns() / 1e6);
+    let mark = |(ms, label): &(f64, &str)| Mark {
+        from: x.share(*ms),
+        to: x.share(*ms),
+        label: (*label).to_owned(),
+        level: 0,
+    };
+    let mut marks: Vec<Mark> = marks.iter().map(mark).collect();
+    stagger(&mut marks);
     let chart = Chart {
-        description: format!("{title} while {}", group.event),
+        description: format!("{title} while {event}"),
         y_title: "age of the oldest waiting record, ms".to_owned(),
         x_title: "ms since the fault".to_owned(),
         y_ticks: ticks(y).into_iter().map(|tick| Tick { at: 1.0 - tick.at, ..tick }).collect(),
         x_ticks: thin_labels(ticks(x)),
         lines: lines.collect(),
-        marks: vec![Mark { from: back, to: back, label: "back".to_owned(), level: 0 }],
+        marks,
     };
-    let legend = series.iter().map(|(class, rules, _)| ((*class).to_owned(), (*rules).clone()));
-    Some(Picture { title: title.to_owned(), chart, legend: legend.collect() })
+    let mut legend: Vec<(String, String)> =
+        series.iter().map(|series| (series.class.to_owned(), series.label.clone())).collect();
+    legend.dedup();
+    Some(Picture { title: title.to_owned(), chart, legend })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::results::outages::HoldUp;
+
+    #[test]
+    fn the_chart_shows_the_median_outage_or_else_the_nearest_with_a_timeline() {
+        let shown_ns = |has_timeline: [bool; 5]| {
+            let outage = |(held_ns, has_timeline): (u64, bool)| Outage {
+                reads: Some(HoldUp {
+                    held_ns,
+                    timeline_us: vec![1; usize::from(has_timeline)],
+                    ..HoldUp::default()
+                }),
+                machine_paused: held_ns == 900,
+                ..Outage::default()
+            };
+            let outages: Vec<Outage> =
+                [900, 10, 40, 25, 30].into_iter().zip(has_timeline).map(outage).collect();
+            let chosen = shown(&outages.iter().collect::<Vec<_>>(), Side::Reads)?;
+            Some(chosen.reads.as_ref()?.held_ns)
+        };
+        assert_eq!(shown_ns([true; 5]), Some(25));
+        assert_eq!(shown_ns([true, true, true, false, true]), Some(30));
+        assert_eq!(shown_ns([true, false, false, false, false]), None);
+    }
 }

@@ -1,0 +1,210 @@
+//! What the min-ISR gate and the wait for the controller add to the clients' latency.
+//!
+//! Each value is a difference between KIP-966 and the same cluster without one rule. `isr-cost`, a
+//! survey's lines on min ISR and the event table of `run` all take their values from here.
+
+pub(crate) mod events;
+pub(crate) mod healthy;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::outages::Side;
+use super::schema::{Cell, Factors};
+
+/// The fewest events or slices on each side from which a finding is drawn.
+pub(crate) const EVENTS_MIN: usize = 10;
+
+/// A rule of KIP-966 that can be switched off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Rule {
+    /// The high watermark stands still while the ISR has fewer than min ISR members.
+    Gate,
+    /// A change of the ISR counts only once the controller has committed it.
+    ControllerWait,
+}
+
+impl Rule {
+    pub(crate) const ALL: [Rule; 2] = [Rule::Gate, Rule::ControllerWait];
+
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Rule::Gate => "min-ISR gate",
+            Rule::ControllerWait => "controller wait",
+        }
+    }
+
+    /// Returns the variant that lacks this rule alone.
+    pub(crate) fn control(self) -> Variant {
+        match self {
+            Rule::Gate => Variant::NoGate,
+            Rule::ControllerWait => Variant::NoWait,
+        }
+    }
+}
+
+/// The rules that a cell's topic follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Variant {
+    Kip966,
+    NoGate,
+    NoWait,
+}
+
+impl Variant {
+    pub(crate) const ALL: [Variant; 3] = [Variant::Kip966, Variant::NoGate, Variant::NoWait];
+
+    /// Returns `None` for Apache Kafka and for every other combination of rules.
+    pub(crate) fn of(factors: &Factors) -> Option<Variant> {
+        match (factors.hwm_gate.as_str(), factors.isr_wait.as_str()) {
+            _ if factors.system == "kafka" => None,
+            ("kip966", "controller") => Some(Variant::Kip966),
+            ("legacy", "controller") => Some(Variant::NoGate),
+            ("kip966", "none") => Some(Variant::NoWait),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Variant::Kip966 => "KIP-966",
+            Variant::NoGate => "no gate",
+            Variant::NoWait => "no wait",
+        }
+    }
+}
+
+/// A producer, or a consumer of that producer's records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) enum Client {
+    #[serde(rename = "acks-1-writes")]
+    Acks1Writes,
+    #[serde(rename = "acks-1-reads")]
+    Acks1Reads,
+    #[serde(rename = "acks-all-writes")]
+    AcksAllWrites,
+    #[serde(rename = "acks-all-reads")]
+    AcksAllReads,
+}
+
+impl Client {
+    pub(crate) const ALL: [Client; 4] =
+        [Client::Acks1Writes, Client::Acks1Reads, Client::AcksAllWrites, Client::AcksAllReads];
+
+    /// Returns the value of the factor `acks`.
+    pub(crate) fn acks(self) -> &'static str {
+        match self {
+            Client::Acks1Writes | Client::Acks1Reads => "1",
+            Client::AcksAllWrites | Client::AcksAllReads => "all",
+        }
+    }
+
+    pub(crate) fn side(self) -> Side {
+        match self {
+            Client::Acks1Writes | Client::AcksAllWrites => Side::Writes,
+            Client::Acks1Reads | Client::AcksAllReads => Side::Reads,
+        }
+    }
+
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Client::Acks1Writes => "acks=1 writes",
+            Client::Acks1Reads => "acks=1 reads",
+            Client::AcksAllWrites => "acks=all writes",
+            Client::AcksAllReads => "acks=all reads",
+        }
+    }
+
+    /// Returns the first of `cells` that measured this client under `variant`.
+    pub(crate) fn cell(self, cells: &[Cell], variant: Variant) -> Option<&Cell> {
+        cells.iter().find(|cell| {
+            cell.factors.acks == self.acks() && Variant::of(&cell.factors) == Some(variant)
+        })
+    }
+}
+
+/// The quantity that is compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Statistic {
+    /// The median latency with all replicas in sync.
+    P50,
+    /// The 99th percentile of the latency with all replicas in sync.
+    P99,
+    /// The median time for which an event holds the client up.
+    Held,
+}
+
+impl Statistic {
+    /// Returns the difference in ms that a cost must exceed. Most true differences are zero, so
+    /// chance alone makes some small ones significant.
+    pub(crate) fn cost_min_ms(self) -> f64 {
+        match self {
+            Statistic::P50 | Statistic::P99 => 0.05,
+            Statistic::Held => 0.5,
+        }
+    }
+
+    /// Returns how far from zero an interval may reach, in ms, and still mean "no cost".
+    fn none_within_ms(self) -> f64 {
+        match self {
+            Statistic::P50 | Statistic::P99 => 0.1,
+            Statistic::Held => 2.0,
+        }
+    }
+}
+
+/// What a difference and its interval show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Finding {
+    /// The interval excludes zero, and the difference exceeds 0.05 ms, or 0.5 ms for an event.
+    Cost,
+    /// It is no cost, and the interval lies within ±0.1 ms, or ±2 ms for an event.
+    None,
+    /// The interval is too wide to tell, or fewer than ten events or slices were usable.
+    Undecided,
+}
+
+/// The time that a rule adds for one client.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Added {
+    pub(crate) finding: Finding,
+    /// The difference. It is null if a side has no usable event or slice.
+    pub(crate) added_ms: Option<f64>,
+    /// The lower end of the 95 % confidence interval. It is null below six events or slices.
+    pub(crate) low_ms: Option<f64>,
+    /// The upper end of that interval.
+    pub(crate) high_ms: Option<f64>,
+    /// The usable events on the side that has fewer. With all replicas in sync, the pairs of slices.
+    pub(crate) events: usize,
+}
+
+impl Added {
+    pub(crate) fn new(
+        statistic: Statistic,
+        added_ms: Option<f64>,
+        interval_ms: Option<(f64, f64)>,
+        events: usize,
+    ) -> Added {
+        let finding = match added_ms.zip(interval_ms).filter(|_| events >= EVENTS_MIN) {
+            Some((added, (low, _))) if low > 0.0 && added > statistic.cost_min_ms() => {
+                Finding::Cost
+            }
+            Some((_, (low, high))) if high.max(-low) <= statistic.none_within_ms() => Finding::None,
+            _ => Finding::Undecided,
+        };
+        // Digits beyond the nanosecond would only be noise in a stored result.
+        let rounded = |ms: Option<f64>| ms.map(|ms| (ms * 1e6).round() / 1e6);
+        let (low_ms, high_ms) = interval_ms.unzip();
+        let [added_ms, low_ms, high_ms] = [added_ms, low_ms, high_ms].map(rounded);
+        Added { finding, added_ms, low_ms, high_ms, events }
+    }
+
+    pub(crate) fn interval_ms(&self) -> Option<(f64, f64)> {
+        self.low_ms.zip(self.high_ms)
+    }
+}
