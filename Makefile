@@ -67,11 +67,12 @@ list_targets = awk -v only='$1' \
 ## Start here
 .PHONY: run quick build build-unoptimised unit test-quick test help help-all
 
-# store the default workload's result (under two minutes), then survey this machine: BUDGET=3m
+# store the default workload's result (under two minutes), survey this machine (BUDGET=3m), then run isr-cost (3m)
 run: build
-	@echo "First the default workload, in under two minutes; then a survey of $(BUDGET)."
+	@echo "First the default workload, in under two minutes; then a survey of $(BUDGET); then isr-cost, in three minutes."
 	$(ACKMARK) run --data "$(DATA)" --out "$(OUT)"
 	$(ACKMARK) survey "$(DATA)" --budget "$(BUDGET)" --out "$(OUT)"
+	$(ACKMARK) isr-cost "$(DATA)" --out "$(OUT)"
 
 # run the default workload's cells, about a second each
 quick: build

@@ -11,6 +11,7 @@ use crate::analysis::compare::text;
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;
 use crate::survey;
+use crate::survey::isr_cost::stored::is_isr_cost;
 use crate::survey::stored::{Survey, is_survey};
 
 use super::exit::{Exit, Failure};
@@ -64,6 +65,10 @@ fn kind_parser() -> impl TypedValueParser<Value = Kind> {
 
 /// `ackmark compare`
 pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
+    if is_isr_cost(&arguments.base) || is_isr_cost(&arguments.new) {
+        let CompareArguments { base, new, html, common } = arguments;
+        return super::isr_cost::compare([base, new], html.as_deref(), common);
+    }
     if is_survey(&arguments.base) || is_survey(&arguments.new) {
         return compare_surveys(arguments);
     }

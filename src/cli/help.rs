@@ -3,7 +3,7 @@
 use clap::Command;
 
 const GROUPS: [(&str, &str); 6] = [
-    ("Commands", "survey run drive report compare"),
+    ("Commands", "survey isr-cost run drive report compare"),
     ("Track performance in CI", "gate trend"),
     ("Workloads and results", "workloads schema pack model"),
     ("Measure a disk or a component", "probe bench-floor bench-controller"),

@@ -1,4 +1,5 @@
-//! What `gate` and `trend` take as a result: one run, or the latency results of a survey.
+//! What `gate` and `trend` take as a result: one run, the latency results of a survey, or the
+//! results of `isr-cost`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,8 +7,9 @@ use std::process::Command;
 use crate::analysis::compare::comparable::Kind;
 use crate::analysis::history::run::Run;
 use crate::analysis::results::capacity::CapacityFigure;
+use crate::analysis::results::rule_costs::Variant;
 use crate::analysis::results::schema::RunResult;
-use crate::survey::{self, stored};
+use crate::survey::{self, isr_cost, stored};
 
 use super::compare;
 use super::exit::Failure;
@@ -18,13 +20,19 @@ const UNKNOWN_COMMIT: &str = "unknown";
 pub(super) struct Input {
     /// The results with their paths; never empty.
     pub(super) results: Vec<(PathBuf, RunResult)>,
+    /// Set for a survey and for `isr-cost`, whose results are paired by their workloads' names.
     pub(super) is_survey: bool,
+    /// The name of the history that those results share.
+    history: &'static str,
     /// Set for `--need max`, whose only figure it is.
     pub(super) capacity: Option<CapacityFigure>,
 }
 
 impl Input {
     pub(super) fn load(path: &Path) -> Result<Input, Failure> {
+        if isr_cost::stored::is_isr_cost(path) {
+            return Input::of_isr_cost(path);
+        }
         let of_survey = survey::latency_results(path);
         let is_survey = of_survey.is_some();
         let paths = of_survey.unwrap_or_else(|| vec![path.to_owned()]);
@@ -37,7 +45,24 @@ impl Input {
         let capacity =
             capacity.map_err(|why| Failure::invalid(format!("{}: {why}", path.display())))?;
         let results = paths.into_iter().map(|path| compare::load(&path).map(|it| (path, it)));
-        Ok(Input { results: results.collect::<Result<_, _>>()?, is_survey, capacity })
+        let results = results.collect::<Result<_, _>>()?;
+        Ok(Input { results, is_survey, history: stored::NAME, capacity })
+    }
+
+    /// Keeps the cells under KIP-966's rules. The others are controls, whose changes concern no user.
+    fn of_isr_cost(path: &Path) -> Result<Input, Failure> {
+        let record =
+            isr_cost::stored::Record::load(path).map_err(|error| Failure::usage(&error))?;
+        let mut results = Vec::new();
+        for path in record.result_paths(path) {
+            let mut result = compare::load(&path)?;
+            result.cells.retain(|cell| Variant::of(&cell.factors) == Some(Variant::Kip966));
+            results.push((path, result));
+        }
+        if results.is_empty() {
+            return Err(Failure::unusable(format!("{}: names no results", path.display())));
+        }
+        Ok(Input { results, is_survey: true, history: isr_cost::stored::NAME, capacity: None })
     }
 
     /// Builds the input's history entry. `commit` defaults to the one checked out here.
@@ -55,7 +80,7 @@ impl Input {
             let run = Run::new(result, &commit);
             runs.push(run.map_err(|error| Failure::invalid(format!("{path}: {error}")))?);
         }
-        let run = if self.is_survey { Run::joined(stored::NAME, runs) } else { runs.pop() };
+        let run = if self.is_survey { Run::joined(self.history, runs) } else { runs.pop() };
         let run = run.expect("an input has a result");
         Ok(match &self.capacity {
             Some(capacity) => run.with_capacity(capacity),

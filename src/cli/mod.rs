@@ -21,6 +21,7 @@ mod fetch_kafka;
 mod gate;
 mod help;
 mod input;
+mod isr_cost;
 mod keep;
 mod link_delay;
 mod links;
@@ -62,8 +63,8 @@ use self::exit::Failure;
 use crate::config::files::expand_home;
 use crate::kafka::types::commit::version;
 
-/// Measures what durability costs an acknowledged write: page cache, fsync and O_DIRECT under
-/// Kafka's replication rules.
+/// Measures what an acknowledged write pays under Kafka's replication rules: for the page cache, fsync
+/// and O_DIRECT, for the min-ISR gate, and for the wait for the controller.
 #[derive(Debug, Parser)]
 #[command(name = "ackmark", version = version(), max_term_width = 100, after_help = AFTER_HELP)]
 struct Arguments {
@@ -77,6 +78,8 @@ Run a benchmark:
   ackmark survey /mnt/nvme
   ackmark survey /mnt/nvme --dry-run
   ackmark survey /mnt/nvme --need max --p99 10ms
+  ackmark isr-cost /mnt/nvme
+  ackmark isr-cost /mnt/nvme --kafka-controller --outage 1s --budget 10m
   ackmark run workload.toml --data /mnt/nvme
   ackmark run isr-gate --set durability=fsync --set rate=5k/s
   ackmark drive --bootstrap 127.0.0.1:9092 --need 50MB/s --p99 20ms --dry-run
@@ -136,6 +139,7 @@ Exit status: 0 done; 1 a target was missed, or a regression; 2 bad arguments, wo
 #[derive(Debug, Subcommand)]
 enum Command {
     Survey(survey::SurveyArguments),
+    IsrCost(isr_cost::IsrCostArguments),
     Run(run::RunArguments),
     Drive(drive::DriveArguments),
     Workloads(workloads::WorkloadsArguments),
@@ -218,6 +222,7 @@ pub fn main() -> ExitCode {
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
         Command::Survey(arguments) => survey::run(arguments),
+        Command::IsrCost(arguments) => isr_cost::run(&arguments),
         Command::Run(arguments) => run::run(arguments),
         Command::Drive(arguments) => drive::run(arguments),
         Command::Workloads(arguments) => workloads::run(&arguments),

@@ -13,6 +13,7 @@ use crate::analysis::results::folder::{self, WriteError};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{omb, percentiles};
 use crate::runtime::measure::atomic_file;
+use crate::survey::isr_cost::stored::is_isr_cost;
 use crate::survey::need::Outcome;
 use crate::survey::shares::whole::{self, StoredShare};
 use crate::survey::stored::{Record, Survey, is_survey};
@@ -49,6 +50,11 @@ pub struct ReportArguments {
 /// `ackmark report`
 pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
     if let ReportArguments { hgrm: None, omb: None, bars: false, results, html } = arguments {
+        if let [path] = &results[..]
+            && is_isr_cost(path)
+        {
+            return super::isr_cost::report(path, html.as_deref());
+        }
         if results.iter().any(|path| is_share(path)) {
             return report_shares(results, html.as_deref());
         }

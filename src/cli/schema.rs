@@ -4,11 +4,11 @@ use clap::{Args, ValueEnum};
 
 use crate::analysis::results::schema;
 use crate::config::workload;
-use crate::survey::stored;
+use crate::survey::{isr_cost, stored};
 
 use super::exit::{Exit, Failure};
 
-/// Print the JSON Schema of workload files, results or surveys
+/// Print the JSON Schema of workload files, results, surveys or answers of isr-cost
 ///
 /// An editor with a TOML language server (taplo, Even Better TOML) checks and completes a workload
 /// whose first line is "#:schema PATH", PATH being where the printed schema was saved.
@@ -27,6 +27,8 @@ enum Subject {
     Result,
     /// survey.json, which has the answer of a survey, a verdict or a search
     Survey,
+    /// isr-cost.json, and the output of isr-cost --json
+    IsrCost,
 }
 
 /// `ackmark schema`
@@ -35,6 +37,7 @@ pub fn run(arguments: &SchemaArguments) -> Result<Exit, Failure> {
         Subject::Workload => workload::json_schema(),
         Subject::Result => schema::json_schema(),
         Subject::Survey => stored::json_schema(),
+        Subject::IsrCost => isr_cost::stored::json_schema(),
     };
     super::print(&format!("{schema:#}\n"))?;
     Ok(Exit::Done)

@@ -21,7 +21,7 @@ use super::input::Input;
 #[derive(Debug, Args)]
 #[command(mut_arg("seed", |seed| seed.help("Has no effect: trends are found without resampling")))]
 pub struct TrendArguments {
-    /// Results to add: run folders (results/NAME/TIME), result.json files or survey folders
+    /// Results to add: run folders (results/NAME/TIME), result.json files, or folders of survey or isr-cost
     #[arg(value_name = "RESULT")]
     results: Vec<PathBuf>,
     /// Directory of the history files

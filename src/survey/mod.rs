@@ -7,7 +7,8 @@
 //! [`findings`] computes every [`figure`] once. Medians are an [`estimate`] of
 //! the undisturbed [`slices`]; a [`tail`], a throughput and the [`judge`]'s verdict
 //! on a [`need`] come from unbroken runs. [`questions`] arranges the findings in the tables of a
-//! [`summary`], and [`screen`], [`page`] and [`compare`] format both.
+//! [`summary`], and [`screen`], [`page`] and [`compare`] format both. [`isr_cost`] answers one question on
+//! the same machinery.
 //!
 //! A threshold is derived, cited, fitted, or a convention that no data chose. After changing a fitted
 //! one, rerun `make calibrate`, and `make survey-agreement` if it estimates a time.
@@ -23,6 +24,7 @@ mod figure;
 mod findings;
 mod footprint;
 mod generator;
+pub(crate) mod isr_cost;
 mod judge;
 mod memory;
 pub(crate) mod need;

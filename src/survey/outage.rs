@@ -12,6 +12,12 @@ use crate::runtime::measure::isr::{IsrEventKind, IsrOutcome};
 
 /// The shortest pause. A leader drops a follower within 1.5 times the lag limit.
 pub(crate) const AWAY_MIN: Duration = Duration::from_millis(200);
+/// The longest pause, which is well within the brokers' session timeout.
+pub(crate) const AWAY_MAX: Duration = Duration::from_secs(5);
+/// The lag limit where disks and network are fast. It is short, so that many outages fit a budget.
+pub(super) const LAG_LIMIT: Duration = Duration::from_millis(80);
+/// The longest round trip or sync that suits that lag limit. A follower needs several to rejoin.
+pub(super) const STEP_MAX: Duration = Duration::from_millis(10);
 /// The time from the start of the measured part to the first pause.
 pub(super) const LEAD_MS: u16 = 30;
 const POINTS: u64 = 150;
@@ -26,11 +32,14 @@ pub(super) struct Outage {
 
 impl Outage {
     pub(super) fn new(plan: &Plan, away: Duration, round_trip: Duration) -> Outage {
-        // A follower needs several round trips to rejoin.
-        let scale =
-            (round_trip.as_millis().div_ceil(10) as u16).clamp(1 + u16::from(plan.slow_disk), 20);
+        let steps = round_trip.as_millis().div_ceil(STEP_MAX.as_millis()) as u16;
+        let scale = steps.clamp(1 + u16::from(plan.slow_disk), 20);
         let away_ms = away.max(AWAY_MIN * u32::from(scale)).as_millis() as u16;
-        Outage { lag_ms: 80 * scale, away_ms, period_ms: away_ms + 120 * scale }
+        Outage {
+            lag_ms: LAG_LIMIT.as_millis() as u16 * scale,
+            away_ms,
+            period_ms: away_ms + 120 * scale,
+        }
     }
 
     /// The outage of a survey that did not store its own.

@@ -62,6 +62,18 @@ impl Cost {
     pub(super) fn plus(self, other: Cost) -> Cost {
         Cost { seconds: self.seconds + other.seconds, bytes: self.bytes + other.bytes }
     }
+
+    pub(super) fn less(self, other: Cost) -> Cost {
+        self.plus(other.times(-1.0))
+    }
+
+    pub(super) fn times(self, factor: f64) -> Cost {
+        Cost { seconds: factor * self.seconds, bytes: factor * self.bytes }
+    }
+
+    pub(super) fn fits(self, room: Cost) -> bool {
+        self.seconds <= room.seconds && self.bytes <= room.bytes
+    }
 }
 
 impl Step {

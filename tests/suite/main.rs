@@ -24,6 +24,7 @@ mod hosts;
 mod html;
 mod idempotence;
 mod installed;
+mod isr_cost;
 mod isr_events;
 mod isr_gate;
 mod judging;

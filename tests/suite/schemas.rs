@@ -31,6 +31,11 @@ fn complaints(validator: &Validator, value: &Value) -> Vec<String> {
     validator.iter_errors(value).map(complaint).collect()
 }
 
+/// Returns what the schema of `subject` finds wrong with `value`.
+pub fn complaints_of(subject: &str, value: &Value) -> Vec<String> {
+    complaints(&validator(subject), value)
+}
+
 /// What is in a file, whatever of the two it is written in; nothing if it is neither.
 fn read(file: &Path) -> Option<Value> {
     let text = std::fs::read_to_string(file).expect("part of the repository");
@@ -51,7 +56,7 @@ fn files(folder: &str) -> Vec<PathBuf> {
 
 #[test]
 fn the_schemas_are_published_as_printed() {
-    for subject in ["workload", "result", "survey"] {
+    for subject in ["workload", "result", "survey", "isr-cost"] {
         let published = format!("docs/schema/{subject}.schema.json");
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(published);
         expect_file![file].assert_eq(&ackmark(&["schema", subject]));

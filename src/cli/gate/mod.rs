@@ -39,13 +39,13 @@ by alternating runs. With --history, a slowdown that lasts fails whatever the no
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_STATUS_HELP)]
 pub struct GateArguments {
-    /// The new result or survey. With --against: a workload, by default `gate`
+    /// The new result, survey or isr-cost folder. With --against: a workload, by default `gate`
     #[arg(value_name = "NEW|WORKLOAD", required_unless_present = "against")]
     input: Option<PathBuf>,
     /// Directory of the history files, whose accepted level is the baseline
     #[arg(long, value_name = "DIR", conflicts_with_all = ["baseline", "against", "set"])]
     history: Option<PathBuf>,
-    /// Baseline result or survey
+    /// Baseline result, survey or isr-cost folder
     #[arg(
         long,
         value_name = "RESULT",

@@ -14,15 +14,13 @@ use crate::config::workload::Client;
 use crate::kafka::types::DurabilityMode;
 use crate::survey::capacity::Goal;
 use crate::survey::need::{Need, RECORDS_PER_S_MIN};
-use crate::survey::outage::AWAY_MIN;
+use crate::survey::outage::{AWAY_MAX, AWAY_MIN};
 use crate::survey::plan::Sizes;
 use crate::survey::run::Options;
 use crate::survey::settings;
 use crate::survey::system::System;
 use crate::survey::workloads::ALL_MODES;
 
-/// Well within the brokers' session timeout.
-const AWAY_MAX: Duration = Duration::from_secs(5);
 /// From this size on, `drive` takes one record a second, since ten may be more than a cluster should get.
 const LARGE_RECORD_BYTES: f64 = 100_000.0;
 
@@ -274,7 +272,7 @@ fn scalar(text: &str) -> Scalar {
 }
 
 /// Accepts the names that the screen uses too.
-fn mode_parser() -> impl TypedValueParser<Value = String> {
+pub(in crate::cli) fn mode_parser() -> impl TypedValueParser<Value = String> {
     let values = ALL_MODES.map(|mode| {
         let aliases: &[&str] = match mode {
             DurabilityMode::PageCache => &["page_cache", "page cache", "pagecache"],
@@ -343,7 +341,7 @@ fn record_bytes(text: &str) -> Result<u32, String> {
     units::size_in(32..=1 << 20)(&scalar(&text.to_ascii_lowercase())).map(|bytes| bytes as u32)
 }
 
-fn outage(text: &str) -> Result<Duration, String> {
+pub(in crate::cli) fn outage(text: &str) -> Result<Duration, String> {
     let away = duration_from_str(text)?;
     (AWAY_MIN..=AWAY_MAX).contains(&away).then_some(away).ok_or("must be 200ms to 5s".to_owned())
 }

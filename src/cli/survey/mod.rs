@@ -208,6 +208,7 @@ pub(super) fn failure(error: SurveyError) -> Failure {
         | SurveyError::Workload(_)
         | SurveyError::NoDirect(..)
         | SurveyError::Room(_)
+        | SurveyError::Unfit(_)
         | SurveyError::ProbeWear(_)
         | SurveyError::Wear(..) => Failure::usage(&error),
         SurveyError::Node(_) | SurveyError::Probe(_) | SurveyError::Delete(..) => {

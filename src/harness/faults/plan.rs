@@ -58,6 +58,29 @@ pub fn steps(faults: &[Fault], length: Duration) -> Vec<Step> {
     steps
 }
 
+/// Postpones each injection in `steps` and its recovery by a random time below `jitter`, but not
+/// beyond `length`. Faults that were planned for the same instant stay together.
+///
+/// Consecutive seeds, which the repeats of a cell have, move each draw on by the golden ratio. Even
+/// a few repeats then cover the range evenly.
+pub(crate) fn add_jitter(
+    steps: &mut [Step],
+    faults: &[Fault],
+    jitter: Duration,
+    length: Duration,
+    seed: u64,
+) {
+    // The fractional part of the golden ratio, in units of 2^-64.
+    const GOLDEN_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
+    for step in steps.iter_mut() {
+        let planned_us = planned_at(&faults[step.fault], step.occurrence).as_micros() as u64;
+        let draw: u64 = ChaCha8Rng::seed_from_u64(planned_us).random();
+        let fraction = draw.wrapping_add(seed.wrapping_mul(GOLDEN_STEP)) as f64 / u64::MAX as f64;
+        step.at = (step.at + jitter.mul_f64(fraction)).min(length);
+    }
+    in_order(steps);
+}
+
 /// When an injection of `fault` is planned.
 pub fn planned_at(fault: &Fault, occurrence: u64) -> Duration {
     let periods = u32::try_from(occurrence).unwrap_or(u32::MAX);
@@ -166,6 +189,38 @@ mod tests {
         again(&mut left, first, 7 * S);
         assert_eq!((left[2].at, left[2].act), (7 * S, Inject));
         assert_eq!((planned_at(&faults[0], 1), planned_at(&faults[1], 0)), (6 * S, 4 * S));
+    }
+
+    #[test]
+    fn jitter_moves_simultaneous_faults_together_and_keeps_their_length() {
+        let faults = [fault(0, Some(3), Some(1)), fault(0, Some(6), Some(1))];
+        let planned = steps(&faults, 600 * S);
+        let moved = |jitter, seed| {
+            let mut steps = planned.clone();
+            add_jitter(&mut steps, &faults, jitter, 600 * S, seed);
+            steps
+        };
+        assert_eq!(moved(Duration::ZERO, 1), planned);
+        assert_ne!(moved(S, 1), moved(S, 2));
+        let steps = moved(S, 1);
+        let at = |fault, occurrence, act| {
+            let is_it =
+                |step: &&Step| (step.fault, step.occurrence, step.act) == (fault, occurrence, act);
+            steps.iter().find(is_it).unwrap().at
+        };
+        let mut quarters = [0; 4];
+        for occurrence in 0..200 {
+            let start = at(0, occurrence, Act::Inject);
+            assert_eq!(at(0, occurrence, Act::Recover), start + S);
+            assert!(occurrence % 2 == 1 || at(1, occurrence / 2, Act::Inject) == start);
+            quarters[(start - planned_at(&faults[0], occurrence)).as_millis() as usize / 250] += 1;
+        }
+        assert!(quarters.iter().all(|count| (30..=70).contains(count)), "{quarters:?}");
+        let mut of_repeats: Vec<u128> =
+            (1..=6).map(|seed| moved(S, seed)[0].at.as_millis() / 250).collect();
+        of_repeats.sort_unstable();
+        of_repeats.dedup();
+        assert_eq!(of_repeats, [0, 1, 2, 3], "six repeats reach every quarter");
     }
 
     #[test]

@@ -67,6 +67,8 @@ pub(crate) struct Measurements {
     pub(crate) samples_threads: bool,
     /// How the cells are measured, unless each repeat creates a topic.
     pub(crate) method: Option<&'static str>,
+    /// The indexes of the cells that the method does not measure. The result omits them.
+    pub(crate) skipped_cells: Vec<usize>,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -87,6 +89,7 @@ impl Measurements {
             clocks: Vec::new(),
             samples_threads: false,
             method: None,
+            skipped_cells: Vec::new(),
             warnings: Vec::new(),
         }
     }
@@ -172,8 +175,11 @@ impl Measurements {
             }
             cell
         };
-        let planned: Vec<Cell> = workload.cells().iter().map(|cell| self.resolved(cell)).collect();
+        let mut planned: Vec<Cell> =
+            workload.cells().iter().map(|cell| self.resolved(cell)).collect();
+        planned.retain(|cell| !self.skipped_cells.contains(&cell.index));
         let mut cells: Vec<schema::Cell> = planned.iter().map(cell).collect();
+        cells.iter_mut().enumerate().for_each(|(position, cell)| cell.index = position);
         measured::compare_to_page_cache(&mut cells);
         let doubts = measured::power_loss_doubts(&mut cells, self.power_loss_doubt.as_deref());
         let partial = cells.iter().find(|cell| cell.status == schema::Status::Partial);

@@ -125,6 +125,8 @@ impl Session {
         let name = if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC };
         measurements.method = method.warms_topics.then_some(name);
         measurements.samples_threads = method.samples_threads;
+        let skipped = workload.cells().into_iter().filter(|cell| !method.measures(cell));
+        measurements.skipped_cells = skipped.map(|cell| cell.index).collect();
         let settings = Settings { workload, subject: Subject::Embedded(launch.clone()), run_id };
         Ok(Session {
             slices: Slices { method, ..Slices::default() },
@@ -162,7 +164,10 @@ impl Session {
             self.slices.meter.get_or_insert_with(|| WriteMeter::start(&directories));
         }
         self.settings.workload.load.repeats = self.repeats + 1;
-        let Some(round) = self.settings.workload.rounds().pop() else { return Ok(()) };
+        let Some(mut round) = self.settings.workload.rounds().pop() else { return Ok(()) };
+        for block in &mut round.blocks {
+            block.cells.retain(|cell| self.slices.method.measures(cell));
+        }
         self.run(&round.blocks, stop, say)
     }
 

@@ -4,6 +4,7 @@ mod control;
 mod cost;
 pub(crate) mod existing;
 pub(super) mod feasible;
+pub(crate) mod isr_cost;
 pub(super) mod machine;
 mod planner;
 pub(crate) mod preview;
@@ -130,6 +131,8 @@ pub(crate) enum SurveyError {
     NoDirectory(PathBuf),
     #[error("this survey {0}: {advice}", advice = .0.advice())]
     Room(room::Shortage),
+    #[error("{0}")]
+    Unfit(String),
     #[error("{0}")]
     Node(String),
     #[error("cannot write to the data directories")]

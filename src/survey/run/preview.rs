@@ -27,14 +27,17 @@ use crate::survey::summary::number;
 const ASSUMED_BYTES_PER_S: f64 = 2e9;
 
 pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
-    if let Some(missing) = request.directories.iter().find(|directory| !directory.is_dir()) {
-        return Err(SurveyError::NoDirectory(missing.clone()));
-    }
+    require_directories(request)?;
     let machine = writable_machine(request)?;
     preview_on(request, &machine, &HostFacts::size(), machine.free_bytes_without_leftovers())
 }
 
-fn writable_machine(request: &Request) -> Result<RealMachine, SurveyError> {
+pub(super) fn require_directories(request: &Request) -> Result<(), SurveyError> {
+    let missing = request.directories.iter().find(|directory| !directory.is_dir());
+    missing.map_or(Ok(()), |directory| Err(SurveyError::NoDirectory(directory.clone())))
+}
+
+pub(super) fn writable_machine(request: &Request) -> Result<RealMachine, SurveyError> {
     for directory in &request.directories {
         require_writable(directory)
             .map_err(|source| ScratchError { directory: directory.clone(), source })?;

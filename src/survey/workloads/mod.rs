@@ -34,7 +34,7 @@ pub(super) const BATCH_BYTES: u64 = 512 << 10;
 pub(super) const PRESET_SLICES: usize = 20;
 
 /// The mode that results call `name`, if a survey can measure it.
-pub(super) fn mode_named(name: &str) -> Option<DurabilityMode> {
+pub(crate) fn mode_named(name: &str) -> Option<DurabilityMode> {
     ALL_MODES.into_iter().find(|mode| mode.name() == name)
 }
 

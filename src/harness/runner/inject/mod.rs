@@ -90,6 +90,7 @@ pub(crate) fn drive(
     cluster: &mut Cluster,
     (spec, options): (&CellSpec, &Options),
     (workload, group): (&Workload, Option<Group>),
+    fault_jitter: Duration,
     executable: &Path,
     stop: &AtomicBool,
     progress: &Progress,
@@ -101,6 +102,7 @@ pub(crate) fn drive(
     let mut group_run =
         group_run.map(|(experiment, group)| GroupRun::new(experiment, group, spec, paths));
     let mut injector = Injector::new(workload, spec, progress);
+    injector.add_jitter(fault_jitter);
     let controllers: Vec<SocketAddr> =
         cluster.controllers().iter().filter_map(Member::address).collect();
     let is_over = AtomicBool::new(false);

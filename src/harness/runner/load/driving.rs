@@ -153,6 +153,7 @@ impl BlockRun<'_, '_> {
         group: Option<Group>,
     ) -> Result<LoadOutcome, RunError> {
         let workload = &self.run.settings.workload;
+        let fault_jitter = self.method().fault_jitter;
         if !(workload.faults.is_empty() && group.is_none())
             && let Some(cluster) = self.system.seen_mut()
         {
@@ -164,6 +165,7 @@ impl BlockRun<'_, '_> {
                     cluster,
                     (spec, &options),
                     experiment,
+                    fault_jitter,
                     executable,
                     stop,
                     progress,

@@ -23,7 +23,7 @@ use crate::harness::runner::observe::client_watch::ClientWatch;
 use crate::harness::runner::observe::interference::Interference;
 use crate::harness::runner::plan::cell;
 use crate::harness::runner::run::RunError;
-use crate::kafka::types::{Acks, DurabilityMode};
+use crate::kafka::types::{Acks, DurabilityMode, HwmGate, IsrWait};
 use crate::load::driver::error::DriverError;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::mark;
@@ -79,6 +79,20 @@ pub(crate) struct Method {
     pub(crate) warm_up_bytes_max: Option<f64>,
     /// A load ends early once this machine's drives have written so much for the session.
     pub(crate) write_bytes_max: Option<f64>,
+    /// Each fault begins later than planned by a random time below this.
+    pub(crate) fault_jitter: Duration,
+    /// Cells that lack both the min-ISR gate and the wait for the controller are not measured.
+    pub(crate) drops_one_rule_at_a_time: bool,
+    /// Every topic keeps KIP-966's rules, whatever its cell says. That makes a null test.
+    pub(crate) keeps_all_rules: bool,
+}
+
+impl Method {
+    /// Returns whether `cell` is measured.
+    pub(crate) fn measures(&self, cell: &Cell) -> bool {
+        let lacks_both = cell.hwm_gate == HwmGate::Legacy && cell.isr_wait == IsrWait::None;
+        !(self.drops_one_rule_at_a_time && lacks_both)
+    }
 }
 
 /// Ends a run that has fallen too far behind its schedule, or has written too much.
@@ -196,6 +210,10 @@ impl BlockRun<'_, '_> {
 
     /// Selects the topic of `cell`, and returns what the driver is to do on it.
     pub(crate) fn begin_cell(&mut self, cell: &Cell) -> Result<CellSpec, RunError> {
+        let cell = &match self.method().keeps_all_rules {
+            true => Cell { hwm_gate: HwmGate::Kip966, isr_wait: IsrWait::Controller, ..*cell },
+            false => *cell,
+        };
         let mut spec = cell::spec(&self.run.settings.workload, cell, self.repeat)?;
         self.topic = self.run.slices.as_ref().and_then(|it| it.topics.get(&cell.index).cloned());
         self.cutoff = self.method().cutoff.map(|cutoff| cutoff.under(cell.durability));

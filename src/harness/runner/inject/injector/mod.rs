@@ -127,6 +127,12 @@ impl<'a> Injector<'a> {
         }
     }
 
+    /// Postpones each fault by a random time below `jitter`.
+    pub(crate) fn add_jitter(&mut self, jitter: Duration) {
+        let steps = self.steps.make_contiguous();
+        plan::add_jitter(steps, self.faults, jitter, self.length, self.roles.seed);
+    }
+
     /// Records an event other than a fault.
     pub(crate) fn note(&mut self, kind: &'static str, what: String) {
         self.progress.event(&what);

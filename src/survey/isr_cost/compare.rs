@@ -1,0 +1,121 @@
+//! Two answers of `isr-cost` side by side, which may be of different disks or settings.
+
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::stored::{Cost, Record};
+use super::summary::row_labels;
+use crate::analysis::report::document::{self, Block, Table};
+use crate::analysis::report::rule_costs::with_interval;
+use crate::analysis::results::rule_costs::{Added, Finding};
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Comparison {
+    base: String,
+    new: String,
+    /// Each setting that differs, with both of its values.
+    different_settings: Vec<String>,
+    costs: Vec<Pair>,
+}
+
+/// One combination that both answers have. Its flattened fields are those of the new answer.
+#[derive(Debug, Serialize)]
+struct Pair {
+    #[serde(flatten)]
+    new: Cost,
+    base: Added,
+    changed: bool,
+}
+
+/// A value has changed if it is a cost on either side, the intervals are apart, and the difference
+/// would itself count as a cost and exceeds the fraction `same_within` of the baseline.
+fn has_changed(base: &Added, new: &Cost, same_within: f64) -> Option<bool> {
+    let ((base_low, base_high), (low, high)) = (base.interval_ms()?, new.added.interval_ms()?);
+    let least_ms = new.statistic.cost_min_ms().max(same_within * base.added_ms?.abs());
+    Some(
+        [base.finding, new.added.finding].contains(&Finding::Cost)
+            && (low > base_high || high < base_low)
+            && (new.added.added_ms? - base.added_ms?).abs() > least_ms,
+    )
+}
+
+fn different_settings(records: [&Record; 2]) -> Vec<String> {
+    let [base, new] = records.map(|Record { plan, .. }| {
+        let mut settings = plan.settings.clone();
+        let chosen = [
+            ("replication_factor", plan.replication_factor.to_string()),
+            ("min_isr", plan.min_isr.to_string()),
+            ("outage", format!("{}ms", plan.outage_ms)),
+            ("replica_lag_time_max", format!("{}ms", plan.lag_limit_ms)),
+            ("null_test", plan.null_test.to_string()),
+        ];
+        settings.extend(chosen.map(|(key, value)| (key.to_owned(), value)));
+        settings
+    });
+    let keys = base.keys().chain(new.keys().filter(|key| !base.contains_key(*key)));
+    let difference = |key: &String| {
+        let [before, after] =
+            [&base, &new].map(|side| side.get(key).map_or("default", String::as_str));
+        (before != after).then(|| format!("{key}: {before} in BASE, {after} in NEW"))
+    };
+    keys.filter_map(difference).collect()
+}
+
+impl Comparison {
+    pub(crate) fn new(
+        paths: [&Path; 2],
+        [base, new]: [&Record; 2],
+        same_within: f64,
+    ) -> Comparison {
+        let pair = |cost: &Cost| {
+            let is_twin =
+                |other: &&Cost| other.rule == cost.rule && row_labels(other) == row_labels(cost);
+            let base = base.findings.costs.iter().find(is_twin)?.added;
+            let changed = has_changed(&base, cost, same_within).unwrap_or(false);
+            Some(Pair { new: cost.clone(), base, changed })
+        };
+        Comparison {
+            base: paths[0].display().to_string(),
+            new: paths[1].display().to_string(),
+            different_settings: different_settings([base, new]),
+            costs: new.findings.costs.iter().filter_map(pair).collect(),
+        }
+    }
+
+    pub(crate) fn text(&self) -> String {
+        document::text(&self.blocks(), document::WIDTH)
+    }
+
+    pub(crate) fn page(&self) -> String {
+        document::page("The min-ISR gate and the controller in two runs", &self.blocks())
+    }
+
+    fn blocks(&self) -> Vec<Block> {
+        let changed = self.costs.iter().filter(|pair| pair.changed).count();
+        let conclusion = match (changed, self.costs.len()) {
+            (_, 0) => "The two runs have no durability mode in common.".to_owned(),
+            (0, all) => format!("None of the {all} values differs by more than chance explains."),
+            (_, all) => format!("{changed} of the {all} values changed."),
+        };
+        let mut table = Table::new(&["durability", "situation", "client", "rule"])
+            .group("added ms (95 % interval)", &["BASE", "NEW"])
+            .words(&[""])
+            .with_note("The table has the values that are a cost in either run.");
+        for Pair { new, base, changed } in &self.costs {
+            if [base.finding, new.added.finding].contains(&Finding::Cost) {
+                let mark = if *changed { "changed" } else { "" };
+                let texts =
+                    [new.rule.label().to_owned(), with_interval(base), with_interval(&new.added)];
+                table.push(row_labels(new).into_iter().chain(texts).chain([mark.to_owned()]));
+            }
+        }
+        let sides = [("BASE", &self.base), ("NEW", &self.new)];
+        vec![
+            Block::Headline(conclusion),
+            Block::Labelled(sides.map(|(label, path)| (label.to_owned(), path.clone())).into()),
+            Block::List(self.different_settings.clone()),
+            table.into(),
+        ]
+    }
+}

@@ -1,0 +1,340 @@
+//! The cluster, the faults and the workloads with which the rules' costs are measured.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
+
+use crate::config::units::show_duration;
+use crate::harness::runner::session::Method;
+use crate::kafka::types::DurabilityMode;
+use crate::survey::outage::{AWAY_MAX, LAG_LIMIT, LEAD_MS, STEP_MAX};
+use crate::survey::settings::{self, is_of_load};
+
+const LAG_LIMIT_KEY: &str = "replica_lag_time_max";
+const LINGER_KEY: &str = "metadata_append_linger";
+const DELAY_KEY: &str = "commit_delay";
+const VOTERS_KEY: &str = "controllers";
+
+/// The controller quorum and the append linger that Kafka usually has.
+const KAFKA_CONTROLLER: [(&str, &str); 2] = [(VOTERS_KEY, "3"), (LINGER_KEY, "25ms")];
+/// The records per second. At this rate no request queues for a CPU, even on two and under fsync.
+const RATE_PER_S: i64 = 500;
+/// The pauses in one run of a cell. More would leave fewer turns between the variants.
+const PAUSES_PER_RUN: u32 = 4;
+/// The time between two pauses besides the controller's commits. It covers two of the producer's backoffs, and
+/// some records at the usual latency.
+const RECOVERY: Duration = Duration::from_millis(60);
+/// The measured length of a slice with all replicas in sync, which holds 75 records.
+const SLICE: Duration = Duration::from_millis(150);
+/// The load before each measurement, in which the connections and the fetch sessions start.
+const WARM_UP: Duration = Duration::from_millis(30);
+
+/// What the user chose.
+#[derive(Debug)]
+pub(crate) struct Choices {
+    /// The durability modes. If none is named, the page cache is measured, and then fsync if the
+    /// budget allows.
+    pub(crate) modes: Vec<DurabilityMode>,
+    pub(crate) outage: Option<Duration>,
+    pub(crate) replication_factor: u32,
+    pub(crate) min_isr: u32,
+    pub(crate) has_kafka_controller: bool,
+    pub(crate) is_null_test: bool,
+    /// Keys of `[cluster]` and `[load]`.
+    pub(crate) settings: BTreeMap<String, String>,
+}
+
+/// The times of one small synced append, where they were probed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::survey) struct SyncTimes {
+    pub(in crate::survey) brokers: Option<Duration>,
+    pub(in crate::survey) controller: Option<Duration>,
+}
+
+/// The state of the ISR in which a cost is measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(in crate::survey) enum Situation {
+    /// All replicas are in sync.
+    Healthy,
+    /// One follower is paused, and the ISR keeps min ISR members.
+    OneFollowerOut,
+    /// So many followers are paused that the ISR falls below min ISR.
+    BelowMinIsr,
+}
+
+impl Situation {
+    pub(super) const OUTAGES: [Situation; 2] = [Situation::OneFollowerOut, Situation::BelowMinIsr];
+
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Situation::Healthy => "All in sync",
+            Situation::OneFollowerOut => "One follower out",
+            Situation::BelowMinIsr => "Below min ISR",
+        }
+    }
+
+    /// Returns the words that complete a sentence on a cost.
+    pub(super) fn phrase(self) -> &'static str {
+        match self {
+            Situation::Healthy => "with all replicas in sync",
+            Situation::OneFollowerOut => "with one follower out",
+            Situation::BelowMinIsr => "below min ISR",
+        }
+    }
+}
+
+/// The two workloads of each durability mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum Kind {
+    Healthy,
+    Outages,
+}
+
+impl Kind {
+    pub(in crate::survey) const ALL: [Kind; 2] = [Kind::Healthy, Kind::Outages];
+
+    pub(in crate::survey) fn workload_name(self, mode: &str) -> String {
+        match self {
+            Kind::Healthy => format!("isr-cost-healthy-{mode}"),
+            Kind::Outages => format!("isr-cost-outages-{mode}"),
+        }
+    }
+}
+
+/// The cluster and its faults.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(in crate::survey) struct Plan {
+    /// The replicas of the one partition, each on its own broker.
+    pub(in crate::survey) replication_factor: u32,
+    /// `min.insync.replicas`.
+    pub(super) min_isr: u32,
+    /// How long the followers are paused.
+    pub(in crate::survey) outage_ms: u64,
+    /// `replica.lag.time.max.ms`.
+    pub(super) lag_limit_ms: u64,
+    /// The mean time from the start of one pause to the start of the next.
+    period_ms: u64,
+    /// The factor by which slow syncs or distance lengthen the lag limit and the slices.
+    time_scale: u32,
+    /// Whether every variant kept both rules, so that each true cost is zero.
+    pub(super) null_test: bool,
+    /// The keys of `[cluster]` and `[load]` that the flags set.
+    pub(super) settings: BTreeMap<String, String>,
+}
+
+impl Plan {
+    /// Fails with a message if the choices contradict each other.
+    pub(in crate::survey) fn new(choices: &Choices, syncs: SyncTimes) -> Result<Plan, String> {
+        let Choices { replication_factor, min_isr, .. } = *choices;
+        if min_isr > replication_factor {
+            return Err(format!(
+                "--min-isr {min_isr}: must be at most the replication factor, {replication_factor}"
+            ));
+        }
+        let mut settings = choices.settings.clone();
+        for (key, value) in KAFKA_CONTROLLER.iter().filter(|_| choices.has_kafka_controller) {
+            settings.entry((*key).to_owned()).or_insert_with(|| (*value).to_owned());
+        }
+        let time = |key| settings::duration(&settings, key).unwrap_or_default();
+        // Rounding keeps the workloads of two runs on one machine the same.
+        let steps = |time: Option<Duration>| {
+            let steps = time.unwrap_or_default().as_micros().div_ceil(STEP_MAX.as_micros());
+            (steps as u32).next_power_of_two()
+        };
+        let time_scale = steps(syncs.brokers.max(Some(time("zone_rtt")))).min(16);
+        let round_trip = time("controller_rtt").max(time("zone_rtt"));
+        let slow_sync = STEP_MAX * (steps(syncs.controller) - 1) * 2;
+        let commit = time(LINGER_KEY) + time(DELAY_KEY) + 2 * round_trip + slow_sync;
+        let lag_limit = settings::duration(&settings, LAG_LIMIT_KEY);
+        let lag_limit = lag_limit.unwrap_or(LAG_LIMIT * time_scale);
+        // The leader proposes a removal after up to 1.5 lag limits, and the commit follows.
+        let outage = choices.outage.unwrap_or((lag_limit * 5 / 2).max(lag_limit * 2 + commit * 2));
+        let [shown_outage, shown_lag] = [outage, lag_limit].map(show_duration);
+        if lag_limit < 2 * STEP_MAX || lag_limit * 5 / 2 > AWAY_MAX {
+            return Err(format!(
+                "--set {LAG_LIMIT_KEY}={shown_lag}: must be 20ms to 2s, so that an outage outlasts \
+                 it and ends within a broker's session"
+            ));
+        }
+        if lag_limit * 2 + commit * 2 > AWAY_MAX {
+            return Err(format!(
+                "two lag limits of {shown_lag} and two commits of about {} must fit in an outage of \
+                 5s; lower {DELAY_KEY}, {LINGER_KEY} or {LAG_LIMIT_KEY}",
+                show_duration(commit)
+            ));
+        }
+        // A follower that returned before its removal was committed would cut both costs short.
+        let least = (lag_limit * 2).max(lag_limit * 3 / 2 + commit);
+        if outage < least {
+            return Err(format!(
+                "--outage {shown_outage}: must be at least {}, to outlast the lag limit of {shown_lag} \
+                 and the controller's commit",
+                show_duration(least)
+            ));
+        }
+        // The followers are readmitted one commit at a time, and one more commit is spare.
+        let most_paused = (replication_factor - min_isr + 1).min(replication_factor - 1);
+        let gap = RECOVERY * time_scale + commit * (most_paused + 1);
+        Ok(Plan {
+            replication_factor,
+            min_isr,
+            outage_ms: outage.as_millis() as u64,
+            lag_limit_ms: lag_limit.as_millis() as u64,
+            period_ms: (outage + gap + lag_limit / 2).as_millis() as u64,
+            time_scale,
+            null_test: choices.is_null_test,
+            settings,
+        })
+    }
+
+    /// Returns how many followers are paused to bring `situation` about, or why it is impossible.
+    pub(super) fn paused_followers(&self, situation: Situation) -> Result<u32, &'static str> {
+        let spare = self.replication_factor.saturating_sub(self.min_isr);
+        match situation {
+            Situation::Healthy => Ok(0),
+            _ if self.replication_factor <= 1 => Err("A single replica has no follower to pause."),
+            Situation::OneFollowerOut if spare == 0 => {
+                Err("Min ISR is the replication factor, so one follower out is already below it.")
+            }
+            Situation::OneFollowerOut => Ok(1),
+            Situation::BelowMinIsr if self.min_isr <= 1 => {
+                Err("With min ISR 1, the leader alone keeps the ISR from falling below it.")
+            }
+            Situation::BelowMinIsr => Ok(spare + 1),
+        }
+    }
+
+    /// Returns the situations with paused followers that are possible, and how many each pauses.
+    pub(in crate::survey) fn outages(&self) -> Vec<(Situation, u32)> {
+        let possible = |situation| Some((situation, self.paused_followers(situation).ok()?));
+        Situation::OUTAGES.into_iter().filter_map(possible).collect()
+    }
+
+    /// Returns why situations are left out.
+    pub(in crate::survey) fn impossible(&self) -> Vec<&'static str> {
+        let reasons = Situation::OUTAGES.map(|situation| self.paused_followers(situation).err());
+        let mut reasons: Vec<&str> = reasons.into_iter().flatten().collect();
+        reasons.dedup();
+        reasons
+    }
+
+    /// Returns the events of each situation in one repeat of a cell.
+    pub(in crate::survey) fn events_per_repeat(&self) -> usize {
+        PAUSES_PER_RUN as usize / self.outages().len().max(1)
+    }
+
+    pub(super) fn voters(&self) -> u32 {
+        self.settings.get(VOTERS_KEY).and_then(|count| count.parse().ok()).unwrap_or(1)
+    }
+
+    /// Returns the controller's append linger and the delay that is injected into its commits.
+    pub(super) fn linger_and_delay(&self) -> [Duration; 2] {
+        [LINGER_KEY, DELAY_KEY]
+            .map(|key| settings::duration(&self.settings, key).unwrap_or_default())
+    }
+
+    /// Describes the cluster and its faults.
+    pub(in crate::survey) fn describe(&self) -> String {
+        let Plan { replication_factor, min_isr, outage_ms, lag_limit_ms, .. } = self;
+        let cluster = format!(
+            "One partition has replication factor {replication_factor} and min ISR {min_isr}, and \
+             gets {RATE_PER_S} records/s."
+        );
+        if self.outages().is_empty() {
+            return cluster;
+        }
+        format!(
+            "{cluster} Followers are paused for {outage_ms} ms, under a lag limit of {lag_limit_ms} ms."
+        )
+    }
+
+    pub(in crate::survey) fn method(&self, kind: Kind) -> Method {
+        Method {
+            keeps_clusters: kind == Kind::Healthy,
+            warms_topics: kind == Kind::Healthy,
+            // The leader looks for lagging followers every half lag limit.
+            fault_jitter: Duration::from_millis(self.lag_limit_ms) / 2,
+            drops_one_rule_at_a_time: true,
+            keeps_all_rules: self.null_test,
+            ..Method::default()
+        }
+    }
+
+    /// Returns the text of a workload that `ackmark run` accepts too.
+    pub(in crate::survey) fn workload(&self, kind: Kind, mode: &str, repeats: usize) -> String {
+        let ms = |ms: u64| format!("{ms}ms");
+        let length_ms = match kind {
+            Kind::Healthy => (SLICE * self.time_scale).as_millis() as u64,
+            Kind::Outages => u64::from(LEAD_MS) + u64::from(PAUSES_PER_RUN) * self.period_ms,
+        };
+        let mut keys: BTreeMap<&str, String> = BTreeMap::new();
+        let mut set = |key, value: &dyn ToString| keys.insert(key, value.to_string());
+        set("brokers", &self.replication_factor);
+        set("replication_factor", &self.replication_factor);
+        set("min_isr", &self.min_isr);
+        // Every run of a cell has a new topic, whose segments the direct modes fill with zeros.
+        set("segment_bytes", &"4MiB");
+        set("memory_bytes_max", &"16MiB");
+        set("repeats", &repeats);
+        set("warmup", &show_duration(WARM_UP * self.time_scale));
+        set("duration", &ms(length_ms));
+        // Kafka's producer has this window, and retries in this way.
+        set("in_flight_max", &5);
+        set("batch_bytes", &"512KiB");
+        if kind == Kind::Outages {
+            set("retry", &"until-acknowledged");
+            set(LAG_LIMIT_KEY, &ms(self.lag_limit_ms));
+            // A follower whose fetch is parked for longer than the lag limit would be removed.
+            set("replica_fetch_wait_max", &ms(self.lag_limit_ms / 4));
+            set("replica_fetch_backoff", &ms(self.lag_limit_ms / 4));
+        }
+        let applies = |key: &&String| kind == Kind::Outages || *key != LAG_LIMIT_KEY;
+        let chosen = self.settings.iter().filter(|(key, _)| applies(key));
+        keys.extend(chosen.map(|(key, value)| (key.as_str(), value.clone())));
+
+        let table = |is_load: bool| -> Table {
+            let own = keys.iter().filter(|(key, _)| is_of_load(key) == is_load);
+            own.map(|(key, value)| ((*key).to_owned(), value.as_str().into())).collect()
+        };
+        let matrix = toml::toml! {
+            acks = ["1", "all"]
+            durability = [mode]
+            hwm_gate = ["kip966", "legacy"]
+            isr_wait = ["controller", "none"]
+            partitions = [1]
+            rate = [RATE_PER_S]
+        };
+        let mut document = Table::new();
+        document.insert("name".to_owned(), kind.workload_name(mode).into());
+        document.insert("cluster".to_owned(), table(false).into());
+        document.insert("load".to_owned(), table(true).into());
+        document.insert("matrix".to_owned(), matrix.into());
+        if kind == Kind::Outages {
+            document.insert("fault".to_owned(), self.faults().into());
+        }
+        document.to_string()
+    }
+
+    /// One follower is paused every time. If both situations are possible, the further followers
+    /// that take the ISR below min ISR are paused every second time.
+    fn faults(&self) -> Vec<Value> {
+        let outages = self.outages();
+        let pause = |follower: u32| {
+            let periods = if follower == 0 { 1 } else { outages.len() as u64 };
+            let fields = [
+                ("kind", "pause".to_owned()),
+                ("target", "follower".to_owned()),
+                ("at", format!("{LEAD_MS}ms")),
+                ("every", format!("{}ms", periods * self.period_ms)),
+                ("for", format!("{}ms", self.outage_ms)),
+            ];
+            let fields = fields.into_iter().map(|(key, value)| (key.to_owned(), value.into()));
+            Value::Table(fields.collect())
+        };
+        (0..outages.iter().map(|(_, followers)| *followers).max().unwrap_or(0)).map(pause).collect()
+    }
+}

@@ -1,0 +1,209 @@
+//! The answer on disk. `OUT/isr-cost/TIME` holds `isr-cost.json`, the HTML report and the workload
+//! files. The results are ordinary ones in `OUT/WORKLOAD/TIME`.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use schemars::JsonSchema;
+use schemars::generate::SchemaSettings;
+use serde::{Deserialize, Serialize};
+
+use super::page;
+use super::plan::{Kind, Plan, Situation};
+use crate::analysis::results::folder::{self, LoadError, WriteError};
+use crate::analysis::results::rule_costs::{Added, Client, Rule, Statistic};
+use crate::analysis::results::schema::RunResult;
+use crate::runtime::measure::atomic_file;
+
+/// The folder of all answers below `OUT`, and the name of their history.
+pub(crate) const NAME: &str = "isr-cost";
+pub(crate) const PAGE_FILE: &str = "isr-cost.html";
+const RECORD_FILE: &str = "isr-cost.json";
+/// The most bytes that are read from that file, which has about 30 kB.
+const RECORD_BYTES_MAX: u64 = 16 << 20;
+pub(in crate::survey) const VERSION: u32 = 1;
+
+/// What the min-ISR gate and the wait for the controller add to latency.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(title = "ackmark isr-cost")]
+pub(crate) struct Record {
+    /// The version of this format, which is 1.
+    pub(in crate::survey) isr_cost_version: u32,
+    /// The start of the run, in UTC and RFC 3339.
+    pub(in crate::survey) started_at: String,
+    /// The durability modes that were measured, in order.
+    pub(in crate::survey) modes: Vec<String>,
+    #[serde(flatten)]
+    pub(in crate::survey) findings: Findings,
+    pub(in crate::survey) plan: Plan,
+    /// Sentences on what limits the answer, such as an interruption.
+    pub(in crate::survey) notes: Vec<String>,
+    /// The folders of the workloads' results, relative to the folder of this file.
+    pub(in crate::survey) results: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(in crate::survey) struct Findings {
+    /// One entry for each possible combination. A p99 is present where the samples allow it.
+    pub(super) costs: Vec<Cost>,
+    /// How long each outage held each client up under KIP-966.
+    pub(super) waits: Vec<Wait>,
+    /// The controller's commit in the first mode. It is null if no outage was usable.
+    pub(super) commit: Option<Commit>,
+    pub(super) left_out: LeftOut,
+}
+
+/// The difference between KIP-966 and the same cluster without one rule, as one client sees it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(super) struct Cost {
+    pub(super) situation: Situation,
+    pub(super) rule: Rule,
+    pub(super) client: Client,
+    /// The brokers' durability mode.
+    pub(super) durability: String,
+    pub(super) statistic: Statistic,
+    #[serde(flatten)]
+    pub(super) added: Added,
+}
+
+/// The median time for which an outage held a client up, including the detection of the lag.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(super) struct Wait {
+    pub(super) situation: Situation,
+    pub(super) client: Client,
+    /// The brokers' durability mode.
+    pub(super) durability: String,
+    /// The time without the producer's backoff.
+    pub(super) held_ms: f64,
+    /// How much longer refused writes waited for the producer's retry. It is null if none was refused.
+    pub(super) backoff_ms: Option<f64>,
+}
+
+/// A commit of an ISR change. What these parts leave of the total is round trips and processing.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(super) struct Commit {
+    /// The median time from the leader's proposal until it learned of the commit.
+    pub(super) total_ms: f64,
+    /// A small synced append on the controller's disk, probed before the load. It is null if that
+    /// disk could not be probed.
+    pub(super) sync_ms: Option<f64>,
+    /// The controller's append linger.
+    pub(super) linger_ms: f64,
+    /// The delay that `commit_delay` injects.
+    pub(super) delay_ms: f64,
+}
+
+/// The measurements that count towards no value, summed over all variants and modes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(super) struct LeftOut {
+    /// The outages that a pause of the machine touched.
+    pub(super) paused_events: usize,
+    /// The outages in which the ISR did not change as planned, or had not recovered before the next.
+    pub(super) irregular_events: usize,
+    /// The slices with all replicas in sync that a pause of the machine touched.
+    pub(super) paused_slices: usize,
+}
+
+/// An answer with the results that it rests on.
+#[derive(Debug)]
+pub(crate) struct IsrCost {
+    pub(crate) record: Record,
+    pub(crate) results: Vec<RunResult>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error("cannot read {}; a result of isr-cost is a folder such as results/isr-cost/TIME", .0.display())]
+    Io(PathBuf, #[source] io::Error),
+    #[error("{}: not a result of isr-cost", .0.display())]
+    Format(PathBuf, #[source] serde_json::Error),
+    #[error("{}: isr_cost_version = {found}: must be {VERSION}", file.display())]
+    Version { file: PathBuf, found: u32 },
+    #[error(transparent)]
+    Result(#[from] LoadError),
+}
+
+/// Returns the JSON Schema (draft 7) of `isr-cost.json`, which tolerates unknown keys.
+pub(crate) fn json_schema() -> serde_json::Value {
+    SchemaSettings::draft07().into_generator().into_root_schema_for::<Record>().to_value()
+}
+
+/// Returns whether `path` is the folder of an answer, or its `isr-cost.json`.
+pub(crate) fn is_isr_cost(path: &Path) -> bool {
+    path.join(RECORD_FILE).exists() || (path.ends_with(RECORD_FILE) && Record::load(path).is_ok())
+}
+
+fn record_file(path: &Path) -> PathBuf {
+    if path.is_dir() { path.join(RECORD_FILE) } else { path.to_owned() }
+}
+
+impl Record {
+    pub(crate) fn load(path: &Path) -> Result<Record, ReadError> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            isr_cost_version: u32,
+        }
+        let file = record_file(path);
+        let text = fs::File::open(&file)
+            .and_then(|opened| io::read_to_string(io::Read::take(opened, RECORD_BYTES_MAX)))
+            .map_err(|error| ReadError::Io(file.clone(), error))?;
+        let malformed = |error| ReadError::Format(file.clone(), error);
+        match serde_json::from_str::<Versioned>(&text).map_err(malformed)?.isr_cost_version {
+            VERSION => serde_json::from_str(&text).map_err(malformed),
+            found => Err(ReadError::Version { file, found }),
+        }
+    }
+
+    /// Returns the folders of the workloads' results, given the `path` that it was loaded from.
+    pub(crate) fn result_paths(&self, path: &Path) -> Vec<PathBuf> {
+        let file = record_file(path);
+        self.results.iter().map(|name| file.with_file_name(name)).collect()
+    }
+
+    /// Returns the mode that the summary's sentences and table are about.
+    pub(super) fn first_mode(&self) -> &str {
+        self.modes.first().map_or("", String::as_str)
+    }
+}
+
+impl IsrCost {
+    pub(crate) fn load(path: &Path) -> Result<IsrCost, ReadError> {
+        let record = Record::load(path)?;
+        let results = record.result_paths(path).into_iter().map(|path| folder::load(&path));
+        Ok(IsrCost { results: results.collect::<Result<_, _>>()?, record })
+    }
+
+    /// Stores everything below `out`, and returns the answer's folder.
+    pub(crate) fn save(&mut self, out: &Path, time: &str) -> Result<PathBuf, WriteError> {
+        self.record.results.clear();
+        for result in &self.results {
+            let stored = folder::write(out, time, result)?;
+            let time = stored.file_name().unwrap_or_default().to_string_lossy();
+            self.record.results.push(format!("../../{}/{time}", result.workload.name));
+        }
+        folder::prepare(out, NAME)?;
+        let own = folder::claim(&out.join(NAME), time)?;
+        let write = |name: &str, text: io::Result<String>| {
+            let path = own.join(name);
+            text.and_then(|text| atomic_file::replace(&path, text.as_bytes()))
+                .map_err(|source| WriteError { operation: "write", path, source })
+        };
+        for (name, text) in self.workloads() {
+            write(&format!("{name}.toml"), Ok(text))?;
+        }
+        write(PAGE_FILE, Ok(page::render(self)))?;
+        write(RECORD_FILE, serde_json::to_string_pretty(&self.record).map_err(io::Error::other))?;
+        Ok(own)
+    }
+
+    /// Returns the name and the text of each workload that has a result.
+    fn workloads(&self) -> impl Iterator<Item = (String, String)> {
+        let parts = self.record.modes.iter().flat_map(|mode| Kind::ALL.map(|kind| (kind, mode)));
+        parts.filter_map(|(kind, mode)| {
+            let name = kind.workload_name(mode);
+            let result = self.results.iter().find(|result| result.workload.name == name)?;
+            let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
+            Some((name, self.record.plan.workload(kind, mode, repeats)))
+        })
+    }
+}

@@ -1,0 +1,256 @@
+//! Plans, and whole answers from simulated results.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::compare::Comparison;
+use super::plan::{Choices, Kind, Plan, Situation, SyncTimes};
+use super::stored::{IsrCost, Record, VERSION};
+use super::{findings, page, summary};
+use crate::analysis::results::folder;
+use crate::analysis::results::rule_costs::tests::Model;
+use crate::analysis::results::rule_costs::{Added, Client, Rule, Statistic, Variant};
+use crate::config::workload::Workload;
+use crate::survey::workloads::ALL_MODES;
+
+const MS: Duration = Duration::from_millis(1);
+
+fn choices(replication_factor: u32, min_isr: u32, settings: &[(&str, &str)]) -> Choices {
+    Choices {
+        modes: Vec::new(),
+        outage: None,
+        replication_factor,
+        min_isr,
+        has_kafka_controller: false,
+        is_null_test: false,
+        settings: settings
+            .iter()
+            .map(|(key, value)| (key.to_string(), value.to_string()))
+            .collect(),
+    }
+}
+
+fn answer(choices: &Choices, modes: &[&str], commit_ms: f64, events: usize, seed: u64) -> IsrCost {
+    let plan = Plan::new(choices, SyncTimes::default()).unwrap();
+    let mut model = Model::new(plan.outage_ms as f64, commit_ms, seed);
+    let template = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+    let mut results = Vec::new();
+    for (mode, kind) in modes.iter().flat_map(|mode| Kind::ALL.map(|kind| (mode, kind))) {
+        let mut result = template.clone();
+        result.workload.name = kind.workload_name(mode);
+        result.cells.clear();
+        for (variant, acks) in Variant::ALL.into_iter().flat_map(|v| [(v, "1"), (v, "all")]) {
+            result.cells.push(match kind {
+                Kind::Healthy => model.healthy_cell(variant, acks, events, 0.0),
+                Kind::Outages => model.outage_cell(variant, acks, events),
+            });
+        }
+        results.push(result);
+    }
+    let modes: Vec<String> = modes.iter().map(ToString::to_string).collect();
+    let record = Record {
+        isr_cost_version: VERSION,
+        started_at: "2027-01-01T00:00:00Z".to_owned(),
+        findings: findings::of(&plan, &modes, &results, Some(MS / 4)),
+        modes,
+        plan,
+        notes: Vec::new(),
+        results: Vec::new(),
+    };
+    IsrCost { record, results }
+}
+
+fn words(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn assert_fits(text: &str) {
+    assert!(text.lines().count() <= 24, "{text}");
+    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+}
+
+#[test]
+fn every_plan_gives_valid_workloads_that_pause_enough_followers() {
+    for (replicas, min_isr, expected) in [
+        (3, 2, &[(Situation::OneFollowerOut, 1), (Situation::BelowMinIsr, 2)][..]),
+        (5, 2, &[(Situation::OneFollowerOut, 1), (Situation::BelowMinIsr, 4)]),
+        (3, 3, &[(Situation::BelowMinIsr, 1)]),
+        (2, 1, &[(Situation::OneFollowerOut, 1)]),
+        (1, 1, &[]),
+    ] {
+        let choices = Choices { has_kafka_controller: true, ..choices(replicas, min_isr, &[]) };
+        let plan = Plan::new(&choices, SyncTimes::default()).unwrap();
+        assert_eq!(plan.outages(), expected);
+        assert_eq!(plan.impossible().len(), usize::from(expected.len() < 2));
+        for (mode, kind) in ALL_MODES.into_iter().flat_map(|m| Kind::ALL.map(|kind| (m, kind))) {
+            let text = plan.workload(kind, mode.name(), 1);
+            let workload = Workload::from_text(Path::new("isr-cost"), &text).unwrap();
+            let paused = expected.last().filter(|_| kind == Kind::Outages).map_or(0, |last| last.1);
+            assert_eq!((workload.faults.len(), workload.cluster.controllers), (paused as usize, 3));
+            let method = plan.method(kind);
+            assert_eq!(workload.cells().iter().filter(|cell| method.measures(cell)).count(), 6);
+        }
+    }
+}
+
+#[test]
+fn slow_disks_and_slow_controllers_lengthen_the_outage() {
+    let times = |settings: &[(&str, &str)], brokers: u32, controller: u32| {
+        let syncs = SyncTimes { brokers: Some(MS * brokers), controller: Some(MS * controller) };
+        let plan = Plan::new(&choices(3, 2, settings), syncs).unwrap();
+        (plan.lag_limit_ms, plan.outage_ms)
+    };
+    assert_eq!([times(&[], 0, 0), times(&[], 10, 10)], [(80, 200); 2]);
+    assert_eq!(times(&[], 11, 1), (160, 400));
+    assert_eq!(times(&[], 1, 35), (80, 280));
+    assert_eq!(times(&[("commit_delay", "100ms")], 1, 1), (80, 360));
+    assert_eq!(times(&[("replica_lag_time_max", "1s")], 50, 1), (1_000, 2_500));
+}
+
+#[test]
+fn contradictory_choices_are_refused_and_their_neighbours_are_not() {
+    let refusal = |min_isr, outage_ms: Option<u32>, settings: &[(&str, &str)]| {
+        let outage = outage_ms.map(|ms| MS * ms);
+        Plan::new(&Choices { outage, ..choices(3, min_isr, settings) }, SyncTimes::default()).err()
+    };
+    let lag = |limit| [("replica_lag_time_max", limit)];
+    for (refused, allowed, phrase) in [
+        (refusal(4, None, &[]), refusal(3, None, &[]), "--min-isr 4: must be at most"),
+        (
+            refusal(2, Some(399), &lag("200ms")),
+            refusal(2, Some(400), &lag("200ms")),
+            "must be at least 400ms",
+        ),
+        (
+            refusal(2, Some(219), &[("commit_delay", "100ms")]),
+            refusal(2, Some(220), &[("commit_delay", "100ms")]),
+            "must be at least 220ms",
+        ),
+        (refusal(2, None, &lag("30s")), refusal(2, None, &lag("2s")), "=30s: must be 20ms to 2s"),
+        (refusal(2, None, &lag("19ms")), refusal(2, None, &lag("20ms")), "must be 20ms to 2s"),
+        (
+            refusal(2, None, &[("commit_delay", "3s")]),
+            refusal(2, None, &[("commit_delay", "2s")]),
+            "lower commit_delay",
+        ),
+    ] {
+        assert!(refused.as_ref().is_some_and(|message| message.contains(phrase)), "{refused:?}");
+        assert_eq!(allowed, None);
+    }
+}
+
+#[test]
+fn the_summary_answers_first() {
+    let answer = answer(&choices(3, 2, &[]), &["page-cache", "fsync"], 1.1, 14, 1);
+    assert_eq!(answer.record.findings.costs.len(), 2 * 4 * 2 * 4);
+    let text = summary::render(&answer.record);
+    assert_fits(&text);
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/golden/survey/isr-cost.txt");
+    expect_test::expect_file![golden].assert_eq(&text);
+}
+
+#[test]
+fn the_summary_fits_whatever_was_measured() {
+    let all_modes = ALL_MODES.map(|mode| mode.name());
+    let slow = [("commit_delay", "25ms"), ("metadata_append_linger", "25ms"), ("controllers", "3")];
+    for (choices, modes, events, phrase) in [
+        (choices(3, 2, &slow), &all_modes[..], 10, "Other modes largest value"),
+        (choices(3, 2, &[]), &all_modes[3..], 7, "A finding needs 10 events"),
+        (choices(3, 2, &[]), &all_modes[..1], 0, "not measured"),
+        (choices(3, 1, &[]), &all_modes[..2], 10, "With min ISR 1, the leader alone"),
+        (choices(1, 1, &[]), &all_modes[..1], 10, "A single replica has no follower"),
+    ] {
+        let mut record = answer(&choices, modes, 51.0, events, 2).record;
+        record.findings.left_out.paused_events = 120;
+        record.findings.left_out.irregular_events = 30;
+        record.notes.push("The run was interrupted, so only its finished rounds count.".to_owned());
+        let text = summary::render(&record);
+        assert_fits(&text);
+        assert!(words(&text).contains(phrase), "{phrase}\n{text}");
+    }
+}
+
+#[test]
+fn too_few_events_are_never_called_no_cost() {
+    let record = answer(&choices(3, 2, &[]), &["page-cache"], 25.0, 9, 1).record;
+    let text = words(&summary::render(&record));
+    assert!(text.starts_with("Too few events were usable to tell what the min-ISR gate"), "{text}");
+    for claim in ["nothing", "Neither", "No cost", "none ("] {
+        assert!(!text.contains(claim), "{text}");
+    }
+}
+
+#[test]
+fn the_headline_claims_only_the_costs_that_were_found() {
+    let mut record = answer(&choices(3, 2, &[]), &["page-cache"], 2.0, 14, 1).record;
+    for cost in record.findings.costs.iter_mut().filter(|cost| cost.rule == Rule::ControllerWait) {
+        match (cost.situation, cost.client, cost.statistic) {
+            (_, Client::Acks1Writes, Statistic::P99) => {
+                cost.added = Added::new(Statistic::P99, Some(1.6), Some((1.0, 2.0)), 14);
+            }
+            (Situation::BelowMinIsr, Client::Acks1Reads, _) => {
+                cost.added = Added::new(Statistic::Held, Some(2.0), Some((-1.0, 5.0)), 14);
+            }
+            _ => {}
+        }
+    }
+    let text = words(&summary::render(&record));
+    let clauses = "ms to acks=all writes and all reads in an outage, and 1.6 ms to the p99 of acks=1 \
+                   writes with all replicas in sync.";
+    assert!(text.contains(clauses) && !text.contains("Neither"), "{text}");
+}
+
+#[test]
+fn paused_and_irregular_events_are_counted_apart() {
+    let IsrCost { record, mut results } = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 12, 1);
+    let outages = &mut results[1].cells[0].steady_state.as_mut().unwrap().windows[0].outages;
+    outages[0].machine_paused = true;
+    outages[2].recovered = false;
+    // The other follower fell behind too, although only one was paused.
+    outages[1].timing.as_mut().unwrap().restored_ns = Some(1);
+    let has_enough = |results: &[_]| {
+        findings::ModeResults::new(&record.plan, "page-cache", results).has_enough_events()
+    };
+    let left_out = findings::of(&record.plan, &record.modes, &results, None).left_out;
+    assert_eq!((left_out.paused_events, left_out.irregular_events), (1, 2));
+    assert!(has_enough(&results));
+    results[1].cells[0].steady_state.as_mut().unwrap().windows[0].outages[4].machine_paused = true;
+    assert!(!has_enough(&results));
+}
+
+#[test]
+fn an_answer_is_stored_whole_and_its_page_opens_with_the_picture() {
+    let out = tempfile::tempdir().unwrap();
+    let mut answer = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 10, 1);
+    let folder = answer.save(out.path(), "now").unwrap();
+    let loaded = IsrCost::load(&folder).unwrap();
+    assert_eq!(summary::render(&loaded.record), summary::render(&answer.record));
+    assert!(folder.join("isr-cost-outages-page-cache.toml").exists());
+    let page = page::render(&loaded);
+    let [headline, picture, table] =
+        ["The min-ISR gate adds", "<svg", "<table"].map(|text| page.find(text).unwrap());
+    assert!(headline < picture && picture < table);
+    for mark in ["pause", "shrink", "commit", "return"] {
+        assert!(page.contains(&format!("\">{mark}</span>")), "{mark}");
+    }
+
+    std::fs::write(folder.join("isr-cost.json"), r#"{"isr_cost_version": 2}"#).unwrap();
+    let error = Record::load(&folder).unwrap_err().to_string();
+    assert!(error.ends_with("isr_cost_version = 2: must be 1"), "{error}");
+}
+
+#[test]
+fn a_comparison_finds_a_slower_controller_and_no_change_in_a_repeated_run() {
+    let record = |settings: &[(&str, &str)], commit_ms, seed| {
+        answer(&choices(3, 2, settings), &["page-cache"], commit_ms, 14, seed).record
+    };
+    let base = record(&[], 1.0, 1);
+    let text = |new: &Record| {
+        words(&Comparison::new(["one", "other"].map(Path::new), [&base, new], 0.03).text())
+    };
+    let same = text(&record(&[], 1.0, 2));
+    assert!(same.starts_with("None of the 32 values differs"), "{same}");
+    let slower = text(&record(&[("commit_delay", "2ms")], 3.0, 2));
+    assert!(slower.starts_with("6 of the 32 values changed. BASE one NEW other"), "{slower}");
+    assert!(slower.contains("commit_delay: default in BASE, 2ms in NEW"), "{slower}");
+}

@@ -1,0 +1,263 @@
+//! What one round of each workload costs, and which durability modes the budget affords.
+
+use std::path::Path;
+use std::time::Duration;
+
+use crate::analysis::results::rule_costs::EVENTS_MIN;
+use crate::config::cells::Cell;
+use crate::config::units::show_duration;
+use crate::config::workload::Workload;
+use crate::harness::runner::session::Repeats;
+use crate::kafka::types::DurabilityMode;
+use crate::survey::footprint::Footprint;
+use crate::survey::isr_cost::plan::{Choices, Kind, Plan, SyncTimes};
+use crate::survey::plan::REPLICAS;
+use crate::survey::questions::mode_label;
+use crate::survey::run::machine::Result;
+use crate::survey::run::{Request, SurveyError, cost};
+use crate::survey::schedule::Cost;
+use crate::survey::summary::number;
+
+/// The modes that are measured unless the user names some. The later ones need room in the budget.
+const DEFAULT_MODES: [DurabilityMode; 2] = [DurabilityMode::PageCache, DurabilityMode::Fsync];
+/// The fewest rounds with all replicas in sync. They have the 1,000 samples that a p99 needs.
+const HEALTHY_ROUNDS_MIN: usize = 14;
+/// The seconds for the probes, the deletion of the logs and the storing of the results.
+const FIXED_S: f64 = 3.0;
+/// The free space must hold the logs of this many rounds, since they are deleted when half is used.
+const ROUNDS_OF_SPACE: f64 = 4.0;
+
+/// One workload of one mode.
+pub(super) struct Work {
+    pub(super) kind: Kind,
+    mode: DurabilityMode,
+    pub(super) workload: Workload,
+    /// The cells that are measured.
+    cells: Vec<Cell>,
+    /// The estimated cost of one round, in which every cell runs once.
+    pub(super) round: Cost,
+    pub(super) rounds_min: usize,
+}
+
+impl Work {
+    pub(super) fn new(
+        request: &Request,
+        plan: &Plan,
+        kind: Kind,
+        mode: DurabilityMode,
+    ) -> Result<Work> {
+        let mut workload =
+            Workload::from_text(Path::new("isr-cost"), &plan.workload(kind, mode.name(), 1))?;
+        workload.cluster.more_data_dirs = request.directories[1..].to_vec();
+        let (method, mut cells) = (plan.method(kind), workload.cells());
+        let all = cells.len();
+        cells.retain(|cell| method.measures(cell));
+        let guess =
+            cost::guess(&workload, method, f64::INFINITY).times(cells.len() as f64 / all as f64);
+        let round = Cost { bytes: guess.bytes * replica_factor(&workload), ..guess };
+        let rounds_min = match kind {
+            Kind::Healthy => HEALTHY_ROUNDS_MIN,
+            Kind::Outages => EVENTS_MIN.div_ceil(plan.events_per_repeat()),
+        };
+        Ok(Work { kind, mode, workload, cells, round, rounds_min })
+    }
+
+    /// Returns the cost of the fewest rounds that give findings.
+    pub(super) fn least(&self) -> Cost {
+        self.round.times(self.rounds_min as f64)
+    }
+
+    /// Returns the line of progress for `round`, which counts from 1.
+    pub(super) fn label(&self, round: usize) -> String {
+        let mode = mode_label(self.mode.name());
+        match self.kind {
+            Kind::Healthy => format!("{mode}: all replicas in sync"),
+            Kind::Outages => format!("{mode}: paused followers, round {round}"),
+        }
+    }
+
+    /// Returns what all replicas have written in `session`.
+    pub(super) fn written_bytes(&self, session: &dyn Repeats) -> f64 {
+        let of_cell = |(cell, repeats): (Cell, &[_])| {
+            let loads =
+                repeats.iter().map(|repeat| cost::written_bytes(&self.workload, &cell, repeat));
+            let topics =
+                if self.kind == Kind::Healthy { repeats.len().min(1) } else { repeats.len() };
+            let per_topic = f64::from(REPLICAS) * Footprint::of(&self.workload, &cell).fixed_bytes;
+            loads.sum::<f64>() + per_topic * topics as f64
+        };
+        replica_factor(&self.workload) * session.cells().into_iter().map(of_cell).sum::<f64>()
+    }
+
+    /// Returns the space that the logs of one round take, if every one has a whole segment.
+    fn occupied_bytes(&self) -> f64 {
+        let cluster = &self.workload.cluster;
+        (self.cells.len() * cluster.replication_factor) as f64 * cluster.segment_bytes as f64
+    }
+}
+
+/// A survey's estimates are for three replicas, and are multiplied by this.
+fn replica_factor(workload: &Workload) -> f64 {
+    workload.cluster.replication_factor as f64 / f64::from(REPLICAS)
+}
+
+/// The workloads of one mode.
+pub(super) struct ModeWork {
+    pub(super) mode: DurabilityMode,
+    pub(super) healthy: Work,
+    /// It is `None` if the partition has no follower.
+    pub(super) outages: Option<Work>,
+}
+
+impl ModeWork {
+    pub(super) fn works(&self) -> impl Iterator<Item = &Work> {
+        self.outages.iter().chain([&self.healthy])
+    }
+
+    pub(super) fn least(&self) -> Cost {
+        self.works().map(Work::least).fold(Cost::default(), Cost::plus)
+    }
+}
+
+/// Returns the plan for disks with these `syncs`, and the workloads of each of `modes`.
+fn plan_modes(
+    request: &Request,
+    choices: &Choices,
+    syncs: SyncTimes,
+    modes: &[DurabilityMode],
+) -> Result<(Plan, Vec<ModeWork>)> {
+    let plan = Plan::new(choices, syncs).map_err(SurveyError::Unfit)?;
+    let mode_work = |mode: &DurabilityMode| {
+        let work = |kind| Work::new(request, &plan, kind, *mode);
+        let outages = (!plan.outages().is_empty()).then(|| work(Kind::Outages)).transpose()?;
+        Ok(ModeWork { mode: *mode, healthy: work(Kind::Healthy)?, outages })
+    };
+    let modes = modes.iter().map(mode_work).collect::<Result<_>>()?;
+    Ok((plan, modes))
+}
+
+pub(super) struct Schedule {
+    pub(super) plan: Plan,
+    pub(super) modes: Vec<ModeWork>,
+    /// Whether the modes after the first may be dropped, because the user named none.
+    pub(super) are_modes_optional: bool,
+    pub(super) budget: Duration,
+    /// The instant at which measuring ends, and the cap on writes.
+    pub(super) allowed: Cost,
+    /// Sentences on the modes that were dropped.
+    pub(super) notes: Vec<String>,
+}
+
+impl Schedule {
+    /// Fails if the budget, the cap on writes or the free space is too small for a finding.
+    pub(super) fn new(
+        request: &Request,
+        choices: &Choices,
+        syncs: SyncTimes,
+        cap_bytes: f64,
+        free_bytes: u64,
+    ) -> Result<Schedule> {
+        let total = Cost { seconds: request.budget.as_secs_f64(), bytes: cap_bytes };
+        let least = |modes: &[ModeWork]| {
+            let fixed = Cost { seconds: FIXED_S, bytes: 0.0 };
+            modes.iter().map(ModeWork::least).fold(fixed, Cost::plus)
+        };
+        let are_modes_optional = choices.modes.is_empty();
+        let wanted = if are_modes_optional { &DEFAULT_MODES[..] } else { &choices.modes };
+        let mut planned = plan_modes(request, choices, syncs, wanted);
+        let obstacle = match planned.as_ref().map(|(_, modes)| least(modes)) {
+            Ok(needed) if needed.fits(total) => None,
+            Ok(needed) if needed.seconds > total.seconds => {
+                Some("--budget left no room for fsync.")
+            }
+            Ok(_) => Some("--max-write left no room for fsync."),
+            Err(_) => Some("This disk's syncs need a longer --outage, so fsync was left out."),
+        };
+        let notes: Vec<String> =
+            obstacle.filter(|_| are_modes_optional).map(str::to_owned).into_iter().collect();
+        if !notes.is_empty() {
+            // The page cache needs no longer lag limit on a disk with slow syncs.
+            let syncs = SyncTimes { brokers: None, ..syncs };
+            planned = plan_modes(request, choices, syncs, &DEFAULT_MODES[..1]);
+        }
+        let (plan, modes) = planned?;
+        let needed = least(&modes);
+        if needed.seconds > total.seconds {
+            let purpose = match plan.outages().is_empty() {
+                true => format!("{HEALTHY_ROUNDS_MIN} rounds"),
+                false => format!("{EVENTS_MIN} outages of {} ms", plan.outage_ms),
+            };
+            return Err(SurveyError::Unfit(format!(
+                "--budget {}: must be at least {:.0}s, for {purpose} under each variant",
+                show_duration(request.budget),
+                needed.seconds.ceil(),
+            )));
+        }
+        if needed.bytes > total.bytes {
+            return Err(SurveyError::Wear(total.bytes, needed.bytes));
+        }
+        let space =
+            modes.iter().flat_map(ModeWork::works).map(Work::occupied_bytes).fold(0.0, f64::max);
+        if ROUNDS_OF_SPACE * space > free_bytes as f64 {
+            return Err(SurveyError::Unfit(format!(
+                "DIR has {} MB free, but must have {} MB",
+                number(free_bytes as f64 / 1e6),
+                number(ROUNDS_OF_SPACE * space / 1e6),
+            )));
+        }
+        let allowed = Cost { seconds: total.seconds - FIXED_S / 2.0, ..total };
+        Ok(Schedule { plan, modes, are_modes_optional, budget: request.budget, allowed, notes })
+    }
+
+    /// States the modes, the time and the wear.
+    pub(super) fn announcement(&self) -> String {
+        let bytes_per_s = |mode: &ModeWork| mode.least().bytes / mode.least().seconds;
+        let mean_per_s = self.modes.iter().map(bytes_per_s).sum::<f64>() / self.modes.len() as f64;
+        let modes: Vec<&str> = self.modes.iter().map(|mode| mode_label(mode.mode.name())).collect();
+        format!(
+            "This measures {}. It takes up to {} and writes about {} GB.",
+            modes.join(", then "),
+            show_duration(self.budget),
+            number((mean_per_s * self.allowed.seconds).min(self.allowed.bytes) / 1e9),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::survey::run::Options;
+
+    #[test]
+    fn fsync_gives_way_to_a_small_budget_or_a_slow_disk_unless_the_user_named_it() {
+        let planned = |budget_s: u64, sync_ms: u64, modes: &[DurabilityMode]| {
+            let request = Request {
+                directories: vec![".".into()],
+                budget: Duration::from_secs(budget_s),
+                steps: Vec::new(),
+                earlier: None,
+                executable: "ackmark".into(),
+                options: Options::default(),
+            };
+            let choices = Choices {
+                modes: modes.to_vec(),
+                outage: None,
+                replication_factor: 3,
+                min_isr: 2,
+                has_kafka_controller: false,
+                is_null_test: false,
+                settings: Default::default(),
+            };
+            let syncs =
+                SyncTimes { brokers: Some(Duration::from_millis(sync_ms)), controller: None };
+            let schedule = Schedule::new(&request, &choices, syncs, 250e9, u64::MAX).ok()?;
+            Some((schedule.modes.len(), schedule.notes.len(), schedule.plan.outage_ms))
+        };
+        assert_eq!(planned(180, 1, &[]), Some((2, 0, 200)));
+        assert_eq!(planned(90, 1, &[]), Some((1, 1, 200)));
+        assert_eq!(planned(180, 30, &[]), Some((1, 1, 200)));
+        assert_eq!(planned(1_200, 30, &[]), Some((2, 0, 800)));
+        assert_eq!(planned(90, 1, &DEFAULT_MODES), None);
+        assert_eq!(planned(30, 1, &[]), None);
+    }
+}

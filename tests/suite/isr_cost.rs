@@ -1,0 +1,112 @@
+//! `ackmark isr-cost` on real nodes. Its calculation and its summary have unit tests.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+fn command(folder: &Path, arguments: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ackmark"));
+    command.args(arguments.split(' ')).current_dir(folder);
+    command
+}
+
+fn ackmark(folder: &Path, arguments: &str) -> (Option<i32>, String, String) {
+    let Output { status, stdout, stderr } = command(folder, arguments).output().unwrap();
+    (status.code(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
+}
+
+#[test]
+fn a_run_that_is_interrupted_keeps_its_rounds_and_every_command_accepts_them() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    fs::create_dir(root.join("data")).unwrap();
+    let mut process = command(root, "isr-cost data --json --budget 10m --outage 400ms")
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut said = Vec::new();
+    for line in BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok) {
+        if line.ends_with("round 3") {
+            kill_process(Pid::from_child(&process), Signal::INT).unwrap();
+        }
+        said.push(line);
+    }
+    let output = process.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(130), "{said:?}");
+    assert_eq!(fs::read_dir(root.join("data")).unwrap().count(), 0);
+
+    let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(crate::schemas::complaints_of("isr-cost", &answer), Vec::<String>::new());
+    let costs = answer["costs"].as_array().unwrap();
+    assert_eq!(costs.len(), 3 * 2 * 4);
+    assert!(costs.iter().all(|cost| cost["finding"] == "undecided"), "{costs:?}");
+
+    let only_run = |name: &str| {
+        let folder = fs::read_dir(root.join("results").join(name)).unwrap().next();
+        folder.unwrap().unwrap().path()
+    };
+    let result = fs::read(only_run("isr-cost-outages-page-cache").join("result.json")).unwrap();
+    let result: Value = serde_json::from_slice(&result).unwrap();
+    let cells = result["cells"].as_array().unwrap();
+    assert_eq!(cells.len(), 6);
+    for cell in cells {
+        let windows = cell["steady_state"]["windows"].as_array().unwrap();
+        let outages = windows.iter().flat_map(|window| window["outages"].as_array().unwrap());
+        let below_min_isr: Vec<&Value> =
+            outages.filter(|outage| outage["timing"]["restored_ns"].is_u64()).collect();
+        // Only the order of two instants is checked: whether reads resumed before the followers did.
+        let waits_for_return = |outage: &&Value| {
+            outage["timing"]["reads_resumed_ns"].as_u64() > outage["fault_ns"].as_u64()
+        };
+        let factors = &cell["factors"];
+        let is_ungated = factors["hwm_gate"] == "legacy" && factors["acks"] == "1";
+        let expected = |outage: &&Value| waits_for_return(outage) != is_ungated;
+        assert!(below_min_isr.iter().any(expected), "{}: {below_min_isr:?}", cell["name"]);
+    }
+
+    let stored = only_run("isr-cost");
+    let stored = stored.strip_prefix(root).unwrap().display();
+    for (arguments, phrase) in [
+        (format!("report {stored}"), "The run was interrupted"),
+        (format!("report {stored} --html -"), "Every value"),
+        (format!("compare {stored} {stored}"), "None of the 24 values differs"),
+        (format!("gate {stored} --baseline {stored} --allow debug-build"), "gate: "),
+        (format!("trend {stored} --allow debug-build --commit abc"), "isr-cost"),
+    ] {
+        let (status, text, errors) = ackmark(root, &arguments);
+        assert_eq!(status, Some(0), "{arguments}: {text}{errors}");
+        assert!(text.contains(phrase), "{arguments}: {text}");
+    }
+}
+
+#[test]
+fn bad_input_is_refused_and_a_dry_run_is_planned_without_writing() {
+    let root = tempfile::tempdir().unwrap();
+    for (flags, status, phrase) in [
+        ("--min-isr 4", 2, "--min-isr 4: must be at most the replication factor, 3"),
+        ("--budget 20s", 2, "--budget 20s: must be at least "),
+        ("--outage 5s", 2, "--budget 3m: must be at least "),
+        ("--set min_isr=1", 2, "use --min-isr"),
+        ("--set commit_delay=soon", 2, "commit_delay"),
+        ("--set replica_lag_time_max=30s", 2, "must be 20ms to 2s"),
+        ("--max-write 1MB", 2, "--max-write"),
+        (". . . .", 2, "at most 4 are used"),
+        ("absent", 2, "absent"),
+        ("--dry-run", 0, "This measures page cache, then fsync."),
+        ("--dry-run --kafka-controller", 0, "This measures page cache"),
+        ("--dry-run --budget 90s", 0, "--budget left no room for fsync."),
+        ("--dry-run --min-isr 1", 0, "With min ISR 1, the leader alone"),
+    ] {
+        let out = tempfile::tempdir().unwrap();
+        let arguments = format!("isr-cost . {flags} --out {}", out.path().display());
+        let (code, text, errors) = ackmark(root.path(), &arguments);
+        assert_eq!(code, Some(status), "{flags}: {text}{errors}");
+        assert!((text + &errors).contains(phrase), "{flags}: {errors}");
+        assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0, "{flags}");
+    }
+}
