@@ -35,6 +35,7 @@ import margins
 import producers
 import published
 import replay
+import rules
 import shares
 import stalls
 import tails
@@ -54,6 +55,7 @@ PARTS = {
     "stalls": stalls.check,
     "guests": guests.check,
     "answers": answers.check,
+    "rules": rules.check,
     "kafka": kafka.check_survey,
     "cluster": kafka.check_drive,
     "culprits": culprits.check,
@@ -78,6 +80,7 @@ ALL_PARTS = PARTS | FURTHER_PARTS
 TRIALS = {
     "null": costs.FILE_SYSTEMS,
     "stalls": list(stalls.TRIALS),
+    "rules": list(rules.TRIALS),
     "zones": list(zones.TRIALS),
     "events": list(events.TRIALS),
     "hosts": hosts.TRIALS,
@@ -103,7 +106,7 @@ def new_parser() -> argparse.ArgumentParser:
         "--publish", action="store_true", help="store the rows, and update their tables"
     )
     parser.add_argument("--keep", type=Path, metavar="DIR", help="copy the results there")
-    parser.add_argument("--budget", help="of each survey in null, syncs, tails and from zones on")
+    parser.add_argument("--budget", help="of each run in null, syncs, tails, rules and from zones on")
     add = parser.add_argument_group("the parts from zones on").add_argument
     add("--kafka", type=Path, default=kafka.JARS, help="holds Apache Kafka's jars")
     add("--set", action="append", default=[], metavar="KEY=VALUE", help="for each workload")
@@ -125,7 +128,7 @@ def main() -> int:
             parser.error(f"--trials {trial}: these parts have {', '.join(known) or 'none'}")
     if {*PARTS, "hosts"}.intersection(parts) and os.geteuid() != 0:
         parser.error("loop devices, control groups and network namespaces need root")
-    if {"drives", "syncs", "verdicts", "answers", "gate"}.intersection(
+    if {"drives", "syncs", "verdicts", "answers", "rules", "gate"}.intersection(
         parts
     ) and not shutil.which("fio"):
         parser.error("the reference measurements need fio: apt-get install fio")
