@@ -15,7 +15,6 @@ import plan
 import rows
 from stored import (
     OUTPUT,
-    PICTURE,
     PUBLISHED,
     RESULT,
     ROOT,
@@ -56,7 +55,13 @@ COMPARISONS = ["latency", "throughput"]
 # The output folders of each table of storage figures.
 STORAGE = {"loaded-partitions": "storage/*-partitions"}
 # Commands whose output is shown as printed.
-VERBATIM = ["survey", "request", "clients", "verdict-cost", "stream", "memory-stream", "tail-stream"]
+VERBATIM = ["survey", "isr-cost", "request", "clients", "verdict-cost"]
+VERBATIM += ["stream", "memory-stream", "tail-stream"]
+# The alternative text of each command's picture.
+PICTURES = {
+    "survey": "Latency against throughput",
+    "isr-cost": "One outage below min ISR, with and without each rule",
+}
 EVENTS = "isr-events"
 HEADLINE = "survey-headline"
 MEASURED = [EVENTS, HEADLINE, *TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
@@ -116,9 +121,10 @@ def verbatim(folder: Path) -> str:
     output = (folder / OUTPUT).read_text()
     body = output.split("\n", 2)[2].strip("\n")
     text = f"```text\n{body}\n```\n\n{origin(output)}.\n"
-    if (folder / PICTURE).exists():
-        link = PUBLISHED.relative_to(ROOT) / plan.SURVEY / PICTURE
-        text += f"\n![Latency against throughput]({link})\n"
+    picture = f"{folder.name}.png"
+    if (folder / picture).exists():
+        link = PUBLISHED.relative_to(ROOT) / "experiments" / folder.name / picture
+        text += f"\n![{PICTURES[folder.name]}]({link})\n"
     return text
 
 

@@ -28,7 +28,6 @@ from abridge import abridge
 from plan import Step
 from stored import (
     OUTPUT,
-    PICTURE,
     PUBLISHED,
     RESULT,
     ROOT,
@@ -54,6 +53,8 @@ BROWSER_FLAGS = (
 )
 # The README has the answers as text, so its picture shows latency against throughput.
 CHART = "Latency against throughput"
+# For each command, the section that is pictured and the budget of a quick run in seconds.
+CHARTS = {"survey": (CHART, 20), "isr-cost": ("One outage under each variant", 80)}
 CHART_ONLY = "<style>main>:not(:has(>#chart)){display:none}</style>"
 
 
@@ -158,38 +159,40 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
     return status
 
 
-def chart_page(page: str) -> str:
+def chart_page(page: str, title: str = CHART) -> str:
     """Hides the other sections. Their number and order depend on what the survey measured."""
-    marked = page.replace(f"<h2>{CHART}</h2>", f'<h2 id="chart">{CHART}</h2>', 1)
+    marked = page.replace(f"<h2>{title}</h2>", f'<h2 id="chart">{title}</h2>', 1)
     return marked.replace("</head>", f"{CHART_ONLY}</head>", 1)
 
 
-def run_survey(options: argparse.Namespace, out: Path) -> int:
-    """Keeps the survey's screen, its results, and a picture of one chart."""
+def run_survey(options: argparse.Namespace, out: Path, command_name: str = "survey") -> int:
+    """Keeps the summary of `survey` or `isr-cost`, its results, and a picture of one chart."""
     if not shutil.which(options.chromium):
         raise NotMeasured("its picture needs Chromium: install it, or set CHROMIUM")
-    budget = f"--budget={20 if options.quick else plan.SURVEY_SECONDS}s"
-    command = [program(), "survey", str(options.data), budget, f"--out={out.parent}/run"]
+    title, quick_seconds = CHARTS[command_name]
+    budget = f"--budget={quick_seconds if options.quick else plan.SURVEY_SECONDS}s"
+    command = [program(), command_name, str(options.data), budget, f"--out={out.parent}/run"]
     with tempfile.TemporaryFile("w+") as screen:
         status = call(command, None, screen)
         screen.seek(0)
         # The last lines name paths on this machine.
-        answer, _, _ = screen.read().partition("\nAll figures: ")
-        store_output(out, f"ackmark survey DIR {budget}", answer)
-    pages = list(out.parent.glob("run/survey/*/survey.html"))
+        answer = re.split(r"\n(?:All figures|Details): ", screen.read())[0].rstrip("\n") + "\n"
+        store_output(out, f"ackmark {command_name} DIR {budget}", answer)
+    pages = list(out.parent.glob(f"run/{command_name}/*/{command_name}.html"))
     if status < 0 or not pages:
         raise NotMeasured(f"ackmark ended with status {status}")
     page = pages[0].read_text()
-    if f"<h2>{CHART}</h2>" not in page and not options.quick:
-        raise NotMeasured(f"its page has no section {CHART!r}")
+    if f"<h2>{title}</h2>" not in page and not options.quick:
+        raise NotMeasured(f"its page has no section {title!r}")
     charts = out.parent / "charts.html"
-    charts.write_text(chart_page(page))
+    charts.write_text(chart_page(page, title))
     # A survey refers to the results of its workloads, which are stored beside it.
     (out.parent / "run").rename(out / SURVEY_FOLDER)
+    picture = out / f"{command_name}.png"
     browser = [options.chromium, *BROWSER_FLAGS, f"--user-data-dir={out.parent}/browser"]
-    browser += [f"--screenshot={out / PICTURE}", charts.as_uri()]
+    browser += [f"--screenshot={picture}", charts.as_uri()]
     subprocess.run(browser, capture_output=True, check=True)
-    if not (out / PICTURE).exists():
+    if not picture.exists():
         raise NotMeasured(f"{options.chromium} wrote no picture")
     return status
 
@@ -209,8 +212,8 @@ def measure(steps: list[Step], options: argparse.Namespace, stage: Path) -> list
                 try:
                     if step.workload:
                         status = run_workload(step, options, out)
-                    elif step.name == plan.SURVEY:
-                        status = run_survey(options, out)
+                    elif step.name in (plan.SURVEY, plan.ISR_COST):
+                        status = run_survey(options, out, Path(step.name).name)
                     else:
                         status = run_command(step, options, out)
                 except (NotMeasured, OSError, subprocess.CalledProcessError) as error:

@@ -12,6 +12,7 @@ from stored import ROOT, Json
 WORKLOADS = ROOT / "fixtures/workloads"
 SURVEY = "experiments/survey"
 SURVEY_SECONDS = 180
+ISR_COST = "experiments/isr-cost"
 REPEATS_MIN = 5
 CLIENTS = ("scripts/bench_clients.py", "--only")
 VERDICT_COST = ("verdict", "tls", "flat-out")
@@ -144,7 +145,8 @@ def steps() -> list[Step]:
         Step("experiments/request", 240, command=("scripts/bench_request.py",)),
         Step("experiments/clients", 290, command=(*CLIENTS, "peers", "crowd")),
         Step("experiments/stream", 720, command=(*STREAM, "max", "p50")),
-        # These three do not fit into the ninety minutes of the others.
+        # These four do not fit into the ninety minutes of the others.
+        Step(ISR_COST, SURVEY_SECONDS + 5, only_when_named=True),
         Step("experiments/verdict-cost", 570, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
         Step("experiments/memory-stream", 180, command=(*STREAM, "memory"), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),

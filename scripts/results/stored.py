@@ -16,7 +16,6 @@ ROOT = Path(__file__).resolve().parents[2]
 PUBLISHED = ROOT / "results/published"
 RESULT = "result.json.gz"
 OUTPUT = "output.txt"
-PICTURE = "survey.png"
 
 
 def program() -> str:

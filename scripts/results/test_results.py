@@ -19,7 +19,7 @@ import plan
 import rows
 import seaweedfs
 from abridge import NOTE, abridge
-from stored import OUTPUT, PICTURE, PUBLISHED, RESULT, ROOT, figure_lines, load, program
+from stored import OUTPUT, PUBLISHED, RESULT, ROOT, figure_lines, load, program
 
 BASELINE = "baselines/xeon-2cpu-virtio-ext4/default"
 
@@ -163,7 +163,7 @@ class Results(unittest.TestCase):
         folder = self.folder / plan.SURVEY
         folder.mkdir(parents=True)
         (folder / OUTPUT).write_text("ackmark 1 (0123456789ab), A CPU, Linux\n$ it\n\n  a\nb\n")
-        (folder / PICTURE).touch()
+        (folder / "survey.png").touch()
         readme = doc_tables.regenerated(ROOT / "README.md", self.folder)
         self.assertIn("```text\n  a\nb\n```\n\nA CPU, commit 0123456.\n", readme)
         self.assertIn("](results/published/experiments/survey/survey.png)", readme)
@@ -185,7 +185,7 @@ class Results(unittest.TestCase):
     def test_a_staged_survey_keeps_the_results_of_its_workloads(self) -> None:
         names = ("survey/now/survey.html", "survey-light/now/result.json")
         out = self.folder / "out"
-        for file in (out / PICTURE, *(self.folder / "run" / it for it in names)):
+        for file in (out / "survey.png", *(self.folder / "run" / it for it in names)):
             file.parent.mkdir(parents=True)
             file.touch()
         with patch("measure.call", return_value=0):
