@@ -272,7 +272,7 @@ fn a_failed_job_leaves_its_summary_for_a_comment_and_its_exports() {
 #[test]
 fn a_regression_fails_on_its_machine_until_it_is_accepted() {
     let repository = Repository::new();
-    let (base, mut slow) = (scaled(1.0, 0.002), scaled(1.5, 0.002));
+    let (base, mut slow) = (scaled(1.0, 0.002), scaled(2.0, 0.002));
     let mut elsewhere = slow.clone();
     elsewhere.environment["cpu"]["model"] = "another".into();
     repository.replay("push", &base, &[]).ends(0, "not-compared");
@@ -291,7 +291,7 @@ fn a_regression_fails_on_its_machine_until_it_is_accepted() {
     repository.replay("push", &slow, &[]).ends(0, "not-compared");
     assert_eq!(repository.commits(), "6");
     // Jobs with different settings keep separate baselines.
-    repository.replay("pull_request", &scaled(2.5, 0.002), &[]).ends(1, "regression");
+    repository.replay("pull_request", &scaled(6.0, 0.002), &[]).ends(1, "regression");
 }
 
 #[test]

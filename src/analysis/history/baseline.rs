@@ -71,7 +71,7 @@ pub(super) struct Baseline<'a> {
     /// The distance of each run of earlier levels from its own level. They only add to the noise.
     earlier_residuals: Vec<f64>,
     /// The latest costs, also of failed runs. Those of earlier levels are shifted to this one.
-    ranked: Vec<f64>,
+    pub(super) ranked: Vec<f64>,
     /// The variance between runs, and its degrees of freedom.
     variance: f64,
     freedom: f64,
@@ -154,13 +154,22 @@ impl<'a> Baseline<'a> {
     /// Student's t or by rank, whichever is higher. It never rises with the distance.
     pub(super) fn chance(&self, sample: &Sample<'_>, rules: &Rules) -> f64 {
         let excess = sample.cost - self.level;
-        let within = self.typical_error().max(sample.error.unwrap_or(0.0));
-        let assumed = rules.assumed_noise.max(ASSUMED_NOISE_PER_ERROR * within);
+        let assumed = rules.assumed_noise.max(ASSUMED_NOISE_PER_ERROR * self.error_within(sample));
         let freedom = self.freedom + ASSUMED_FREEDOM;
-        let variance = (self.freedom * self.variance + ASSUMED_FREEDOM * assumed.powi(2)) / freedom;
+        let variance = self.variance_with_prior(assumed, ASSUMED_FREEDOM);
         let standard_error = self.standard_error(variance, sample);
         let estimate = Estimate { log: excess.abs(), standard_error, freedom };
         estimate.probability_above(0.0).max(self.share_reaching(excess, rules))
+    }
+
+    /// Pools the variance between runs with a prior `noise` that has `freedom` degrees of freedom.
+    pub(super) fn variance_with_prior(&self, noise: f64, freedom: f64) -> f64 {
+        (self.freedom * self.variance + freedom * noise.powi(2)) / (self.freedom + freedom)
+    }
+
+    /// Returns the standard error within `sample` or within a typical run, whichever is larger.
+    pub(super) fn error_within(&self, sample: &Sample<'_>) -> f64 {
+        self.typical_error().max(sample.error.unwrap_or(0.0))
     }
 
     /// The ranked costs, with the longest series of slow runs reduced to its first: what happened once
@@ -203,7 +212,7 @@ impl<'a> Baseline<'a> {
     }
 
     /// The standard error of the excess of `sample`, given the variance between runs.
-    fn standard_error(&self, variance: f64, sample: &Sample<'_>) -> f64 {
+    pub(super) fn standard_error(&self, variance: f64, sample: &Sample<'_>) -> f64 {
         let runs = self.runs.len();
         let of_median = if runs > 2 { std::f64::consts::FRAC_PI_2 } else { 1.0 };
         let of_level = variance.max(self.typical_error().powi(2)) * of_median / runs as f64;
@@ -211,7 +220,7 @@ impl<'a> Baseline<'a> {
         (of_run + of_level).sqrt().max(ERROR_MIN)
     }
 
-    fn typical_error(&self) -> f64 {
+    pub(super) fn typical_error(&self) -> f64 {
         median(&Vec::from_iter(self.runs.iter().map(|run| run.error.unwrap_or(0.0))))
     }
 }

@@ -8,6 +8,8 @@
 //! 2. The slowdown lasts, whatever the noise. This is also measured from the best level since the
 //!    last accepted change, which catches a creep.
 //!
+//! While the history is short, the rules of [`young`] decide the first case.
+//!
 //! A slow run that lost more CPU time to the hypervisor than the level's runs did is *disturbed*. It
 //! counts only towards the second case and adds nothing to the noise, unless the figure is failing.
 //!
@@ -22,6 +24,7 @@ use crate::analysis::compare::steal::Rise;
 
 use super::baseline::{Baseline, ERROR_MIN, Recorded, Rules, Sample, WINDOW};
 use super::changes::SEGMENT_MIN;
+use super::young;
 
 /// A slowdown lasts if this many of the latest [`LASTING_WINDOW`] runs are slow. Both are fitted.
 pub(super) const LASTING_RUNS: usize = 20;
@@ -109,10 +112,9 @@ impl<'a> Level<'a> {
         let is_slow = self.side(sample) == Side::Slow;
         let steal =
             Rise::between(baseline.steal_percent(), sample.steal_percent).filter(|_| is_slow);
-        let is_failing = self.pending.last().is_some_and(|run| run.has_failed);
-        let is_significant = || self.evidence + self.evidence_of(sample) > self.threshold();
+        let is_significant = || self.is_significant(sample, self.evidence);
         let has_stepped = is_slow
-            && ((steal.is_none() || is_failing) && is_significant()
+            && ((steal.is_none() || self.is_failing()) && is_significant()
                 || self.lasts(sample, baseline.level));
         let crept_from = self.best.filter(|best| !has_stepped && self.lasts(sample, best.bound));
         let decision = if has_stepped || crept_from.is_some() {
@@ -130,11 +132,30 @@ impl<'a> Level<'a> {
         Some(Assessment { decision, level, runs, noise, since, has_crept, steal })
     }
 
+    /// Returns whether the latest run failed.
+    pub(super) fn is_failing(&self) -> bool {
+        self.pending.last().is_some_and(|run| run.has_failed)
+    }
+
+    /// Returns whether chance does not explain the slow `sample` and the `carried` evidence.
+    fn is_significant(&self, sample: &Sample<'_>, carried: f64) -> bool {
+        let may_test =
+            self.is_failing() || young::knows_enough(&self.baseline, &self.pending, &self.rules);
+        sample.cost > young::gross_cost(&self.baseline, sample)
+            || (may_test && carried + self.evidence_of(sample) > self.threshold())
+    }
+
+    /// Returns whether `sample` is slower than the limit and the noise seen so far explain, however
+    /// short the history is.
+    pub(super) fn exceeds_noise(&self, sample: &Sample<'_>) -> bool {
+        self.side(sample) == Side::Slow && self.evidence_of(sample) > self.threshold()
+    }
+
     /// The smallest excess that would fail a single run as precise as `sample`.
     pub(super) fn detectable(&self, sample: &Sample<'_>) -> f64 {
         let fails = |excess: &f64| {
             let sample = Sample { cost: self.baseline.level + excess, ..*sample };
-            self.evidence_of(&sample) > self.threshold()
+            self.is_significant(&sample, 0.0)
         };
         let least = self.rules.allowed.max(ERROR_MIN);
         (0..1_000).map(|step| least * 1.01_f64.powi(step)).find(fails).unwrap_or(f64::INFINITY)

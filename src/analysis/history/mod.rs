@@ -27,6 +27,7 @@ pub mod text;
 mod timeline;
 mod titles;
 pub(crate) mod trend;
+mod young;
 
 #[cfg(test)]
 mod tests;

@@ -1,0 +1,97 @@
+//! Error rates of the regression gate on the second to the sixth run. `--nocapture` prints them.
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rand_distr::{Distribution, StandardNormal, StudentT};
+
+use super::gate::{jobs, steady};
+use crate::analysis::compare::gate::Decision::{Inconclusive, Regression};
+use crate::analysis::history::baseline::{Rules, Sample};
+use crate::analysis::history::changes::median;
+use crate::analysis::history::level::Level;
+
+const HISTORIES: usize = 300;
+const RUNS: usize = 6;
+
+type Draw = fn(&mut ChaCha8Rng) -> Sample<'static>;
+
+fn sample(cost: f64, error: Option<f64>) -> Sample<'static> {
+    Sample { cost, error, steal_percent: None, commit: "" }
+}
+
+fn normal(deviation: f64, random: &mut ChaCha8Rng) -> f64 {
+    let unit: f64 = StandardNormal.sample(random);
+    deviation * unit
+}
+
+/// Draws the median of five outages, whose costs scatter by 30 %, on a machine whose speed varies too.
+fn outages(random: &mut ChaCha8Rng) -> Sample<'static> {
+    let costs: Vec<f64> = (0..5).map(|_| normal(0.3, random)).collect();
+    let squares: f64 = costs.iter().map(|cost| (cost - median(&costs)).powi(2)).sum();
+    // A median of five has the standard error of a mean of about three.
+    sample(median(&costs) + normal(0.08, random), Some((squares / 4.0 / 3.0).sqrt()))
+}
+
+fn fails(level: &Level<'_>, sample: &Sample<'_>) -> bool {
+    level.assess(sample).is_some_and(|assessment| assessment.decision == Regression)
+}
+
+#[test]
+fn a_tripled_metric_fails_from_the_second_run_and_an_unchanged_one_rarely_does() {
+    let kinds: [(&str, f64, Draw); 5] = [
+        ("normal, 3 %", 0.05, |random| sample(normal(0.03, random), None)),
+        ("normal, 15 %", 0.05, |random| sample(normal(0.15, random), None)),
+        ("heavy tails", 0.05, |random| {
+            sample(0.08 * StudentT::new(3.0_f64).unwrap().sample(random), None)
+        }),
+        ("a mode that is 50 % slower", 0.05, |random| {
+            let mode = if random.random_bool(0.2) { 1.5_f64.ln() } else { 0.0 };
+            sample(mode + normal(0.05, random), None)
+        }),
+        ("five outages", 0.15, outages),
+    ];
+    let mut random = ChaCha8Rng::seed_from_u64(8);
+    for (name, assumed_noise, draw) in kinds {
+        let (mut caught, mut false_alarms) = ([0; RUNS], 0);
+        for _ in 0..HISTORIES {
+            let mut level =
+                Level::new(Rules { allowed: 1.1_f64.ln(), assumed_noise, significance: 0.001 });
+            for caught in &mut caught {
+                let run = draw(&mut random);
+                *caught +=
+                    usize::from(fails(&level, &Sample { cost: run.cost + 3_f64.ln(), ..run }));
+                false_alarms += usize::from(fails(&level, &run));
+                level.add(run, false);
+            }
+        }
+        println!("| {name} | {:?} of {HISTORIES} | {false_alarms} in all |", &caught[1..]);
+        assert!(
+            caught[1..].iter().all(|caught| 10 * caught >= 9 * HISTORIES),
+            "{name}: {caught:?}"
+        );
+        assert!(100 * false_alarms <= 3 * HISTORIES * (RUNS - 1), "{name}: {false_alarms}");
+    }
+}
+
+#[test]
+fn a_quiet_history_fails_a_smaller_slowdown_from_its_fourth_run() {
+    assert_eq!(jobs(&mut steady(1), &[150.0; 3]), [Inconclusive, Inconclusive, Regression]);
+    assert_eq!(jobs(&mut steady(3), &[130.0]), [Regression]);
+    assert_eq!(jobs(&mut steady(5), &[120.0]), [Regression]);
+}
+
+#[test]
+fn a_gross_slowdown_of_a_noisy_metric_keeps_failing() {
+    for runs in 1..12 {
+        let mut level =
+            Level::new(Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.15, significance: 0.0002 });
+        for run in 0..runs {
+            level.add(sample([0.0, 0.3, -0.3][run % 3], Some(0.5)), false);
+        }
+        for _ in 0..25 {
+            let slow = sample(4_f64.ln(), Some(0.5));
+            assert!(fails(&level, &slow), "{runs}");
+            level.add(slow, false);
+        }
+    }
+}

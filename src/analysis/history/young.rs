@@ -1,0 +1,90 @@
+//! The rules for a history that is too short to show its metric's noise.
+//!
+//! Student's t errs both ways on a few runs. If they happen to agree, it fails the first spike, and if
+//! they scatter, its few degrees of freedom excuse a tenfold slowdown. A young history therefore fails
+//! every gross slowdown ([`gross_cost`]), and uses the t-test only if its runs agree closely
+//! ([`knows_enough`]).
+//!
+//! Thresholds marked as fitted were fitted on the public histories that [`level`](super::level)
+//! names, and on generated noise. `tests/young.rs` checks them on other generated noise.
+
+use std::f64::consts::LN_2;
+
+use super::baseline::{Baseline, Recorded, Rules, Sample, WINDOW};
+use super::changes::RUNS_MIN;
+
+/// A slowdown by this factor is to fail in nine of ten cases. It is a plain choice.
+const GROSS_FACTOR: f64 = 3.0;
+/// The standard normal distribution's quantile for those nine of ten cases.
+const POWER_QUANTILE: f64 = 1.28;
+/// The prior for the noise between runs, and its weight in degrees of freedom. Both are fitted. The
+/// weight is small, so that the second run already outweighs the prior.
+const PRIOR_NOISE: f64 = 0.26;
+const PRIOR_FREEDOM: f64 = 0.3;
+/// However noisy the metric is, a gross slowdown has at least this factor. Derived: no lower threshold
+/// fails 90 % of the tripled runs of normal noise and only 3 % of the unchanged ones.
+const FACTOR_MIN: f64 = 1.9;
+/// However steady the metric is, a slowdown by this factor is gross. Fitted: few spikes are higher.
+const FACTOR_MAX: f64 = 2.5;
+/// A gross slowdown is also at least this multiple of the median, since the faster runs of a noisy
+/// metric lie far below that. Fitted.
+const MEDIAN_FACTOR_MIN: f64 = 1.8;
+/// A gross slowdown exceeds this many standard errors within a run. Fitted.
+const ERRORS_MIN: f64 = 1.5;
+/// A gross slowdown must exceed the slowest earlier run. After [`FIRST_RUNS`], the margin by which it
+/// must do so doubles every [`DOUBLING_RUNS`], so that the t-test takes over gradually. Both are plain
+/// choices.
+const FIRST_RUNS: usize = 5;
+const DOUBLING_RUNS: f64 = 10.0;
+/// The range within which a quiet history's runs lie, for each run after the second, as a multiple of
+/// [`Rules::assumed_noise`]. Fitted.
+const QUIET_RANGE_PER_RUN: f64 = 0.45;
+
+/// Returns the cost above which a slow run as precise as `sample` fails, whatever the t-test says. It is
+/// infinite once the history has [`WINDOW`] runs.
+pub(super) fn gross_cost(baseline: &Baseline<'_>, sample: &Sample<'_>) -> f64 {
+    let runs = baseline.ranked.len();
+    if runs >= WINDOW {
+        return f64::INFINITY;
+    }
+    let variance = baseline.variance_with_prior(PRIOR_NOISE, PRIOR_FREEDOM);
+    let error = baseline.standard_error(variance.max(baseline.typical_error().powi(2)), sample);
+    let excess = (GROSS_FACTOR.ln() - POWER_QUANTILE * error)
+        .clamp(FACTOR_MIN.ln(), FACTOR_MAX.ln())
+        .max(ERRORS_MIN * baseline.error_within(sample));
+    let margin = LN_2 * runs.saturating_sub(FIRST_RUNS) as f64 / DOUBLING_RUNS;
+    let (_, slowest) = extremes(baseline.ranked.iter().copied());
+    (undisturbed_level(baseline) + excess)
+        .max(baseline.level + MEDIAN_FACTOR_MIN.ln())
+        .max(slowest + margin)
+}
+
+/// Returns whether the t-test may fail a run. The `pending` runs count towards the history's length, so
+/// a slowdown that lasts is tested sooner than a single spike. They must agree with each other too, or
+/// a first run that was fast by chance would pass for a quiet history.
+pub(super) fn knows_enough(
+    baseline: &Baseline<'_>,
+    pending: &[Recorded<'_>],
+    rules: &Rules,
+) -> bool {
+    let runs = baseline.ranked.len() + pending.len();
+    let quiet_range = QUIET_RANGE_PER_RUN * rules.assumed_noise * runs.saturating_sub(2) as f64;
+    let is_quiet = |(fastest, slowest): (f64, f64)| slowest - fastest < quiet_range;
+    runs >= RUNS_MIN
+        || (is_quiet(extremes(baseline.ranked.iter().copied()))
+            && is_quiet(extremes(pending.iter().map(|run| run.sample.cost))))
+}
+
+/// Returns the cost a third of the way from the fastest run to the slowest, by rank. Spikes are mostly
+/// slow, and one or two of them already move the median of a few runs.
+fn undisturbed_level(baseline: &Baseline<'_>) -> f64 {
+    let mut costs: Vec<f64> = baseline.runs.iter().map(|run| run.cost).collect();
+    costs.sort_unstable_by(f64::total_cmp);
+    costs.get(costs.len().saturating_sub(1) / 3).copied().unwrap_or(baseline.level)
+}
+
+/// Returns the lowest and the highest of `costs`. Without any, their difference is negative.
+fn extremes(costs: impl Iterator<Item = f64>) -> (f64, f64) {
+    let widen = |(low, high): (f64, f64), cost: f64| (low.min(cost), high.max(cost));
+    costs.fold((f64::INFINITY, f64::NEG_INFINITY), widen)
+}
