@@ -87,6 +87,8 @@ fn the_gate_says_by_its_status_what_it_found() {
     assert!(gate(&base, &[], 0).ends_with("gate: PASS\n"));
     let text = gate(&slow, &[], 1);
     assert!(text.contains("REGRESSION   acks=1 page-cache: acknowledged p50"), "{text}");
+    assert!(text.starts_with("Result: REGRESSION") && !text.contains("\npass "), "{text}");
+    assert!(gate(&slow, &["--details"], 1).contains("\npass "));
     let lenient = ["gate", "--baseline", &base, &slow, "--max-regression", "20%"];
     assert!(status(&lenient, 0).0.ends_with("gate: PASS\n"));
     assert!(gate(&noisy, &[], 0).contains("gate: INCONCLUSIVE"));
@@ -286,7 +288,7 @@ fn gate_and_trend_take_the_latency_results_of_a_survey() {
     assert!(status(&["gate", "--baseline", &base, &base], 0).0.ends_with("gate: PASS\n"));
     assert!(status(&["trend", &base, "--history", &history], 0).0.starts_with("survey: "));
     for baseline in [["--baseline", &base], ["--history", &history]] {
-        let (text, _) = status(&["gate", baseline[0], baseline[1], &slow], 1);
+        let (text, _) = status(&["gate", baseline[0], baseline[1], &slow, "--details"], 1);
         assert!(text.contains("REGRESSION   survey-half: "), "{text}");
         assert!(text.contains("pass         survey-light: "), "{text}");
         assert!(!text.contains("survey-gate"), "{text}");
@@ -319,6 +321,7 @@ fn two_programs_run_in_turns_and_an_injected_slowdown_is_marked() {
             "--against",
             env!("CARGO_BIN_EXE_ackmark"),
             "--rounds=2",
+            "--details",
             "--max-regression=1000%",
             "--max-tail-regression=1000%",
             "--allow=debug-build",

@@ -4,7 +4,7 @@ use super::comparable::{Kind, Obstacle};
 use super::gate::{Decision, Judged, Judgement, Limits};
 use super::report::{CellReport, Report};
 use super::row::{Metric, Row};
-use super::upgrade::NEW_BASELINE;
+use super::upgrade::{Excuse, is_excuse};
 use super::verdict::Verdict;
 use crate::analysis::results::capacity::CapacityFigure;
 
@@ -30,7 +30,7 @@ pub(crate) fn judge(
     [base, new]: [&CapacityFigure; 2],
     report: Report,
     limits: Limits,
-    has_load_changed: bool,
+    excuse: Option<&Excuse>,
 ) -> Judgement {
     let limit = limits.max_regression;
     let (verdict, decision) = decide(base, new, limit);
@@ -43,14 +43,16 @@ pub(crate) fn judge(
         verdict,
         ..Row::new(Metric::Rate, (1, 1))
     };
-    let reason = (decision == Decision::Inconclusive)
-        .then(|| "NEW did not fail at a load that BASE held; give that load a verdict".to_owned());
-    let is_excused = has_load_changed && decision == Decision::Regression;
-    let (decision, reason) = if is_excused {
-        (Decision::Inconclusive, Some(NEW_BASELINE.to_owned()))
-    } else {
-        (decision, reason)
+    let reason = match decision {
+        Decision::Inconclusive => {
+            Some("NEW did not fail at a load that BASE held; give that load a verdict".to_owned())
+        }
+        Decision::Regression => {
+            excuse.map(|excuse| excuse.reason(base.holds_per_s, new.holds_per_s, true))
+        }
+        Decision::Pass | Decision::NotJudged => None,
     };
+    let decision = if is_excuse(reason.as_deref()) { Decision::Inconclusive } else { decision };
     let figures =
         vec![Judged { cell: new.name.clone(), figure: row.name.clone(), limit, decision, reason }];
     let cells = vec![CellReport { name: new.name.clone(), rows: vec![row] }];
@@ -79,6 +81,11 @@ fn decide(base: &CapacityFigure, new: &CapacityFigure, limit: f64) -> (Verdict, 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::compare::method::BODIES;
+    use crate::analysis::compare::report::{Options, compare};
+    use crate::analysis::compare::upgrade::Load;
+    use crate::analysis::results::folder;
+    use crate::analysis::results::sent_load::SentLoad;
 
     fn figure(holds_per_s: f64, fails_per_s: Option<f64>) -> CapacityFigure {
         CapacityFigure { name: String::new(), settings: [].into(), holds_per_s, fails_per_s }
@@ -96,6 +103,21 @@ mod tests {
         ] {
             let (_, decision) = decide(&figure(100.0, Some(120.0)), &figure(holds, fails), 0.1);
             assert_eq!(decision, expected, "{holds}");
+        }
+    }
+
+    #[test]
+    fn a_changed_load_excuses_a_capacity_down_to_half_of_the_baseline() {
+        let load = |method| Load { method, sent: SentLoad::default(), knows_linger_scope: true };
+        let excuse = Excuse::between(load(""), load(BODIES), false);
+        let result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        let report = compare(&result, &result, &Options::everything(0.03, 1)).unwrap();
+        let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
+        for (holds, expected) in
+            [(95.0, Decision::Pass), (51.0, Decision::Inconclusive), (49.0, Decision::Regression)]
+        {
+            let figures = [&figure(100.0, Some(120.0)), &figure(holds, Some(holds + 1.0))];
+            assert_eq!(judge(figures, report.clone(), limits, excuse.as_ref()).decision, expected);
         }
     }
 

@@ -6,7 +6,7 @@
 
 use serde::Serialize;
 
-use super::upgrade::NEW_BASELINE;
+use super::upgrade::{LOAD_CHANGED, is_excuse};
 use crate::analysis::results::schema::{RunResult, Status};
 
 use super::report::Report;
@@ -126,7 +126,7 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
     let allowed = limit.ln_1p();
     let (_, high) = estimate.interval();
     if row.verdict == Verdict::Worse && estimate.log > allowed {
-        if row.reason.as_deref() == Some(NEW_BASELINE) {
+        if is_excuse(row.reason.as_deref()) {
             return (Decision::Inconclusive, row.reason.clone());
         }
         if row.reason.as_deref() == Some(ONE_SEARCH)
@@ -137,7 +137,8 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
                 Some(format!("{ONE_SEARCH}; try --against or --history")),
             );
         }
-        return (Decision::Regression, row.doubt().map(str::to_owned));
+        let exceeded = row.reason.as_deref().filter(|reason| reason.starts_with(LOAD_CHANGED));
+        return (Decision::Regression, exceeded.or(row.doubt()).map(str::to_owned));
     }
     if high <= allowed {
         return (Decision::Pass, None);

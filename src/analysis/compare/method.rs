@@ -113,6 +113,12 @@ mod tests {
     use crate::analysis::compare::upgrade;
     use crate::analysis::results::folder;
 
+    /// Returns whether the excuse covers a fixed rate too, or `None` if there is no excuse.
+    fn moves_rate(base: &RunResult, new: &RunResult) -> Option<bool> {
+        let excuse = upgrade::Excuse::of_cells((base, &base.cells[0]), (new, &new.cells[0]));
+        excuse.map(|excuse| excuse.moves_rate)
+    }
+
     #[test]
     fn an_unbroken_run_is_comparable_with_the_slices_before_it_and_marked() {
         let base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
@@ -140,8 +146,7 @@ mod tests {
         new.continue_linger_series_of(&base.workload, std::time::Duration::from_millis(6));
         assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
         assert!(changes(&base, &new)[0].what.ends_with("linger of 6ms"));
-        let moved = |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
-        assert_eq!([&base, &new].map(moved), [Some(upgrade::Moved::Latencies), None]);
+        assert_eq!([&base, &new].map(|base| moves_rate(base, &new)), [Some(false), None]);
     }
 
     #[test]
@@ -162,13 +167,11 @@ mod tests {
         assert!(also_sized.cells[0].observation(SIZED_THREADS).is_some());
         for new in [&windowed, &reread, &also_sized] {
             assert_eq!(obstacles(&upgrade::aligned(&base, new), new), obstacles(&base, &base));
-            let moved =
-                |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
-            assert_eq!([&base, new].map(moved), [Some(upgrade::Moved::All), None]);
+            assert_eq!([&base, new].map(|base| moves_rate(base, new)), [Some(true), None]);
         }
         reread.workload = base.workload.clone();
         let same = upgrade::aligned(&base, &reread);
-        assert_eq!(upgrade::moved_since(&same, &same.cells[0], &reread.cells[0]), None);
+        assert_eq!(moves_rate(&same, &reread), None);
     }
 
     #[test]
@@ -177,12 +180,11 @@ mod tests {
         let mut new = base.clone();
         new.mark_share_on_all_partitions();
         assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
-        let moved = |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
-        assert_eq!([moved(&base), moved(&new)], [Some(upgrade::Moved::All), None]);
+        assert_eq!([&base, &new].map(|base| moves_rate(base, &new)), [Some(true), None]);
     }
 
     #[test]
-    fn reused_bodies_and_sized_threads_are_comparable_and_excused_once() {
+    fn reused_bodies_and_sized_threads_are_comparable_and_excused_once_if_the_load_differs() {
         let mut base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
         base.workload.load.insert("threads".to_owned(), json!(1));
         let (mut reused, mut sized, mut same) = (base.clone(), base.clone(), base.clone());
@@ -192,11 +194,9 @@ mod tests {
         sized.workload.load.insert("threads".to_owned(), json!(4));
         sized.continue_series_of_unsized_threads(1);
         same.continue_series_of_unsized_threads(1);
-        for new in [&reused, &sized, &same] {
+        for (new, expected) in [(&reused, Some(false)), (&sized, Some(false)), (&same, None)] {
             assert_eq!(obstacles(&base, new), obstacles(&base, &base));
-            let moved =
-                |base: &RunResult| upgrade::moved_since(base, &base.cells[0], &new.cells[0]);
-            assert_eq!([&base, new].map(moved), [Some(upgrade::Moved::Latencies), None]);
+            assert_eq!([&base, new].map(|base| moves_rate(base, new)), [expected, None]);
         }
     }
 

@@ -23,6 +23,7 @@ pub mod replication;
 pub mod report;
 pub mod row;
 pub(crate) mod steal;
+pub(crate) mod summary;
 pub mod systems;
 pub mod text;
 pub(crate) mod upgrade;

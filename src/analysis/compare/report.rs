@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::upgrade;
+use super::upgrade::Excuse;
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
@@ -239,13 +239,12 @@ fn report(
     judge(&mut cells, options);
     for report in &mut cells {
         let cell = new.cells.iter().find(|cell| cell.name == report.name);
-        // A report has a rate only where the workload does not fix it.
-        if cell.and_then(|cell| upgrade::moved_since(base, twin(base, cell)?, cell)).is_some() {
-            let moved = report
-                .rows
-                .iter_mut()
-                .filter(|row| row.verdict == Verdict::Worse || row.estimate.is_none());
-            moved.for_each(|row| row.reason = Some(upgrade::NEW_BASELINE.to_owned()));
+        let excuse = cell.and_then(|cell| Excuse::of_cells((base, twin(base, cell)?), (new, cell)));
+        let Some(excuse) = excuse else { continue };
+        // A report has a rate only where the workload does not fix it, so any change can move it.
+        for row in report.rows.iter_mut().filter(|row| row.verdict == Verdict::Worse) {
+            let values = row.base.zip(row.new);
+            row.reason = values.map(|(base, new)| excuse.reason(base, new, row.bigger_is_better));
         }
     }
     Report {

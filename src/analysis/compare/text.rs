@@ -1,5 +1,7 @@
 //! A report and a judgement as text. Each figure stays on one line, so that logs can be searched.
 
+use std::collections::BTreeSet;
+
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 use crate::analysis::report::numbers;
 
@@ -7,6 +9,8 @@ use super::blocks::Endpoint;
 use super::gate::{Decision, Judged, Judgement};
 use super::report::{CellReport, Report, Side};
 use super::row::{Metric, Row};
+use super::summary::{self, Change, Detail, Doubt};
+use super::upgrade::is_excuse;
 use super::verdict::Verdict;
 
 /// The percentiles with a column of their own; `--json` has all.
@@ -144,15 +148,54 @@ fn change(row: &Row) -> String {
     text
 }
 
-/// The judgement: one line a figure, the outcome last.
+/// Renders the judgement with a line for every metric. The result comes first, and the line that scripts
+/// read comes last.
 pub fn judgement(judgement: &Judgement) -> String {
-    let mut text = document::text(&[heading(&judgement.report)], UNLIMITED);
-    let mut rows = judgement.report.cells.iter().flat_map(|cell| &cell.rows);
-    text.extend(judgement.figures.iter().map(|judged| figure(judged, rows.next().map(change))));
-    for cell in &judgement.report.only_in_new {
+    judgement_with(judgement, Detail::EveryMetric)
+}
+
+/// Renders the judgement as [`judgement`] does, with a line for the metrics that `detail` selects.
+pub(crate) fn judgement_with(judgement: &Judgement, detail: Detail) -> String {
+    let Judgement { figures, report, .. } = judgement;
+    // The cells that only the baseline has come last, and have no row.
+    let mut rows = report.cells.iter().flat_map(|cell| &cell.rows);
+    let metrics: Vec<(&Judged, Option<&Row>)> =
+        figures.iter().map(|judged| (judged, rows.next())).collect();
+    let lines = |has_failed: bool| {
+        let selected = metrics
+            .iter()
+            .filter(move |(judged, _)| (judged.decision == Decision::Regression) == has_failed);
+        selected.map(|(judged, row)| figure(judged, row.map(change)))
+    };
+    let mut text = summary::headline(figures.iter(), "the baseline");
+    text.extend(lines(true));
+    text.push_str(&document::text(&[heading(report)], UNLIMITED));
+    let excused = figures.iter().filter(|judged| is_excuse(judged.reason.as_deref()));
+    let excuses: BTreeSet<&String> = excused.filter_map(|judged| judged.reason.as_ref()).collect();
+    text.extend(excuses.iter().map(|excuse| format!("! {excuse}\n")));
+    let undecided = metrics.iter().filter_map(|(judged, row)| doubt(judged, *row));
+    text.extend(summary::undecided(undecided, detail));
+    if detail == Detail::EveryMetric {
+        text.extend(lines(false));
+    }
+    for cell in &report.only_in_new {
         text.push_str(&format!("{:<12} {cell}: not in the baseline\n", "new"));
     }
-    text + &outcome(judgement.figures.iter().map(|judged| judged.decision))
+    text + &outcome(figures.iter().map(|judged| judged.decision))
+}
+
+/// Returns why a metric is undecided, if it is, and how it changed.
+fn doubt(judged: &Judged, row: Option<&Row>) -> Option<(Doubt, Option<Change>)> {
+    let doubt = match judged.decision {
+        Decision::Pass | Decision::Regression => return None,
+        Decision::NotJudged => Doubt::NotJudged,
+        Decision::Inconclusive if is_excuse(judged.reason.as_deref()) => Doubt::ChangedLoad,
+        Decision::Inconclusive => Doubt::Noise,
+    };
+    let change = row.and_then(|row| {
+        Some(Change { ratio: row.ratio?, is_rate: row.bigger_is_better, limit: judged.limit })
+    });
+    Some((doubt, change))
 }
 
 /// The line of one figure, and its reason below it.

@@ -1,7 +1,8 @@
-//! Tells where a release, and not the user, has changed the load. A gate must not fail for that.
+//! Tells where ackmark, and not the user, has changed the load, and how much of a slowdown that excuses.
 //!
 //! Each such change has left a mark in the [`method`] of the cells that it affects. A further one needs a
-//! mark of its own, and a rule in [`moved`].
+//! mark of its own, and a rule in [`Excuse::between`]. A rule applies only if the load that was sent
+//! differs, and it excuses no metric beyond [`Excuse::bound`].
 
 use std::collections::BTreeMap;
 
@@ -9,12 +10,18 @@ use super::method::{
     self, APPLICATION, BODIES, BROKER_LINGER, CLIENT, LINGER, PRODUCERS, RECORDS,
     SHARED_PARTITIONS, THREADS,
 };
+use crate::analysis::report::numbers;
 use crate::analysis::results::method::PAYLOAD_DIGEST;
 use crate::analysis::results::schema::{Cell, RunResult};
+use crate::analysis::results::sent_load::SentLoad;
 
-pub(crate) const LOAD_CHANGED: &str = "this release of ackmark generates the load differently";
-pub(super) const NEW_BASELINE: &str =
-    "this release of ackmark generates the load differently; record a new baseline";
+/// A change of the load excuses a latency up to this multiple of its baseline, and a rate down to this
+/// fraction of it. It is a plain choice.
+const EXCUSED_FACTOR: f64 = 2.0;
+/// The beginning of the reason for a metric whose load changed.
+pub(super) const LOAD_CHANGED: &str = "ackmark changed the load";
+/// The end of the reason for a metric that is excused against a stored baseline.
+const NEW_BASELINE: &str = "; record a new baseline";
 
 /// The settings that a producer's file decides, some only since the releases that know `load.client`.
 const OF_FILE: [&str; 16] = [
@@ -38,39 +45,186 @@ const OF_FILE: [&str; 16] = [
 /// The settings that follow from how a payload file is read.
 const OF_PAYLOAD: [&str; 1] = ["payload_file"];
 
-/// The figures that a change of the load can move. A later variant includes the earlier one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Moved {
-    /// The rate is the one that was asked for.
-    Latencies,
-    All,
+/// What is known about the load of one cell.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Load<'a> {
+    pub(crate) method: &'a str,
+    pub(crate) sent: SentLoad,
+    /// Whether the release had `load.linger_scope`. If it did, another scope is the user's choice.
+    pub(crate) knows_linger_scope: bool,
 }
 
-/// What may have moved between two runs of a cell with these methods. `knew_linger_scope` is about the
-/// earlier run's release; if it did, another scope is the user's choice.
-pub(crate) fn moved(before: &str, after: &str, knew_linger_scope: bool) -> Option<Moved> {
-    let has_gained = |mark: &str| !before.contains(mark) && after.contains(mark);
-    // A change of layout is the user's, and is judged even together with an upgrade.
-    if before.starts_with("journal") != after.starts_with("journal") {
-        None
-    } else if has_gained(RECORDS) || has_gained(SHARED_PARTITIONS) {
-        // With a smaller window or with smaller batches, the cluster may no longer sustain the rate.
-        Some(Moved::All)
-    } else if [PRODUCERS, CLIENT, LINGER].into_iter().any(has_gained) {
-        // These loads have a fixed rate, which the scope of the linger does not move either.
-        Some(Moved::Latencies)
-    } else if has_gained(BROKER_LINGER) && !knew_linger_scope {
-        Some(Moved::All)
-    } else {
-        [BODIES, THREADS].into_iter().any(has_gained).then_some(Moved::Latencies)
+impl Load<'_> {
+    /// Returns the number of independent producers, if the load has any.
+    fn producers(&self) -> Option<u64> {
+        let (_, rest) = self.method.split_once(PRODUCERS)?;
+        rest.trim_start_matches(": ").split(',').next()?.parse().ok()
     }
 }
 
-/// The same for a cell of `base` and its twin.
-pub(crate) fn moved_since(base: &RunResult, before: &Cell, after: &Cell) -> Option<Moved> {
-    let [before, after] = [before, after].map(|cell| method::of(cell).unwrap_or_default());
-    let moved = moved(&before, &after, base.workload.load.contains_key("linger_scope"));
-    moved.max(reads_application_anew([Some(before), Some(after)]).then_some(Moved::All))
+/// One way in which the load changed.
+struct Rule {
+    applies: bool,
+    change: &'static str,
+    /// Whether the cluster may no longer sustain the rate that was asked for.
+    moves_rate: bool,
+    /// Whether batches fill differently, so that a record may wait for up to a whole linger longer.
+    moves_batching: bool,
+}
+
+/// The changes of the load between two runs of a cell, and what they excuse.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Excuse {
+    changes: String,
+    /// Whether a rate that the workload fixes is excused too.
+    pub(crate) moves_rate: bool,
+    /// How much longer a record may wait in its batch.
+    added_wait_ns: u64,
+}
+
+impl Excuse {
+    /// Returns `None` if ackmark did not change the load. `is_reread` tells that it derived other
+    /// settings from the same producer's file or payload file.
+    pub(crate) fn between(before: Load<'_>, after: Load<'_>, is_reread: bool) -> Option<Excuse> {
+        // A change of layout is the user's, and is judged even together with an upgrade.
+        if before.method.starts_with("journal") != after.method.starts_with("journal") {
+            return None;
+        }
+        let rules = rules(before, after, is_reread);
+        let rules: Vec<&Rule> = rules.iter().filter(|rule| rule.applies).collect();
+        rules.first()?;
+        let [old_linger_ns, new_linger_ns] =
+            [before, after].map(|load| load.sent.linger_ns.unwrap_or(0));
+        let changes: Vec<&str> = rules.iter().map(|rule| rule.change).collect();
+        Some(Excuse {
+            changes: changes.join(", "),
+            moves_rate: rules.iter().any(|rule| rule.moves_rate),
+            added_wait_ns: match rules.iter().any(|rule| rule.moves_batching) {
+                true => new_linger_ns,
+                false => new_linger_ns.saturating_sub(old_linger_ns),
+            },
+        })
+    }
+
+    /// Returns the excuse for `after`, a cell of `new`, against its twin `before` in `base`, which has
+    /// been [`aligned`].
+    pub(crate) fn of_cells(
+        (base, before): (&RunResult, &Cell),
+        (new, after): (&RunResult, &Cell),
+    ) -> Option<Excuse> {
+        let methods = [before, after].map(method::of);
+        let [before, after] =
+            [(base, &methods[0]), (new, &methods[1])].map(|(result, method)| Load {
+                method: method.as_deref().unwrap_or_default(),
+                sent: SentLoad::of(result),
+                knows_linger_scope: result.workload.load.contains_key("linger_scope"),
+            });
+        Excuse::between(before, after, reads_application_anew(methods.clone()))
+    }
+
+    /// Returns the worst value that is excused: a rate, or a latency in nanoseconds.
+    fn bound(&self, base: f64, is_rate: bool) -> f64 {
+        match is_rate {
+            true => base / EXCUSED_FACTOR,
+            false => base * EXCUSED_FACTOR + self.added_wait_ns as f64,
+        }
+    }
+
+    /// Returns whether `new` is within the bound.
+    pub(crate) fn covers(&self, base: f64, new: f64, is_rate: bool) -> bool {
+        let bound = self.bound(base, is_rate);
+        if is_rate { new >= bound } else { new <= bound }
+    }
+
+    /// `ackmark changed the load (another number of threads)`
+    pub(crate) fn description(&self) -> String {
+        format!("{LOAD_CHANGED} ({})", self.changes)
+    }
+
+    /// Returns the reason for a metric that the excuse does not cover.
+    pub(crate) fn exceeded(&self, base: f64, is_rate: bool) -> String {
+        let bound = numbers::rate_or_latency(self.bound(base, is_rate), is_rate);
+        let side = if is_rate { "less" } else { "more" };
+        format!("{}, but that excuses no {side} than {bound}", self.description())
+    }
+
+    /// Returns the reason for a metric that is worse than a stored baseline.
+    pub(super) fn reason(&self, base: f64, new: f64, is_rate: bool) -> String {
+        match self.covers(base, new, is_rate) {
+            true => self.description() + NEW_BASELINE,
+            false => self.exceeded(base, is_rate),
+        }
+    }
+}
+
+/// Returns whether [`Excuse::reason`] gave `reason` for a metric within the bound. The released rows of
+/// a report can carry this only as text.
+pub(super) fn is_excuse(reason: Option<&str>) -> bool {
+    reason.is_some_and(|reason| reason.ends_with(NEW_BASELINE))
+}
+
+fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
+    let has_gained = |mark: &str| !before.method.contains(mark) && after.method.contains(mark);
+    // A value that an earlier release did not record may have been another.
+    let differs = |old: Option<u64>, new: Option<u64>| old.is_none() || old != new;
+    let is_one_sender = before.sent.threads == Some(1) && after.producers() == Some(1);
+    [
+        Rule {
+            applies: has_gained(PRODUCERS) && !is_one_sender,
+            change: "independent producers",
+            moves_rate: false,
+            moves_batching: true,
+        },
+        Rule {
+            // A load that has just got its producers is covered by the rule above.
+            applies: has_gained(CLIENT) && !has_gained(PRODUCERS),
+            change: "the client's limits on requests",
+            moves_rate: false,
+            moves_batching: after.method.contains(&format!("{CLIENT}librdkafka")),
+        },
+        Rule {
+            applies: has_gained(RECORDS),
+            change: "librdkafka's window in records",
+            moves_rate: true,
+            moves_batching: false,
+        },
+        Rule {
+            applies: has_gained(SHARED_PARTITIONS),
+            change: "shares on all partitions",
+            moves_rate: true,
+            moves_batching: true,
+        },
+        Rule {
+            applies: has_gained(BROKER_LINGER) && !before.knows_linger_scope,
+            change: "a linger per broker",
+            moves_rate: true,
+            moves_batching: true,
+        },
+        Rule {
+            applies: has_gained(LINGER) && differs(before.sent.linger_ns, after.sent.linger_ns),
+            change: "another linger",
+            moves_rate: false,
+            moves_batching: false,
+        },
+        Rule {
+            applies: has_gained(THREADS) && differs(before.sent.threads, after.sent.threads),
+            change: "another number of threads",
+            moves_rate: false,
+            moves_batching: before.producers() != after.producers(),
+        },
+        Rule {
+            applies: has_gained(BODIES),
+            change: "reused compressed batches",
+            moves_rate: false,
+            moves_batching: false,
+        },
+        Rule {
+            applies: is_reread,
+            change: "other settings from the same file",
+            moves_rate: has_gained(APPLICATION),
+            moves_batching: true,
+        },
+    ]
 }
 
 /// The part of `method` that names the client, which is all that a capacity's loads have in common.

@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 use crate::analysis::compare::blocks::complete_repeats;
 use crate::analysis::compare::cluster::Cluster;
 use crate::analysis::compare::row::Metric;
-use crate::analysis::compare::upgrade::Moved;
+use crate::analysis::compare::upgrade::{Excuse, Load};
 use crate::analysis::compare::{comparable, steal, upgrade};
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::sent_load::SentLoad;
 use crate::runtime::measure::machine::{self, Facts};
 
 use super::entry::{Entry, EntryCell, EntryError, Figure, recorded_cells};
@@ -36,6 +37,9 @@ pub(crate) struct Run {
     /// The share of the CPU time that was stolen from each of the entry's cells, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) steal_percents: Vec<Option<f64>>,
+    /// The load that was sent to each of the entry's cells, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) sent_loads: Vec<SentLoad>,
     /// As [`upgrade::reread_settings`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reread_settings: Option<Vec<String>>,
@@ -53,6 +57,7 @@ impl From<Entry> for Run {
             repeats: None,
             workload_settings: BTreeMap::new(),
             steal_percents: Vec::new(),
+            sent_loads: Vec::new(),
             reread_settings: None,
             accepted: false,
         }
@@ -69,6 +74,7 @@ impl Run {
             workload_settings: workload_settings(result),
             reread_settings: upgrade::reread_settings(result),
             steal_percents: recorded_cells(result).map(steal::percent).collect(),
+            sent_loads: recorded_cells(result).map(|_| SentLoad::of(result)).collect(),
             ..Entry::new(result, commit)?.into()
         })
     }
@@ -78,6 +84,7 @@ impl Run {
         let mut joined = runs.first()?.clone();
         joined.repeats = runs.iter().filter_map(|run| run.repeats).min();
         joined.steal_percents = runs.iter().flat_map(|run| run.steal_percents.clone()).collect();
+        joined.sent_loads = runs.iter().flat_map(|run| run.sent_loads.clone()).collect();
         workload.clone_into(&mut joined.entry.workload);
         joined.entry.cells.clear();
         for Run { entry, workload_settings, reread_settings, .. } in runs {
@@ -111,6 +118,7 @@ impl Run {
             self.entry.cells.first().and_then(|cell| upgrade::client_mark(cell.method.as_ref()?));
         self.entry.cells = vec![EntryCell { name, settings, figures: vec![figure], method }];
         self.steal_percents.clear();
+        self.sent_loads.truncate(1);
         CAPACITY_WORKLOAD.clone_into(&mut self.entry.workload);
         Run { workload_settings: publishable(capacity.settings.clone()), ..self }
     }
@@ -128,26 +136,42 @@ impl Run {
         )
     }
 
-    /// Whether an upgrade since `before`, a cell of `earlier`, may have moved `figure` of `cell`.
-    pub(super) fn is_moved_by_upgrade(
+    /// Returns the excuse for `figure` of `cell`, if ackmark has changed the load since `before`, a cell of
+    /// `earlier`, in a way that can move it.
+    pub(super) fn excuse(
         &self,
         cell: &EntryCell,
         figure: &Figure,
         (earlier, before): (&Run, &EntryCell),
-    ) -> bool {
-        let [old, new] = [before, cell].map(|cell| cell.method.as_deref().unwrap_or_default());
+    ) -> Option<Excuse> {
         let is_reread = before.settings != cell.settings && self.continues(earlier);
-        let moved =
-            upgrade::moved(old, new, earlier.workload_settings.contains_key("load.linger_scope"));
-        let is_of_application =
-            upgrade::reads_application_anew([before, cell].map(|it| it.method.clone()));
-        let by_reading = if is_of_application { Moved::All } else { Moved::Latencies };
-        match moved.max(is_reread.then_some(by_reading)) {
-            Some(Moved::Latencies) => {
-                !figure.bigger_is_better || self.entry.workload == CAPACITY_WORKLOAD
-            }
-            Some(Moved::All) => true,
-            None => false,
+        let mut loads = [earlier.load(before), self.load(cell)];
+        // The release that recorded such a line went by the marks alone.
+        if !self.records_sent_load() {
+            loads = loads.map(|load| Load { sent: SentLoad::default(), ..load });
+        }
+        let is_fixed_rate = figure.bigger_is_better && self.entry.workload != CAPACITY_WORKLOAD;
+        Excuse::between(loads[0], loads[1], is_reread)
+            .filter(|excuse| excuse.moves_rate || !is_fixed_rate)
+    }
+
+    /// Returns whether the line has the load that was sent. Releases up to 2afb42f6 did not record it, and
+    /// their excuses had no bound.
+    pub(super) fn records_sent_load(&self) -> bool {
+        !self.sent_loads.is_empty()
+    }
+
+    fn load<'a>(&self, cell: &'a EntryCell) -> Load<'a> {
+        let setting = |key: &str| self.workload_settings.get(key).map(String::as_str);
+        let mut recorded = self.entry.cells.iter().zip(&self.sent_loads);
+        let sent = match recorded.find(|(own, _)| own.name == cell.name) {
+            Some((_, sent)) => *sent,
+            None => SentLoad::parse(setting("load.threads"), setting("load.linger")),
+        };
+        Load {
+            method: cell.method.as_deref().unwrap_or_default(),
+            sent,
+            knows_linger_scope: setting("load.linger_scope").is_some(),
         }
     }
 

@@ -36,6 +36,7 @@ pub mod periods;
 pub mod readers;
 pub(crate) mod rule_costs;
 pub mod schema;
+pub(crate) mod sent_load;
 pub mod stalls;
 pub mod steady;
 pub mod storage;

@@ -67,7 +67,7 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
     }
     match common.json {
         true => compare::print_json(&judgement)?,
-        false => print(&judgement.text())?,
+        false => print(&judgement.text(super::detail(arguments)))?,
     }
     Ok(match judgement.decision {
         Outcome::Judged(decision) => super::exit(arguments, decision),

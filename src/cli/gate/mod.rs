@@ -13,8 +13,9 @@ use crate::analysis::compare::blocks::BlockError;
 use crate::analysis::compare::comparable::{Kind, are_twins};
 use crate::analysis::compare::gate::{self, Decision, Judgement, Limits};
 use crate::analysis::compare::report::{self, Endpoints, Options, Report};
+use crate::analysis::compare::summary::Detail;
 use crate::analysis::compare::text;
-use crate::analysis::compare::upgrade;
+use crate::analysis::compare::upgrade::{self, Excuse};
 use crate::analysis::compare::verdict::Correction;
 use crate::analysis::compare::{capacity, comparable};
 use crate::analysis::results::capacity::CapacityFigure;
@@ -31,7 +32,7 @@ Exit status: 0 no regression was found; 1 a regression; 2 bad arguments, or resu
 compared; 3 a run is not valid, or nothing could be judged; 4 different environment or cluster;
 5 inconclusive, with --fail-on-inconclusive; 130 interrupted.
 
-A figure fails if it is worse than the limit by its estimate, and worse than noise explains.
+A metric fails if it is worse than the limit by its estimate, and worse than noise explains.
 --history knows the noise between runs, --baseline only that within them, and --against cancels it
 by alternating runs. With --history, a slowdown that lasts fails whatever the noise.";
 
@@ -66,9 +67,12 @@ pub struct GateArguments {
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "p50,p99",
           value_parser = percentile_parser(), ignore_case = true)]
     percentiles: Vec<&'static Percentile>,
-    /// Fail, with status 5, if noise or a missing figure leaves a regression possible
+    /// Fail, with status 5, if noise, a missing metric or a changed load leaves a regression possible
     #[arg(long)]
     fail_on_inconclusive: bool,
+    /// List every metric, and not only those that failed
+    #[arg(long)]
+    details: bool,
     #[command(flatten)]
     common: Common,
     #[command(flatten)]
@@ -159,12 +163,10 @@ fn judge_capacities(
     ));
     let allowed = compare::overridden(obstacles, &arguments.common.allow)?;
     let report = Report { allowed, ..done(report::compare(base, new, &options(arguments)))? };
-    let has_load_changed = base
-        .cells
-        .iter()
-        .zip(&new.cells)
-        .any(|(before, after)| upgrade::moved_since(base, before, after).is_some());
-    Ok(capacity::judge(figures, report, limits(arguments), has_load_changed))
+    let base = &upgrade::aligned(base, new);
+    let mut cells = base.cells.iter().zip(&new.cells);
+    let excuse = cells.find_map(|(before, after)| Excuse::of_cells((base, before), (new, after)));
+    Ok(capacity::judge(figures, report, limits(arguments), excuse.as_ref()))
 }
 
 fn compare_stored(
@@ -254,6 +256,10 @@ fn limits(arguments: &GateArguments) -> Limits {
     }
 }
 
+fn detail(arguments: &GateArguments) -> Detail {
+    if arguments.details { Detail::EveryMetric } else { Detail::FailedMetrics }
+}
+
 fn done(report: Result<Report, BlockError>) -> Result<Report, Failure> {
     report.map_err(|error| Failure::usage(&error))
 }
@@ -268,7 +274,7 @@ fn check_sound(side: &str, result: &RunResult) -> Result<(), Failure> {
 fn finish(arguments: &GateArguments, judgement: &Judgement) -> Result<Exit, Failure> {
     match arguments.common.json {
         true => compare::print_json(judgement)?,
-        false => super::print(&text::judgement(judgement))?,
+        false => super::print(&text::judgement_with(judgement, detail(arguments)))?,
     }
     Ok(exit(arguments, judgement.decision))
 }

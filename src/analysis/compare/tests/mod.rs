@@ -3,6 +3,7 @@ mod replication;
 mod reports;
 mod systems;
 mod twins;
+mod upgrade;
 
 use crate::analysis::compare::blocks::{Block, Counts};
 use crate::analysis::compare::interval::Estimate;

@@ -5,6 +5,7 @@ use super::benchmark::noise;
 use super::entry;
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
 use crate::analysis::compare::gate::Limits;
+use crate::analysis::compare::summary::Detail::{EveryMetric, FailedMetrics};
 use crate::analysis::history::baseline::{Rules, Sample};
 use crate::analysis::history::gate::{Judgement, Options, Outcome, judge};
 use crate::analysis::history::level::Level;
@@ -23,12 +24,12 @@ pub(super) fn run(index: usize, p50_us: f64) -> Run {
     entry.into()
 }
 
-fn steady(runs: usize) -> Vec<Run> {
+pub(super) fn steady(runs: usize) -> Vec<Run> {
     (0..runs).map(|index| run(index, 100.0 + (index % 3) as f64)).collect()
 }
 
 /// Judges and records one job after the other.
-fn jobs(history: &mut Vec<Run>, levels: &[f64]) -> Vec<Decision> {
+pub(super) fn jobs(history: &mut Vec<Run>, levels: &[f64]) -> Vec<Decision> {
     let job = |level: &f64| {
         let run = run(history.len(), *level);
         let Outcome::Judged(decision) = judged(history, &run).decision else { panic!("{level}") };
@@ -84,7 +85,7 @@ fn a_missing_cell_or_figure_is_named_and_prevents_a_pass() {
     let mut cell = history[9].entry.cells[0].clone();
     cell.name = "second".to_owned();
     history[9].entry.cells.push(cell);
-    let text = judged(&history, &run(10, 100.0)).text();
+    let text = judged(&history, &run(10, 100.0)).text(EveryMetric);
     assert!(text.contains("not judged   second") && text.contains("INCONCLUSIVE"), "{text}");
 }
 
@@ -137,7 +138,7 @@ fn an_accepted_run_is_the_level_also_if_it_is_better_or_within_the_limit() {
 fn a_creep_fails_until_it_is_fixed_or_accepted() {
     let mut history = steady(10);
     history.extend((10..90).map(|at| run(at, 95.0 + 0.5 * at as f64)));
-    let text = judged(&history, &run(90, 140.0)).text();
+    let text = judged(&history, &run(90, 140.0)).text(EveryMetric);
     assert!(text.contains("101 us -> 140 us") && text.contains("worsened gradually"), "{text}");
     assert_eq!(jobs(&mut history.clone(), &[101.0]), [Pass]);
     history.push(Run { accepted: true, ..run(90, 140.0) });
@@ -174,7 +175,7 @@ fn a_run_is_judged_across_a_kernel_update_which_is_named() {
         run.machine_facts.insert("kernel.release".to_owned(), run.entry.machine.clone());
     }
     for at in [10, 11] {
-        let text = judged(&history[..at], &history[at]).text();
+        let text = judged(&history[..at], &history[at]).text(EveryMetric);
         assert!(text.contains("kernel.release 6.1 -> 6.2, on 2026-01-11"), "{text}");
         assert!(text.ends_with("gate: REGRESSION\n"), "{text}");
     }
@@ -189,7 +190,7 @@ fn a_noisy_figure_is_listed_with_the_change_that_would_fail_it() {
     };
     let history = Vec::from_iter((0..21).map(|at| with_p99(at, [1.4, 0.7, 1.0][at % 3])));
     let judgement = judged(&history, &run(21, 100.0));
-    let text = judgement.text();
+    let text = judgement.text(EveryMetric);
     assert!(
         text.contains("too noisy to guard") && text.contains("1 of 3 figures; 2 passed"),
         "{text}"
@@ -199,6 +200,27 @@ fn a_noisy_figure_is_listed_with_the_change_that_would_fail_it() {
         let run = with_p99(21, 1.0 + share * detectable);
         assert_eq!(judged(&history, &run).decision, Outcome::Judged(decision));
     }
+}
+
+#[test]
+fn the_text_has_the_result_and_the_failed_metrics_first_and_one_line_for_the_undecided() {
+    let with_p99 = |at: usize, p50_us: f64, p99_us: f64| {
+        let mut run = run(at, p50_us);
+        run.entry.cells[0].figures[1].value = 1e3 * p99_us;
+        run
+    };
+    let history: Vec<Run> =
+        (0..21).map(|at| with_p99(at, 100.0, [560.0, 280.0, 400.0][at % 3])).collect();
+    let text = judged(&history, &with_p99(21, 150.0, 560.0)).text(FailedMetrics);
+    let expected = [
+        "Result: REGRESSION. 1 of 3 metrics failed against 21 runs in the history of nightly.",
+        "REGRESSION   acks=all \"fsync\": acknowledged p50 ",
+        "If the change is intended",
+        "Undecided: 1 too noisy; 1 beyond the limit, the worst at +40 %. --details lists them.",
+        "gate: REGRESSION",
+    ];
+    assert_eq!(text.lines().count(), expected.len(), "{text}");
+    assert!(text.lines().zip(expected).all(|(line, start)| line.starts_with(start)), "{text}");
 }
 
 /// The p99 is accepted at three times its level, while the p50 has a usual run, a fast one or a spike.
@@ -217,7 +239,7 @@ fn an_acceptance_changes_no_later_decision_on_another_figure() {
         }));
         let mut accepted = plain.clone();
         accepted[accepted_at].accepted = true;
-        let text = judged(&accepted[..accepted_at], &accepted[accepted_at]).text();
+        let text = judged(&accepted[..accepted_at], &accepted[accepted_at]).text(EveryMetric);
         let moved = Vec::from_iter(text.lines().filter(|line| line.starts_with("new level")));
         assert!(moved.len() == 1 && moved[0].ends_with("p99"), "{text}");
         let later = |runs: &[Run], figure: usize| {
@@ -240,7 +262,7 @@ fn a_history_without_a_shared_cell_says_what_differs() {
         change(&mut changed);
         let judgement = judged(&history, &changed);
         assert_eq!(judgement.decision, Outcome::NotCompared);
-        assert!(judgement.text().contains(judgement.warning.as_ref().unwrap()));
+        assert!(judgement.text(EveryMetric).contains(judgement.warning.as_ref().unwrap()));
         judgement.warning.unwrap()
     };
     for (said, expected) in [
@@ -277,9 +299,9 @@ fn an_upgrade_that_changes_the_load_begins_a_level_from_which_a_slowdown_is_caug
             "segments, client java",
             "segments, linger per broker",
         ] {
-            assert_eq!(after(earlier, method, &[200.0, 204.0, 198.0, 203.0, 201.0]), [false; 5]);
+            assert_eq!(after(earlier, method, &[190.0, 194.0, 188.0, 193.0, 191.0]), [false; 5]);
             assert!(
-                after(earlier, method, &[200.0, 204.0, 280.0, 284.0, 279.0])[2..].contains(&true),
+                after(earlier, method, &[190.0, 194.0, 270.0, 274.0, 269.0])[2..].contains(&true),
                 "{earlier}"
             );
         }
@@ -298,13 +320,14 @@ fn a_corrected_client_begins_a_new_level_only_if_its_load_changed() {
         run
     };
     let history = Vec::from_iter(steady(10).into_iter().map(|run| of_release(run, "5", "")));
-    for (count, mark, passes) in [
+    for (count, mark, is_excused) in [
         ("5", ", window in records", true),
         ("1", ", the application's settings", true),
         ("5", ", the application's settings", false),
     ] {
-        let decision = judged(&history, &of_release(run(10, 500.0), count, mark)).decision;
-        assert_eq!(decision == Outcome::Judged(Pass), passes, "{count}{mark}");
+        let decision = judged(&history, &of_release(run(10, 180.0), count, mark)).decision;
+        let expected = if is_excused { Inconclusive } else { Regression };
+        assert_eq!(decision, Outcome::Judged(expected), "{count}{mark}");
     }
 }
 
@@ -317,11 +340,12 @@ fn a_file_that_an_upgrade_reads_differently_keeps_its_history() {
     };
     let mut history = steady(10);
     history.iter_mut().for_each(|run| run.workload_settings = settings("16384", "100"));
-    for (rate, expected) in [("100", Outcome::Judged(Pass)), ("200", Outcome::NotCompared)] {
+    for (rate, expected) in [("100", Outcome::Judged(Inconclusive)), ("200", Outcome::NotCompared)]
+    {
         let mut run = Run {
             workload_settings: settings("1000000", rate),
             reread_settings: Some(vec!["batch_bytes".to_owned()]),
-            ..run(10, 500.0)
+            ..run(10, 180.0)
         };
         run.entry.cells[0].settings = "another".to_owned();
         assert_eq!(judged(&history, &run).decision, expected);

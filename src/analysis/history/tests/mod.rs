@@ -8,6 +8,8 @@ mod page;
 mod properties;
 mod steal;
 mod trends;
+mod upgrade;
+mod young;
 
 use crate::analysis::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION};
 

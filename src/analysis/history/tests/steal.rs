@@ -1,5 +1,6 @@
 use super::gate::{judged, run};
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
+use crate::analysis::compare::summary::Detail::EveryMetric;
 use crate::analysis::history::run::Run;
 use crate::analysis::history::{text, trend};
 
@@ -23,7 +24,7 @@ fn last(jobs: &[&[Job]]) -> (Decision, String) {
     let runs = runs(jobs);
     let (run, history) = runs.split_last().unwrap();
     let judgement = judged(history, run);
-    (judgement.figures[0].judged.decision, judgement.text())
+    (judgement.figures[0].judged.decision, judgement.text(EveryMetric))
 }
 
 #[test]
@@ -42,7 +43,7 @@ fn disturbed_runs_do_not_hide_the_next_regression() {
     for history in [between, first] {
         let (decision, text) = last(&[&history.concat(), &[REGRESSED]]);
         assert_eq!(decision, Regression, "{text}");
-        assert!(text.contains("level of 4 runs"), "{text}");
+        assert!(text.contains("baseline of 4 runs"), "{text}");
     }
 }
 

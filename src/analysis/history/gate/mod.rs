@@ -1,5 +1,7 @@
 //! Judges a run against the accepted level of its history (spec/measurement.md M23).
 
+mod output;
+
 use serde::Serialize;
 
 use crate::analysis::compare::blocks::Endpoint;
@@ -8,10 +10,8 @@ use crate::analysis::compare::gate::{Decision, Judged, Limits};
 use crate::analysis::compare::interval::Estimate;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::steal::Rise;
-use crate::analysis::compare::upgrade::LOAD_CHANGED;
-use crate::analysis::compare::{method, outages, text as gate_text};
-use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
-use crate::analysis::report::numbers;
+use crate::analysis::compare::upgrade::Excuse;
+use crate::analysis::compare::{method, outages};
 use crate::runtime::measure::histogram::Percentile;
 
 use super::baseline::{Rules, Sample, WINDOW};
@@ -28,8 +28,6 @@ const SIGNIFICANCE: f64 = 0.01;
 const ASSUMED_NOISE: (f64, f64) = (0.05, 0.15);
 /// The repeats assumed for lines that do not record theirs. It is a plain choice.
 const ASSUMED_REPEATS: usize = 5;
-/// A larger detectable regression is printed as a bound, since its digits help nobody. A plain choice.
-const DETECTABLE_SHOWN_MAX: f64 = 10.0;
 
 pub(crate) struct Options<'a> {
     pub(crate) limits: Limits,
@@ -90,6 +88,9 @@ struct Change {
     /// Whether the run was accepted as this figure's new level.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     accepted: bool,
+    /// Whether a change of the load excuses the run.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    excused: bool,
     /// The stolen CPU time of the level and of this run, if it may explain that the run is slow.
     #[serde(skip_serializing_if = "Option::is_none")]
     steal: Option<Rise>,
@@ -133,7 +134,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         let earlier = Vec::from_iter(comparable.iter().filter_map(|run| {
             Some((*run, run.entry.cells.iter().find(|it| are_twins(run, it, cell))?))
         }));
-        let Some(last @ (_, latest)) = earlier.last() else {
+        let Some((_, latest)) = earlier.last() else {
             notes.push(format!("{}: no earlier run on {}", cell.name, run.place()));
             continue;
         };
@@ -142,21 +143,19 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         if before != after {
             notes.push(format!("change of method in {}: {before} -> {after}", cell.name));
         }
-        if cell.figures.iter().any(|figure| run.is_moved_by_upgrade(cell, figure, *last)) {
-            notes.push(format!(
-                "{}: {LOAD_CHANGED}, so the figures that this can move begin a new level",
-                cell.name
-            ));
-        }
         planned.push((cell, guarded(latest, options), earlier));
     }
     let count =
         planned.iter().flat_map(|(_, guarded, _)| guarded).filter(|it| !it.shares_noise).count();
     let significance = SIGNIFICANCE / count.max(1) as f64;
-    let mut figures = Vec::new();
+    let mut figures: Vec<Row> = Vec::new();
     for (cell, guarded, earlier) in &planned {
         let row = |figure: &Guarded| row((run, cell), figure, earlier, significance, options);
         figures.extend(guarded.iter().map(row));
+    }
+    for row in figures.iter().filter(|row| row.change.as_ref().is_some_and(|change| change.excused))
+    {
+        notes.extend(row.judged.reason.clone().filter(|reason| !notes.contains(reason)));
     }
     if let Some(latest) = comparable.last() {
         let missing = latest.entry.cells.iter().filter(|cell| !is_measured(latest, cell));
@@ -232,51 +231,98 @@ fn row(
         assumed_noise: guarded.assumed_noise,
         significance,
     });
-    let mut previous = None;
-    for &(run, cell) in earlier {
-        let Some(figure) = find(cell, &name) else { continue };
-        if previous
-            .replace((run, cell))
-            .is_some_and(|before| run.is_moved_by_upgrade(cell, figure, before))
-        {
-            level.accept(sample(run, cell, figure));
-        } else {
-            level.add(sample(run, cell, figure), run.accepted);
-        }
-    }
+    let baseline_run = replay(&mut level, &name, earlier);
     let figure = find(cell, &name);
-    let is_upgraded = figure
-        .zip(previous)
-        .is_some_and(|(figure, before)| run.is_moved_by_upgrade(cell, figure, before));
-    let assessed =
-        figure.and_then(|figure| Some((figure, level.assess(&sample(run, cell, figure))?)));
-    let (decision, reason) = match &assessed {
-        Some(_) if is_upgraded => (Decision::Pass, Some("new level after an upgrade".to_owned())),
-        Some((figure, assessment)) => {
-            let is_beyond = sample(run, cell, figure).cost - assessment.level > limit.ln_1p();
-            (assessment.decision, reason(assessment, is_beyond))
+    let assessed = figure.and_then(|figure| {
+        let sample = sample(run, cell, figure);
+        Some((figure, sample, level.assess(&sample)?))
+    });
+    let Some((figure, sample, assessment)) = assessed else {
+        let side = if figure.is_some() { "earlier runs have" } else { "this run has" };
+        let reason = Some(format!("{side} too few samples; raise load.duration or load.repeats"));
+        let (cell, decision) = (cell.name.clone(), Decision::NotJudged);
+        return Row {
+            judged: Judged { cell, figure: name, limit, decision, reason },
+            change: None,
+        };
+    };
+    let base = value(figure, assessment.level);
+    let excuse = baseline_run.and_then(|before| run.excuse(cell, figure, before));
+    let has_load_changed = excuse.is_some();
+    let excused = excuse.as_ref().is_some_and(|excuse| covers(excuse, figure, &assessment));
+    let (decision, reason) = match excuse {
+        Some(excuse) if excused => (
+            Decision::Inconclusive,
+            Some(format!("{}, so this run starts a new baseline", excuse.description())),
+        ),
+        Some(excuse)
+            if assessment.decision == Decision::Regression
+                || (assessment.steal.is_none() && level.exceeds_noise(&sample)) =>
+        {
+            (Decision::Regression, Some(excuse.exceeded(base, figure.bigger_is_better)))
         }
-        None => {
-            let side = if figure.is_some() { "earlier runs have" } else { "this run has" };
-            let reason = format!("{side} too few samples; raise load.duration or load.repeats");
-            (Decision::NotJudged, Some(reason))
+        _ => {
+            let is_beyond = sample.cost - assessment.level > limit.ln_1p();
+            (assessment.decision, reason(&assessment, is_beyond))
         }
     };
-    let change = assessed.map(|(figure, assessment)| Change {
+    let change = Some(Change {
         unit: figure.unit.clone(),
         is_rate: figure.bigger_is_better,
-        base: (sign(figure) * assessment.level).exp(),
+        base,
         new: figure.value,
         runs: assessment.runs,
         noise: assessment.noise,
         steal: assessment.steal,
-        detectable: level.detectable(&sample(run, cell, figure)).exp_m1(),
-        accepted: is_upgraded || (run.accepted && level.is_change(&sample(run, cell, figure))),
+        detectable: level.detectable(&sample).exp_m1(),
+        accepted: excused || (run.accepted && (has_load_changed || level.is_change(&sample))),
+        excused,
     });
     Row {
         judged: Judged { cell: cell.name.clone(), figure: name, limit, decision, reason },
         change,
     }
+}
+
+/// Adds the `earlier` runs of the metric `name` to `level`. Returns the latest run with the load of the
+/// baseline, unless that run failed: a change of the load excuses no regression that preceded it.
+///
+/// A run that exceeds its excuse leaves the baseline as it is, so the next run has the same excuse and the
+/// same bound. A baseline that an earlier release started always stays, since later runs relied on it.
+fn replay<'a>(
+    level: &mut Level<'a>,
+    name: &str,
+    earlier: &Earlier<'a>,
+) -> Option<(&'a Run, &'a EntryCell)> {
+    let (mut baseline_run, mut has_failed) = (None, false);
+    for &(run, cell) in earlier {
+        let Some(figure) = find(cell, name) else { continue };
+        let sample = sample(run, cell, figure);
+        let excuse = baseline_run.and_then(|before| run.excuse(cell, figure, before));
+        let is_covered = |excuse: &Excuse| {
+            level.assess(&sample).is_some_and(|assessment| covers(excuse, figure, &assessment))
+        };
+        match excuse {
+            Some(_) if run.accepted || !run.records_sent_load() => level.accept(sample),
+            Some(excuse) if !has_failed && is_covered(&excuse) => level.accept(sample),
+            Some(_) if !has_failed => {
+                level.add(sample, false);
+                continue;
+            }
+            _ => level.add(sample, run.accepted),
+        }
+        (baseline_run, has_failed) = (Some((run, cell)), level.is_failing());
+    }
+    baseline_run.filter(|_| !has_failed)
+}
+
+fn covers(excuse: &Excuse, figure: &Figure, assessment: &Assessment<'_>) -> bool {
+    excuse.covers(value(figure, assessment.level), figure.value, figure.bigger_is_better)
+}
+
+/// Converts a cost back to the unit of `figure`.
+fn value(figure: &Figure, cost: f64) -> f64 {
+    (sign(figure) * cost).exp()
 }
 
 fn find<'a>(cell: &'a EntryCell, name: &str) -> Option<&'a Figure> {
@@ -324,93 +370,4 @@ fn reason_by_level(assessment: &Assessment<'_>, is_beyond_limit: bool) -> Option
         }
         Decision::Pass | Decision::NotJudged => return None,
     })
-}
-
-impl Judgement {
-    /// Renders one line per figure, and then the outcome.
-    pub(crate) fn text(&self) -> String {
-        let mut text =
-            format!("comparable runs in the history of {}: {}\n", self.workload, self.runs);
-        text.extend(self.notes.iter().map(|note| format!("  ! {note}\n")));
-        let lines = |decision: Decision| {
-            let rows = self.figures.iter().filter(move |row| row.judged.decision == decision);
-            rows.map(|row| gate_text::figure(&row.judged, row.change.as_ref().map(Change::text)))
-        };
-        text.extend(lines(Decision::Pass));
-        text.extend(self.noisy_figures());
-        text.extend(self.disturbed_figures());
-        text.extend(lines(Decision::NotJudged).chain(lines(Decision::Regression)));
-        if self.decision == Outcome::Accepted && self.runs > 0 {
-            text.push_str(&self.accepted_figures());
-        }
-        let judged = gate_text::outcome(self.figures.iter().map(|row| row.judged.decision));
-        text.push_str(match self.decision {
-            Outcome::NotCompared => "gate: NOT COMPARED, the history has no comparable run\n",
-            Outcome::Accepted => "gate: ACCEPTED as the new level\n",
-            Outcome::Judged(Decision::Regression) => {
-                "If the change is intended, accept it with --accept.\ngate: REGRESSION\n"
-            }
-            Outcome::Judged(_) => &judged,
-        });
-        text
-    }
-
-    fn accepted_figures(&self) -> String {
-        let moved =
-            self.figures.iter().filter(|row| row.change.as_ref().is_some_and(|it| it.accepted));
-        let lines =
-            moved.map(|row| format!("new level    {}: {}\n", row.judged.cell, row.judged.figure));
-        String::from_iter(lines) + "Figures that stayed within their own noise keep their levels.\n"
-    }
-
-    fn inconclusive(&self) -> impl Iterator<Item = (&Judged, &Change)> + Clone {
-        let rows = self.figures.iter().filter(|row| row.judged.decision == Decision::Inconclusive);
-        rows.filter_map(|row| Some((&row.judged, row.change.as_ref()?)))
-    }
-
-    /// A table of the figures that stolen CPU time left inconclusive, if there are any.
-    fn disturbed_figures(&self) -> Option<String> {
-        let rows = self.inconclusive().filter_map(|(judged, it)| Some((judged, it, it.steal?)));
-        rows.clone().next()?;
-        let mut table = Table::new(&["slow while CPU time was stolen", "this run"])
-            .numbers(&["stolen", "usually"]);
-        for (Judged { cell, figure, .. }, change, steal) in rows {
-            let [stolen, usually] =
-                [steal.to_percent, steal.from_percent].map(|it| format!("{it:.0} %"));
-            table.push([format!("{cell}: {figure}"), change.text(), stolen, usually]);
-        }
-        let legend =
-            "The hypervisor may have slowed these figures. Run again, or use dedicated CPUs.";
-        Some(document::text(&[table.into(), Block::Paragraph(legend.to_owned())], UNLIMITED))
-    }
-
-    /// A table of the other inconclusive figures, if there are any.
-    fn noisy_figures(&self) -> Option<String> {
-        let noisy = self.inconclusive().filter(|(_, change)| change.steal.is_none());
-        noisy.clone().next()?;
-        let mut table = Table::new(&["too noisy to guard at the limit", "this run"])
-            .numbers(&["limit", "detects"]);
-        let percent = |share: f64| format!("{:.0} %", 100.0 * share);
-        for (Judged { cell, figure, limit, .. }, change) in noisy {
-            let detects = match change.detectable > DETECTABLE_SHOWN_MAX {
-                true => format!("over {}", percent(DETECTABLE_SHOWN_MAX)),
-                false => percent(change.detectable),
-            };
-            table.push([format!("{cell}: {figure}"), change.text(), percent(*limit), detects]);
-        }
-        let legend = "detects: the smallest regression that fails at once. A smaller one may fail if it lasts.";
-        Some(document::text(&[table.into(), Block::Paragraph(legend.to_owned())], UNLIMITED))
-    }
-}
-
-impl Change {
-    /// `66.4 us -> 76.1 us, +15 % (noise 3.0 %, level of 12 runs)`
-    fn text(&self) -> String {
-        let [base, new] =
-            [self.base, self.new].map(|it| numbers::rate_or_latency(it, self.is_rate));
-        let noise = self.noise.map_or("unknown".to_owned(), |it| format!("{:.1} %", 100.0 * it));
-        let (percent, runs) = (100.0 * (self.new / self.base - 1.0), self.runs);
-        let plural = if runs == 1 { "" } else { "s" };
-        format!("{base} -> {new}, {percent:+.0} % (noise {noise}, level of {runs} run{plural})")
-    }
 }

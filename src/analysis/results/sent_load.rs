@@ -1,0 +1,40 @@
+//! The settings of a load that ackmark may choose by itself, with the values that a run really used.
+//!
+//! Results are matched by other values for these settings (see `method`), so that a series continues
+//! when the choice changes.
+
+use serde::{Deserialize, Serialize};
+
+use super::schema::RunResult;
+use crate::config::units::duration_from_str;
+
+/// A value is `None` if the release that measured the run did not record it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SentLoad {
+    /// The load generator's threads.
+    pub(crate) threads: Option<u64>,
+    /// The producers' linger.
+    pub(crate) linger_ns: Option<u64>,
+}
+
+impl SentLoad {
+    pub(crate) fn of(result: &RunResult) -> SentLoad {
+        let load = &result.workload.load;
+        SentLoad {
+            threads: load.get("threads").and_then(|count| count.as_u64()),
+            linger_ns: load.get("linger").and_then(|linger| nanoseconds(linger.as_str()?)),
+        }
+    }
+
+    /// Reads the values of `load.threads` and `load.linger` as a history stores them.
+    pub(crate) fn parse(threads: Option<&str>, linger: Option<&str>) -> SentLoad {
+        SentLoad {
+            threads: threads.and_then(|count| count.parse().ok()),
+            linger_ns: linger.and_then(nanoseconds),
+        }
+    }
+}
+
+fn nanoseconds(duration: &str) -> Option<u64> {
+    duration_from_str(duration).ok()?.as_nanos().try_into().ok()
+}
