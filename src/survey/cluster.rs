@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use super::existing::blind::{self, BlindSpot};
 use super::existing::connections::ConnectionLimit;
 use super::existing::harm::Sign;
-use super::findings::brokers::{Culprit, culprit};
 use super::need::Need;
 use super::questions::{counted, mode_label};
 use super::shares::Share;
@@ -16,7 +15,6 @@ use super::shares::ledger::{Balance, Ledger};
 use super::shares::topic_clock::EndReading;
 use super::shares::whole::ShareFigures;
 use super::stored::Survey;
-use super::summary::number;
 use super::workloads::Part;
 use crate::analysis::results::client_view::{BrokerEvent, ClientView};
 use crate::analysis::results::culprit::broker_names;
@@ -128,25 +126,6 @@ impl Cluster {
     }
 }
 
-/// The labelled lines of the details. A Kafka that the survey started has only
-/// those that come from the client's view.
-pub(super) fn lines(survey: &Survey) -> Vec<(&'static str, String)> {
-    let cluster = survey.record.cluster.as_ref();
-    let views = || survey.cells(Part::Need).iter().filter_map(|cell| cell.client_view());
-    let round_trip = |ms| format!("round trip to the brokers of up to {} ms", number(ms));
-    let lines = [
-        ("Health", cluster.and_then(Cluster::health)),
-        ("Refused", views().find_map(refusal)),
-        ("Broker", views().find_map(culprit).as_ref().map(Culprit::words)),
-        ("Quota", views().find_map(quota)),
-        ("Changes", views().find_map(changes)),
-        ("Unloaded", cluster.and(views().find_map(unloaded))),
-        ("Topic", cluster.and(topic(survey))),
-        ("Network", cluster.and_then(|cluster| cluster.round_trip_ms).map(round_trip)),
-    ];
-    lines.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
-}
-
 /// What *Tested* says of a given topic, and of another number of consumers than one.
 pub(super) fn tested(survey: &Survey) -> Vec<String> {
     let cluster = survey.record.cluster.as_ref();
@@ -196,7 +175,7 @@ pub(super) fn quota(view: &ClientView) -> Option<String> {
 }
 
 /// `leader change: broker 2 at 14 s; shrunken ISR: broker 2 at 14 s and 1 more`
-fn changes(view: &ClientView) -> Option<String> {
+pub(super) fn changes(view: &ClientView) -> Option<String> {
     let clause = |(kind, events): (&str, &Vec<BrokerEvent>)| {
         let BrokerEvent { broker, second } = events.iter().min_by_key(|event| event.second)?;
         let more = (events.len() > 1).then(|| format!(" and {} more", events.len() - 1));

@@ -13,9 +13,9 @@ use crate::kafka::types::cold::ColdSort;
 const FLAGS: [&str; 5] = ["A", "B", "C", "D", "E"];
 const RUN_ROWS: usize = 5;
 /// Names the records in stalls. Those over a verdict's limit are others.
-pub(crate) const LATE_RECORDS: &str = "late records";
+const LATE_RECORDS: &str = "late records";
 /// The room for the shares beside a label.
-pub(crate) const SHARES_WIDTH: usize = 69;
+const SHARES_WIDTH: usize = 69;
 
 /// The stalls that a cell's chart marks, worst first.
 pub(super) fn flagged(cell: &Cell) -> impl Iterator<Item = (&'static str, &Stall)> {
@@ -53,7 +53,7 @@ pub(super) fn section(result: &RunResult) -> Block {
 pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize) -> Vec<Block> {
     let mut lines = Vec::new();
     for &(label, cell) in cells {
-        let pauses = cell.pause_cost().map(|cost| format!("machine {}", pauses_text(cost, "")));
+        let pauses = cell.pause_cost().map(|cost| format!("machine {}", pauses_text(cost)));
         let texts = shares_text(LATE_RECORDS, &Shares::of(&[cell])).into_iter().chain(pauses);
         lines.extend([label, ""].map(str::to_owned).into_iter().zip(texts));
     }
@@ -80,8 +80,7 @@ pub(crate) fn shares_text(records: &str, shares: &Shares) -> Option<String> {
     line
 }
 
-/// `whose` stands before the p99, and ends in a space unless it is empty.
-pub(crate) fn pauses_text(cost: PauseCost, whose: &str) -> String {
+fn pauses_text(cost: PauseCost) -> String {
     let short = |value: f64| match value {
         ..1.0 => format!("{value:.2}"),
         1.0..10.0 => format!("{value:.1}"),
@@ -91,7 +90,7 @@ pub(crate) fn pauses_text(cost: PauseCost, whose: &str) -> String {
         let [all, rest] = both.map(|ns| short(ns as f64 / 1e6));
         // The second is from a sample, so it can come out higher.
         let rest = if both[1] < both[0] { rest } else { "also".to_owned() };
-        format!("; {whose}p99 {all} ms, {rest} without pauses")
+        format!("; p99 {all} ms, {rest} without pauses")
     });
     format!("paused {} % of the time{}", short(100.0 * cost.time_share), p99.unwrap_or_default())
 }

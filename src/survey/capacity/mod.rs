@@ -98,6 +98,16 @@ pub(crate) enum End {
 }
 
 impl Capacity {
+    /// Returns the load that fell short, from which the limit is named.
+    pub(super) fn limiting_trial(&self) -> Option<&Trial> {
+        let Bracket { upper, failed, .. } = Bracket::of(&self.trials);
+        if self.ended_by == End::Driver {
+            upper
+        } else {
+            failed.or(upper.filter(|trial| !trial.passes))
+        }
+    }
+
     fn of(goal: Goal, trials: Vec<Trial>, ended_by: End) -> Capacity {
         let bracket = Bracket::of(&trials);
         let [holds_bytes_per_s, fails_bytes_per_s] =

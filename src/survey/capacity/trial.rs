@@ -58,6 +58,19 @@ pub(in crate::survey) struct Trial {
 }
 
 impl Trial {
+    /// See [`Explanation::named_limit`].
+    pub(in crate::survey) fn named_limit(&self) -> Option<String> {
+        self.explanation.as_ref()?.named_limit()
+    }
+
+    /// Returns the text for the column "limited by". Earlier releases stored only a symptom.
+    pub(in crate::survey) fn limited_by(&self) -> Option<String> {
+        match &self.explanation {
+            Some(explanation) => explanation.limited_by(),
+            None => self.cause.clone(),
+        }
+    }
+
     /// `None` if the load was not run.
     pub(in crate::survey) fn of(
         need: &Need,

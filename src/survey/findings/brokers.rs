@@ -4,10 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::client_view::LeaderRecords;
-pub(in crate::survey) use crate::analysis::results::culprit::{Culprit, culprit};
 use crate::analysis::results::culprit::{GAP, LATE_SHARE_MAX, late_share};
 
-/// The leaders that stand out. A slow follower may be at fault: see [`culprit`].
+/// The leaders that stand out. A slow follower may be at fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct LateBrokers {
     pub(in crate::survey) brokers: Vec<i32>,

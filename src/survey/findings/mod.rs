@@ -13,7 +13,6 @@ pub(super) mod verdict;
 use self::latency::{Latency, Load, Presets, Writer};
 use self::outages::Outages;
 use self::scale::{Partitions, Steady};
-use self::stalls::Stalls;
 use self::throughput::Peak;
 use super::plan::REPLICAS;
 use super::slices::kept;
@@ -33,7 +32,8 @@ pub(super) struct Findings {
     pub(super) drift: f64,
     pub(super) latencies: Vec<Latency>,
     pub(super) presets: Presets,
-    pub(super) stalls: Option<Stalls>,
+    /// The number of stalls in all paced unbroken runs.
+    pub(super) stall_count: u64,
     pub(super) peaks: Vec<Peak>,
     pub(super) outages: Outages,
     /// The usual number of partitions, and many.
@@ -48,7 +48,7 @@ impl Findings {
             drift,
             latencies: Latency::all(survey, drift),
             presets: Presets::of(survey),
-            stalls: Stalls::of(survey),
+            stall_count: stalls::count(survey),
             peaks: ALL_MODES.into_iter().filter_map(|mode| Peak::of(survey, mode, drift)).collect(),
             outages: Outages::of(survey, drift),
             partitions: Partitions::both(survey, drift),

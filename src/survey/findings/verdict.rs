@@ -13,6 +13,7 @@ use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::schema::Cell;
 use crate::analysis::results::storage::Counter;
 use crate::config::units::duration_from_str;
+use crate::kafka::types::cold::ColdSort;
 use crate::survey::capacity::Capacity;
 use crate::survey::capacity::bracket::Bracket;
 use crate::survey::capacity::search::SETTLED;
@@ -25,6 +26,7 @@ use crate::survey::judge::advice::{self, Change, Effect, Trials};
 use crate::survey::judge::decision::Decision;
 use crate::survey::judge::drive_use::Sustained;
 use crate::survey::judge::evidence::Evidence;
+use crate::survey::judge::limits;
 use crate::survey::judge::queues::Run;
 use crate::survey::need::{Finding, Need, Outcome, asked_mode};
 use crate::survey::questions::reasons::{self, Explanation};
@@ -64,6 +66,8 @@ pub(in crate::survey) struct ModeVerdict {
     pub(in crate::survey) exceeded_at_bytes_per_s: Option<f64>,
     /// Whether the search ended before it had narrowed the two down.
     pub(in crate::survey) is_search_unfinished: bool,
+    /// The limit in a few words: that of `explanation` if the load fell short, and otherwise that of the
+    /// highest rate.
     pub(in crate::survey) limited_by: Option<String>,
     /// Null if no rebuild was measured.
     pub(in crate::survey) during_rebuild: Option<Rebuilt>,
@@ -143,6 +147,14 @@ pub(in crate::survey) struct Rebuilt {
 }
 
 impl Verdict {
+    /// Returns the modes that the need names, beginning with one whose outcome is the verdict's.
+    pub(in crate::survey) fn deciding_modes(&self) -> Vec<&ModeVerdict> {
+        let mut modes: Vec<&ModeVerdict> =
+            self.modes.iter().filter(|mode| self.need.is_decided_by(&mode.durability)).collect();
+        modes.cold_sort_by_key(|mode| mode.outcome != self.outcome);
+        modes
+    }
+
     /// Whether a run under `fast` would test a piece of advice, or tell if the machine is to blame.
     pub(in crate::survey) fn asks_for_fast(&self) -> bool {
         self.untested_changes().any(|change| *change == Change::Fast)
@@ -168,6 +180,11 @@ impl Verdict {
 }
 
 impl ModeVerdict {
+    /// See [`Explanation::named_limit`].
+    pub(in crate::survey) fn named_limit(&self) -> Option<String> {
+        self.explanation.as_ref()?.named_limit()
+    }
+
     pub(in crate::survey) fn asks_for_control(&self) -> bool {
         self.run.as_ref().is_some_and(|run| run.decision.asks_for_control(&run.evidence))
     }
@@ -301,8 +318,10 @@ fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trial
         .map(|(change, _)| change)
         .chain(&next)
         .find(|change| matches!(change, Change::Remedy(_)));
+    let explanation = Explanation::of(&evidence, &decision, remedy.map(words));
     ModeVerdict {
-        explanation: Some(Explanation::of(&evidence, &decision, remedy.map(words))),
+        limited_by: explanation.limited_by(),
+        explanation: Some(explanation),
         outcome: decision.outcome,
         reason: reasons::reason(&evidence, &decision),
         advice: advice.reduce(|first, second| format!("{first}, or {second}")),
@@ -330,8 +349,7 @@ fn mode(
         mode.highest_bytes_per_s = capacity.holds_bytes_per_s;
         mode.exceeded_at_bytes_per_s = capacity.fails_bytes_per_s;
         mode.is_search_unfinished = capacity.is_at_least;
-        mode.limited_by =
-            Bracket::of(&capacity.trials).failed.and_then(|trial| trial.cause.clone());
+        mode.limited_by = capacity.limiting_trial().and_then(Trial::limited_by);
     } else if record.short_steps.len() < record.trials.len()
         && let Some(stored) = stored.find(|stored| stored.durability == durability)
     {
@@ -339,7 +357,7 @@ fn mode(
         mode.highest_bytes_per_s = stored.highest_bytes_per_s;
         mode.exceeded_at_bytes_per_s = stored.exceeded_at_bytes_per_s;
         mode.is_search_unfinished = stored.is_search_unfinished;
-        mode.limited_by.clone_from(&stored.limited_by);
+        mode.limited_by = mode.limited_by.or_else(|| stored.limited_by.clone());
     } else if record.profile().has_own_brokers {
         let all = self::trials(record, need, &mode);
         let Bracket { lower, upper, .. } = Bracket::of(&all);
@@ -350,8 +368,11 @@ fn mode(
         mode.is_search_unfinished = lower
             .zip(upper)
             .is_none_or(|(lower, upper)| upper.bytes_per_s > SETTLED * lower.bytes_per_s);
-        let wait = upper.and_then(|trial| trial.slowest_stage.clone());
-        mode.limited_by = wait.or(flat_out.map(|(_, decision)| decision.label.to_owned()));
+        let at_maximum = flat_out.and_then(|(_, decision)| decision.limits.first());
+        mode.limited_by = mode.limited_by.or_else(|| match upper {
+            Some(trial) => trial.limited_by(),
+            None => at_maximum.map(|row| limits::in_words(row.name)),
+        });
     }
     mode.during_rebuild = find(survey, Part::Rebuild, |factors| factors.durability == durability)
         .and_then(|cell| rebuilt(run(survey, Part::Rebuild, cell)?));

@@ -17,7 +17,7 @@ pub(in crate::survey) struct Decision {
     pub(in crate::survey) limits: Vec<&'static Limit>,
     pub(in crate::survey) sentence: Option<String>,
     pub(in crate::survey) remedy: Option<String>,
-    /// The first row's name in the column "limited by".
+    /// The first row's class, under which the rounds at maximum throughput are counted.
     pub(in crate::survey) label: &'static str,
     /// Set if the load fell short, but perhaps not by the cluster's fault.
     pub(in crate::survey) excuse: Option<String>,

@@ -29,13 +29,13 @@ const METHOD: [&str; 2] = [
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     let started_at = survey.record.started_at.replace('T', " ").replace('Z', " UTC");
     let mut blocks = vec![Block::note(format!("{started_at} · {}", drive::heading(survey)))];
-    blocks.extend(screen::answer(survey, summary, true));
+    blocks.extend(screen::answer(survey, summary));
     if let Some(Block::Labelled(lines)) = blocks.last_mut() {
         // A shell would not split copied flags at a no-break space.
         lines.iter_mut().for_each(|(_, text)| *text = text.replace('\u{a0}', " "));
     }
     blocks.extend(pictures::first(survey, &summary.findings).map(Block::from));
-    blocks.push(screen::figures::section(survey, summary, true));
+    blocks.push(screen::particulars::section(survey, summary));
     let mut stalls = screen::worst_stalls(survey);
     stalls.push(Block::Gallery(pictures::over_time(survey).into_iter().map(Block::from).collect()));
     blocks.push(Block::section("Stalls, and latency over time", stalls));

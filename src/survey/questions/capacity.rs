@@ -40,9 +40,12 @@ pub(in crate::survey) fn loads(capacity: &Capacity) -> String {
 }
 
 pub(super) fn conclusion(capacity: &Capacity) -> String {
-    let cause = Bracket::of(&capacity.trials).failed.and_then(|trial| trial.cause.as_ref());
-    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
-    format!("CAPACITY: {}{cause}.", loads(capacity))
+    let limit = capacity.limiting_trial().and_then(|trial| match trial.explanation {
+        Some(_) => trial.named_limit(),
+        None => trial.limited_by(),
+    });
+    let limit = limit.map(|words| format!(": {words}")).unwrap_or_default();
+    format!("CAPACITY: {}{limit}.", loads(capacity))
 }
 
 /// `acks=all with a p99 of 10 ms, fsync`

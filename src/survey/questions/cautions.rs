@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{counted, mode_label};
 use crate::analysis::results::schema::Cell;
 use crate::survey::figure::Figure;
-use crate::survey::findings::{is_flat_out, is_marked};
+use crate::survey::findings::is_flat_out;
 use crate::survey::slices::{CAUSES, Cause, STOLEN, THROTTLED, disturbance, kept};
 use crate::survey::stored::{Method, Survey};
 use crate::survey::summary::{Entry, Section};
@@ -68,32 +68,6 @@ fn doubts<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) ->
     cautions
 }
 
-/// The cautions that stand beside the main figures.
-pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
-    let mut cautions = doubts(survey, survey.results.iter().flat_map(|result| &result.cells));
-    cautions.extend(of_cpu_time(survey).map(|(loads, words)| format!("at {loads} load, {words}")));
-    let shown = [
-        Part::Light,
-        Part::Half,
-        Part::LightTails,
-        Part::HalfTails,
-        Part::Distant,
-        Part::Preset,
-        Part::Partitions,
-    ];
-    let marked =
-        shown.into_iter().flat_map(|part| survey.cells(part)).find(|cell| is_marked(Some(cell)));
-    cautions.extend(
-        marked.map(|cell| format!("*: did not run as asked ({})", cell.marks().join(", "))),
-    );
-    let is_shown = |kind: Warning| match kind {
-        Warning::VirtualMachine => survey.record.profile().shows_machine,
-        _ => kind.is_of_machine(),
-    };
-    cautions.extend(briefs(survey, is_shown));
-    cautions
-}
-
 pub(in crate::survey) fn of_virtual_disk(survey: &Survey) -> Option<String> {
     briefs(survey, |kind| kind == Warning::VirtualMachine)
 }
@@ -145,6 +119,7 @@ pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<Str
     let mut cautions = grave(survey);
     cautions.extend(disturbances(survey));
     cautions.extend(of_unbroken_runs(survey));
+    cautions.extend(of_cpu_time(survey).map(|(loads, words)| format!("at {loads} load, {words}")));
     cautions.extend(of_cells(survey));
     if main_figures(sections).any(|figure| figure.marked) {
         cautions.push("*: that cell has one of the warnings above".to_owned());

@@ -3,6 +3,7 @@
 use super::durability::{SYNCED_MODES, ratios};
 use super::mode_label;
 use crate::kafka::types::Acks;
+use crate::kafka::types::DurabilityMode::{Fsync, PageCache};
 use crate::survey::findings::Findings;
 use crate::survey::findings::latency::Load;
 use crate::survey::summary::{Column, Row, Table};
@@ -28,6 +29,10 @@ pub(super) fn answer(findings: &Findings) -> Option<(String, Table)> {
         Row::new(format!("{}, multiple of the page cache's p50", mode_label(mode.name())), [ratio])
     }));
     rows.push(Row::new("controller commit, ms", [commit]));
+    rows.extend([PageCache, Fsync].map(|mode| {
+        let p50 = findings.latency(Load::Distant, mode, Acks::All).and_then(|latency| latency.p50);
+        Row::new(format!("{}, p50 in ms", mode_label(mode.name())), [p50])
+    }));
     let columns = Column::plain(&["light load"]);
     Some((sentence, Table { id: "distance", title, columns, rows, is_main: false }))
 }

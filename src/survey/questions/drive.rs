@@ -69,7 +69,7 @@ pub(in crate::survey) fn speeds(record: &Record) -> Option<String> {
     let synced =
         synced_speed(record).map(|speed| format!(", {} with fsync", megabytes(record, speed)));
     let sync = record.drive.sync_ms().map(|ms| format!("; one sync takes {} ms", number(ms)));
-    let verb = if record.devices > 1 { "at worst" } else { "writes" };
+    let verb = if record.devices > 1 { "writes at worst" } else { "writes" };
     Some(format!(
         "{verb} {unsynced} MB/s unsynced{}{}",
         synced.unwrap_or_default(),

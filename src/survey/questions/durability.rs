@@ -1,6 +1,6 @@
 //! What fsync and O_DIRECT add to an acknowledgement, and how much of it a bare writer pays too.
 
-use super::{counted, mode_label, preset, rate_text};
+use super::{counted, mode_label, preset, rate_text, rolls};
 use crate::kafka::types::Acks;
 use crate::kafka::types::DurabilityMode::{self, DirectDsync, Fsync};
 use crate::survey::figure::Figure;
@@ -51,10 +51,20 @@ pub(super) fn section(survey: &Survey, findings: &Findings) -> Section {
             is_main: metric == Metric::P90,
         }
     };
+    let remarks = [
+        share(findings),
+        preset::gain(survey, &findings.presets),
+        tails(findings),
+        rolls::missing_from_tails(findings),
+    ];
     let multiple = "Median latency as a multiple of the page cache's";
     Section {
         question: "What do fsync and O_DIRECT cost against the page cache?",
-        answers: Load::MAIN.into_iter().filter_map(answer).chain(share(findings)).collect(),
+        answers: Load::MAIN
+            .into_iter()
+            .filter_map(answer)
+            .chain(remarks.into_iter().flatten())
+            .collect(),
         tables: vec![
             by_acks("p50_ms", "Median latency in ms", Metric::P50, &MODES, |row| row.p50.into()),
             by_acks("p50_ratio", multiple, Metric::Other, &SYNCED_MODES, |row| row.ratio.into()),
@@ -96,6 +106,24 @@ fn share(findings: &Findings) -> Option<String> {
         findings.latency(Load::Light, Fsync, Writer::Bare)?.p50?.text(),
         brokers.p50?.text(),
         100.0 * brokers.sync_share?,
+    ))
+}
+
+/// Says how long the runs for the tails were and what they met, or why there were none.
+fn tails(findings: &Findings) -> Option<String> {
+    let rows = || findings.latencies.iter().filter(|row| Load::MAIN.contains(&row.load));
+    let Some(seconds) = rows().filter_map(|row| row.tail.run_s).reduce(f64::min) else {
+        let are_missing =
+            rows().any(|row| row.p50.is_some()) && rows().all(|row| row.tail.p90.is_none());
+        return are_missing.then(|| "The tails need a larger --budget or --max-write.".to_owned());
+    };
+    let deletions = match rows().any(|row| row.tail.misses_deletions) {
+        true => " Not every run lasted until retention deleted a segment.",
+        false => "",
+    };
+    Some(format!(
+        "The tails come from unbroken runs of at least {seconds:.0} s, which had {} in all.{deletions}",
+        counted(findings.stall_count as usize, "stall")
     ))
 }
 

@@ -9,6 +9,7 @@ mod durability;
 pub(super) mod isr;
 pub(super) mod preset;
 pub(super) mod reasons;
+pub(super) mod rolls;
 mod scale;
 pub(super) mod system;
 mod throughput;
@@ -102,7 +103,7 @@ fn setup(survey: &Survey) -> String {
         return Vec::from_iter(clauses.into_iter().flatten()).join("; ");
     }
     format!(
-        "3 brokers of {}{}{}, {}, 3 replicas, min ISR 2, {}, {} records{}",
+        "3 brokers of {}{}{}, {}, 3 replicas, min ISR 2, {}, {} records{}{}",
         counted(plan.shards.into(), "shard"),
         if plan.pin { " (pinned)" } else { "" },
         distance(survey).unwrap_or_default(),
@@ -110,6 +111,7 @@ fn setup(survey: &Survey) -> String {
         counted(plan.driver_threads.into(), "driver thread"),
         show_size(record.record_bytes().into()),
         settings.collect::<String>(),
+        system::producers(survey).map(|words| format!("; {words}")).unwrap_or_default(),
     )
 }
 

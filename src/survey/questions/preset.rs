@@ -26,13 +26,12 @@ pub(super) fn table(survey: &Survey, presets: &Presets) -> Table {
     }
 }
 
-/// The line on the screen.
-pub(in crate::survey) fn gain(survey: &Survey, presets: &Presets) -> Option<String> {
-    if survey.record.is_fast() && survey.record.profile().has_own_brokers {
-        return Some(format!("every figure here is with {FLAG}"));
-    }
-    let ratio = presets.ratio()?.quantity("x");
-    Some(format!("{FLAG}: fsync's p50 at {} is {ratio}", rate_text(survey, Part::Preset)))
+pub(super) fn gain(survey: &Survey, presets: &Presets) -> Option<String> {
+    Some(format!(
+        "With {FLAG}, fsync's p50 at {} is {} that of the defaults.",
+        rate_text(survey, Part::Preset),
+        presets.ratio()?.quantity("x")
+    ))
 }
 
 /// The survey's own command with the preset, for a shell, continued after `width` columns. `None` if

@@ -9,6 +9,7 @@ use crate::survey::judge::account::Account;
 use crate::survey::judge::advice::{Change, Effect};
 use crate::survey::judge::decision::Decision;
 use crate::survey::judge::evidence::{Evidence, Flaw};
+use crate::survey::judge::limits;
 use crate::survey::judge::outcome::Reason;
 use crate::survey::judge::queues::{Lag, Remainder};
 use crate::survey::judge::usage::Usage;
@@ -48,6 +49,17 @@ impl Explanation {
             remedy,
             usage: evidence.usage.clone(),
         }
+    }
+
+    /// Names the limit, or both, in a few words. Returns `None` unless the load fell short.
+    pub(in crate::survey) fn limited_by(&self) -> Option<String> {
+        let names = self.limit.iter().chain(&self.second_limit);
+        names.map(|name| limits::in_words(name)).reduce(|first, second| first + " and " + &second)
+    }
+
+    /// As [`Explanation::limited_by`], but also `None` if no row of the table of limits applied.
+    pub(in crate::survey) fn named_limit(&self) -> Option<String> {
+        self.limited_by().filter(|_| self.limit.as_deref() != Some(limits::UNKNOWN_NAME))
     }
 }
 

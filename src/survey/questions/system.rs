@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use super::{command, mode_label};
 use crate::kafka::types::DurabilityMode::{Fsync, PageCache};
 use crate::kafka::types::cold::ColdCollect;
-use crate::survey::findings::verdict::{ModeVerdict, Verdict};
-use crate::survey::need::{Need, Outcome};
+use crate::survey::need::Need;
 use crate::survey::producers::describe;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::system::System;
@@ -38,36 +37,6 @@ pub(in crate::survey) fn label(record: &Record, part: Part, mode: &str) -> Strin
         1 => whose.to_owned(),
         _ => format!("{whose}, {}", mode_label(mode)),
     }
-}
-
-/// What Kafka's `deciding` run and its controls say together. The defaults have stalls of their own, so
-/// only a control under `fast` can show that the machine is to blame.
-pub(in crate::survey) fn against_control(
-    record: &Record,
-    verdict: &Verdict,
-    deciding: &ModeVerdict,
-) -> Option<&'static str> {
-    if deciding.is_limited_by_producers() {
-        return None;
-    }
-    let [control, fast] = [&verdict.control, &verdict.fast].map(|runs| {
-        runs.iter().find(|run| run.durability == deciding.durability).map(|run| run.outcome)
-    });
-    let is_best = record.is_fast() || control? == Outcome::Holds;
-    Some(match (deciding.outcome, if is_best { Some(control?) } else { fast }) {
-        (Outcome::Holds, _) => "Kafka carries this load on this machine.",
-        (Outcome::Fails, Some(Outcome::Holds)) => {
-            "The machine could carry this load, but Kafka does not."
-        }
-        (Outcome::Fails, Some(Outcome::Fails)) => {
-            "Neither Kafka nor ackmark's fastest brokers carry this load on this machine."
-        }
-        (Outcome::Fails, _) => "Kafka does not carry this load; whether the machine could is open.",
-        (_, Some(Outcome::Holds)) => {
-            "The machine could carry this load; whether Kafka does is open."
-        }
-        _ => return None,
-    })
 }
 
 /// The producers, unless they are the usual ones for ackmark's brokers.

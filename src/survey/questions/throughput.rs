@@ -8,6 +8,7 @@ use crate::survey::findings::Findings;
 use crate::survey::findings::throughput::Peak;
 use crate::survey::judge::decision::Decision;
 use crate::survey::judge::flat_out::Round;
+use crate::survey::judge::limits::in_words;
 use crate::survey::plan::RECORD_BYTES;
 use crate::survey::stored::Record;
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number};
@@ -33,6 +34,8 @@ const METHOD: &str = "MB/s counts each record's value once; the disks write it t
 pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     let question = "How many MB/s does each mode carry, and what limits it?";
     let mut answers = Vec::from_iter(disk_speed(record, findings.drift));
+    answers
+        .extend(drive::speeds(record).map(|speeds| format!("Without brokers, the disk {speeds}.")));
     // A verdict has it at the top, with what the counters showed.
     if record.need.is_none() {
         answers.extend(drive::slowdown(record));
@@ -44,7 +47,7 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
         (!carried.is_empty()).then(|| format!("The brokers carry: {}.", carried.join(", "))),
     );
     answers.extend(findings.peak(DurabilityMode::PageCache).and_then(|peak| intake(record, peak)));
-    answers.extend(findings.peaks.first().map(|_| BURST.to_owned()));
+    answers.extend(findings.peaks.first().map(|_| burst(record)));
 
     let mut rates = Vec::new();
     let mut evidence = Vec::new();
@@ -104,6 +107,15 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     Section { question, answers, tables, method: METHOD.to_owned() }
 }
 
+fn burst(record: &Record) -> String {
+    let has_kept_speed = !record.drive.is_memory && record.drive.slowdown().is_none();
+    let Some(probe) = record.drive.probes.last().filter(|_| has_kept_speed) else {
+        return BURST.to_owned();
+    };
+    let written = drive::gigabytes(record, probe.written_bytes);
+    format!("The disk was last probed after {written} GB had been written. {BURST}")
+}
+
 fn disk_speed(record: &Record, drift: f64) -> Option<String> {
     let rounds: Vec<Option<f64>> = match &record.drive.probes[..] {
         [] => record.disk_bytes_per_s.iter().map(|bytes| Some(bytes / 1e6)).collect(),
@@ -144,12 +156,17 @@ fn intake(record: &Record, peak: &Peak) -> Option<String> {
     })
 }
 
-/// The two most frequent: `disk in 4 of 6 rounds, broker CPU in 2`
+/// The two most frequent: `disk in 4 of 6 rounds (drive bandwidth), broker CPU in 2`. The name in
+/// brackets is that of the limit which the summary describes.
 fn limits(peak: &Peak) -> Entry {
     let mut clauses: Vec<String> =
         peak.tally().iter().take(2).map(|(limit, count)| format!("{limit} in {count}")).collect();
     let Some(first) = clauses.first_mut() else { return Entry::Missing };
     *first += &format!(" of {}", counted(peak.rounds.len(), "round"));
+    if let Some((_, decision)) = peak.typical() {
+        let name = decision.limits.first().map(|row| in_words(row.name));
+        first.extend(name.filter(|name| name != decision.label).map(|name| format!(" ({name})")));
+    }
     Entry::Text(clauses.join(", "))
 }
 

@@ -94,6 +94,7 @@ pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
         question: "Does each mode carry the load?",
         answers: runs
             .clone()
+            .chain([("fast", Part::Fast, &verdict.fast)])
             .flat_map(|(_, part, modes)| modes.iter().map(move |mode| sentence(record, part, mode)))
             .collect(),
         tables: runs.map(table).collect(),
@@ -119,7 +120,7 @@ fn highest(mode: &ModeVerdict) -> Entry {
     })
 }
 
-pub(in crate::survey) fn rebuild_text(mode: &ModeVerdict) -> String {
+fn rebuild_text(mode: &ModeVerdict) -> String {
     let Some(Rebuilt { outcome, p99_ms, took_s }) = mode.during_rebuild else {
         return "not tried".to_owned();
     };

@@ -20,12 +20,8 @@ pub(super) fn answer(
     capacity: &Capacity,
 ) -> (Vec<Block>, Vec<Line>) {
     let need = &verdict.need;
-    let Bracket { held, upper, failed, .. } = Bracket::of(&capacity.trials);
-    let short = if capacity.ended_by == End::Driver {
-        upper
-    } else {
-        failed.or(upper.filter(|trial| !trial.passes))
-    };
+    let Bracket { held, failed, .. } = Bracket::of(&capacity.trials);
+    let short = capacity.limiting_trial();
     let explanation = short.and_then(|trial| trial.explanation.as_ref());
     let run = verdict.modes.first().and_then(|mode| mode.run.as_ref());
 

@@ -1,18 +1,18 @@
-//! A survey on one screen, and the details that `ackmark report` prints below it.
+//! A survey's summary, and the details that `ackmark report` prints below it.
 //!
-//! A screen gives the result, what was tested, what limited it and what to do next. Anything else is on
-//! it only if it would change the user's decision; the rest belongs in [`figures`].
+//! The summary gives the result, what was tested, what limited it and what to do next. Anything else is
+//! in it only if it would change the user's decision.
 
 mod busy;
 mod capacity;
-pub(super) mod figures;
 mod lines;
 mod modes;
+pub(super) mod particulars;
 mod plain;
 mod shares;
 mod verdict;
 
-use super::questions::{cautions, isr, labelled_runs};
+use super::questions::{cautions, drive, isr, labelled_runs};
 use super::stored::Survey;
 use super::summary::{Section, Summary, Table};
 use crate::analysis::report::document::{self, Block};
@@ -23,12 +23,12 @@ pub(super) const DETAILS_WIDTH: usize = 100;
 const STALL_ROWS: usize = 10;
 const CAUTIONS_MAX: usize = 3;
 
-/// The screen. The page begins with it too, but has room for all columns of its table.
-pub(super) fn answer(survey: &Survey, summary: &Summary, is_page: bool) -> Vec<Block> {
+/// Returns the summary, with which the HTML report begins too.
+pub(super) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
     let (mut blocks, mut lines) = match (&summary.verdict, &survey.record.capacity) {
         (Some(verdict), Some(found)) => capacity::answer(survey, verdict, found),
         (Some(verdict), None) => verdict::answer(survey, verdict),
-        (None, _) => plain::answer(survey, &summary.findings, is_page),
+        (None, _) => plain::answer(survey, &summary.findings),
     };
     let mut cautions = cautions::decisive(survey);
     if cautions.len() > CAUTIONS_MAX {
@@ -42,7 +42,7 @@ pub(super) fn answer(survey: &Survey, summary: &Summary, is_page: bool) -> Vec<B
 }
 
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
-    document::text(&answer(survey, summary, false), WIDTH)
+    document::text(&answer(survey, summary), WIDTH)
 }
 
 /// Every answer with its tables and method.
@@ -72,10 +72,12 @@ pub(super) fn worst_stalls(survey: &Survey) -> Vec<Block> {
 
 /// What [`render`] leaves out.
 pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
-    let heading = [&summary.host, &summary.setup, &summary.uncertainty];
+    let mut heading = vec![drive::heading(survey)];
+    heading.extend([&summary.host, &summary.setup, &summary.uncertainty].map(String::clone));
+    heading.dedup();
     let mut blocks = vec![
-        figures::section(survey, summary, false),
-        Block::group(heading.map(Block::note).into()),
+        particulars::section(survey, summary),
+        Block::group(heading.into_iter().map(Block::note).collect()),
     ];
     blocks.extend(sections(summary));
     blocks.push(Block::section("Stalls", worst_stalls(survey)));

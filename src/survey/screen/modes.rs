@@ -11,24 +11,16 @@ use crate::survey::workloads::MODES;
 
 type Column = (&'static str, fn(&Latency) -> Option<Figure>);
 
-pub(super) const P50: Column = ("p50", |latency| latency.p50);
-pub(super) const P99: Column = ("p99", |latency| latency.tail.p99);
-pub(super) const ALL_COLUMNS: [Column; 4] =
-    [P50, ("p90", |latency| latency.tail.p90), P99, ("worst", |latency| latency.tail.worst)];
+const P50: Column = ("p50", |latency| latency.p50);
+const P99: Column = ("p99", |latency| latency.tail.p99);
 
 /// There is room for the tail of one load.
-pub(super) fn tail_load(survey: &Survey) -> Load {
+fn tail_load(survey: &Survey) -> Load {
     if survey.cells(Load::Half.slices()).is_empty() { Load::Light } else { Load::Half }
 }
 
-/// Has only the columns and rows that were measured. Returns its figures too. `text` also gets the
-/// figures of all modes with which one is compared.
-pub(super) fn table(
-    survey: &Survey,
-    findings: &Findings,
-    wanted: &[Column],
-    text: fn(Figure, &[Option<Figure>]) -> String,
-) -> (Table, Vec<Figure>) {
+/// Has only the columns and rows that were measured.
+pub(super) fn table(survey: &Survey, findings: &Findings) -> Table {
     let rows = [Acks::All, Acks::Leader].map(|acks| MODES.map(|mode| (acks, mode))).concat();
     let mut table = Table::new(&["", ""]);
     let mut columns = Vec::new();
@@ -42,7 +34,7 @@ pub(super) fn table(
         };
     for load in Load::MAIN {
         let group = format!("ms at {}", rate_text(survey, load.slices()));
-        for (heading, of) in if load == tail_load(survey) { wanted } else { &[P50] } {
+        for (heading, of) in if load == tail_load(survey) { &[P50, P99][..] } else { &[P50] } {
             add(&group, heading, &|acks, mode| of(findings.latency(load, mode, acks)?));
         }
     }
@@ -59,11 +51,12 @@ pub(super) fn table(
             };
             let first = at - at % MODES.len();
             let figures = columns.iter().map(|column| {
-                column[at].map(|it| text(it, &column[first..][..MODES.len()])).unwrap_or_default()
+                column[at]
+                    .map(|figure| figure.among(&column[first..][..MODES.len()]))
+                    .unwrap_or_default()
             });
             table.push([group, mode_label(mode.name()).to_owned()].into_iter().chain(figures));
         }
     }
-    let shown = Vec::from_iter(columns.into_iter().flatten().flatten());
-    (table, shown)
+    table
 }

@@ -1,11 +1,10 @@
 //! The screen of a survey without a need.
 
 use super::lines::{self, Line, stacked};
-use super::{busy, figures, modes};
+use super::{busy, modes};
 use crate::analysis::report::document::Block;
 use crate::kafka::types::Acks;
 use crate::kafka::types::DurabilityMode::{DirectDsync, Fsync, PageCache};
-use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::latency::{Load, Writer};
 use crate::survey::questions::isr::min_isr_lines;
@@ -19,15 +18,8 @@ const NEXT: [&str; 2] = [
     "compare another drive at these loads: add --rates-from THIS_SURVEY",
 ];
 
-pub(super) fn answer(
-    survey: &Survey,
-    findings: &Findings,
-    is_page: bool,
-) -> (Vec<Block>, Vec<Line>) {
-    let table = match is_page {
-        true => figures::plain::table(survey, findings),
-        false => modes::table(survey, findings, &[modes::P50, modes::P99], Figure::among).0,
-    };
+pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<Line>) {
+    let table = modes::table(survey, findings);
     let mut tested = vec![lines::brokers(survey)];
     if survey.record.modes.iter().any(|mode| mode == DirectDsync.name()) {
         tested.push("O_DIRECT is with O_DSYNC, and so as durable as fsync".to_owned());

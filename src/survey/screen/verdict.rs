@@ -25,9 +25,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
         lines::p99_limit(need),
         shares::scope(&survey.record)
     );
-    let mut deciding =
-        Vec::from_iter(verdict.modes.iter().filter(|mode| need.is_decided_by(&mode.durability)));
-    deciding.cold_sort_by_key(|mode| mode.outcome != verdict.outcome);
+    let deciding = verdict.deciding_modes();
     let Some((&mode, others)) = deciding.split_first() else {
         return (vec![Block::Headline(headline)], vec![("Next", None)]);
     };

@@ -72,5 +72,5 @@ fn a_lack_of_cpu_time_is_not_taken_for_slow_syncs_or_transfers() {
     round.usage.busy = Some(0.95);
     assert_eq!(label(&round), "broker CPU");
     round.usage.other_processes = 0.35;
-    assert_eq!(label(&round), "unclear");
+    assert_eq!(label(&round), "other processes");
 }

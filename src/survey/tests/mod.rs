@@ -1,5 +1,6 @@
 mod drive;
 mod flat_out;
+mod one_limit;
 mod releases;
 mod rolls;
 mod simulated;
@@ -27,7 +28,6 @@ use super::slices::kept;
 use super::stored::{Method, Record, Survey};
 use super::workloads::{MODES, PRESET_SLICES, Part, Site};
 use super::{page, questions, screen};
-use crate::analysis::report::document;
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::{Cell, ErrorCount, Repeat};
 use crate::config::workload::{Preset, Workload};
@@ -342,12 +342,9 @@ fn screen_of(survey: &Survey) -> String {
     screen
 }
 
-/// The first section of the details.
-fn figures_of(survey: &Survey) -> String {
-    document::text(
-        &[screen::figures::section(survey, &questions::answer(survey), false)],
-        screen::DETAILS_WIDTH,
-    )
+/// What `ackmark report` prints below the summary, on one line.
+fn details_of(survey: &Survey) -> String {
+    unwrapped(&screen::details(survey, &questions::answer(survey)))
 }
 
 /// The words of `text` with single blanks between them.
@@ -403,7 +400,7 @@ fn a_noisy_throughput_shows_its_value_with_a_mark() {
     *repeats = (0..6).map(at).collect();
     let summary = questions::answer(&survey);
     let rate = summary.findings.peaks[0].megabytes_per_s.expect("a figure");
-    assert!(figures_of(&survey).contains(" 58?\n? very noisy"));
+    assert!(details_of(&survey).contains("? very noisy"));
     assert_says(&survey, &[&format!("58? {}", rate.range_text())]);
 }
 
@@ -414,7 +411,7 @@ fn a_throughput_that_lacked_cpu_time_has_a_caution() {
         for level in [0, 5_000] {
             let repeats = &mut survey.results[0].cells[0].repeats;
             repeats.iter_mut().for_each(|repeat| repeat.contamination = json!({key: level}));
-            assert_eq!(figures_of(&survey).contains(word), level > 0, "{key}");
+            assert_eq!(details_of(&survey).contains(word), level > 0, "{key}");
         }
     }
 }
@@ -431,7 +428,7 @@ fn tails_that_lacked_cpu_time_have_a_caution() {
             let screen = screen_of(&survey);
             let caution = format!("at {load} load, over 10 % of CPU time was stolen");
             assert_eq!(screen.contains("stolen"), percent > 10, "{screen}");
-            assert_eq!(figures_of(&survey).contains(&caution), percent > 10);
+            assert_eq!(details_of(&survey).contains(&caution), percent > 10);
         }
     }
 }
@@ -522,7 +519,6 @@ fn a_range_wider_than_three_marks_its_figure_which_is_not_drawn() {
     let latency = summary.findings.latency(Load::Light, DurabilityMode::DirectDsync, Acks::All);
     let p50 = latency.and_then(|latency| latency.p50).expect("a figure");
     let value = super::summary::number(p50.value());
-    assert!(figures_of(&survey).contains(&format!(" {value}?")));
     assert!(screen_of(&survey).contains(&format!("roughly {value}")));
     assert_says(&survey, &[&format!(" {value}? {}", p50.range_text())]);
     assert!(page::pictures::by_load(&[("", &survey, &summary.findings)]).is_none());
@@ -645,9 +641,12 @@ fn the_gain_of_the_preset_leaves_out_the_slices_that_fill_the_logs() {
             }
         })
     };
-    let screen = figures_of(&with_slices(PRESET_SLICES));
-    assert!(screen.contains("--set preset=fast: fsync's p50 at 1229 MB/s is 0.25x ("), "{screen}");
-    assert!(!figures_of(&with_slices(PRESET_SLICES / 2)).contains("preset"));
+    let screen = details_of(&with_slices(PRESET_SLICES));
+    assert!(
+        screen.contains("With --set preset=fast, fsync's p50 at 1229 MB/s is 0.25x ("),
+        "{screen}"
+    );
+    assert!(!details_of(&with_slices(PRESET_SLICES / 2)).contains("preset=fast"));
 }
 
 #[test]
@@ -705,8 +704,12 @@ fn the_screen_gives_the_whole_outage_of_one_follower() {
         }
     });
     let summary = questions::answer(&survey);
-    let screen = document::text(&[screen::figures::section(&survey, &summary, false)], 80);
-    assert!(screen.contains("acks=all is held 115 ms (lag limit 80 ms).\n"), "{screen}");
-    assert_says(&survey, &["the controller's share is 1.3 ms"]);
+    assert_says(
+        &survey,
+        &[
+            "under a lag limit of 80 ms, acks=all is held 115 ms",
+            "the controller's share is 1.3 ms",
+        ],
+    );
     assert!(!screen::details(&survey, &summary).contains("From the fetch with which"));
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::drive::probed;
-use super::verdict::{assert_is, blame, need, observe, verdict};
-use super::{assert_golden, figures_of, screen_of};
+use super::verdict::{assert_is, blame, need, observe, symptom_of, verdict};
+use super::{assert_golden, screen_of, unwrapped};
 use crate::analysis::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
 use crate::analysis::results::observed::NOTHING_DELIVERED;
 use crate::analysis::results::schema::Status;
@@ -68,9 +68,9 @@ fn behind(view: ClientView) -> Survey {
 #[test]
 fn kafka_decides_and_the_control_says_whether_the_machine_could() {
     for (kafka_ms, control_ms, outcome, words) in [
-        (0, 300, Outcome::Holds, "Kafka carries this load"),
-        (300, 0, Outcome::Fails, "The machine could carry this load, but Kafka does not"),
-        (300, 300, Outcome::Fails, "whether the machine could is open"),
+        (0, 300, Outcome::Holds, "control fails: "),
+        (300, 0, Outcome::Fails, "lighter brokers passed the same test"),
+        (300, 300, Outcome::Fails, "lighter brokers failed here too"),
     ] {
         let mut survey = on(System::Kafka, "fsync", kafka_ms, ClientView::default());
         let mut control = verdict("fsync", control_ms, 1).results.remove(0);
@@ -166,9 +166,9 @@ fn a_broker_is_named_only_if_it_stands_out() {
             late_records,
         });
         let view = ClientView { leaders: leaders.collect(), ..ClientView::default() };
-        let screen = figures_of(&on(System::Existing, "page-cache", 100, view));
+        let screen = screen_of(&on(System::Existing, "page-cache", 100, view));
         assert_eq!(
-            screen.split_once("led by ").and_then(|(_, rest)| rest.split(':').next()),
+            unwrapped(&screen).split_once("led by ").and_then(|(_, rest)| rest.split(':').next()),
             named
         );
     }
@@ -178,7 +178,7 @@ fn a_broker_is_named_only_if_it_stands_out() {
 fn a_leader_change_is_named_and_a_shrunken_isr_fails() {
     let event = vec![BrokerEvent { broker: 2, second: 14 }];
     let moved = ClientView { leader_changes: event.clone(), ..ClientView::default() };
-    assert_is(&behind(moved.clone()), Outcome::Fails, &["changed their leader", "leader's log"]);
+    assert_is(&behind(moved.clone()), Outcome::Fails, &["leader change: broker 2", "leader's log"]);
     assert_is(
         &on(System::Existing, "page-cache", 0, moved),
         Outcome::Holds,
@@ -202,7 +202,7 @@ fn a_verdict_on_ackmarks_brokers_points_to_kafka_and_is_not_compared_with_it_unm
         &own,
         Outcome::Holds,
         &[
-            "which has no O_DIRECT",
+            "To test Apache Kafka:",
             "ackmark survey d --need 10MB/s --system kafka --durability page-cache",
         ],
     );
@@ -263,7 +263,8 @@ fn a_load_of_which_every_record_was_refused_fails() {
 fn a_round_trip_beyond_the_limit_is_the_cause() {
     let mut survey = on(System::Existing, "page-cache", 300, ClientView::default());
     survey.record.cluster.as_mut().unwrap().round_trip_ms = Some(40.0);
-    assert_is(&survey, Outcome::Fails, &["network round trips"]);
+    assert_is(&survey, Outcome::Fails, &[]);
+    assert!(symptom_of(&survey).contains("network round trips"));
     assert!(!screen_of(&survey).contains("--need"));
 }
 

@@ -1,5 +1,5 @@
 use super::verdict::{fill, verdict};
-use super::{assert_says, figures_of, survey};
+use super::{assert_says, details_of, survey};
 use crate::analysis::results::method::UNBROKEN_RUN;
 use crate::survey::compare::compare;
 use crate::survey::page::pictures;
@@ -25,8 +25,11 @@ fn tails(cached: [u64; 9], direct: [u64; 9]) -> Survey {
 #[test]
 fn each_row_shows_its_own_tail_and_is_marked_if_few_stalls_decide_it() {
     let survey = tails(CALM, ONE_STALL);
-    assert_says(&survey, &["page cache 1.0 10 20 O_DIRECT 1.0 310~ 400"]);
-    assert!(figures_of(&survey).contains("~ decided by few stalls"));
+    assert_says(
+        &survey,
+        &["page cache, acks=all 10 (", "O_DIRECT, acks=all 310~ (", "O_DIRECT 400 400"],
+    );
+    assert!(details_of(&survey).contains("~ decided by few stalls"));
     let findings = answer(&survey).findings;
     let measured = Vec::from_iter(findings.latencies.iter().filter(|row| row.tail.p99.is_some()));
     assert_eq!(measured.len(), 4);

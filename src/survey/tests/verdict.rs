@@ -3,9 +3,10 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::drive::probed;
-use super::{assert_says, figures_of, screen_of, survey};
+use super::{assert_says, details_of, screen_of, survey};
 use crate::analysis::report::stalls::shares_text;
 use crate::analysis::results::measured::latency;
+use crate::analysis::results::method::UNBROKEN_RUN;
 use crate::analysis::results::schema::{Cell, Counts, Interval, Status};
 use crate::analysis::results::stalls::{Cause, Pauses, Shares, Stall};
 use crate::analysis::results::steady::SteadyWindow;
@@ -117,6 +118,12 @@ pub(super) fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
 pub(super) fn assert_is(survey: &Survey, outcome: Outcome, phrases: &[&str]) {
     assert_says(survey, phrases);
     assert_eq!(answer(survey).verdict.map(|verdict| verdict.outcome), Some(outcome), "{phrases:?}");
+}
+
+/// What the records of the first mode were seen to wait for.
+pub(super) fn symptom_of(survey: &Survey) -> String {
+    let mode = answer(survey).verdict.expect("a verdict").modes.remove(0);
+    mode.run.and_then(|run| run.decision.symptom).expect("a symptom")
 }
 
 pub(super) fn observe(survey: &mut Survey, factor: &str) {
@@ -259,7 +266,7 @@ fn a_verdict_that_lacked_cpu_time_says_so() {
         (json!({"cgroup_throttled_us": 50_000}), "at your load, the control group's CPU quota"),
     ] {
         let mut survey = verdict("fsync", 999, 15);
-        assert!(!figures_of(&survey).contains("at your load"));
+        assert!(!details_of(&survey).contains("at your load"));
         survey.results[0].cells[0].repeats[0].contamination = contamination;
         // Both are limits of the machine that is being judged.
         assert_is(&survey, Outcome::Fails, &[words]);
@@ -316,8 +323,8 @@ fn only_a_failed_verdict_without_the_preset_shows_the_command_that_tries_it() {
     assert_is(&failed, Outcome::Fails, &[&command]);
     assert!(!screen_of(&held).contains("preset"));
     failed.record.settings.insert("preset".to_owned(), "fast".to_owned());
-    assert_says(&failed, &["every figure here is with --set preset=fast"]);
-    assert_eq!(figures_of(&failed).matches("--set preset=fast").count(), 1);
+    assert_says(&failed, &["(not Kafka; preset=fast)"]);
+    assert!(!details_of(&failed).contains("--set preset=fast"));
 }
 
 #[test]
@@ -330,7 +337,7 @@ fn advice_raises_whichever_limit_keeps_the_run_short() {
     ] {
         survey.record.budget_s = budget_s;
         survey.record.write_cap = Some(WriteCap { bytes, run_bytes_per_s: 30e6, fixed_bytes: 0.0 });
-        assert_is(&survey, Outcome::Inconclusive, &[&format!("Try {advice}.")]);
+        assert_is(&survey, Outcome::Inconclusive, &[&format!("Next repeat with {advice}.")]);
     }
 }
 
@@ -369,6 +376,7 @@ fn a_verdict_gives_the_shares_and_the_p99_without_pauses_but_counts_all_records(
     let mut survey = verdict("fsync", 59, 1);
     blame(&mut survey, Cause::MachinePaused);
     let cell = &mut survey.results[0].cells[0];
+    cell.set_method(UNBROKEN_RUN);
     let mut rest = LatencyHistogram::new();
     rest.record_n_ns(2_000_000, cell.latency.acknowledged.count / 2);
     let window = &mut cell.steady_state.get_or_insert_default().windows[0];
@@ -381,7 +389,7 @@ fn a_verdict_gives_the_shares_and_the_p99_without_pauses_but_counts_all_records(
     let phrases = [
         "over 30 ms: 75 % paused machine, 25 % slow device.",
         "paused 4.4 % of the time; p99",
-        "ms, 2.0 without pauses.",
+        "ms, 2.0 without pauses",
     ];
     assert_is(&survey, Outcome::Fails, &phrases);
     assert_says(&survey, &["bare metal: may not be enough"]);
@@ -448,7 +456,7 @@ fn a_full_drive_is_named_with_the_sum_of_its_copies() {
     survey.record.command = vec!["ackmark".to_owned()];
     let phrases = [
         "the drive's bandwidth",
-        "3 copies of 10 MB/s are 31 MB/s",
+        "3 copies of the load need 31 MB/s",
         "a drive for each broker: may not be enough. --need 4.0MB/s: may not be enough.",
     ];
     assert_is(&survey, Outcome::Fails, &phrases);
@@ -467,7 +475,8 @@ fn distance_is_blamed_only_where_its_round_trips_explain_the_latency() {
         let bands = json!([{"percentile": "p99", "from_ns": 0, "to_ns": 0, "count": 1, "mean_ns": {stage: 1}}]);
         survey.results[0].cells[0].stage_bands = serde_json::from_value(bands).expect("bands");
         survey.record.settings.insert("zone_rtt".to_owned(), round_trip.to_owned());
-        assert_is(&survey, Outcome::Fails, &[words]);
+        assert_is(&survey, Outcome::Fails, &[]);
+        assert!(symptom_of(&survey).contains(words), "{words}");
     }
 }
 
@@ -497,7 +506,7 @@ fn records_without_a_response_count_with_the_time_that_they_waited() {
         &["1200000 got no response", " 117600+ 120000+ ", "+ or more"],
     );
     survey.results[0].cells[0].repeats[0].status = Status::Partial;
-    assert_is(&survey, Outcome::Inconclusive, &["inconclusive 120 0 (", " 10 20 -"]);
+    assert_is(&survey, Outcome::Inconclusive, &["fsync 120 0 (", ") 10 20 "]);
 }
 
 #[test]

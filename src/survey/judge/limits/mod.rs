@@ -23,6 +23,7 @@ use crate::survey::summary::number;
 const TABLE: [&[Limit]; 6] =
     [cluster::ROWS, clients::ROWS, drive::ROWS, cpus::ROWS, replication::ROWS, stalls::ROWS];
 const NAMED_MAX: usize = 2;
+pub(in crate::survey) const UNKNOWN_NAME: &str = "unknown";
 
 type Test = fn(&Shortfall<'_>) -> bool;
 type Words = fn(&Shortfall<'_>) -> String;
@@ -72,8 +73,9 @@ pub(super) enum Recurs {
 /// One row. Several may share a name.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct Limit {
-    /// Its name in `survey.json`, and in the column "limited by" of a run at full speed.
+    /// The limit's name in `survey.json`.
     pub(in crate::survey) name: &'static str,
+    /// The coarser class under which the rounds at maximum throughput are counted.
     pub(super) label: fn(&Shortfall<'_>) -> &'static str,
     grade: Grade,
     place: Place,
@@ -98,7 +100,7 @@ pub(in crate::survey) struct Limit {
 
 /// It is named if no row applies, and has the defaults of all rows.
 const UNKNOWN: Limit = Limit {
-    name: "unknown",
+    name: UNKNOWN_NAME,
     label: |_| "unclear",
     grade: Grade::Likely,
     place: Place::Anywhere,
@@ -132,6 +134,7 @@ const MEASURED: Limit = Limit {
 /// The part that the rows on other processes share.
 const NEIGHBOUR: Limit = Limit {
     name: "other_processes",
+    label: |_| "other processes",
     excuse: |_| Some("it fell short while other processes used the machine".into()),
     ..MEASURED
 };
@@ -150,6 +153,20 @@ impl Limit {
 
     pub(in crate::survey) fn is_of_producers(&self) -> bool {
         self.name == clients::PRODUCERS.name
+    }
+}
+
+/// Spells a limit's `name` for people. A search stores only the names, also those of later releases.
+pub(in crate::survey) fn in_words(name: &str) -> String {
+    match name {
+        UNKNOWN_NAME => "unclear".to_owned(),
+        "disk_limit" => "cgroup I/O limit".to_owned(),
+        "device" => "drive pauses".to_owned(),
+        _ => name
+            .replace('_', " ")
+            .replace("cpu", "CPU")
+            .replace("iops", "IOPS")
+            .replace("isr", "ISR"),
     }
 }
 

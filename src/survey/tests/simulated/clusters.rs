@@ -64,6 +64,7 @@ fn drive_for(conditions: &Conditions, need: &Need, is_search: bool, budget: Dura
     let survey = ask(&cluster, need, &options(need, is_search), budget).unwrap();
     let summary = questions::answer(&survey);
     let screen = screen::render(&survey, &summary);
+    tests::one_limit::assert_one_limit(&survey, &summary);
     Driven { cluster, survey, outcome: summary.verdict.unwrap().outcome, screen }
 }
 

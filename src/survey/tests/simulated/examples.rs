@@ -139,14 +139,14 @@ fn the_machine_is_blamed_only_if_fast_fails_too() {
     let rolling =
         case(world, Kafka, "page-cache", 50.0, Some(20.0)).with("--set segment_bytes=256MiB");
     let answer = expect(&rolling, Fails, "lighter brokers passed the same test");
-    assert_says(&answer.survey, &["The machine could carry this load"]);
+    assert_says(&answer.survey, &["fast control holds"]);
     assert_golden("kafka-fails", &answer.screen);
     let capped = expect(&rolling.with("--max-write 6GB --set segment_bytes=16MiB"), Fails, "");
-    assert_says(&capped.survey, &["is open"]);
+    assert_says(&capped.survey, &["Kafka fails"]);
     assert!(capped.survey.result(Part::Fast).is_none());
     let full =
         expect(&case(World::default(), Kafka, "fsync", 60.0, None), Fails, "failed here too");
-    assert_says(&full.survey, &["Neither Kafka nor"]);
+    assert_says(&full.survey, &["fast control fails"]);
     let own =
         expect(&case(world, Ackmark, "page-cache", 50.0, Some(20.0)), Fails, "as durable and held");
     assert_eq!(own.mode.run.unwrap().measured_s, 120.0);

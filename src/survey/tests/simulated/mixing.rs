@@ -128,6 +128,7 @@ fn score(seed: u64, omission: Option<Omission>) -> Vec<Count> {
 fn assert_names_retention(survey: &Survey) {
     let summary = questions::answer(survey);
     let screen = screen::render(survey, &summary);
+    crate::survey::tests::one_limit::assert_one_limit(survey, &summary);
     assert!(matches!(survey.record.stop(), Some(Sign::NoRoom { .. })), "{screen}");
     assert_eq!(summary.verdict.unwrap().outcome, Outcome::Inconclusive, "{screen}");
     assert!(screen.contains("retention.bytes="), "{screen}");

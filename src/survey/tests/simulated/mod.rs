@@ -154,6 +154,7 @@ impl Case {
         }
         let summary = questions::answer(&survey);
         let screen = screen::render(&survey, &summary);
+        super::one_limit::assert_one_limit(&survey, &summary);
         assert!(
             screen.lines().count() < 25 && screen.lines().all(|line| line.len() <= 80),
             "{screen}"

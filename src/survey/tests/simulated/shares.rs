@@ -62,6 +62,7 @@ fn assert_whole(shares: Vec<Survey>, outcome: Outcome, words: &str) -> Survey {
         join(&Vec::from_iter(shares.into_iter().map(|it| StoredShare::new(it).unwrap()))).unwrap();
     let summary = questions::answer(&whole);
     let screen = Vec::from_iter(screen::render(&whole, &summary).split_whitespace()).join(" ");
+    crate::survey::tests::one_limit::assert_one_limit(&whole, &summary);
     assert!(
         summary.verdict.unwrap().outcome == outcome && screen.contains(words),
         "{words}: {screen}"

@@ -1,0 +1,192 @@
+//! The facts about a verdict's runs that neither its summary nor its stored tables have.
+//!
+//! Nothing here states an outcome or names a limit, since the summary does that.
+
+use super::lines::{Line, stacked};
+use super::{WIDTH, labelled};
+use crate::analysis::report::document::{Block, Entry, Table};
+use crate::analysis::report::stalls::shares_text;
+use crate::analysis::results::culprit::culprit;
+use crate::config::units::show_size;
+use crate::survey::capacity::Capacity;
+use crate::survey::capacity::bracket::Bracket;
+use crate::survey::cluster;
+use crate::survey::figure::Figure;
+use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun, Verdict};
+use crate::survey::judge::advice::Change;
+use crate::survey::judge::limits::FETCH_QUOTA;
+use crate::survey::judge::outcome::Reason;
+use crate::survey::judge::queues::Queue;
+use crate::survey::need::{Need, Outcome};
+use crate::survey::questions::{capacity, counted, preset, reasons, rolls, system};
+use crate::survey::stored::{Record, Survey};
+use crate::survey::summary::{Summary, number};
+use crate::survey::workloads::Part;
+
+/// Returns an empty section for a survey without a need.
+pub(in crate::survey) fn section(survey: &Survey, summary: &Summary) -> Block {
+    let blocks = match (&summary.verdict, &survey.record.capacity) {
+        (Some(verdict), Some(found)) => of_search(survey, verdict, found),
+        (Some(verdict), None) => of_verdict(survey, verdict),
+        (None, _) => Vec::new(),
+    };
+    Block::section("Details of the runs", blocks)
+}
+
+fn of_search(survey: &Survey, verdict: &Verdict, found: &Capacity) -> Vec<Block> {
+    let Bracket { held, upper, failed, .. } = Bracket::of(&found.trials);
+    let open = upper.filter(|trial| {
+        trial.outcome == Outcome::Inconclusive && (trial.is_whole || trial.is_driver_bound)
+    });
+    let unexplained = failed.filter(|trial| trial.named_limit().is_none());
+    let mut lines = vec![
+        ("Symptom", unexplained.and_then(|trial| trial.cause.clone())),
+        ("Once", stacked(found.events.iter().chain(&found.unconfirmed).map(capacity::reason))),
+        ("Unclear", open.map(capacity::reason)),
+    ];
+    if let Some(run) = held.and(verdict.modes.first()).and_then(|mode| mode.run.as_ref()) {
+        lines.extend([
+            ("Changes", run.client_view.as_ref().and_then(cluster::changes)),
+            ("Consumer", Some(end_to_end(run) + " at the load that holds")),
+            ("Rolls", run.evidence.rolls.as_ref().and_then(rolls::unmeasured)),
+            ("Not seen", Some(unseen(&survey.record, run))),
+        ]);
+    }
+    vec![capacity::table(found).into(), labelled(lines)]
+}
+
+fn of_verdict(survey: &Survey, verdict: &Verdict) -> Vec<Block> {
+    let record = &survey.record;
+    let Some(&mode) = verdict.deciding_modes().first() else { return Vec::new() };
+    let tried = mode.changes.iter().map(|(change, effect)| {
+        format!("{}: {}", reasons::change(record, &verdict.need, change), reasons::effect(*effect))
+    });
+    let mut lines = vec![("Try", stacked(tried))];
+    lines.extend(mode.run.iter().flat_map(|run| of_run(record, &verdict.need, mode, run)));
+    let mut blocks = vec![runs(record, verdict).into(), labelled(lines)];
+
+    let may_fast_help = mode
+        .changes
+        .iter()
+        .any(|(change, effect)| *change == Change::Fast && !effect.falls_short());
+    let has_own_brokers = record.profile().has_own_brokers;
+    for (lead, command) in [
+        ("To try the preset fast:", preset::command(record, WIDTH).filter(|_| may_fast_help)),
+        ("To test Apache Kafka:", system::kafka_command(survey, WIDTH).filter(|_| has_own_brokers)),
+    ] {
+        if let Some(command) = command {
+            blocks.extend([Block::paragraph(lead), Block::Verbatim(command)]);
+        }
+    }
+    blocks
+}
+
+fn of_run(record: &Record, need: &Need, mode: &ModeVerdict, run: &UnbrokenRun) -> Vec<Line> {
+    let view = run.client_view.as_ref();
+    // The summary names a broker of a running cluster.
+    let broker = view.filter(|_| record.cluster.is_none()).and_then(culprit);
+    // The summary leaves these counts out if it names the quota as the limit.
+    let limit = mode.explanation.as_ref().and_then(|explanation| explanation.limit.as_deref());
+    let quota = view.filter(|_| limit == Some(FETCH_QUOTA.name)).and_then(cluster::quota);
+    let is_behind = matches!(run.decision.reason, Reason::Lag(_));
+    let in_stalls = need
+        .limit_ms()
+        .filter(|_| !is_behind && record.profile().shows_machine)
+        .and_then(|ms| shares_text(&format!("over {ms} ms"), &run.evidence.shares));
+    // Where the records waited can mislead: on busy CPUs, for example, syncs look slow.
+    let symptom = run.decision.symptom.clone().filter(|_| mode.named_limit().is_none());
+    let control = run.evidence.control.map(|control| {
+        let p99 = number(control.p99_ms);
+        format!("the same writes and syncs had a p99 of {p99} ms over {} s", control.seconds)
+    });
+    let sustained = run.drive_sustained.map(|limit| {
+        let [megabytes, writes] = [limit.bytes_per_s / 1e6, limit.writes_per_s].map(number);
+        format!("sustained {megabytes} MB/s in {writes} requests a second, by its counters")
+    });
+    let may_hold = mode.outcome != Outcome::Fails;
+    let shown_rolls = run.evidence.rolls.as_ref().filter(|rolls| may_hold || rolls.is_shrunken());
+    vec![
+        ("Broker", broker.map(|broker| broker.words())),
+        ("Quota", quota),
+        ("Changes", view.and_then(cluster::changes)),
+        ("Symptom", symptom.filter(|_| in_stalls.is_none())),
+        ("Stalls", in_stalls),
+        ("No broker", control),
+        ("Consumer", Some(end_to_end(run))),
+        ("Drive", sustained),
+        ("Wrote", Some(written(run))),
+        ("Rolls", shown_rolls.and_then(rolls::unmeasured)),
+        ("Not seen", may_hold.then(|| unseen(record, run))),
+    ]
+}
+
+/// Tabulates the length and the tail of each run, including those of a control.
+fn runs(record: &Record, verdict: &Verdict) -> Table {
+    let late = match (verdict.need.p99_ms, verdict.need.end_to_end_p99_ms) {
+        (_, Some(_)) => "% over limit\n(range)".to_owned(),
+        (Some(ms), None) => format!("% over {ms} ms\n(range)"),
+        (None, None) => String::new(),
+    };
+    let mut table = Table::new(&[""]).numbers(&["ran,\ns", &late, "p99,\nms", "worst,\nms"]);
+    let mut shown = Vec::new();
+    let parts = [
+        (Part::Need, &verdict.modes),
+        (Part::Control, &verdict.control),
+        (Part::Fast, &verdict.fast),
+    ];
+    for (part, modes) in parts {
+        for (mode, run) in modes.iter().filter_map(|mode| Some((mode, mode.run.as_ref()?))) {
+            let is_deciding = verdict.need.is_decided_by(&mode.durability);
+            let late = run.late_percent.map(|percent| Entry {
+                aside: if is_deciding { Figure::from(percent).range_text() } else { String::new() },
+                ..number(percent.value).into()
+            });
+            let worst = Figure::of(&[Some(run.worst_ms).filter(|ms| *ms > 0.0)])
+                .map(|worst| Figure { lower_bound: run.unanswered_percent > 0.0, ..worst });
+            // The outcome already says if the load did not run as asked.
+            let p99 = mode.p99().map(|p99| p99.marked_if(false));
+            shown.extend(p99.into_iter().chain(worst));
+            table.push([
+                Entry::from(system::label(record, part, &mode.durability)),
+                format!("{:.0}", run.measured_s).into(),
+                late.unwrap_or_default(),
+                p99.map(Figure::text).into(),
+                worst.map(Figure::text).into(),
+            ]);
+        }
+    }
+    table.with_note(Figure::legend(&shown).collect::<Vec<_>>().join("; "))
+}
+
+/// Says what the run cannot have met, beyond the summary's line "Untested".
+fn unseen(record: &Record, run: &UnbrokenRun) -> String {
+    let stalls = format!("a stall rarer than one in {:.0} s", run.rarest_stall_s);
+    if !record.profile().shows_machine {
+        format!("the cluster's drives, segment rolls, write-back and other load; {stalls}")
+    } else if run.deletions_per_log.or(run.rolls_per_log).is_some_and(|count| count < 1.0) {
+        format!("{stalls}; retention, since the logs grew too slowly")
+    } else {
+        stalls
+    }
+}
+
+fn end_to_end(run: &UnbrokenRun) -> String {
+    let scope =
+        if run.evidence.consumers == Queue::Level { "" } else { ", of the records that it got" };
+    match run.end_to_end_p99_ms {
+        Some(ms) => format!("end-to-end p99 {} ms{scope}", number(ms)),
+        None => "got too few batches for an end-to-end p99".to_owned(),
+    }
+}
+
+fn written(run: &UnbrokenRun) -> String {
+    let gigabytes = number(run.written_bytes / 1e9);
+    let Some((segment_bytes, rolls)) = run.segment_bytes.zip(run.rolls_per_log) else {
+        return format!("{gigabytes} GB over all replicas");
+    };
+    let mut events = counted(rolls as usize, "roll");
+    events.extend(
+        run.deletions_per_log.map(|all| format!(" and {}", counted(all as usize, "deletion"))),
+    );
+    format!("{gigabytes} GB in segments of {}; {events} a log", show_size(segment_bytes))
+}
