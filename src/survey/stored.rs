@@ -32,6 +32,7 @@ use crate::analysis::statistics::median::median;
 use crate::config::secrets;
 use crate::config::setup::brokers::PROPERTIES_KEY;
 use crate::config::workload::{PRESET, Preset};
+use crate::runtime::measure::warning::Warning;
 
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";
@@ -69,6 +70,9 @@ pub(crate) struct Record {
     /// What the disks wrote alone, per replica, in each round of the throughput workloads.
     pub(super) disk_bytes_per_s: Vec<f64>,
     pub(super) notes: Vec<String>,
+    /// The same notes with their severities. Earlier releases did not store them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) typed_notes: Vec<Warning>,
     /// Result folders, relative to the survey's.
     pub(super) results: Vec<String>,
     /// Keys of `[cluster]` and `[load]` that the user set.
@@ -197,6 +201,7 @@ impl Record {
             devices: 1,
             disk_bytes_per_s: Vec::new(),
             notes: Vec::new(),
+            typed_notes: Vec::new(),
             results: Vec::new(),
             settings: BTreeMap::new(),
             command: Vec::new(),

@@ -1,123 +1,121 @@
-//! The kinds of warning that a survey treats apart. Results store warnings as sentences, and only this
-//! module reads them.
+//! Reads the warnings of a survey with their severities. Releases up to 2afb42f6 stored only the texts,
+//! so those are recognised by the phrases that these releases wrote.
 
-use crate::analysis::results::steady::{NOT_LEVEL, STILL_COMPILING};
-use crate::harness::runner::hung_disks;
+use super::stored::Record;
+use crate::analysis::results::schema::RunResult;
+use crate::runtime::measure::storage_facts;
+use crate::runtime::measure::warning::{Severity, Warning};
 
-/// Begins the note on the error that ended a survey.
-pub(super) const ENDED_EARLY: &str = "ended early";
-
-/// The kinds that are about the machine come first, the most important one at the top.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Warning {
-    Oversubscribed,
-    VirtualMachine,
-    /// The build, or how the CPUs are limited or managed.
-    SlowCpus,
-    EndedEarly,
-    Epoll,
-    HungDisk,
-    Overheated,
-    ColdKafka,
-    /// An error that a fault is meant to cause.
-    Refusal,
-    LittleMemory,
-    /// A step that decides no verdict had too little time or room.
-    LeftOut,
-    FewerRounds,
-    Other,
+/// How a warning of an earlier release is shortened for the summary.
+#[derive(Clone, Copy)]
+enum Brief {
+    Whole,
+    FirstClause,
+    Fixed(&'static str),
 }
 
-const PHRASES: [(Warning, &[&str]); 12] = [
-    (Warning::EndedEarly, &[ENDED_EARLY]),
-    (Warning::Oversubscribed, &["oversubscribed"]),
-    (Warning::VirtualMachine, &["virtual machine"]),
-    (
-        Warning::SlowCpus,
-        &[
-            "debug build",
-            "a control group",
-            "isolated CPUs",
-            "efficiency cores",
-            "CPU frequency governor",
-            "idle states",
-        ],
-    ),
-    (Warning::Epoll, &["engine epoll"]),
-    (Warning::HungDisk, &[hung_disks::CONSEQUENCE]),
-    (Warning::Overheated, &["overheated"]),
-    (Warning::ColdKafka, &[NOT_LEVEL, STILL_COMPILING]),
-    (Warning::Refusal, &["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"]),
-    (Warning::LittleMemory, &["MiB of memory and"]),
-    (Warning::LeftOut, &["no room for", "was left out", "GB of space, which"]),
-    (Warning::FewerRounds, &["left some figures fewer rounds"]),
+const HUNG_DISK: Brief =
+    Brief::Fixed("a broker declared its disk hung, and stopped its heartbeats");
+const COLD_KAFKA: Brief =
+    Brief::Fixed("the warm-up of kafka ended before it had settled: it may get faster");
+
+/// The first phrase that a text contains decides.
+const STORED_PHRASES: [(&str, Severity, Brief); 22] = [
+    ("ended early", Severity::Failure, Brief::Whole),
+    ("heartbeats, so the results may include failovers", Severity::Failure, HUNG_DISK),
+    ("is set to `write through`", Severity::LessDurable, Brief::Whole),
+    ("preloaded libraries", Severity::LessDurable, Brief::FirstClause),
+    ("engine epoll", Severity::Distortion, Brief::FirstClause),
+    ("INJECTED SLOWDOWN", Severity::Distortion, Brief::Whole),
+    ("its p50 was still not level", Severity::Distortion, COLD_KAFKA),
+    ("its JIT compiler was still busy", Severity::Distortion, COLD_KAFKA),
+    ("MiB of memory and", Severity::Distortion, Brief::Whole),
+    ("no room for", Severity::Omission, Brief::Whole),
+    ("was left out", Severity::Omission, Brief::Whole),
+    ("GB of space, which", Severity::Omission, Brief::Whole),
+    ("debug build", Severity::SlowCpus, Brief::FirstClause),
+    ("a control group's quota", Severity::SlowCpus, Brief::FirstClause),
+    ("isolated CPUs", Severity::SlowCpus, Brief::FirstClause),
+    ("efficiency cores", Severity::SlowCpus, Brief::FirstClause),
+    ("CPU frequency governor", Severity::SlowCpus, Brief::FirstClause),
+    ("idle states", Severity::SlowCpus, Brief::FirstClause),
+    ("oversubscribed", Severity::Caveat, Brief::Whole),
+    ("virtual machine", Severity::Caveat, Brief::Whole),
+    ("hosts share their kernel", Severity::Caveat, Brief::Whole),
+    ("left some figures fewer rounds", Severity::Caveat, Brief::Whole),
 ];
 
-impl Warning {
-    pub(super) fn of(text: &str) -> Warning {
-        // The later kinds begin with a name or a count.
-        let has = |kind, phrase: &str| {
-            text.find(phrase).is_some_and(|at| at == 0 || kind > Warning::Epoll)
-        };
-        let found = PHRASES.iter().find(|(kind, all)| all.iter().any(|phrase| has(*kind, phrase)));
-        found.map_or(Warning::Other, |(kind, _)| *kind)
+/// Finds `text` among the `typed` warnings, or else rates it by its phrases or as `otherwise`.
+fn read(text: &str, typed: &[Warning], otherwise: Severity) -> Warning {
+    if let Some(warning) = typed.iter().find(|warning| warning.text == text) {
+        return warning.clone();
+    }
+    let found = STORED_PHRASES.into_iter().find(|(phrase, ..)| text.contains(phrase));
+    let Some((_, severity, brief)) = found else { return Warning::new(otherwise, text) };
+    let warning = Warning::new(severity, text);
+    match brief {
+        Brief::Whole => warning,
+        Brief::FirstClause => warning.with_brief(text.split([',', ':']).next().unwrap_or(text)),
+        Brief::Fixed(words) => warning.with_brief(words),
+    }
+}
+
+/// Returns the warnings of one workload's run.
+pub(super) fn of_result(result: &RunResult) -> Vec<Warning> {
+    let typed = result.typed_warnings();
+    let mut warnings: Vec<Warning> =
+        result.warnings.iter().map(|text| read(text, &typed, Severity::Background)).collect();
+    if typed.is_empty() {
+        // Earlier releases stored the mount options without warning of them.
+        let directories = storage_facts::directories(&result.environment);
+        warnings.extend(directories.flat_map(storage_facts::directory_warnings));
+    }
+    warnings
+}
+
+impl Record {
+    /// Adds a warning about the survey as a whole.
+    pub(super) fn note(&mut self, warning: Warning) {
+        self.notes.push(warning.text.clone());
+        self.typed_notes.push(warning);
     }
 
-    pub(super) fn is_of_machine(self) -> bool {
-        self <= Warning::SlowCpus
+    /// Notes the `error` that ended the survey.
+    pub(super) fn note_ending(&mut self, error: &str) {
+        self.note(Warning::new(Severity::Failure, format!("ended early: {error}")));
     }
 
-    /// Shortens a warning of this kind for the screen.
-    pub(super) fn brief(self, text: &str) -> &str {
-        let clause = match self {
-            Warning::VirtualMachine => Some("a virtual disk may ignore flushes"),
-            Warning::Oversubscribed => text.split([',', ':']).nth(1),
-            Warning::SlowCpus => text.split([',', ':']).next(),
-            Warning::HungDisk => {
-                Some("a broker declared its disk hung, and stopped its heartbeats")
-            }
-            Warning::Epoll => text.split(':').next(),
-            // The last words of a node follow the first line.
-            _ => text.lines().next(),
-        };
-        clause.unwrap_or(text).trim_matches([' ', ':'])
+    /// Returns the warnings about the survey as a whole.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
+        self.notes.iter().map(|text| read(text, &self.typed_notes, Severity::Distortion))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::machine::Warning as Fact;
-    use crate::harness::machine::cpu::examples::{isolated, laptop};
 
     #[test]
-    fn the_warning_of_a_hung_disk_is_recognised() {
-        for brokers in [vec![1], vec![1, 2]] {
-            let text = format!("fsync, epoll: {}", hung_disks::warning(brokers).unwrap());
-            assert_eq!(Warning::of(&text), Warning::HungDisk);
-        }
+    fn a_stored_severity_outranks_any_phrase() {
+        let text = "--budget left no room for a debug build";
+        assert_eq!(read(text, &[], Severity::Background).severity, Severity::Omission);
+        let typed = [Warning::new(Severity::LessDurable, text)];
+        assert_eq!(read(text, &typed, Severity::Background), typed[0]);
     }
 
     #[test]
-    fn the_machines_warnings_are_recognised_as_they_are_worded_today() {
-        let crowded = Fact::Oversubscribed { cpu_count: 2, process_count: 5 };
-        for (text, brief) in [
-            (crowded.to_string(), "5 processes share 2 CPUs"),
-            (Fact::VirtualMachine.to_string(), "a virtual disk may ignore flushes"),
+    fn the_texts_of_earlier_releases_are_rated_by_their_phrases() {
+        for (text, severity, brief) in [
+            ("debug build: figures are not valid", Severity::SlowCpus, "debug build"),
             (
-                Fact::CpuQuota { cpus: "2".into() }.to_string(),
-                "a control group's quota allows 2 CPUs",
+                "ended early: the virtual machine:\nstopped",
+                Severity::Failure,
+                "ended early: the virtual machine",
             ),
-            (isolated("0-1").warnings(false).remove(0), "isolated CPUs are not used"),
-            (laptop(2).warnings(false).remove(0), "efficiency cores are in use"),
+            ("sda is not an NVMe device", Severity::Background, "sda is not an NVMe device"),
         ] {
-            let kind = Warning::of(&text);
-            assert_eq!((kind.is_of_machine(), kind.brief(&text)), (true, brief));
+            let warning = read(text, &[], Severity::Background);
+            assert_eq!((warning.severity, warning.brief()), (severity, brief));
         }
-        assert_eq!(Warning::of("ended early: the virtual machine overheated"), Warning::EndedEarly);
-        assert_eq!(
-            Warning::of(&Fact::NotNvme { device: "sda".into() }.to_string()),
-            Warning::Other
-        );
     }
 }

@@ -43,5 +43,6 @@ pub mod storage;
 pub mod sweeps;
 pub mod time;
 pub mod traffic;
+mod typed_warnings;
 mod validity;
 mod warnings;

@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::IFlags;
 use serde_json::{Value, json};
 
 use super::scratch;
@@ -78,11 +79,16 @@ impl FilesystemFacts {
     /// Whether a write over a written block of a new file in this directory allocates another block.
     pub(super) fn copies_on_write(&self) -> bool {
         let mut options = self.mount.iter().flat_map(|mount| mount.options.split(','));
-        let directory = std::fs::File::open(&self.directory).ok();
-        let flags = directory.and_then(|directory| rustix::fs::ioctl_getflags(directory).ok());
         matches!(self.kind, Some("btrfs" | "zfs" | "bcachefs"))
             && !options.any(|option| matches!(option, "nodatacow" | "nocow"))
-            && !flags.is_some_and(|flags| flags.contains(rustix::fs::IFlags::NOCOW))
+            && !self.has_attribute(IFlags::NOCOW)
+    }
+
+    /// Whether chattr(1) has set `flag` on the directory, whose new files inherit it.
+    fn has_attribute(&self, flag: IFlags) -> bool {
+        let directory = std::fs::File::open(&self.directory).ok();
+        let flags = directory.and_then(|directory| rustix::fs::ioctl_getflags(directory).ok());
+        flags.is_some_and(|flags| flags.contains(flag))
     }
 
     /// Reads the facts of `directory`. To learn alignment and preallocation it makes a small file
@@ -131,6 +137,7 @@ impl FilesystemFacts {
             "direct_offset_align_bytes": text::json(self.direct_offset_align_bytes),
             "preallocation": text::json(self.preallocation),
             "has_journal": text::json(self.has_journal()),
+            "has_sync_attribute": self.has_attribute(IFlags::SYNC),
         })
     }
 

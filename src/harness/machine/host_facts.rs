@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::cpu::topology::Topology;
 use super::{CpuFacts, Environment, LimitFacts, Warning, filesystem, system_calls, text};
 use crate::config::host_limits;
+use crate::runtime::measure::warning;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HostFacts {
@@ -22,17 +23,17 @@ pub(crate) struct HostFacts {
     pub(crate) environment: Value,
     /// The host's warnings, except those that depend on the build, the number of processes or their
     /// pinning.
-    pub(crate) warnings: Vec<String>,
+    pub(crate) warnings: Vec<warning::Warning>,
 }
 
 impl HostFacts {
     pub(crate) fn capture(directory: &Path) -> HostFacts {
         let environment = Environment::capture(directory);
         let mut warnings = environment.warnings(0);
-        warnings.retain(|it| !matches!(it, Warning::DebugBuild));
+        warnings.retain(|fact| *fact != Warning::DebugBuild && !fact.is_raised_per_directory());
         HostFacts {
             environment: environment.to_json(),
-            warnings: warnings.iter().map(ToString::to_string).collect(),
+            warnings: warnings.iter().map(Warning::typed).collect(),
             ..HostFacts::size()
         }
     }

@@ -4,6 +4,8 @@ use std::fmt;
 
 use super::Environment;
 use super::filesystem::StorageClass;
+use crate::runtime::measure::storage_facts;
+use crate::runtime::measure::warning::{self, Severity};
 
 /// A host condition that affects the figures.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,6 +103,39 @@ impl Warning {
             Warning::DebugBuild => "debug_build",
         }
     }
+
+    /// Gives the warning its severity in a run's result.
+    pub(crate) fn typed(&self) -> warning::Warning {
+        let with = |severity| warning::Warning::new(severity, self.to_string());
+        match self {
+            Warning::WriteThrough { device } => storage_facts::write_through(device),
+            Warning::Preloaded { libraries } => with(Severity::LessDurable)
+                .with_brief(format!("preloaded libraries may turn fsync into a no-op: {libraries}")),
+            Warning::CpuQuota { cpus } => with(Severity::SlowCpus)
+                .with_brief(format!("a control group's quota allows {cpus} CPUs")),
+            Warning::Governor { governor } => {
+                with(Severity::SlowCpus).with_brief(format!("CPU frequency governor `{governor}`"))
+            }
+            Warning::DebugBuild => with(Severity::SlowCpus).with_brief("debug build"),
+            // A cell that syncs gets a `power_loss_doubt` for each of these five, which a summary shows.
+            Warning::NoBarrier { .. }
+            | Warning::Memory { .. }
+            | Warning::Overlay
+            | Warning::Remote { .. }
+            | Warning::DeviceUnknown { .. }
+            // A summary has these two in its lines "CPUs" and "Untested".
+            | Warning::Oversubscribed { .. }
+            | Warning::VirtualMachine => with(Severity::Caveat),
+            Warning::VolatileWriteCache { .. }
+            | Warning::VirtualDisk { .. }
+            | Warning::NotNvme { .. } => with(Severity::Background),
+        }
+    }
+
+    /// Whether a run checks this for each of its data directories, and not for its host.
+    pub(crate) fn is_raised_per_directory(&self) -> bool {
+        matches!(self, Warning::WriteThrough { .. })
+    }
 }
 
 impl fmt::Display for Warning {
@@ -134,11 +169,9 @@ impl fmt::Display for Warning {
                 "{device} has a volatile write cache: unflushed writes (durability direct) can be \
                  lost on power failure"
             ),
-            Warning::WriteThrough { device } => write!(
-                f,
-                "{device} is set to `write through`, so the kernel sends it no flushes: synced \
-                 writes are durable only if it has power-loss protection or no write cache"
-            ),
+            Warning::WriteThrough { device } => {
+                f.write_str(&storage_facts::write_through(device).text)
+            }
             Warning::VirtualDisk { device, driver } => write!(
                 f,
                 "{device} is a virtual disk (driver {driver}): latency and durability depend on \

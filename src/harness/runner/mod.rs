@@ -35,6 +35,6 @@ pub use deprecated::{bench_controller, bench_floor};
 #[allow(deprecated, reason = "keeps released paths")]
 pub use deprecated::{child, cluster, drive, local_cluster};
 pub use load::member_hosts;
+pub(crate) use observe::interference;
 pub use observe::{floors, links, partitions};
-pub(crate) use observe::{hung_disks, interference};
 pub use plan::{cell, subject};

@@ -18,12 +18,14 @@ use crate::runtime::measure::clock::BothClocks;
 use crate::runtime::measure::clocks::Sighting;
 use crate::runtime::measure::isr::IsrEvent;
 use crate::runtime::measure::storage_facts;
+use crate::runtime::measure::warning::{Severity, Warning};
 
 use super::audit;
 use super::observe::devices::Devices;
 use super::observe::floors::RunFloors;
 use super::observe::floors::distance::with_distance;
 use super::observe::machine::MachineUse;
+use super::plan::engines;
 
 /// A smaller step of the wall clock could be the delay between two clock reads on a busy machine.
 const WALL_STEP_NOTED_NS: i128 = 50_000_000;
@@ -69,7 +71,7 @@ pub(crate) struct Measurements {
     pub(crate) method: Option<&'static str>,
     /// The indexes of the cells that the method does not measure. The result omits them.
     pub(crate) skipped_cells: Vec<usize>,
-    pub(crate) warnings: Vec<String>,
+    pub(crate) warnings: Vec<Warning>,
 }
 
 impl Measurements {
@@ -191,11 +193,15 @@ impl Measurements {
                 100.0 * slowdown
             )
         });
-        let mut warnings: Vec<String> = doubts.into_iter().chain(injected).collect();
-        warnings.extend(workload.notes.iter().cloned());
-        warnings.extend(wall_step(BothClocks::read().wall_step_ns(&origin.clocks)));
+        // A summary takes the doubt from the cells that it concerns.
+        let mut warnings: Vec<Warning> = doubts.into_iter().map(Warning::background).collect();
+        warnings.extend(injected.map(|text| Warning::new(Severity::Distortion, text)));
+        warnings.extend(workload.notes.iter().map(|note| engines::typed_note(note)));
+        let step = wall_step(BothClocks::read().wall_step_ns(&origin.clocks));
+        warnings.extend(step.map(Warning::background));
         let facts = environment.warnings(origin.processes);
-        warnings.extend(facts.iter().map(ToString::to_string));
+        let of_host = facts.iter().filter(|fact| !fact.is_raised_per_directory());
+        warnings.extend(of_host.map(crate::harness::machine::Warning::typed));
         // With hosts or an external cluster, only the driver runs here.
         if origin.processes > 1 {
             warnings.extend(storage_facts::warnings(&environment.to_json()));
@@ -204,47 +210,42 @@ impl Measurements {
         // Suggest pinning only where there are known to be enough cores; with too few it hurts.
         let mut placements = self.evidence.iter().flatten().filter_map(|it| it.placement.as_ref());
         if !workload.cluster.pin && placements.any(|it| it.cores >= it.cores_needed) {
-            warnings.push("broker threads are not pinned to CPUs".to_owned());
+            warnings.push(Warning::background("broker threads are not pinned to CPUs"));
         }
         if workload.has_distance() {
-            warnings.push(
+            warnings.push(Warning::background(
                 "distance is emulated on loopback by holding frames back; bandwidth, packet loss \
-                 and congestion control are not"
-                    .to_owned(),
-            );
+                 and congestion control are not",
+            ));
         }
         if workload.faults.iter().any(Fault::is_of_network) {
-            warnings.push(
+            warnings.push(Warning::background(
                 "network faults come from the harness's own TCP relay on loopback, not from packet \
-                 loss; every connection runs through it, so each latency holds its hops"
-                    .to_owned(),
-            );
+                 loss; every connection runs through it, so each latency holds its hops",
+            ));
         }
         if workload.faults.iter().any(Fault::is_page_cache_loss) {
-            warnings.push(
+            warnings.push(Warning::background(
                 "page-cache loss: each broker's logs are on an ext4 of their own on a loop device \
                  (direct I/O to a file in the data directory), cut by the file system's shutdown \
-                 ioctl; it loses what the kernel had not written, not the device's own cache"
-                    .to_owned(),
-            );
+                 ioctl; it loses what the kernel had not written, not the device's own cache",
+            ));
         }
         let storage = |fault: &Fault| fault.kind.is_of_storage() && !fault.is_page_cache_loss();
         if workload.faults.iter().any(storage) {
-            warnings.push(
+            warnings.push(Warning::background(
                 "disk faults are injected in the broker, at the call of each write or sync; the \
-                 device itself is well"
-                    .to_owned(),
-            );
+                 device itself is well",
+            ));
         }
         if workload.faults.iter().any(|fault| fault.kind.is_of_buckets()) {
-            warnings.push(
+            warnings.push(Warning::background(
                 "faults of buckets are injected in the brokers, before each request; the buckets \
-                 themselves are well"
-                    .to_owned(),
-            );
+                 themselves are well",
+            ));
         }
         warnings.extend(self.warnings.iter().cloned());
-        schema::RunResult {
+        let mut result = schema::RunResult {
             schema_version: schema::SCHEMA_VERSION,
             tool: tool(),
             run_id: origin.run_id.to_owned(),
@@ -267,8 +268,10 @@ impl Measurements {
             workload: described::workload(workload),
             sweeps: sweeps(workload, &planned, &cells, |mode| self.saturation(mode).cloned()),
             cells,
-            warnings,
-        }
+            warnings: Vec::new(),
+        };
+        result.add_warnings(warnings);
+        result
     }
 }
 

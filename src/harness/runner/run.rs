@@ -22,6 +22,7 @@ use crate::load::client::run_topics::RunTopics;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::schedule::RateError;
 use crate::runtime::measure::clock::BothClocks;
+use crate::runtime::measure::warning::Warning;
 
 use super::deploy::deployment::Deployment;
 use super::deploy::identity;
@@ -226,7 +227,7 @@ pub(crate) fn run_on(
     }
     if let Some(hosts) = hosts {
         remote::describe(&mut result, hosts, &environment, &workload.cluster);
-        result.warnings.extend(hosts.clear());
+        result.add_warnings(hosts.clear().into_iter().map(Warning::background));
     }
     Ok(result)
 }
@@ -283,7 +284,7 @@ fn run_in_folder(
     }
     // Show the warnings now, since a failed run has no result to carry them.
     leftovers.iter().for_each(|warning| progress.note(warning));
-    measurements.warnings.extend(leftovers);
+    measurements.warnings.extend(leftovers.into_iter().map(Warning::background));
     outcome
 }
 
@@ -321,9 +322,9 @@ fn in_folder(
             // Keep the measured cells even though the second floor failed.
             Err(error) => {
                 let reason = with_sources(&error);
-                measurements
-                    .warnings
-                    .push(format!("the floor was measured only before the cells: {reason}"));
+                measurements.warnings.push(Warning::background(format!(
+                    "the floor was measured only before the cells: {reason}"
+                )));
                 before
             }
         };

@@ -18,6 +18,7 @@ use crate::harness::machine::owned_folder::remove_tree;
 use crate::harness::machine::samplers::interference::WriteMeter;
 use crate::harness::machine::{Environment, aftermath};
 use crate::runtime::measure::clock::BothClocks;
+use crate::runtime::measure::warning::Warning;
 
 use super::deploy::deployment::Deployment;
 use super::deploy::remote::{self, SharedHosts};
@@ -182,7 +183,9 @@ impl Session {
             (self.measurements.machine.clone(), self.slices.write_backs.len());
         match self.attempt(blocks, stop, say) {
             Err(error) if error.is_connection_lost() && !self.has_wrong_data() => {
-                self.measurements.warnings.push(format!("a slice was repeated: {error}"));
+                self.measurements
+                    .warnings
+                    .push(Warning::background(format!("a slice was repeated: {error}")));
                 self.discard(machine);
                 self.slices.write_backs.truncate(write_backs);
                 self.stop_clusters();

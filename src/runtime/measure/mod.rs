@@ -36,4 +36,5 @@ pub(crate) mod store_health;
 pub mod threads;
 pub mod traffic;
 pub(crate) mod utc;
+pub(crate) mod warning;
 pub(crate) mod write_back;

@@ -12,6 +12,7 @@ use super::target::{Plan, Prepared, Target};
 use super::{DriveError, Question, briefing, given, verdict};
 use crate::config::units::show_duration;
 use crate::load::client::given_topic::TopicFacts;
+use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::capacity::series::{Attempt, Rig, Series};
 use crate::survey::capacity::{End, Goal};
 use crate::survey::need::Need;
@@ -159,9 +160,9 @@ impl<'a> ClusterSearch<'a> {
                 // The record may lie among those of the last load, where a later run would not look.
                 if let Some(&Sign::ForeignRecord { partition }) = known.survey.record.stop()
                     && self.has_loaded
+                    && let Some(failure) = self.target.mark_as_shared(partition..partition + 1)
                 {
-                    let failure = self.target.mark_as_shared(partition..partition + 1);
-                    known.survey.record.notes.extend(failure);
+                    known.survey.record.note(Warning::new(Severity::Distortion, failure));
                 }
                 *known
             }

@@ -1,48 +1,79 @@
 //! What a reader must know before believing the figures: the disturbances and the cells' warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
 use super::{counted, mode_label};
 use crate::analysis::results::schema::Cell;
+use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::figure::Figure;
 use crate::survey::findings::is_flat_out;
 use crate::survey::slices::{CAUSES, Cause, STOLEN, THROTTLED, disturbance, kept};
 use crate::survey::stored::{Method, Survey};
 use crate::survey::summary::{Entry, Section};
-use crate::survey::warning::Warning;
-use crate::survey::workloads::{MODES, Part};
+use crate::survey::warning;
+use crate::survey::workloads::{MODES, Part, mode_named};
 
+/// The errors that a survey's own faults are meant to cause.
+const PROVOKED_ERRORS: [&str; 3] = ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"];
 /// The share of disturbed slices from which the screen says so. The value is a convention.
 const DISTURBED_SHARE_NOTED: f64 = 0.1;
 
-/// The cautions for the screen: those that may change a decision, and that its other lines do not show.
+/// Returns the cells on which the summary rests.
+pub(in crate::survey) fn summarised_cells(survey: &Survey) -> Vec<&Cell> {
+    match survey.record.need {
+        Some(_) => survey.cells(Part::Need).iter().collect(),
+        None => survey.results.iter().flat_map(|result| &result.cells).collect(),
+    }
+}
+
+/// Whether the summary is about a mode that syncs, if only periodically.
+pub(in crate::survey) fn has_synced_mode(survey: &Survey) -> bool {
+    let is_synced =
+        |cell: &&Cell| mode_named(&cell.factors.durability).is_some_and(|mode| mode.is_synced());
+    summarised_cells(survey).iter().any(is_synced)
+        || survey.record.need.as_ref().is_some_and(|need| need.setup.flushing.is_some())
+}
+
+/// Returns the warnings that change what the name of a mode in the summary promises.
+pub(in crate::survey) fn of_modes(survey: &Survey) -> Vec<Warning> {
+    let has_syncs = has_synced_mode(survey);
+    let mut warnings = raised(survey);
+    warnings.retain(|warning| match warning.severity {
+        Severity::LessDurable => has_syncs,
+        severity => severity == Severity::OtherMode,
+    });
+    warnings
+}
+
+/// Returns the other cautions for the summary: those that may change a decision, and that its other
+/// lines do not show. The most important comes first.
 pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
-    let mut cautions;
-    if survey.record.need.is_some() {
-        cautions = doubts(survey, survey.cells(Part::Need).iter());
-        // The result itself says why its run ended early.
-        let partial = format!("{} is partial", Part::Need.name_in(&survey.record));
-        cautions.retain(|caution| {
-            Warning::of(caution) != Warning::LeftOut && !caution.starts_with(&partial)
-        });
-    } else {
-        cautions = doubts(survey, survey.results.iter().flat_map(|result| &result.cells));
+    let is_plain = survey.record.need.is_none();
+    let warnings = raised(survey);
+    let briefs = |severity: Severity| {
+        let mut seen = BTreeSet::new();
+        let wanted = warnings.iter().filter(move |warning| warning.severity == severity);
+        wanted
+            .map(|warning| warning.brief().to_owned())
+            .filter(move |brief| seen.insert(brief.clone()))
+    };
+    let mut cautions: Vec<String> =
+        briefs(Severity::Failure).chain(briefs(Severity::Distortion)).collect();
+    cautions.extend(briefs(Severity::Omission).filter(|_| is_plain));
+    cautions.extend(disturbed(survey, summarised_cells(survey).into_iter()));
+    if is_plain {
         cautions.extend(of_cpu_time(survey).map(|(_, words)| format!("in some runs, {words}")));
     }
-    cautions.retain(|caution| Warning::of(caution) != Warning::FewerRounds);
-    cautions.extend(briefs(survey, |kind| kind == Warning::SlowCpus));
+    cautions.extend(briefs(Severity::SlowCpus).reduce(|line, next| line + "; " + &next));
     cautions
 }
 
-/// What ended the survey or disturbed its `cells`, in few words, the most important first.
-fn doubts<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) -> Vec<String> {
-    let mut cautions = grave(survey);
-    if let Some(index) = cautions.iter().position(|it| Warning::of(it) == Warning::EndedEarly) {
-        let ending = cautions.remove(index);
-        cautions.insert(0, Warning::EndedEarly.brief(&ending).to_owned());
-    }
+/// Says in few words what disturbed the `cells`.
+fn disturbed<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) -> Vec<String> {
+    let mut cautions = Vec::new();
     let cells = || cells.clone();
     let all =
         Vec::from_iter(cells().flat_map(|cell| &cell.repeats).map(|repeat| &repeat.contamination));
@@ -63,60 +94,61 @@ fn doubts<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) ->
             cautions.push(format!("{place}{brief}{}", culprit(cause, &all)));
         }
     }
-    let mut of_cells = cells().flat_map(|cell| &cell.warnings);
-    cautions.extend(of_cells.find(|it| Warning::of(it) == Warning::Overheated).cloned());
+    let mut devices = cells().flat_map(|cell| &cell.devices);
+    let hot = devices.find(|device| device.throttled == Some(true));
+    cautions.extend(hot.map(|device| format!("{} throttled or overheated", device.name)));
     cautions
 }
 
-pub(in crate::survey) fn of_virtual_disk(survey: &Survey) -> Option<String> {
-    briefs(survey, |kind| kind == Warning::VirtualMachine)
-}
-
-/// The runs' warnings of the wanted kinds, in one line.
-fn briefs(survey: &Survey, is_wanted: impl Fn(Warning) -> bool) -> Option<String> {
-    let all = survey.results.iter().flat_map(|result| &result.warnings);
-    let wanted = all.map(|text| (Warning::of(text), text)).filter(|(kind, _)| is_wanted(*kind));
-    let briefs = BTreeSet::from_iter(wanted.map(|(kind, text)| (kind, kind.brief(text))));
-    briefs.into_iter().map(|(_, brief)| brief.to_owned()).reduce(|line, next| line + "; " + &next)
-}
-
-/// What puts all figures in doubt.
-fn grave(survey: &Survey) -> Vec<String> {
+/// Returns each warning of the survey and of its runs once.
+fn raised(survey: &Survey) -> Vec<Warning> {
     let record = &survey.record;
-    let mut cautions = Vec::from_iter(briefs(survey, |kind| kind == Warning::Epoll));
-    cautions.extend(briefs(survey, |kind| kind == Warning::HungDisk));
-    cautions.extend_from_slice(&record.notes);
-    cautions.extend(super::system::cautions(survey));
+    let mut of_runs: BTreeSet<Warning> =
+        survey.results.iter().flat_map(warning::of_result).collect();
+    // A running cluster does not write to the load generator's disk.
+    of_runs.retain(|warning| {
+        record.profile().shows_machine
+            || !matches!(warning.severity, Severity::LessDurable | Severity::OtherMode)
+    });
+    let mut warnings: Vec<Warning> = of_runs.into_iter().chain(record.warnings()).collect();
+    warnings.extend(super::system::other_mode(survey));
     if record.method == Method::Slices {
-        cautions.push(
-            "measured in short slices by an earlier release: its tails miss most stalls".to_owned(),
-        );
+        let text = "measured in short slices by an earlier release: its tails miss most stalls";
+        warnings.push(Warning::new(Severity::Distortion, text));
     }
     let mut cells = survey.results.iter().flat_map(|result| &result.cells);
     if record.drive.is_memory {
-        cautions.push("the data directory is in memory: no disk was measured".to_owned());
+        let text = "the data directory is in memory: no disk was measured";
+        warnings.push(Warning::new(Severity::OtherMode, text));
     } else if let Some(doubt) = cells.find_map(|cell| cell.power_loss_doubt.as_ref()) {
-        cautions.push(format!("syncs are not shown to survive power loss: {doubt}"));
+        let text = format!("syncs are not shown to survive power loss: {doubt}");
+        warnings.push(Warning::new(Severity::LessDurable, text));
     }
     for result in &survey.results {
         let name = &result.workload.name;
-        cautions.extend(result.status_reason.iter().map(|why| format!("{name} is partial: {why}")));
+        // A verdict itself says why its run ended early.
+        let is_deciding = record.need.is_some() && name == Part::Need.name_in(record);
+        let severity = if is_deciding { Severity::Caveat } else { Severity::Distortion };
+        let reasons = result.status_reason.iter();
+        warnings
+            .extend(reasons.map(|why| Warning::new(severity, format!("{name} is partial: {why}"))));
     }
-    cautions
+    warnings
 }
 
-/// Whether it is about the errors that the survey's own faults are meant to cause.
+/// Whether a cell's `warning` counts errors that the survey's own faults are meant to cause.
 fn is_provoked(cell: &Cell, warning: &str) -> bool {
-    !cell.is_steady() && Warning::of(warning) == Warning::Refusal
+    !cell.is_steady() && PROVOKED_ERRORS.iter().any(|error| warning.contains(error))
 }
 
-/// All cautions, and the runs' other warnings.
+/// Returns all cautions, and the warnings that only describe the setup.
 pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<String>) {
-    let warnings: BTreeSet<&String> =
-        survey.results.iter().flat_map(|result| &result.warnings).collect();
-    let (urgent, others): (Vec<String>, _) =
-        warnings.into_iter().cloned().partition(|it| Warning::of(it).is_of_machine());
-    let mut cautions = grave(survey);
+    let warnings = raised(survey);
+    let texts = |severities: RangeInclusive<Severity>| {
+        let wanted = warnings.iter().filter(move |warning| severities.contains(&warning.severity));
+        wanted.map(|warning| warning.text.clone())
+    };
+    let mut cautions: Vec<String> = texts(Severity::Failure..=Severity::Omission).collect();
     cautions.extend(disturbances(survey));
     cautions.extend(of_unbroken_runs(survey));
     cautions.extend(of_cpu_time(survey).map(|(loads, words)| format!("at {loads} load, {words}")));
@@ -124,8 +156,8 @@ pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<Str
     if main_figures(sections).any(|figure| figure.marked) {
         cautions.push("*: that cell has one of the warnings above".to_owned());
     }
-    cautions.extend(urgent);
-    (cautions, others)
+    cautions.extend(texts(Severity::SlowCpus..=Severity::Caveat));
+    (cautions, texts(Severity::Background..=Severity::Background).collect())
 }
 
 pub(super) fn main_figures(sections: &[Section]) -> impl Iterator<Item = Figure> {

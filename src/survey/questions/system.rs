@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use super::{command, mode_label};
 use crate::kafka::types::DurabilityMode::{Fsync, PageCache};
 use crate::kafka::types::cold::ColdCollect;
+use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::need::Need;
 use crate::survey::producers::describe;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::system::System;
-use crate::survey::warning::Warning;
 use crate::survey::workloads::{Part, mode_named};
 
 pub(in crate::survey) fn name(record: &Record) -> String {
@@ -50,25 +50,21 @@ pub(in crate::survey) fn producers(survey: &Survey) -> Option<String> {
     describe(&result.workload, result.cells.first())
 }
 
-/// What makes Kafka's figures other than those of a warm cluster in the mode asked for.
-pub(super) fn cautions(survey: &Survey) -> Vec<String> {
-    let (Some(result), true) = (survey.result(Part::Need), survey.record.profile().has_control)
-    else {
-        return Vec::new();
+/// Warns if Kafka's own settings gave the needed load another mode than the one that was asked for.
+pub(super) fn other_mode(survey: &Survey) -> Option<Warning> {
+    let record = &survey.record;
+    let is_asked = record.need.as_ref()?.setup.flushing.is_some();
+    let cell =
+        survey.cells(Part::Need).iter().find(|cell| !is_asked && cell.differs_in("durability"))?;
+    let text = if record.profile().has_control {
+        "Kafka's properties made it flush otherwise than the control".to_owned()
+    } else if record.cluster.is_some() && cell.factors.durability == PageCache.name() {
+        "the topic's flush.messages or flush.ms makes the brokers sync it".to_owned()
+    } else {
+        // The verdict itself says that a mode with syncs did not run as asked.
+        return None;
     };
-    let is_cold = |warning: &String| Warning::of(warning) == Warning::ColdKafka;
-    let cautions = [
-        (
-            result.warnings.iter().any(is_cold),
-            "Kafka's warm-up ended before it had settled: it may get faster",
-        ),
-        (
-            result.cells.iter().any(|cell| cell.differs_in("durability"))
-                && survey.record.need.as_ref().is_some_and(|need| need.setup.flushing.is_none()),
-            "Kafka's properties made it flush otherwise than the control",
-        ),
-    ];
-    cautions.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
+    Some(Warning::new(Severity::OtherMode, text))
 }
 
 /// The flags that give Kafka the nearest modes, since its default is another and it has no O_DIRECT.

@@ -10,6 +10,7 @@ use crate::analysis::results::time;
 use crate::config::workload::Workload;
 use crate::harness::machine::host_facts::HostFacts;
 use crate::harness::runner::session::{Method, Overload};
+use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::budget::{Budget, VERDICT_S_MIN, WriteCap};
 use crate::survey::cluster::Cluster;
 use crate::survey::drive::Drive;
@@ -79,7 +80,12 @@ impl PlannedVerdict {
         let plan = Plan::new(&host, &budget, options.sizes);
         let mut record = Record {
             cluster: Some(cluster),
-            notes: Vec::from_iter(options.question.clone()),
+            notes: options.question.iter().cloned().collect(),
+            typed_notes: options
+                .question
+                .iter()
+                .map(|text| Warning::new(Severity::Distortion, text))
+                .collect(),
             need: Some(need.clone()),
             modes: need.durability.clone(),
             settings: options.settings.clone(),
@@ -176,7 +182,7 @@ impl PlannedVerdict {
     }
 
     pub(crate) fn note(&mut self, text: String) {
-        self.record.notes.push(text);
+        self.record.note(Warning::new(Severity::Distortion, text));
     }
 
     /// What to run and how; `None` if the verdict is known without it.

@@ -1,6 +1,7 @@
 //! Verdicts that are known before the load runs, so that no budget is spent on them.
 
 use crate::config::setup::Setup;
+use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::budget::{self, VERDICT_S_MIN, WriteCap};
 use crate::survey::drive::{Drive, PROBE_ERROR};
 use crate::survey::judge::MARGIN;
@@ -24,7 +25,8 @@ pub(super) fn admits(record: &mut Record, need: &Need, run_s: f64, cap: WriteCap
     record.write_cap = Some(cap);
     record.foregone = foregone(need, record, run_s);
     if record.foregone.is_none() && run_s < budget::verdict_s(record.budget_s, need) {
-        record.notes.push(format!("--max-write shortened the deciding run to {run_s} s"));
+        let text = format!("--max-write shortened the deciding run to {run_s} s");
+        record.note(Warning::new(Severity::Distortion, text));
     }
     record.foregone.is_none()
 }

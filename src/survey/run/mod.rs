@@ -38,7 +38,6 @@ use super::plan::{Host, Plan, REPLICAS, Sizes};
 use super::schedule::{Cost, Schedule, Step};
 use super::stored::{Record, Survey};
 use super::summary::number;
-use super::warning::ENDED_EARLY;
 use super::workloads::{ALL_MODES, LINGER, MODES, Site};
 use crate::analysis::results::time;
 use crate::config::ConfigError;
@@ -49,6 +48,7 @@ use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::Jars;
 use crate::kafka::types::DurabilityMode;
+use crate::runtime::measure::warning::{Severity, Warning};
 
 /// The budgets that are allowed.
 pub(crate) const BUDGETS: RangeInclusive<Duration> =
@@ -197,10 +197,13 @@ pub(super) fn run_on(
         runner.steps.sessions.check_nodes().err()
     };
     let error = death.or(error);
-    let notes = &mut runner.steps.planner.record.notes;
-    notes.extend(error.iter().map(|error| format!("{ENDED_EARLY}: {}", with_sources(error))));
+    let record = &mut runner.steps.planner.record;
+    if let Some(error) = &error {
+        record.note_ending(&with_sources(error));
+    }
     if interrupt.load(Ordering::Relaxed) {
-        notes.push("interrupted: only finished rounds are included".to_owned());
+        let text = "interrupted: only finished rounds are included";
+        record.note(Warning::new(Severity::Distortion, text));
     }
     Ok(SurveyRun { error, ..runner.steps.so_far() })
 }
@@ -232,7 +235,6 @@ fn plan<'a>(
     let mut record = Record {
         devices,
         disk_bytes_per_s: Vec::from_iter(drive.bytes_per_s()),
-        notes: options.question.iter().cloned().chain(no_direct).collect(),
         settings: options.settings.clone(),
         need: options.need.clone(),
         kafka_version: options.kafka.as_ref().map(|jars| jars.version().to_owned()),
@@ -248,9 +250,11 @@ fn plan<'a>(
         [WRITE_BYTES_MAX, sizing::cache_bytes(options, &record.drive)]
             .map(|bytes| bytes * devices as f64);
     budget.favour_steady_state(default_bytes, cache_bytes, f64::from(REPLICAS) * peak);
-    record.notes.extend(
-        budget.cap_for_steady_state.map(|bytes| format!("steady state needs {}", max_write(bytes))),
-    );
+    let steady_state =
+        budget.cap_for_steady_state.map(|bytes| format!("steady state needs {}", max_write(bytes)));
+    for text in options.question.iter().cloned().chain(no_direct).chain(steady_state) {
+        record.note(Warning::new(Severity::Distortion, text));
+    }
     if let Some(earlier) = earlier {
         // The sizes of slices would not suit unbroken runs.
         let speeds = record.drive.bytes_per_s().zip(earlier.drive.bytes_per_s());
@@ -330,17 +334,17 @@ impl Runner<'_> {
         let all = Vec::from_iter(singles.iter().copied().chain(schedule.steps()));
         self.steps.planner.check_locked_memory(&all)?;
         self.steps.planner.check_room(&all).map_err(SurveyError::Room)?;
-        let cuts = self.steps.planner.cuts(&all);
-        self.steps.planner.record.notes.extend(cuts);
+        if let Some(cuts) = self.steps.planner.cuts(&all) {
+            self.steps.planner.record.note(cuts);
+        }
         for &step in &all {
             match self.steps.planner.check(step) {
                 // A verdict does not depend on the rounds.
                 Err(error) if options.need.is_some() && !singles.contains(&step) => {
-                    self.steps
-                        .planner
-                        .record
-                        .notes
-                        .push(format!("{} was left out: {error}", step.label()));
+                    self.steps.planner.record.note(Warning::new(
+                        Severity::Omission,
+                        format!("{} was left out: {error}", step.label()),
+                    ));
                     schedule.end(step);
                 }
                 checked => checked?,
@@ -365,11 +369,10 @@ impl Runner<'_> {
             while schedule.missing_bytes() > 0.0 && self.steps.planner.budget.shorten_runs() {
                 schedule = self.schedule();
             }
-            self.steps
-                .planner
-                .record
-                .notes
-                .push("--max-write shortened the unbroken runs".to_owned());
+            self.steps.planner.record.note(Warning::new(
+                Severity::Distortion,
+                "--max-write shortened the unbroken runs",
+            ));
         }
         schedule
     }
@@ -510,7 +513,7 @@ impl Runner<'_> {
                 && seconds / 2.0 <= left.as_secs_f64();
             if !fits && step != Step::Need {
                 let note = format!("--budget or --max-write left no room for {}", step.label());
-                self.steps.planner.record.notes.push(note);
+                self.steps.planner.record.note(Warning::new(Severity::Omission, note));
                 continue;
             }
             if step == Step::Steady || self.is_short_of_space() {
@@ -592,14 +595,16 @@ impl Runner<'_> {
         let missed = Vec::from_iter(schedule.missed().map(Step::label)).join(", ");
         let is_plain = self.request.options.need.is_none();
         if is_plain && !missed.is_empty() && !self.is_interrupted() {
-            self.steps.planner.record.notes.push(format!("--budget left no room for {missed}"));
+            self.steps.planner.record.note(Warning::new(
+                Severity::Omission,
+                format!("--budget left no room for {missed}"),
+            ));
         }
         if schedule.is_short_of_bytes() {
             self.steps
                 .planner
                 .record
-                .notes
-                .push("--max-write left some figures fewer rounds".to_owned());
+                .note(Warning::new(Severity::Caveat, "--max-write left some figures fewer rounds"));
         }
         self.steps.calibrate();
         let needed = self.reserved(&Step::LAST).bytes + self.steps.planner.probe_cost().bytes;

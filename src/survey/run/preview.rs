@@ -95,8 +95,8 @@ pub(in crate::survey) fn preview_on(
     }
     let sizes = Block::Labelled(sizes);
 
-    let mut warnings =
-        [Vec::from_iter(steps.planner.cuts(&all)), topology.warnings(is_pinned)].concat();
+    let of_machine = steps.planner.cuts(&all).into_iter().chain(topology.warnings(is_pinned));
+    let mut warnings: Vec<String> = of_machine.map(|warning| warning.text).collect();
     warnings.extend(all.iter().filter_map(|step| {
         let shortage = steps.planner.shortage(*step)?;
         Some(format!("at that speed there is no room for {}: it {shortage}", step.label()))

@@ -12,6 +12,7 @@ use super::{DELETION_REST, SurveyError};
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::kafka::types::SystemKind;
+use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::memory;
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Step;
@@ -90,7 +91,9 @@ impl Steps<'_> {
         }
         let lead = format!("no room for {}", step.label());
         if !self.planner.record.notes.iter().any(|note| note.starts_with(&lead)) {
-            self.planner.record.notes.push(format!("{lead}: it {shortage}"));
+            self.planner
+                .record
+                .note(Warning::new(Severity::Omission, format!("{lead}: it {shortage}")));
         }
         Ok(false)
     }
@@ -123,7 +126,7 @@ impl Planner<'_> {
     }
 
     /// Says which sizes of `all` steps were cut in a way that their figures do not show.
-    pub(super) fn cuts(&self, all: &[Step]) -> Option<String> {
+    pub(super) fn cuts(&self, all: &[Step]) -> Option<Warning> {
         let under =
             |site: &Site| Vec::from_iter(all.iter().flat_map(|step| self.workloads(*step, site)));
         let own = under(&self.site);
@@ -136,6 +139,8 @@ impl Planner<'_> {
                 self.site.memory_bytes / MIB
             ));
         }
+        // The smaller segments are those of the runs at maximum throughput, which decide no verdict.
+        let severity = if scarce.is_empty() { Severity::Omission } else { Severity::Distortion };
         let noted_bytes = segments::wanted_bytes(&self.record) / SHRINKAGE_NOTED;
         let peak = own.iter().find(|(part, _)| *part == Part::PeakSynced);
         if peak.is_some_and(|(_, workload)| workload.cluster.segment_bytes <= noted_bytes) {
@@ -144,8 +149,9 @@ impl Planner<'_> {
                 number(self.site.free_bytes as f64 / 1e9)
             ));
         }
-        (!scarce.is_empty())
-            .then(|| format!("{}, which may slow the brokers", scarce.join(" and ")))
+        (!scarce.is_empty()).then(|| {
+            Warning::new(severity, format!("{}, which may slow the brokers", scarce.join(" and ")))
+        })
     }
 
     /// Says why `step` would be left out at the rates known so far.
@@ -269,7 +275,7 @@ mod tests {
                     Vec::from_iter(all.iter().filter_map(|step| steps.planner.shortage(*step)));
                 assert!(short.is_empty(), "{room:?}: {short:?}");
                 assert_eq!(
-                    steps.planner.cuts(all).unwrap_or_default().matches(" of ").count(),
+                    steps.planner.cuts(all).map_or(0, |cuts| cuts.text.matches(" of ").count()),
                     cuts,
                     "{room:?}"
                 );

@@ -19,7 +19,6 @@ use crate::survey::need::Need;
 use crate::survey::schedule::{Cost, Step};
 use crate::survey::slices::Slice;
 use crate::survey::summary::number;
-use crate::survey::warning::ENDED_EARLY;
 use crate::survey::workloads::Part;
 
 /// The first load is this share of the guessed throughput. The value is a convention.
@@ -102,9 +101,9 @@ impl Runner<'_> {
         error.take_if(|error| matches!(error, SurveyError::Room(_)));
         let record = &mut measured.survey.record;
         record.written_bytes = record.written_bytes.map(|bytes| bytes + probed_bytes as u64);
-        record
-            .notes
-            .extend(error.iter().map(|error| format!("{ENDED_EARLY}: {}", with_sources(error))));
+        if let Some(error) = &error {
+            record.note_ending(&with_sources(error));
+        }
         Ok(SurveyRun { error, ..measured })
     }
 }

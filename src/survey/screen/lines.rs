@@ -4,7 +4,7 @@ use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::culprit::culprit;
 use crate::config::setup::USES_DEFAULTS;
 use crate::config::units::show_size;
-use crate::kafka::types::DurabilityMode::PageCache;
+use crate::kafka::types::DurabilityMode::{self, PageCache};
 use crate::runtime::measure::storage_facts;
 use crate::survey::cluster;
 use crate::survey::findings::verdict::UnbrokenRun;
@@ -17,6 +17,10 @@ use crate::survey::stored::Survey;
 use crate::survey::summary::number;
 use crate::survey::workloads::Part;
 use crate::survey::workloads::mode_named;
+
+/// Free page reporting slows the first write to each page, so it is named only where buffered writes
+/// took new pages at this rate. The value is a convention.
+const NEW_PAGES_BYTES_PER_S: f64 = 50e6;
 
 /// A label, and its sentence without the full stop if there is one.
 pub(super) type Line = (&'static str, Option<String>);
@@ -78,7 +82,8 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
     } else if need.setup.flushing.is_some() {
         parts.push("periodic fsync".to_owned());
     } else if record.cluster.is_none() {
-        parts.push("no fsync".to_owned());
+        let is_synchronous = storage_facts::syncs_every_write(drive::environment(survey));
+        parts.push(if is_synchronous { "synchronous writes" } else { "no fsync" }.to_owned());
     }
     parts.extend(cluster::tested(survey));
     parts.push(counted(record.loaded_partitions() as usize, "partition"));
@@ -139,7 +144,7 @@ pub(super) fn amiss(
         ("Blind", found.and_then(|it| it.blindness())),
         ("Slow", drive::slow_drives(record)),
         burst(survey, sustained),
-        unusual(survey, &need.durability),
+        unusual(survey),
         (
             "Defaults",
             need.setup.uses_defaults.then(|| format!("--producer-config {USES_DEFAULTS}")),
@@ -148,20 +153,40 @@ pub(super) fn amiss(
     ]
 }
 
-/// The settings of this machine that change what `modes` cost.
-pub(super) fn unusual(survey: &Survey, modes: &[String]) -> Line {
+/// Names the settings of this machine that changed what the runs in the summary cost.
+pub(super) fn unusual(survey: &Survey) -> Line {
+    if !survey.record.profile().shows_machine {
+        return ("Unusual", None);
+    }
     let facts = drive::environment(survey);
-    let has_mode = |is_cached: bool| {
-        survey.record.profile().shows_machine
-            && modes.iter().any(|mode| (mode == PageCache.name()) == is_cached)
+    let cells = cautions::summarised_cells(survey);
+    let copies = survey.record.copies() as f64;
+    // Yields the seconds and bytes of each run in the wanted modes.
+    let runs = |is_wanted: fn(DurabilityMode) -> bool| {
+        let wanted = cells
+            .iter()
+            .filter(move |cell| mode_named(&cell.factors.durability).is_some_and(is_wanted));
+        let repeats = wanted.flat_map(|cell| &cell.repeats);
+        repeats
+            .map(move |repeat| (repeat.measured_s, copies * repeat.counts.sent_batch_bytes as f64))
     };
-    let journal = storage_facts::missing_journal(facts).filter(|_| has_mode(false));
-    let write_back = storage_facts::unusual_write_back(facts).filter(|_| has_mode(true));
-    let is_buffered = survey.record.profile().shows_machine
-        && modes.iter().any(|name| mode_named(name).is_some_and(|mode| !mode.is_direct()));
-    let reporting = storage_facts::free_page_reporting(facts).filter(|_| is_buffered);
-    let flushes = cautions::of_virtual_disk(survey).filter(|_| has_mode(false));
-    ("Unusual", stacked(flushes.into_iter().chain(journal).chain(write_back).chain(reporting)))
+    let journal =
+        storage_facts::missing_journal(facts).filter(|_| cautions::has_synced_mode(survey));
+    let write_back = runs(|mode| mode == PageCache)
+        .reduce(|most, run| (most.0.max(run.0), most.1.max(run.1)))
+        .and_then(|(seconds, bytes)| storage_facts::unusual_write_back(facts, seconds, bytes));
+    let takes_much_memory = runs(|mode| !mode.is_direct())
+        .any(|(seconds, bytes)| bytes > NEW_PAGES_BYTES_PER_S * seconds);
+    let reporting = storage_facts::free_page_reporting(facts).filter(|_| takes_much_memory);
+    ("Unusual", stacked(journal.into_iter().chain(write_back).chain(reporting)))
+}
+
+/// Says that no guest can see what becomes of its flushes, if the summary is about a synced mode.
+pub(super) fn untested_flushes(survey: &Survey) -> Option<String> {
+    let is_guest = survey.record.profile().shows_machine
+        && drive::environment(survey)["cpu"]["hypervisor"] == true;
+    (is_guest && cautions::has_synced_mode(survey))
+        .then(|| "whether the hypervisor honours flushes".to_owned())
 }
 
 pub(super) fn burst(survey: &Survey, sustained: Option<f64>) -> Line {
@@ -183,6 +208,7 @@ pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
             drive::gigabytes(record, bytes as f64)
         ));
     }
+    parts.extend(untested_flushes(survey));
     parts.extend(record.cluster.as_ref().and_then(|it| it.unreached_in_words()));
     if record.shares().len() > 1 && record.shares().iter().any(|share| !share.is_clock_known) {
         parts.push(

@@ -30,6 +30,9 @@ pub(super) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
         (Some(verdict), None) => verdict::answer(survey, verdict),
         (None, _) => plain::answer(survey, &summary.findings),
     };
+    // These qualify the first line, which says what was tested, and none of them is ever left out.
+    let of_modes = cautions::of_modes(survey).into_iter().map(|warning| warning.brief().to_owned());
+    lines.insert((lines.len() - 1).min(1), ("Syncs", lines::stacked(of_modes)));
     let mut cautions = cautions::decisive(survey);
     if cautions.len() > CAUTIONS_MAX {
         let more = cautions.split_off(CAUTIONS_MAX - 1).len();

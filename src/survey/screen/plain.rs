@@ -22,7 +22,7 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
     let table = modes::table(survey, findings);
     let mut tested = vec![lines::brokers(survey)];
     if survey.record.modes.iter().any(|mode| mode == DirectDsync.name()) {
-        tested.push("O_DIRECT is with O_DSYNC, and so as durable as fsync".to_owned());
+        tested.push("O_DIRECT is with O_DSYNC, which syncs each write".to_owned());
     }
     if let Some(linger) = loaded_linger(survey).filter(|_| survey.result(Part::Half).is_some()) {
         let rate = rate_text(survey, Part::Half);
@@ -36,9 +36,10 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
     lines.extend([
         ("Slow", drive::slow_drives(&survey.record)),
         lines::burst(survey, None),
-        lines::unusual(survey, &survey.record.modes),
+        lines::unusual(survey),
         ("Min ISR", outage(survey, findings)),
         ("Long run", long_run(findings)),
+        ("Untested", lines::untested_flushes(survey)),
         ("Next", stacked(NEXT.map(str::to_owned))),
     ]);
     (vec![Block::group(cost(survey, findings)), table.into()], lines)

@@ -96,6 +96,10 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
         cluster: Some(cluster(shares)),
         foregone: roll_call::objection(shares),
         notes: notes.into_iter().cloned().collect(),
+        typed_notes: shares
+            .iter()
+            .flat_map(|share| share.survey.record.typed_notes.clone())
+            .collect(),
         results: Vec::new(),
         ..first.survey.record.clone()
     };

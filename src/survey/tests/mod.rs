@@ -7,6 +7,7 @@ mod simulated;
 mod systems;
 mod tails;
 pub(super) mod verdict;
+mod warnings;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -28,6 +29,7 @@ use super::slices::kept;
 use super::stored::{Method, Record, Survey};
 use super::workloads::{MODES, PRESET_SLICES, Part, Site};
 use super::{page, questions, screen};
+use crate::analysis::results::devices::DeviceUse;
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::{Cell, ErrorCount, Repeat};
 use crate::config::workload::{Preset, Workload};
@@ -501,7 +503,9 @@ fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
             repeat.contamination = json!({"other_cpu_percent": 90, "other_cpu_process": "make"});
         }
     });
-    survey.results[0].cells[1].warnings.push("nvme0n1 throttled or overheated".to_owned());
+    let hot =
+        DeviceUse { name: "nvme0n1".to_owned(), throttled: Some(true), ..DeviceUse::default() };
+    survey.results[0].cells[1].devices.push(hot);
     assert_says(
         &survey,
         &["28 of 48 slices were set aside", "in 28 (mostly `make`)", "overheated"],
@@ -534,14 +538,14 @@ fn slices_give_no_tail() {
 #[test]
 fn cautions_that_do_not_fit_the_screen_are_counted() {
     let mut survey = sliced(|_, _| {});
-    survey.record.notes = vec!["a note".to_owned(); 30];
+    survey.record.notes = (0..30).map(|number| format!("note {number}")).collect();
     assert!(screen_of(&survey).contains("more warnings are in the details"));
 }
 
 #[test]
 fn what_ended_a_survey_is_on_the_screen_however_full_that_is() {
     let mut survey = sliced(|_, _| {});
-    survey.record.notes = vec!["a note".to_owned(); 30];
+    survey.record.notes = (0..30).map(|number| format!("note {number}")).collect();
     survey
         .record
         .notes

@@ -12,6 +12,7 @@ use crate::harness::machine::text;
 use crate::kafka::types::cold::ColdCollect;
 use crate::kafka::types::cpu_list;
 use crate::runtime::engine::affinity;
+use crate::runtime::measure::warning::{Severity, Warning};
 
 /// A core with less than this share of the largest capacity is an efficiency core. Cores of one
 /// kind differ by a few percent.
@@ -103,7 +104,7 @@ impl Topology {
 
     /// Warns of CPU settings that will affect the figures. Each warning has its gist before the
     /// colon.
-    pub(crate) fn warnings(&self, is_pinned: bool) -> Vec<String> {
+    pub(crate) fn warnings(&self, is_pinned: bool) -> Vec<Warning> {
         let mut warnings = Vec::new();
         let isolated = cpu_list::show(&self.isolated);
         let uses_isolated = self.cores.iter().any(|it| it.is_isolated);
@@ -135,7 +136,11 @@ impl Topology {
                  wake from {name}; see docs/guides/troubleshooting.md"
             ));
         }
-        warnings
+        let typed = |text: &String| {
+            let gist = text.split(':').next().unwrap_or_default();
+            Warning::new(Severity::SlowCpus, text.as_str()).with_brief(gist)
+        };
+        warnings.iter().map(typed).collect()
     }
 }
 
@@ -266,7 +271,7 @@ mod tests {
             let warnings = topology.warnings(is_pinned);
             assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
             assert!(
-                warnings.iter().zip(expected).all(|(it, part)| it.contains(part)),
+                warnings.iter().zip(expected).all(|(warning, part)| warning.text.contains(part)),
                 "{warnings:?}"
             );
         }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{DeviceCounters, device_node};
+use super::{DeviceCounters, WRITE_THROUGH, device_node};
 use crate::harness::machine::{system_calls, text};
 use crate::runtime::measure::block_device::stack::{Sysfs, file_name, whole_device};
 
@@ -75,6 +75,18 @@ impl Sensors {
     /// The directories of the whole device and of all below it.
     pub(in crate::harness::machine) fn layers(&self) -> Vec<PathBuf> {
         Sysfs::mounted().layers(&self.whole)
+    }
+
+    /// Names the devices of the stack to which the kernel sends no flushes.
+    pub(in crate::harness::machine) fn write_through(&self) -> Vec<String> {
+        let drops_flushes = |layer: &&PathBuf| {
+            text::read(layer.join("queue/write_cache")).as_deref() == Some(WRITE_THROUGH)
+        };
+        let mut names: Vec<String> =
+            self.layers().iter().filter(drops_flushes).map(|layer| file_name(layer)).collect();
+        names.sort();
+        names.dedup();
+        names
     }
 
     /// The lowest devices that count each of its bytes once. They count its neighbours' too.

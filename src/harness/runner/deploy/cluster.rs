@@ -27,6 +27,7 @@ use crate::harness::runner::plan::subject::{LaunchOptions, UnfitError};
 use crate::harness::runner::run::RunError;
 use crate::kafka::types::SystemKind;
 use crate::runtime::measure::clocks::ClockHistory;
+use crate::runtime::measure::warning::Warning;
 
 /// Extra space on a loop disk for file system metadata and the segments that recovery creates.
 const LOOP_DISK_SPARE_BYTES: u64 = 256 << 20;
@@ -202,9 +203,10 @@ impl<'a> Run<'a> {
             complaints
                 .extend(hosts.fetch_events(&it.folder, self.settings.workload.cluster.brokers));
         }
-        if it.block.system == SystemKind::Ackmark {
-            complaints.extend(hung_disks::in_logs(&it.folder));
-        }
+        let hung_disk = match it.block.system {
+            SystemKind::Ackmark => hung_disks::in_logs(&it.folder),
+            SystemKind::Kafka => None,
+        };
         let files = it.events_files.iter().map(PathBuf::as_path);
         let mut events = IsrEvents::read(files, &self.measurements.clocks, &it.clock_history);
         complaints.append(&mut events.complaints);
@@ -220,9 +222,8 @@ impl<'a> Run<'a> {
             }
         }
         let what = describe(&self.settings.workload, &it.block);
-        self.measurements
-            .warnings
-            .extend(complaints.iter().map(|complaint| format!("{what}: {complaint}")));
+        let warnings = complaints.into_iter().map(Warning::background).chain(hung_disk);
+        self.measurements.warnings.extend(warnings.map(|warning| warning.about(&what)));
     }
 
     /// Makes room for `bytes`. Deleting files can stall the disk during the next cell, so the files

@@ -18,10 +18,11 @@ use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::monitor::{Directory, Request};
 use crate::harness::machine::{Environment, Warning};
 use crate::harness::runner::run::RunError;
-use crate::runtime::measure::storage_facts;
+use crate::runtime::measure::{storage_facts, warning};
 
 /// The driver's disk is not used in a remote run, so these facts about it are omitted.
 const DISK_FACTS: [&str; 4] = ["filesystem", "device", "direct_io", "fingerprint"];
+const DRIVERS_MACHINE: &str = "the driver's machine";
 
 /// Hosts that several sessions share, with a replica for each broker.
 #[derive(Debug)]
@@ -149,6 +150,7 @@ pub(crate) fn describe(
     driver: &Environment,
     cluster: &Settings,
 ) {
+    let mut kept = result.take_warnings();
     let count = hosts.machines().len();
     let nodes = |index: usize| {
         [cluster.brokers, cluster.controllers].map(|all| (index..all).step_by(count).count())
@@ -172,25 +174,27 @@ pub(crate) fn describe(
 
     let mut warnings = host_warnings(&used, cluster.pin);
     let own = Topology::capture();
-    result.warnings.retain(|it| !own.warnings(cluster.pin).contains(it));
-    warnings.extend(own.warnings(false).iter().map(|it| format!("{it} (on the driver's machine)")));
-    for warning in driver.warnings(1).into_iter().filter(|it| *it != Warning::DebugBuild) {
-        result.warnings.retain(|it| *it != warning.to_string());
-        if matches!(warning, Warning::CpuQuota { .. } | Warning::Governor { .. }) {
-            warnings.push(format!("{warning} (on the driver's machine)"));
+    kept.retain(|warning| !own.warnings(cluster.pin).contains(warning));
+    warnings.extend(own.warnings(false).into_iter().map(|warning| warning.on(DRIVERS_MACHINE)));
+    for fact in driver.warnings(1).into_iter().filter(|fact| *fact != Warning::DebugBuild) {
+        kept.retain(|warning| *warning != fact.typed());
+        if matches!(fact, Warning::CpuQuota { .. } | Warning::Governor { .. }) {
+            warnings.push(fact.typed().on(DRIVERS_MACHINE));
         }
     }
     let names = Vec::from_iter(used.iter().map(|(it, _)| it.host().ssh.as_str())).join(", ");
-    warnings.push(format!(
+    let nodes_ran_on = format!(
         "the nodes ran on {names}: floors were not measured, and a controller's decisions are timed \
          by its wall clock"
-    ));
-    result.warnings.extend(warnings.into_iter().chain(hosts.warnings()));
+    );
+    let of_setup = [nodes_ran_on].into_iter().chain(hosts.warnings());
+    warnings.extend(of_setup.map(warning::Warning::background));
+    result.add_warnings(kept.into_iter().chain(warnings));
 }
 
 /// Each warning once, with the hosts that have it. `used` has each host's number of nodes.
-fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<String> {
-    let mut by_text: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Warning> {
+    let mut hosts_of: BTreeMap<warning::Warning, Vec<&str>> = BTreeMap::new();
     for (machine, _) in used {
         let facts = &machine.facts;
         let sharing = Vec::from_iter(used.iter().filter(|(it, _)| it.facts.kernel == facts.kernel));
@@ -202,15 +206,16 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<String> {
         warnings.extend(facts.topology.warnings(is_pinned));
         if facts.cpus < process_count as f64 {
             let cpu_count = (facts.cpus as usize).max(1);
-            warnings.push(Warning::Oversubscribed { cpu_count, process_count }.to_string());
+            warnings.push(Warning::Oversubscribed { cpu_count, process_count }.typed());
         }
         if sharing.len() > 1 || has_driver {
-            let with = if has_driver { "the driver's machine" } else { "each other" };
-            warnings.push(format!("hosts share their kernel, and so CPUs and drives, with {with}"));
+            let with = if has_driver { DRIVERS_MACHINE } else { "each other" };
+            let text = format!("hosts share their kernel, and so CPUs and drives, with {with}");
+            warnings.push(warning::Warning::new(warning::Severity::Caveat, text));
         }
         for warning in warnings {
-            by_text.entry(warning).or_default().push(&machine.host().ssh);
+            hosts_of.entry(warning).or_default().push(&machine.host().ssh);
         }
     }
-    by_text.into_iter().map(|(text, hosts)| format!("{text} (on {})", hosts.join(", "))).collect()
+    hosts_of.into_iter().map(|(warning, hosts)| warning.on(&hosts.join(", "))).collect()
 }

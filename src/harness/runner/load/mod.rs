@@ -47,6 +47,7 @@ use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
 use crate::runtime::measure::clocks::ClockHistory;
 use crate::runtime::measure::histogram::PERCENTILES;
+use crate::runtime::measure::warning::Warning;
 
 use self::slices::Slices;
 use self::steady::Judge;
@@ -455,7 +456,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let mut addresses = cluster.brokers().iter().filter_map(Member::address);
         if !self.run.is_stopped() && !addresses.any(delete) {
             let words = format!("topic {topic} was not deleted, and may slow later cells");
-            self.run.measurements.warnings.push(words);
+            self.run.measurements.warnings.push(Warning::background(words));
         }
         if cluster.system() == SystemKind::Kafka && !self.run.is_stopped() {
             aftermath::release_cache(&self.run.deleted_logs.data_dirs);

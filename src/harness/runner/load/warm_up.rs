@@ -11,6 +11,7 @@ use crate::harness::machine::samplers::demand::Demand;
 use crate::kafka::types::{Acks, SystemKind};
 use crate::load::driver::error::DriverError;
 use crate::load::driver::spec::CellSpec;
+use crate::runtime::measure::warning::{Severity, Warning};
 
 use super::BlockRun;
 use crate::harness::runner::plan::cell;
@@ -87,7 +88,13 @@ impl BlockRun<'_, '_> {
                 let limit = if is_last { "load.level_window" } else { "--max-write" };
                 let words = format!("{system}: {reason}; raise {limit}, or use more CPUs");
                 self.run.progress.note(&words);
-                self.run.measurements.warnings.push(words);
+                let brief = format!(
+                    "the warm-up of {system} ended before it had settled: it may get faster"
+                );
+                self.run
+                    .measurements
+                    .warnings
+                    .push(Warning::new(Severity::Distortion, words).with_brief(brief));
                 return Ok(());
             }
             if medians_ns.len().is_multiple_of(WINDOWS) {

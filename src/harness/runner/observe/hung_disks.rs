@@ -6,14 +6,11 @@ use std::path::Path;
 
 use crate::load::client::storage::StorageReports;
 use crate::runtime::measure::storage::DISK_HUNG;
-
-/// Part of every warning of this module, by which a survey recognises it.
-pub(crate) const CONSEQUENCE: &str =
-    "heartbeats, so the results may include failovers or fewer replicas";
+use crate::runtime::measure::warning::{Severity, Warning};
 
 /// Returns a warning if the logs in the folder of a stopped cluster report a hung disk. Unlike the
 /// brokers' counters, the logs also cover a broker that was fenced or killed at the end of a cell.
-pub(crate) fn in_logs(folder: &Path) -> Option<String> {
+pub(crate) fn in_logs(folder: &Path) -> Option<Warning> {
     let hung_broker = |entry: fs::DirEntry| {
         let name = entry.file_name().into_string().ok()?;
         let id: i32 = name.strip_prefix("broker-")?.strip_suffix(".log")?.parse().ok()?;
@@ -26,7 +23,7 @@ pub(crate) fn in_logs(folder: &Path) -> Option<String> {
 
 /// Returns a warning if a broker counted a hang between two reports. This serves clusters that the
 /// run did not start, whose logs it cannot read.
-pub(super) fn in_reports(before: &StorageReports, after: &StorageReports) -> Option<String> {
+pub(super) fn in_reports(before: &StorageReports, after: &StorageReports) -> Option<Warning> {
     let hung = after.iter().filter(|(id, (_, now))| {
         before.get(id).is_some_and(|(_, then)| {
             now.disk_hangs > if then.process == now.process { then.disk_hangs } else { 0 }
@@ -36,7 +33,7 @@ pub(super) fn in_reports(before: &StorageReports, after: &StorageReports) -> Opt
 }
 
 /// Words the warning for `brokers`, if there are any.
-pub(crate) fn warning(mut brokers: Vec<i32>) -> Option<String> {
+fn warning(mut brokers: Vec<i32>) -> Option<Warning> {
     brokers.sort_unstable();
     let ids: Vec<String> = brokers.iter().map(i32::to_string).collect();
     let who = match &ids[..] {
@@ -44,7 +41,11 @@ pub(crate) fn warning(mut brokers: Vec<i32>) -> Option<String> {
         [id] => format!("broker {id} declared its disk hung and stopped its"),
         _ => format!("brokers {} declared their disks hung and stopped their", ids.join(", ")),
     };
-    Some(format!("{who} {CONSEQUENCE}; see docs/reference/storage.md#hung-disks"))
+    let text = format!(
+        "{who} heartbeats, so the results may include failovers or fewer replicas; see \
+         docs/reference/storage.md#hung-disks"
+    );
+    Some(Warning::new(Severity::Failure, text).with_brief(format!("{who} heartbeats")))
 }
 
 #[cfg(test)]
@@ -62,9 +63,11 @@ mod tests {
         write("controller-100.log", &hang);
         assert_eq!(in_logs(folder.path()), None);
         write("broker-10.log", &hang);
-        assert!(in_logs(folder.path()).unwrap().starts_with("broker 10 declared its disk hung"));
+        assert!(
+            in_logs(folder.path()).unwrap().text.starts_with("broker 10 declared its disk hung")
+        );
         write("broker-3.log", &hang);
-        assert!(in_logs(folder.path()).unwrap().starts_with("brokers 3, 10 declared their"));
+        assert!(in_logs(folder.path()).unwrap().text.starts_with("brokers 3, 10 declared their"));
     }
 
     #[test]

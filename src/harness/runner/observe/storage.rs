@@ -14,6 +14,7 @@ use crate::runtime::measure::clocks::set_back;
 use crate::runtime::measure::stalls::log_waits::LogWaits;
 use crate::runtime::measure::storage::stalls::StalledRead;
 use crate::runtime::measure::storage::{LogWait, StorageReport};
+use crate::runtime::measure::warning::Warning;
 
 use super::hung_disks;
 use super::machine::Watch;
@@ -112,16 +113,16 @@ impl BlockRun<'_, '_> {
             stalls.evidence.is_unsynced = cell.durability == DurabilityMode::PageCache;
         }
         if reports().any(|report| report.is_truncated) {
-            self.run.measurements.warnings.push(format!(
+            self.run.measurements.warnings.push(Warning::background(format!(
                 "cell {} had more stalls or rolls than a broker keeps: the earliest are counted, \
                  but missing from the timeline, the stalls' causes and the stage event_loop_stall",
                 cell.index
-            ));
+            )));
         }
         if matches!(self.system, System::External(_))
             && let Some(warning) = hung_disks::in_reports(&before.reports, &after.reports)
         {
-            self.run.measurements.warnings.push(format!("cell {}: {warning}", cell.index));
+            self.run.measurements.warnings.push(warning.about(&format!("cell {}", cell.index)));
         }
         let distinct = |of: fn(&StorageReport) -> &str| {
             Vec::from_iter(reports().map(of).collect::<BTreeSet<_>>()).join("+")

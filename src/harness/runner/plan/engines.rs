@@ -9,6 +9,10 @@ use crate::harness::deployment::hosts::{Hosts, Machine};
 use crate::kafka::types::{Engine, SystemKind};
 use crate::load::client::traffic::statuses;
 use crate::runtime::engine::uring;
+use crate::runtime::measure::warning::{Severity, Warning};
+
+/// Begins the note on a run in which the brokers or the load generator use epoll.
+const EPOLL_NOTE: &str = "engine epoll";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -43,9 +47,18 @@ pub(crate) fn resolve(
     };
     let is_denied = uring::is_denied() || (takes_epoll && external.is_none());
     let cause = if is_denied { " (io_uring is denied)" } else { "" };
-    let note = format!("engine epoll{cause}: {users}");
+    let note = format!("{EPOLL_NOTE}{cause}: {users}");
     workload.notes.push(note.clone());
     Some(note)
+}
+
+/// Gives one of a workload's notes its severity. `Workload::notes` is released as a list of texts, and
+/// all but this module's note only say which settings were chosen.
+pub(in crate::harness::runner) fn typed_note(note: &str) -> Warning {
+    match note.split_once(':').filter(|_| note.starts_with(EPOLL_NOTE)) {
+        Some((gist, _)) => Warning::new(Severity::Distortion, note).with_brief(gist),
+        None => Warning::background(note),
+    }
 }
 
 fn runs_on_epoll(external: &External) -> bool {

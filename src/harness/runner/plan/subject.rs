@@ -20,6 +20,7 @@ use crate::load::client::access::Access;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::run_topics::RunTopics;
 use crate::runtime::engine::uring;
+use crate::runtime::measure::warning::{Severity, Warning};
 
 use super::cell;
 
@@ -324,7 +325,7 @@ pub(crate) fn check_factors(workload: &Workload, external: &External) -> Result<
 }
 
 /// The warnings that a result from an external cluster carries.
-pub(crate) fn warnings(external: &External) -> Vec<String> {
+pub(crate) fn warnings(external: &External) -> Vec<Warning> {
     let bootstrap = external.bootstrap();
     let elsewhere = format!(
         "the cluster at {bootstrap} was started elsewhere: settings that a cell's `observed` \
@@ -333,7 +334,14 @@ pub(crate) fn warnings(external: &External) -> Vec<String> {
     let encrypted = external.access().tls.as_ref().map(|_| {
         format!("connections to {bootstrap} are encrypted (TLS), which is part of every latency")
     });
-    [elsewhere].into_iter().chain(encrypted).chain(left_out(external)).collect()
+    // Without these two, the mode and acks=all promise only what the cluster's defaults give them.
+    let changes_promise = external
+        .left_out()
+        .iter()
+        .any(|(key, _)| key == "flush.messages" || key == "min.insync.replicas");
+    let severity = if changes_promise { Severity::Distortion } else { Severity::Background };
+    let rejected = left_out(external).map(|text| Warning::new(severity, text));
+    [elsewhere].into_iter().chain(encrypted).map(Warning::background).chain(rejected).collect()
 }
 
 /// A warning that lists the topic settings the cluster rejected, if any.

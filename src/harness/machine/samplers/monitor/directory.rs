@@ -68,6 +68,7 @@ impl Directory {
             "filesystem": filesystem.to_json(),
             "device": text::json(device.as_ref().map(DeviceFacts::to_json)),
             "capacity_bytes": text::json(capacity_bytes),
+            "write_through_devices": sensors.as_ref().map(Sensors::write_through).unwrap_or_default(),
         });
         if speed {
             let time = |bytes| text::json(synced_write_ns(folder, bytes).ok().flatten());

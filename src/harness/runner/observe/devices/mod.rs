@@ -22,6 +22,8 @@ use crate::harness::runner::deploy::deployment::Deployment;
 use crate::harness::runner::load::Run;
 use crate::harness::runner::plan::subject::RunFolder;
 use crate::harness::runner::run::RunError;
+use crate::runtime::measure::storage_facts;
+use crate::runtime::measure::warning::Warning;
 
 pub(crate) use precondition::precondition;
 
@@ -155,7 +157,8 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
     if cluster.replication_factor > 1 && !shared.is_empty() {
         warnings.push(format!("replicas share a device: {}", shared.join(", ")));
     }
-    run.measurements.warnings.extend(warnings);
+    run.measurements.warnings.extend(devices.directory_warnings());
+    run.measurements.warnings.extend(warnings.into_iter().map(Warning::background));
     run.measurements.power_loss_doubt = devices.trial_doubt();
     if let Some(doubt) = &run.measurements.power_loss_doubt {
         run.progress.note(&format!("syncs are not shown to survive power loss: {doubt}"));
@@ -167,6 +170,23 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
 impl Devices {
     fn volumes(&self) -> impl Iterator<Item = (&Host, &Volume)> {
         self.hosts.iter().flat_map(|host| host.volumes.iter().map(move |volume| (host, volume)))
+    }
+
+    /// Returns the warnings about the directories that hold logs or journals.
+    fn directory_warnings(&self) -> Vec<Warning> {
+        let mut warnings = Vec::new();
+        for (host, volume) in self.volumes() {
+            if volume.brokers == 0 && !volume.is_journals() {
+                continue;
+            }
+            let is_one_of_several = host.name.is_some() || host.volumes.len() > 1;
+            warnings.extend(storage_facts::directory_warnings(&volume.probe.facts).map(
+                |warning| {
+                    if is_one_of_several { warning.on(&volume.path) } else { warning }
+                },
+            ));
+        }
+        warnings
     }
 
     /// For each directory that commit groups are written to, whether its file system copies on write.

@@ -1,0 +1,82 @@
+//! A warning about a measurement. The code that raises it chooses its severity, and a survey's summary
+//! selects warnings by that alone.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// What a warning means for the results. The most important severity comes first.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Severity {
+    /// An error ended the measurement, or a broker stopped working during it.
+    Failure,
+    /// A mode that syncs may be less durable than its name promises.
+    LessDurable,
+    /// The writes did not take the path that the mode's name describes.
+    OtherMode,
+    /// The results are not those of the measurement that was asked for.
+    Distortion,
+    /// A step that decides no verdict had too little time or room.
+    Omission,
+    /// The build, or how the CPUs are limited or managed, slows the brokers.
+    SlowCpus,
+    /// The warning qualifies the results, but changes no decision beyond what the summary says.
+    Caveat,
+    /// The warning only describes the setup. A severity of a later release is read as this one.
+    #[serde(other)]
+    Background,
+}
+
+/// A warning's text with its severity.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Warning {
+    pub(crate) severity: Severity,
+    pub(crate) text: String,
+    /// A shorter text for a summary, where the first line of `text` is too long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    brief: Option<String>,
+}
+
+impl Warning {
+    pub(crate) fn new(severity: Severity, text: impl Into<String>) -> Warning {
+        Warning { severity, text: text.into(), brief: None }
+    }
+
+    pub(crate) fn background(text: impl Into<String>) -> Warning {
+        Warning::new(Severity::Background, text)
+    }
+
+    pub(crate) fn with_brief(self, brief: impl Into<String>) -> Warning {
+        Warning { brief: Some(brief.into()), ..self }
+    }
+
+    /// Puts the cell or cluster that it concerns before the text.
+    pub(crate) fn about(self, subject: &str) -> Warning {
+        Warning { text: format!("{subject}: {}", self.text), ..self }
+    }
+
+    /// Adds the machine or directory that it concerns to both texts.
+    pub(crate) fn on(self, place: &str) -> Warning {
+        let located = |text: String| format!("{text} (on {place})");
+        Warning { text: located(self.text), brief: self.brief.map(located), ..self }
+    }
+
+    /// Returns the text for a summary. Further lines of `text` are the last words of a node.
+    pub(crate) fn brief(&self) -> &str {
+        let first_line = self.text.lines().next().unwrap_or_default();
+        self.brief.as_deref().unwrap_or(first_line.trim_end_matches([' ', ':']))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_severity_of_a_later_release_is_read_as_background() {
+        let read = serde_json::from_str::<Warning>(r#"{"severity": "new", "text": "words"}"#);
+        assert_eq!(read.unwrap(), Warning::background("words"));
+    }
+}
