@@ -142,13 +142,14 @@ impl Drive {
             .map_or((REPLICAS as usize).div_ceil(devices.max(1)), |device| device.replicas.len())
     }
 
-    /// Whether the probes found a control group's limit, and not the drive's own speed.
+    /// Whether the probes found a control group's limit, and not the drive's own speed. A limit that
+    /// they far exceeded does not bind.
     pub(super) fn is_throttled(&self) -> bool {
         self.limiting().is_some_and(|device| {
             let WriteLimits { bytes_per_s, writes_per_s } = device.write_limits;
             let by_requests = writes_per_s.map(|writes| writes * WRITE_BYTES as f64);
             let mut limits = bytes_per_s.into_iter().chain(by_requests);
-            limits.any(|limit| device.speed() >= SLOW_SHARE * limit)
+            limits.any(|limit| (SLOW_SHARE * limit..=PROBE_ERROR * limit).contains(&device.speed()))
         })
     }
 

@@ -117,6 +117,10 @@ impl Environment {
         let mut facts = self.facts_json();
         facts["topology"] = cpu::topology::Topology::capture().to_json();
         facts["free_page_reporting"] = balloon::reports_free_pages().into();
+        let members = self.device.as_ref().map(DeviceFacts::pool_members);
+        if let Some(members) = members.filter(|members| members.len() > 1) {
+            facts["pool_members"] = members.into();
+        }
         facts["fingerprint"] = self.fingerprint().into();
         facts
     }

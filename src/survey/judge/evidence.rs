@@ -193,12 +193,17 @@ impl Evidence {
         // share of a drive. The acknowledgements then understate what it carries.
         let stored = under_load.and_then(|limit| limit.value_bytes_per_s(cell)).unwrap_or(0.0);
         let counted = sustained.and_then(Sustained::bandwidth);
-        let speed = counted.or(record.lasting_disk_speed()).unwrap_or(f64::INFINITY);
+        let mut usage = Usage::of(record, result, cell, repeat);
+        // Probes that the load far outran met a limit which does not bind it, unless it had a burst.
+        let has_outrun_probes = usage.has_exceeded_drive_speed()
+            && counted.is_none()
+            && record.drive.slowdown().is_none();
+        let probed = record.lasting_disk_speed().filter(|_| !has_outrun_probes);
+        let speed = counted.or(probed).unwrap_or(f64::INFINITY);
         let drive_bytes_per_s = cell.compression_ratio() * speed / run.writes_per_byte();
         let delivered = delivered_bytes_per_s(run);
         let mean = repeat.achieved_per_s * f64::from(need.record_bytes);
         let limit = need.limit_ms().and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
-        let mut usage = Usage::of(record, result, cell, repeat);
         // Saturated CPUs also keep the counters flat under load.
         let may_be_the_cpus = under_load.is_some() && usage.are_cpus_saturated();
         if let (Some(limit), Some(_), false) = (sustained, counted, may_be_the_cpus) {
@@ -237,8 +242,8 @@ impl Evidence {
             }),
             is_at_request_cap,
             write_bytes_max: record.write_cap.map(|cap| cap.bytes),
-            drive_share: usage.drive_share(),
-            is_drive_throttled: record.drive.is_throttled(),
+            drive_share: usage.drive_share().filter(|_| !has_outrun_probes),
+            is_drive_throttled: record.drive.is_throttled() && !usage.has_exceeded_write_limit(),
             usage,
             sync_ms,
             round_trip_ms,

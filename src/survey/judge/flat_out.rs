@@ -6,7 +6,7 @@ use super::fetch_cycle::FetchCycle;
 use super::queues::{Lag, Queue};
 use super::usage::{Usage, process_figures};
 use super::wait::round_trip_ns;
-use super::{DRIVE_FULL, SATURATED};
+use super::{DRIVE_FULL, FAR_BEYOND, SATURATED};
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
 use crate::kafka::types::DurabilityMode::PageCache;
 use crate::survey::stored::{Record, Survey};
@@ -92,14 +92,15 @@ impl Round {
         let could_write_back = has_disk && !is_driver_busy && !is_throttled;
         let excused = if is_starved { self.draining } else { 0.0 };
         let has_lagged = could_write_back && self.writing_back >= Some(WRITE_BACK_BOUND + excused);
-        let drive_share = self.of_disk.filter(|_| has_disk);
+        // A probe that the load far outran met a limit which does not bind the load.
+        let drive_share = self.of_disk.filter(|fraction| has_disk && *fraction <= FAR_BEYOND);
         let backlog = Queue::Grew(Lag::Acknowledged(0.0));
         let evidence = Evidence {
             producers: backlog,
             drive: if has_lagged { backlog } else { Queue::Level },
             fills_drive: drive_share >= Some(DRIVE_FULL) && !is_starved,
             drive_share,
-            is_drive_throttled: record.drive.is_throttled(),
+            is_drive_throttled: record.drive.is_throttled() && !usage.has_exceeded_write_limit(),
             usage: usage.clone(),
             cycle: self.cycle,
             sync_ms: if has_disk { self.sync_ms } else { 0.0 },

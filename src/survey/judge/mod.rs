@@ -40,6 +40,9 @@ pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;
 /// Advice on a latency leaves this factor as a margin, since queues grow long before a limit is reached.
 /// The value is a convention.
 pub(super) const MARGIN: f64 = 2.0;
+/// A supposed limit that was exceeded by this factor does not bind. The value is a convention, and leaves
+/// room for the bursts that a limit allows.
+pub(super) const FAR_BEYOND: f64 = 2.0;
 /// A load within this share of what its drive sustains is too close to tell. Derived: it is half of
 /// the 10 % beyond which a verdict must be right.
 const DRIVE_TOLERANCE: f64 = 0.05;

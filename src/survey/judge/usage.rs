@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::SATURATED;
+use super::{FAR_BEYOND, SATURATED};
 use crate::analysis::results::devices::DeviceUse;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
@@ -224,6 +224,24 @@ impl Usage {
         let of_requests = requests.map(|(writes, most)| writes / most);
         let share = own_share * of_bytes.into_iter().chain(of_requests).reduce(f64::max)?;
         (share < UNTHROTTLED_SHARE).then_some(share)
+    }
+
+    /// Whether the logs reached the drive far faster than the control group's only limit allows.
+    pub(in crate::survey) fn has_exceeded_write_limit(&self) -> bool {
+        let WriteLimits { bytes_per_s: Some(limit), writes_per_s: None } = self.write_limits else {
+            return false;
+        };
+        self.log_bytes_on_drive_per_s() > Some(FAR_BEYOND * limit)
+    }
+
+    /// Whether the logs reached the drive far faster than its supposed speed.
+    pub(super) fn has_exceeded_drive_speed(&self) -> bool {
+        let both = self.log_bytes_on_drive_per_s().zip(self.drive_bytes_per_s_max);
+        both.is_some_and(|(written, speed)| written > FAR_BEYOND * speed)
+    }
+
+    fn log_bytes_on_drive_per_s(&self) -> Option<f64> {
+        Some((self.drive_bytes_per_s? - self.other_write_bytes_per_s).min(self.log_bytes_per_s?))
     }
 
     /// The most that padding and metadata can add to the drive's bytes in a second.

@@ -87,7 +87,7 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
     let others = usage.other_write_bytes_per_s + usage.other_read_bytes_per_s;
     let is_shared = others > DRIVE_SHARE_SHOWN * speed;
     let share = match record.drive.limiting().and_then(|it| it.write_limits.bytes_per_s) {
-        Some(limit) if record.drive.is_throttled() => {
+        Some(limit) if record.drive.is_throttled() && !usage.has_exceeded_write_limit() => {
             format!("of the {} MB/s allowed", megabytes(limit))
         }
         // The probes found only what the others left.

@@ -56,7 +56,10 @@ pub(super) fn brokers(survey: &Survey) -> String {
     };
     let facts = drive::environment(survey);
     let drives = match (record.devices, facts["device"]["name"].as_str()) {
-        (1, Some(name)) if name != "unknown" => format!("one drive ({name})"),
+        (1, Some(name)) if name != "unknown" => match facts["pool_members"].as_array() {
+            Some(members) => format!("a btrfs pool of {} drives", members.len()),
+            None => format!("one drive ({name})"),
+        },
         (count, _) => counted(count, "drive"),
     };
     let cpus = facts["cpu"]["allowed_count"].as_u64().map(|count| counted(count as usize, "CPU"));

@@ -2,8 +2,11 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rand_distr::StandardNormal;
 
+use super::verdict::verdict;
 use super::{assert_says, peak, screen_of};
+use crate::analysis::results::devices::DeviceUse;
 use crate::survey::drive::{Device, Drive, Sample};
+use crate::survey::questions::answer;
 use crate::survey::workloads::Part;
 
 /// With a probe of so many MB/s after every 10 GB.
@@ -72,4 +75,37 @@ fn the_slow_one_of_several_drives_is_named_with_its_own_speed() {
         &["Slow sdb (broker 2): 20 MB/s", "at worst 20 MB/s unsynced; one sync takes 1.0 ms"],
     );
     assert!(!screen_of(&with_speeds([50e6, 100e6, 50e6])).contains("Slow"));
+}
+
+#[test]
+fn a_limit_that_the_probes_far_exceeded_did_not_throttle_them() {
+    for (bytes_per_s, is_throttled) in [(3e6, false), (4e6, true), (11e6, true), (40e6, false)] {
+        let mut device =
+            Device { replicas: vec![0], bytes_per_s: vec![bytes_per_s], ..Device::default() };
+        device.write_limits.bytes_per_s = Some(4e6);
+        assert_eq!(
+            Drive { devices: vec![device], ..Drive::default() }.is_throttled(),
+            is_throttled
+        );
+    }
+}
+
+#[test]
+fn a_drive_that_wrote_far_more_than_its_probes_is_not_full_at_their_speed() {
+    // Each replica writes 10 MB/s.
+    for (probed_megabytes, is_full) in [(5.5, true), (4.5, false)] {
+        let mut survey = verdict("fsync", 300, 1);
+        survey.record.drive = probed(&[probed_megabytes; 2]);
+        let cell = &mut survey.results[0].cells[0];
+        cell.factors.record_bytes = 1024;
+        cell.devices = vec![DeviceUse {
+            nodes: vec!["broker-1".to_owned()],
+            measured_s: 1.0,
+            written_bytes: 30_720_000,
+            writes: 100,
+            ..DeviceUse::default()
+        }];
+        let limit = answer(&survey).verdict.unwrap().modes.remove(0).limited_by;
+        assert_eq!(limit.as_deref() == Some("drive bandwidth"), is_full, "{limit:?}");
+    }
 }

@@ -24,6 +24,8 @@ fn label(round: &Round) -> &'static str {
 fn the_limit_follows_the_evidence() {
     for (is_synced, shares, limit) in [
         (true, [0.95, 0.1, 0.1, 0.05, 0.01, 0.99], "disk"),
+        (true, [1.90, 0.1, 0.1, 0.05, 0.01, 0.20], "disk"),
+        (true, [2.10, 0.1, 0.1, 0.05, 0.01, 0.20], "unclear"),
         (true, [0.30, 0.3, 0.2, 0.20, 0.10, 0.90], "disk syncs"),
         (true, [0.20, 0.9, 0.1, 0.08, 0.02, 0.70], "broker CPU"),
         (true, [0.20, 0.2, 0.9, 0.08, 0.02, 0.90], "driver"),

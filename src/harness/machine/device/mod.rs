@@ -149,6 +149,14 @@ impl DeviceFacts {
             .or_else(|| self.write_cache.clone())
     }
 
+    /// Names all whole devices of the file system on this one. Only btrfs can have several.
+    pub(super) fn pool_members(&self) -> Vec<String> {
+        let sysfs = Sysfs::mounted();
+        let node = sysfs.by_name(self.partition.as_ref().unwrap_or(&self.name));
+        let devices = node.map(|node| sysfs.pool(&node).devices).unwrap_or_default();
+        devices.iter().map(|whole| file_name(whole)).collect()
+    }
+
     /// Whether the device is provided by a hypervisor or another software layer.
     pub fn is_virtual(&self) -> bool {
         self.is_virtual_in(Sysfs::mounted())
@@ -190,7 +198,7 @@ pub struct DeviceCounters {
 }
 
 impl DeviceCounters {
-    /// Reads the counters of the whole device under `directory`; `None` as for
+    /// Reads the counters of the whole device under `directory`, or of all those of a btrfs; `None` as for
     /// [`DeviceFacts::capture`].
     pub fn sample(directory: &Path) -> Option<DeviceCounters> {
         DeviceCounters::from_node(Sysfs::mounted(), &device_node(directory)?)
@@ -199,12 +207,15 @@ impl DeviceCounters {
     /// Writes are counted at the top of a stack, so that mirroring does not multiply them. Only
     /// the drives at its bottom count flushes.
     fn from_node(sysfs: Sysfs<'_>, node: &Path) -> Option<DeviceCounters> {
-        let (whole, _) = whole_device(node);
-        let drives = sysfs.drives(&whole).and_then(DeviceCounters::total);
+        let pool = sysfs.pool(node);
+        let drives = sysfs.pool_drives(&pool).and_then(DeviceCounters::total);
+        let sent = DeviceCounters::total(sysfs.pool_paths(&pool))?;
         Some(DeviceCounters {
+            writes: pool.redundancy.without_copies(sent.writes),
+            written_bytes: pool.redundancy.without_copies(sent.written_bytes),
             flushes: drives.and_then(|drives| drives.flushes),
             flush_time: drives.and_then(|drives| drives.flush_time),
-            ..DeviceCounters::total(sysfs.paths(&whole))?
+            ..sent
         })
     }
 

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{DeviceCounters, WRITE_THROUGH, device_node};
 use crate::harness::machine::{system_calls, text};
-use crate::runtime::measure::block_device::stack::{Sysfs, file_name, whole_device};
+use crate::runtime::measure::block_device::stack::{
+    Pool, Redundancy, Sysfs, file_name, whole_device,
+};
 
 const SECTOR_BYTES: u64 = 512;
 // Zero-based fields of /sys/block/NAME/stat.
@@ -18,8 +20,10 @@ const QUEUED_MS: usize = 10;
 /// A device's directories in sysfs, resolved once.
 #[derive(Debug)]
 pub(crate) struct Sensors {
-    whole: PathBuf,
-    /// Where requests to the whole device are counted.
+    /// The name of the whole device that the file system is mounted from.
+    name: String,
+    pool: Pool,
+    /// Where requests to the pool's devices are counted.
     paths: Vec<PathBuf>,
     /// The bottom of its stack.
     drives: Vec<PathBuf>,
@@ -59,22 +63,26 @@ impl Sensors {
     }
 
     fn of(sysfs: Sysfs<'_>, node: &Path) -> Option<Sensors> {
-        let (whole, _) = whole_device(node);
-        let drives = Vec::from_iter(sysfs.drives(&whole)?);
-        Some(Sensors { paths: sysfs.paths(&whole), drives, whole })
+        let pool = sysfs.pool(node);
+        Some(Sensors {
+            name: file_name(&whole_device(node).0),
+            paths: sysfs.pool_paths(&pool),
+            drives: sysfs.pool_drives(&pool)?.into_iter().collect(),
+            pool,
+        })
     }
 
     pub(crate) fn name(&self) -> String {
-        file_name(&self.whole)
+        self.name.clone()
     }
 
     pub(crate) fn drives(&self) -> &[PathBuf] {
         &self.drives
     }
 
-    /// The directories of the whole device and of all below it.
+    /// The directories of the pool's devices and of all below them.
     pub(in crate::harness::machine) fn layers(&self) -> Vec<PathBuf> {
-        Sysfs::mounted().layers(&self.whole)
+        self.pool.devices.iter().flat_map(|whole| Sysfs::mounted().layers(whole)).collect()
     }
 
     /// Names the devices of the stack to which the kernel sends no flushes.
@@ -89,9 +97,12 @@ impl Sensors {
         names
     }
 
-    /// The lowest devices that count each of its bytes once. They count its neighbours' too.
-    pub(in crate::harness::machine) fn lowest_volumes(&self) -> Vec<PathBuf> {
-        Sysfs::mounted().lowest_volumes(&self.whole)
+    /// The lowest devices that count each of its bytes once, apart from the pool's redundancy. They
+    /// count its neighbours' too.
+    pub(in crate::harness::machine) fn lowest_volumes(&self) -> Vec<(PathBuf, Redundancy)> {
+        let volumes =
+            self.pool.devices.iter().flat_map(|whole| Sysfs::mounted().lowest_volumes(whole));
+        volumes.map(|volume| (volume, self.pool.redundancy)).collect()
     }
 
     pub(in crate::harness::machine) fn drive_names(&self) -> Vec<String> {
@@ -102,7 +113,8 @@ impl Sensors {
     pub(crate) fn capacity_bytes(&self) -> Option<u64> {
         let size = |node: &PathBuf| Some(text::read_number(node.join("size"))? * SECTOR_BYTES);
         let is_stacked = self.drives.iter().any(|drive| !self.paths.contains(drive));
-        if is_stacked { self.drives.iter().map(size).sum() } else { size(&self.whole) }
+        let devices = if is_stacked { &self.drives } else { &self.pool.devices };
+        devices.iter().map(size).sum()
     }
 
     /// `None` if the kernel keeps no statistics. Reading the health sends each drive an admin command.
@@ -114,8 +126,8 @@ impl Sensors {
         let (paths, drives) = (stats(&self.paths)?, stats(&self.drives)?);
         let sent = DeviceCounters::total(self.paths.iter().cloned())?;
         Some(Reading {
-            writes: sent.writes,
-            written_bytes: sent.written_bytes,
+            writes: self.pool.redundancy.without_copies(sent.writes),
+            written_bytes: self.pool.redundancy.without_copies(sent.written_bytes),
             read_bytes: paths.iter().map(|stat| stat[SECTORS_READ] * SECTOR_BYTES).sum(),
             flushes: DeviceCounters::total(self.drives.iter().cloned())?.flushes,
             busy_ms: drives.iter().map(|stat| stat[BUSY_MS]).collect(),
@@ -195,6 +207,31 @@ mod tests {
     }
 
     #[test]
+    fn a_btrfs_pool_counts_all_its_members_but_not_their_mirrors_or_parity() {
+        for (profile, members_counted) in [("raid0", 4), ("single", 4), ("raid1", 2), ("raid5", 3)]
+        {
+            let mut listing = format!("fs/btrfs/id/allocation/data/{profile}/used_bytes = 0\n");
+            for name in ["sda", "sdb", "sdc", "sdd", "sde"] {
+                let stat = "0 0 0 0 100 0 800 0 0 9 9 0 0 0 0 7 0";
+                listing += &format!("class/block/{name}/stat = {stat}\n");
+                if name != "sde" {
+                    listing += &format!("fs/btrfs/id/devices/{name} = member\n");
+                }
+            }
+            let tree = sysfs_tree(&listing);
+            let sysfs = Sysfs(tree.path());
+            for (name, counted, drives) in [("sdb", members_counted, 4), ("sde", 1, 1)] {
+                let node = sysfs.by_name(name).unwrap();
+                let reading = Sensors::of(sysfs, &node).unwrap().read(false).unwrap();
+                let expected = (100 * counted, 800 * 512 * counted, Some(7 * drives));
+                assert_eq!((reading.writes, reading.written_bytes, reading.flushes), expected);
+                let total = DeviceCounters::from_node(sysfs, &node).unwrap();
+                assert_eq!((total.writes, total.written_bytes, total.flushes), expected);
+            }
+        }
+    }
+
+    #[test]
     fn what_is_unreadable_is_unknown_not_zero() {
         let off = "class/block/nvme8n1/queue/iostats = 0";
         assert_eq!(read("nvme8n1", off), (None, Health::default()));
@@ -228,7 +265,9 @@ mod tests {
         };
         for (iostats, flushes) in [("1", Some(7)), ("0", None)] {
             let (whole, drive) = (device("dm-0", "0"), device("nvme0n1", iostats));
-            let sensors = Sensors { paths: vec![whole.clone()], drives: vec![drive], whole };
+            let pool = Pool { devices: vec![whole.clone()], redundancy: Redundancy::NONE };
+            let sensors =
+                Sensors { name: String::new(), pool, paths: vec![whole], drives: vec![drive] };
             assert_eq!(sensors.read(false).and_then(|reading| reading.flushes), flushes);
         }
     }

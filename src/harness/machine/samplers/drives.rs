@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::files::{Files, numbers, value};
 use crate::harness::machine::device::telemetry::{Sensors, all_drives};
 use crate::harness::machine::text;
+use crate::runtime::measure::block_device::stack::Redundancy;
 use crate::runtime::measure::stalls::sample::Drives;
 
 const SECTOR_BYTES: u64 = 512;
@@ -15,7 +16,7 @@ pub(super) struct DriveSet {
     /// The directories in /sys of the drives that keep statistics.
     drives: Vec<PathBuf>,
     /// As [`Sensors::lowest_volumes`].
-    volumes: Vec<PathBuf>,
+    volumes: Vec<(PathBuf, Redundancy)>,
     /// `MAJOR:MINOR` of the devices on which a control group may limit the writes.
     pub(super) numbers: Vec<String>,
 }
@@ -32,10 +33,10 @@ impl DriveSet {
             set.drives.extend(sensors.drives().iter().filter(counts).cloned());
             set.volumes.extend(sensors.lowest_volumes());
         }
-        for nodes in [&mut set.drives, &mut set.volumes] {
-            nodes.sort_unstable();
-            nodes.dedup();
-        }
+        set.drives.sort_unstable();
+        set.drives.dedup();
+        set.volumes.sort_unstable();
+        set.volumes.dedup_by(|volume, previous| volume.0 == previous.0);
         set
     }
 
@@ -43,7 +44,8 @@ impl DriveSet {
     pub(super) fn rest(&self) -> DriveSet {
         let mut drives = all_drives();
         drives.retain(|drive| !self.drives.contains(drive));
-        DriveSet { volumes: drives.clone(), drives, numbers: Vec::new() }
+        let volumes = drives.iter().map(|drive| (drive.clone(), Redundancy::NONE)).collect();
+        DriveSet { volumes, drives, numbers: Vec::new() }
     }
 
     pub(super) fn overlaps(&self, other: &DriveSet) -> bool {
@@ -57,12 +59,12 @@ impl DriveSet {
 
     /// What the volumes were asked for, without a RAID's mirrors and parity.
     pub(super) fn read_volumes(&self, files: &mut Files) -> Option<Drives> {
-        total(&self.volumes, files)
+        total(self.volumes.iter().map(|(volume, redundancy)| (volume, *redundancy)), files)
     }
 
     /// Leaves `charged_bytes` to the caller. `None` without a drive.
     pub(super) fn read(&self, files: &mut Files) -> Option<Drives> {
-        let drives = total(&self.drives, files)?;
+        let drives = total(self.drives.iter().map(|drive| (drive, Redundancy::NONE)), files)?;
         let volumes = self.read_volumes(files)?;
         Some(Drives {
             busy_ns: drives.busy_ns / self.drives.len() as u64,
@@ -72,10 +74,13 @@ impl DriveSet {
     }
 }
 
-fn total(nodes: &[PathBuf], files: &mut Files) -> Option<Drives> {
+fn total<'a>(
+    nodes: impl Iterator<Item = (&'a PathBuf, Redundancy)>,
+    files: &mut Files,
+) -> Option<Drives> {
     let mut sum = None;
-    for node in nodes {
-        add_stat(sum.get_or_insert_default(), files.read(&node.join("stat"))?);
+    for (node, redundancy) in nodes {
+        add_stat(sum.get_or_insert_default(), files.read(&node.join("stat"))?, redundancy);
     }
     sum
 }
@@ -91,12 +96,12 @@ pub(super) fn dirty_bytes(memory: &str) -> Option<u64> {
 }
 
 /// The fields are those of the kernel's `block/stat.rst`.
-fn add_stat(sum: &mut Drives, stat: &str) {
+fn add_stat(sum: &mut Drives, stat: &str, redundancy: Redundancy) {
     let fields: [u64; 17] = numbers(stat);
     sum.reads += fields[0];
     sum.read_bytes += fields[2] * SECTOR_BYTES;
-    sum.writes += fields[4];
-    sum.written_bytes += fields[6] * SECTOR_BYTES;
+    sum.writes += redundancy.without_copies(fields[4]);
+    sum.written_bytes += redundancy.without_copies(fields[6] * SECTOR_BYTES);
     sum.in_flight += fields[8];
     sum.discarded_bytes += fields[13] * SECTOR_BYTES;
     for (ns, field) in [
@@ -116,8 +121,8 @@ mod tests {
     #[test]
     fn drives_add_up_also_without_discard_and_flush_fields() {
         let mut sum = Drives::default();
-        add_stat(&mut sum, "0 0 0 0 0 0 2 0 3 0 0 0 0 4 5 0 6");
-        add_stat(&mut sum, "0 0 0 0 0 0 2 0 1 0 0");
+        add_stat(&mut sum, "0 0 0 0 0 0 2 0 3 0 0 0 0 4 5 0 6", Redundancy::NONE);
+        add_stat(&mut sum, "0 0 0 0 0 0 2 0 1 0 0", Redundancy::NONE);
         let expected = Drives {
             in_flight: 4,
             written_bytes: 2048,

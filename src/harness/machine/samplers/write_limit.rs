@@ -29,10 +29,7 @@ impl WriteLimits {
 
     fn among(groups: &dyn Fn(&str) -> Vec<PathBuf>, devices: &[String]) -> WriteLimits {
         let of = |key: &str, file_of_version_1: &str| {
-            let files = [("", "io.max"), ("blkio", file_of_version_1)];
-            let paths = files.into_iter().flat_map(|(controller, name)| {
-                groups(controller).into_iter().map(move |group| group.join(name))
-            });
+            let paths = limit_files(groups, file_of_version_1).into_iter();
             let limit = paths.filter_map(|path| lowest(&text::read(path)?, devices, key)).min()?;
             Some(limit as f64)
         };
@@ -41,6 +38,18 @@ impl WriteLimits {
             writes_per_s: of(REQUESTS, "blkio.throttle.write_iops_device"),
         }
     }
+}
+
+/// Returns the files with the I/O limits that bind a process. `groups` lists a controller's groups from
+/// the process's own upwards. In version 1, unlike version 2, a group's limit does not bind its children.
+pub(super) fn limit_files(
+    groups: &dyn Fn(&str) -> Vec<PathBuf>,
+    file_of_version_1: &str,
+) -> Vec<PathBuf> {
+    let of_version_2 = groups("").into_iter().map(|group| group.join("io.max"));
+    // A container sees its own group as the root, below which the path of that group does not exist.
+    let own = groups("blkio").into_iter().find(|group| group.exists());
+    of_version_2.chain(own.map(|group| group.join(file_of_version_1))).collect()
 }
 
 /// Reads the limit named `key` from `io.max`, or the only one in a file of version 1.
@@ -70,5 +79,24 @@ mod tests {
         }
         let found = WriteLimits::among(&|_| vec![group.path().to_owned()], &["7:1".to_owned()]);
         assert_eq!(found, WriteLimits { bytes_per_s: Some(900.0), writes_per_s: Some(40.0) });
+    }
+
+    #[test]
+    fn a_parents_limit_binds_only_in_version_2() {
+        for (file, rule, own_exists, expected) in [
+            ("io.max", "7:1 wbps=900", true, Some(900.0)),
+            ("blkio.throttle.write_bps_device", "7:1 900", true, None),
+            // In a container, the "parent" is the process's own group.
+            ("blkio.throttle.write_bps_device", "7:1 900", false, Some(900.0)),
+        ] {
+            let parent = tempfile::tempdir().unwrap();
+            let own = parent.path().join("own");
+            if own_exists {
+                std::fs::create_dir(&own).unwrap();
+            }
+            std::fs::write(parent.path().join(file), rule).unwrap();
+            let groups = |_: &str| vec![own.clone(), parent.path().to_owned()];
+            assert_eq!(WriteLimits::among(&groups, &["7:1".to_owned()]).bytes_per_s, expected);
+        }
     }
 }

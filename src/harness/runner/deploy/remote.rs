@@ -21,7 +21,7 @@ use crate::harness::runner::run::RunError;
 use crate::runtime::measure::{storage_facts, warning};
 
 /// The driver's disk is not used in a remote run, so these facts about it are omitted.
-const DISK_FACTS: [&str; 4] = ["filesystem", "device", "direct_io", "fingerprint"];
+const DISK_FACTS: [&str; 5] = ["filesystem", "device", "pool_members", "direct_io", "fingerprint"];
 const DRIVERS_MACHINE: &str = "the driver's machine";
 
 /// Hosts that several sessions share, with a replica for each broker.

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::stack::{Sysfs, read, whole_device};
+use super::stack::{Sysfs, read};
 use crate::runtime::measure::mounts::{MOUNTS, mount_of};
 
 /// The zero-based fields of a device's `stat` file that grow when a request completes: reads,
@@ -32,11 +32,7 @@ impl CompletionCounters {
     fn find(sysfs: Sysfs<'_>, mounts: &str, directory: &Path) -> Option<CompletionCounters> {
         let node = device_of(sysfs, mounts, directory)
             .or_else(|| device_of(sysfs, mounts, &upper_directory(mounts, directory)?))?;
-        let mut devices = BTreeSet::new();
-        for member in sysfs.btrfs_devices(&node).unwrap_or_else(|| vec![node]) {
-            devices.extend(sysfs.drives(&whole_device(&member).0)?);
-        }
-        Some(CompletionCounters { devices })
+        Some(CompletionCounters { devices: sysfs.pool_drives(&sysfs.pool(&node))? })
     }
 
     /// Returns a number that changes whenever a request completes, or `None` if a device keeps no

@@ -8,6 +8,42 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Copy)]
 pub(crate) struct Sysfs<'a>(pub(crate) &'a Path);
 
+/// The whole devices on which one file system lies. Only btrfs can have several.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Pool {
+    pub(crate) devices: Vec<PathBuf>,
+    pub(crate) redundancy: Redundancy,
+}
+
+/// Of every `stored` bytes that the devices of a pool write, `data` are not mirrors or parity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Redundancy {
+    data: u64,
+    stored: u64,
+}
+
+impl Redundancy {
+    pub(crate) const NONE: Redundancy = Redundancy { data: 1, stored: 1 };
+
+    /// Returns that of a btrfs `profile` on this many `devices`, if it spreads copies over them.
+    fn of_btrfs(profile: &str, devices: u64) -> Option<Redundancy> {
+        let (data, stored) = match profile {
+            "raid1" | "raid10" => (1, 2),
+            "raid1c3" => (1, 3),
+            "raid1c4" => (1, 4),
+            "raid5" if devices > 1 => (devices - 1, devices),
+            "raid6" if devices > 2 => (devices - 2, devices),
+            _ => return None,
+        };
+        Some(Redundancy { data, stored })
+    }
+
+    /// Converts the devices' writes or written bytes to what an md array above them would count.
+    pub(crate) fn without_copies(self, count: u64) -> u64 {
+        count.saturating_mul(self.data) / self.stored
+    }
+}
+
 impl Sysfs<'_> {
     pub(crate) fn mounted() -> Sysfs<'static> {
         Sysfs(Path::new("/sys"))
@@ -61,13 +97,41 @@ impl Sysfs<'_> {
         Some(drives)
     }
 
-    /// Returns all devices of the btrfs file system that uses `node`, if there is one.
-    pub(super) fn btrfs_devices(self, node: &Path) -> Option<Vec<PathBuf>> {
-        let (root, name) = (self.0.join("fs/btrfs"), file_name(node));
-        let mut lists =
-            entries(&root).into_iter().map(|id| entries(&root.join(id).join("devices")));
-        let names = lists.find(|names| names.contains(&name))?;
-        names.iter().map(|name| self.by_name(name)).collect()
+    /// Returns the devices of the file system that is mounted from `node`.
+    pub(crate) fn pool(self, node: &Path) -> Pool {
+        let single = || Pool { devices: vec![whole_device(node).0], redundancy: Redundancy::NONE };
+        self.btrfs_pool(node).unwrap_or_else(single)
+    }
+
+    fn btrfs_pool(self, node: &Path) -> Option<Pool> {
+        let root = self.0.join("fs/btrfs");
+        let mut file_systems = entries(&root).into_iter().map(|id| root.join(id));
+        let own =
+            file_systems.find(|own| entries(&own.join("devices")).contains(&file_name(node)))?;
+        let names = entries(&own.join("devices"));
+        let whole = |name: &String| Some(whole_device(&self.by_name(name)?).0);
+        let devices: BTreeSet<PathBuf> = names.iter().map(whole).collect::<Option<_>>()?;
+        let profiles = entries(&own.join("allocation/data"));
+        let redundancy =
+            profiles.iter().find_map(|profile| Redundancy::of_btrfs(profile, names.len() as u64));
+        Some(Pool {
+            devices: devices.into_iter().collect(),
+            redundancy: redundancy.unwrap_or(Redundancy::NONE),
+        })
+    }
+
+    /// Returns the devices that count the requests of `pool`, as [`Sysfs::paths`] does.
+    pub(crate) fn pool_paths(self, pool: &Pool) -> Vec<PathBuf> {
+        pool.devices.iter().flat_map(|whole| self.paths(whole)).collect()
+    }
+
+    /// Returns the drives below `pool`, as [`Sysfs::drives`] does.
+    pub(crate) fn pool_drives(self, pool: &Pool) -> Option<BTreeSet<PathBuf>> {
+        let mut drives = BTreeSet::new();
+        for whole in &pool.devices {
+            drives.extend(self.drives(whole)?);
+        }
+        Some(drives)
     }
 
     pub(crate) fn all_drives(self) -> Vec<PathBuf> {

@@ -63,9 +63,15 @@ const OUT_OF_REQUESTS: Fact = fact("small writes queued in the drive at a flat r
 });
 const AT_IO_LIMIT: Fact =
     fact("the cgroup's I/O limit was 90 % used, or caused the stalls", |run| {
-        run.seen.usage.write_limit_share() >= Some(DRIVE_FULL)
-            || run.pause() == Some(Cause::DiskLimit)
+        let has_caused_stalls =
+            run.pause() == Some(Cause::DiskLimit) && !BEYOND_IO_LIMIT.holds(run);
+        run.seen.usage.write_limit_share() >= Some(DRIVE_FULL) || has_caused_stalls
     });
+/// In version 1, write-back escapes the limit, while the flush at a segment's roll can still stall on it.
+const BEYOND_IO_LIMIT: Fact = fact("the load wrote twice what that limit allows", |run| {
+    let may_stall_on_it = run.seen.sync_ms == 0.0 && run.pause() == Some(Cause::DiskLimit);
+    run.seen.usage.has_exceeded_write_limit() && !may_stall_on_it
+});
 pub(super) const FULLER: Fact = fact("the drive was full", |run| {
     let is_full = [BYTES_FULL, OUT_OF_REQUESTS, AT_IO_LIMIT].iter().any(|fact| fact.holds(run));
     is_full && run.waited_at(Place::Drive) && !cpus::FULLER.holds(run)
@@ -120,7 +126,7 @@ const BANDWIDTH: Limit = Limit {
     shown_by: BYTES_FULL,
     ruled_out_by: &[cpus::FULLER],
     sentence: |run| bandwidth(run) + &late_alone(run),
-    remedy: |run| more_bandwidth(run.record).into(),
+    remedy: |run| more_bandwidth_for(run).into(),
     symptom: |_| "the drive's bandwidth".into(),
     recurs: Recurs::If(|run| run.seen.sustained.is_some() || AT_IO_LIMIT.holds(run)),
     #[cfg(test)]
@@ -175,7 +181,7 @@ const IOPS_AS_BANDWIDTH: Limit = Limit {
 const IO_LIMIT: Limit = Limit {
     name: "disk_limit",
     shown_by: AT_IO_LIMIT,
-    ruled_out_by: &[],
+    ruled_out_by: &[BEYOND_IO_LIMIT],
     sentence: |run| {
         let limits = run.seen.usage.write_limits;
         let bytes = limits.bytes_per_s.map(|most| format!("{} MB/s", number(most / 1e6)));
@@ -249,7 +255,7 @@ const LOADED_SYNCS: Limit = Limit {
     ],
     remedy: |run| match run.is_behind() {
         true => "use more --partitions, or a faster drive".into(),
-        false => more_bandwidth(run.record).into(),
+        false => more_bandwidth_for(run).into(),
     },
     #[cfg(test)]
     example: || late(|it| it.wait = Some(Wait::Disk)),
@@ -348,10 +354,17 @@ fn has_reader(run: &Shortfall<'_>) -> bool {
     read > READ_SHARE * left || (takes_requests && is_always_queued)
 }
 
+/// Returns the remedy by the probes alone, for a load that was not run.
 pub(in crate::survey) fn more_bandwidth(record: &Record) -> &'static str {
-    if record.drive.is_throttled() {
-        Cause::DiskLimit.advice()
-    } else if record.copies() > 1 {
+    if record.drive.is_throttled() { Cause::DiskLimit.advice() } else { faster_drive(record) }
+}
+
+fn more_bandwidth_for(run: &Shortfall<'_>) -> &'static str {
+    if BEYOND_IO_LIMIT.holds(run) { faster_drive(run.record) } else { more_bandwidth(run.record) }
+}
+
+fn faster_drive(record: &Record) -> &'static str {
+    if record.copies() > 1 {
         "use a faster drive, or a drive for each broker"
     } else {
         "use a faster drive"

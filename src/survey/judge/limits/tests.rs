@@ -167,6 +167,18 @@ fn slow_syncs_of_an_idle_drive_are_those_of_a_limit_on_requests() {
 }
 
 #[test]
+fn an_io_limit_that_the_load_far_exceeded_is_not_its_limit() {
+    for (written, sync_ms, is_named) in [(7.9e6, 1.0, true), (8.1e6, 1.0, false), (48e6, 0.0, true)]
+    {
+        let mut evidence = Evidence { sync_ms, ..stalled(Cause::DiskLimit) };
+        evidence.usage.write_limits.bytes_per_s = Some(4e6);
+        evidence.usage.drive_bytes_per_s = Some(written);
+        evidence.usage.log_bytes_per_s = Some(written);
+        assert_eq!(named(&evidence).1 == ["disk_limit"], is_named, "{written}");
+    }
+}
+
+#[test]
 fn no_number_of_producers_makes_up_for_the_distance() {
     let mut evidence = on_cluster(|it| it.wait = Some(Wait::Distance));
     evidence.few_producers = Some(FewProducers { are_the_users: false, ..FEW_PRODUCERS });

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::harness::machine::limits::cgroup_directories;
 use crate::harness::machine::samplers::contamination::parse_throttled;
 use crate::harness::machine::samplers::files::{Files, value};
-use crate::harness::machine::samplers::write_limit::{BYTES, REQUESTS, lowest};
+use crate::harness::machine::samplers::write_limit::{BYTES, REQUESTS, limit_files, lowest};
 
 #[derive(Default)]
 pub(super) struct Groups {
@@ -32,12 +32,16 @@ impl Groups {
             });
             Vec::from_iter(paths.filter(|path| path.exists()))
         };
+        let limits = |file_of_version_1| {
+            let paths = limit_files(directories, file_of_version_1).into_iter();
+            paths.filter(|path| path.exists()).collect::<Vec<_>>()
+        };
         let quotas = existing(&[("", "cpu.max"), ("cpu", "cpu.cfs_quota_us")]);
         Groups {
             membership: String::new(),
             cpu_stats: quotas.iter().map(|quota| quota.with_file_name("cpu.stat")).collect(),
-            byte_limits: existing(&[("", "io.max"), ("blkio", "blkio.throttle.write_bps_device")]),
-            request_limits: existing(&[("blkio", "blkio.throttle.write_iops_device")]),
+            byte_limits: limits("blkio.throttle.write_bps_device"),
+            request_limits: limits("blkio.throttle.write_iops_device"),
             memory_events: existing(&[
                 // An ancestor's `memory.events` also counts the limits of all its other children.
                 ("", "memory.events.local"),
