@@ -2,7 +2,6 @@
 
 import importlib
 import json
-import re
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -31,26 +30,28 @@ BYTES_PER_S = 100e6
 ROUNDS = 5
 SYNC_SHARE_MIN = 0.8
 RECORD_BYTES = 1024
+# The index of the column "half, p50" in the table latency_ms.
+HALF_P50 = 2
 
 
 def load_mb_per_s(survey: Survey) -> float:
     return float(survey.stored["plan"]["half_per_s"] or 0) * RECORD_BYTES / 1e6
 
 
-def added_ms(survey: Survey, opening: str) -> float | None:
-    """The figure for half load in the sentence of the screen that has this opening."""
-    sentence = " ".join(survey.screen.split()).partition(opening)[2].partition(". ")[0]
-    for ms, rate in re.findall(r"(?:([\d.]+) ms|nothing) at ([\d.]+) MB/s", sentence):
-        # The screen rounds the rate, and light load is at most a fifth of it.
-        if float(rate) > load_mb_per_s(survey) / 2:
-            return float(ms or 0)
-    return None
+def added_ms(survey: Survey, writer: str) -> float | None:
+    """What fsync adds to the p50 of `writer` at half load, even if that is within the noise."""
+    rows = survey.table("latency_ms")
+    synced, cached = (rows.get(f"{mode}, {writer}") for mode in ("fsync", "page cache"))
+    if not (synced and cached and synced[HALF_P50] and cached[HALF_P50]):
+        return None
+    difference = synced[HALF_P50]["median"] - cached[HALF_P50]["median"]
+    return float(f"{difference:.3g}")
 
 
 def cost_ms(survey: Survey) -> float:
-    found = added_ms(survey, "fsync adds ")
+    found = added_ms(survey, "acks=all")
     if found is None:
-        raise NotMeasuredError("the headline has no figure for half load; raise --budget")
+        raise NotMeasuredError("the survey has no p50 for half load; raise --budget")
     return found
 
 
@@ -60,7 +61,7 @@ def null(harness: Harness, file_system: str) -> Iterator[Row]:
         surveys = [harness.survey([mount], flags) for _ in range(NULL_SURVEYS)]
     costs, load = sorted(map(cost_ms, surveys)), median(map(load_mb_per_s, surveys))
     # Without a figure for plain writes, the stricter limit applies.
-    plain = median(added_ms(it, "without brokers, it adds ") or 0 for it in surveys)
+    plain = median(added_ms(it, "bare writer") or 0 for it in surveys)
     limit = max(NULL_MS_MAX, NULL_OVER_PLAIN_MAX * plain)
     yield Row(
         f"{file_system} in memory, {load:.0f} MB/s",

@@ -1,8 +1,8 @@
 //! Computes what a survey found from its stored results, once and as typed values.
 
 pub(super) mod brokers;
-mod cpu_wait;
 pub(super) mod drift;
+pub(super) mod fsync_cost;
 pub(super) mod latency;
 pub(super) mod outages;
 pub(super) mod scale;

@@ -97,7 +97,7 @@ pub(super) fn ratios(findings: &Findings, load: Load) -> Option<String> {
     (!clauses.is_empty()).then(|| clauses.join(" and "))
 }
 
-/// Says how much of the latency is the drive's.
+/// Sets the brokers' latency beside the bare writer's, and says how much of it is spent in syncs.
 fn share(findings: &Findings) -> Option<String> {
     let brokers = findings.latency(Load::Light, Fsync, Acks::All)?;
     Some(format!(

@@ -34,8 +34,7 @@ const METHOD: &str = "MB/s counts each record's value once; the disks write it t
 pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     let question = "How many MB/s does each mode carry, and what limits it?";
     let mut answers = Vec::from_iter(disk_speed(record, findings.drift));
-    answers
-        .extend(drive::speeds(record).map(|speeds| format!("Without brokers, the disk {speeds}.")));
+    answers.extend(drive::speeds(record).map(|speeds| format!("The disk alone {speeds}.")));
     // A verdict has it at the top, with what the counters showed.
     if record.need.is_none() {
         answers.extend(drive::slowdown(record));

@@ -4,8 +4,9 @@ use super::lines::{self, Line, stacked};
 use super::{busy, modes};
 use crate::analysis::report::document::Block;
 use crate::kafka::types::Acks;
-use crate::kafka::types::DurabilityMode::{DirectDsync, Fsync, PageCache};
+use crate::kafka::types::DurabilityMode::{DirectDsync, Fsync};
 use crate::survey::findings::Findings;
+use crate::survey::findings::fsync_cost::{Certainty, FsyncCost};
 use crate::survey::findings::latency::{Load, Writer};
 use crate::survey::questions::isr::min_isr_lines;
 use crate::survey::questions::{drive, loaded_linger, rate_text};
@@ -17,6 +18,9 @@ const NEXT: [&str; 2] = [
     "test your own load: repeat with --need RATE --p99 TIME",
     "compare another drive at these loads: add --rates-from THIS_SURVEY",
 ];
+const LONGER: &str = "decide fsync's cost: repeat on a quiet host with a larger --budget";
+const PLAIN_WRITES_COST_MORE: &str =
+    " That can exceed the brokers' figure, of which it is no part.";
 
 pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<Line>) {
     let table = modes::table(survey, findings);
@@ -40,22 +44,23 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
         ("Min ISR", outage(survey, findings)),
         ("Long run", long_run(findings)),
         ("Untested", lines::untested_flushes(survey)),
-        ("Next", stacked(NEXT.map(str::to_owned))),
+        ("Next", next_steps(findings)),
     ]);
     (vec![Block::group(cost(survey, findings)), table.into()], lines)
 }
 
-/// What fsync adds to the p50 of `writer`.
-fn added_by_fsync(findings: &Findings, load: Load, writer: Writer) -> Option<String> {
-    let p50 = |mode| findings.latency(load, mode, writer)?.p50;
-    let synced = p50(Fsync)?;
-    let cached = p50(PageCache)?;
-    let ms = synced.value() - cached.value();
-    match (ms > 0.0, synced.too_noisy || cached.too_noisy) {
-        (true, false) => Some(format!("{} ms", number(ms))),
-        (true, true) => Some(format!("roughly {} ms", number(ms))),
-        (false, false) => Some("nothing".to_owned()),
-        (false, true) => None,
+/// Words what fsync adds at `rate`, or why that is not known.
+fn added_by_fsync(cost: FsyncCost, rate: &str) -> String {
+    let [added, synced, cached] =
+        [cost.synced_ms - cost.cached_ms, cost.synced_ms, cost.cached_ms].map(number);
+    let both = format!("{synced} ms with it and {cached} without");
+    match cost.certainty {
+        Certainty::Measured => format!("{added} ms at {rate}"),
+        Certainty::Rough => format!("roughly {added} ms at {rate}"),
+        Certainty::Undecided => format!("an undecided amount at {rate} ({both}: within the noise)"),
+        Certainty::Impossible => {
+            format!("an unknown amount at {rate} ({both}: an impossible result)")
+        }
     }
 }
 
@@ -64,20 +69,30 @@ fn cost(survey: &Survey, findings: &Findings) -> Vec<Block> {
         let each = Load::MAIN.into_iter().filter_map(|load| {
             let is_queued = writer != Writer::Bare && findings.is_fsync_waiting_for_cpus(load);
             let caveat = if is_queued { " (mostly waiting for a CPU)" } else { "" };
-            Some(format!(
-                "{} at {}{caveat}",
-                added_by_fsync(findings, load, writer)?,
-                rate_text(survey, load.slices())
-            ))
+            let cost = findings.fsync_cost(load, writer)?;
+            Some(added_by_fsync(cost, &rate_text(survey, load.slices())) + caveat)
         });
         each.reduce(|first, second| format!("{first} and {second}"))
     };
     let Some(times) = at_each_load(Acks::All.into()) else { return Vec::new() };
     let mut blocks = vec![Block::Headline(format!("fsync adds {times} to the p50 of acks=all."))];
+    let costs_plain_writes_more = Load::MAIN.into_iter().any(|load| {
+        let added = |writer| findings.fsync_cost(load, writer)?.added_ms();
+        added(Writer::Bare).zip(added(Acks::All.into())).is_some_and(|(plain, own)| plain > own)
+    });
+    let remark = if costs_plain_writes_more { PLAIN_WRITES_COST_MORE } else { "" };
     blocks.extend(at_each_load(Writer::Bare).map(|times| {
-        Block::Paragraph(format!("To plain file writes, without brokers, it adds {times}."))
+        Block::Paragraph(format!("To plain file writes, without brokers, it adds {times}.{remark}"))
     }));
     blocks
+}
+
+/// Returns the next steps. A longer survey comes first if this one left the headline open.
+fn next_steps(findings: &Findings) -> Option<String> {
+    let mut costs =
+        Load::MAIN.into_iter().filter_map(|load| findings.fsync_cost(load, Acks::All.into()));
+    let longer = costs.any(|cost| cost.added_ms().is_none()).then_some(LONGER);
+    stacked(longer.into_iter().chain(NEXT).take(NEXT.len()).map(str::to_owned))
 }
 
 fn limit(findings: &Findings) -> Option<String> {

@@ -717,3 +717,27 @@ fn the_screen_gives_the_whole_outage_of_one_follower() {
     );
     assert!(!screen::details(&survey, &summary).contains("From the fetch with which"));
 }
+
+#[test]
+fn the_headline_calls_an_impossible_or_undecided_cost_of_fsync_that() {
+    for (cached_us, words, asks_for_more_time) in [
+        (
+            50_000,
+            "adds an unknown amount at 2.0 MB/s (0.39 ms with it and 50 without: an impossible",
+            true,
+        ),
+        (380, "adds an undecided amount at 2.0 MB/s (0.39 ms with it and 0.38 without", true),
+        (90, "adds roughly 0.30 ms at 2.0 MB/s", false),
+    ] {
+        let mut survey = sliced_into(1, |_, _| {});
+        for cell in &mut survey.results[0].cells {
+            let is_cached = cell.factors.durability == "page-cache";
+            cell.factors.durability = cell.factors.durability.replace("direct-dsync", "fsync");
+            let p50_us = if is_cached { cached_us } else { 390 };
+            cell.repeats[0].acknowledged.percentiles_ns.insert("p50".to_owned(), 1_000 * p50_us);
+        }
+        let summary = unwrapped(&screen_of(&survey));
+        assert!(summary.contains(words), "{summary}");
+        assert_eq!(summary.contains("decide fsync's cost"), asks_for_more_time, "{summary}");
+    }
+}

@@ -1,0 +1,141 @@
+//! What fsync adds to a p50, whether the measurements decide that, and whether it is mostly a wait for a
+//! CPU and so says little of the drive.
+
+use std::f64::consts::FRAC_1_SQRT_2;
+
+use super::Findings;
+use super::latency::{Load, Writer};
+use crate::kafka::types::Acks;
+use crate::kafka::types::DurabilityMode::{Fsync, PageCache};
+use crate::survey::estimate::Estimate;
+
+/// Derived: a record waits for half of a sync that is under way on average, and then for its own.
+const SYNCS_PER_RECORD: f64 = 1.5;
+/// With too few slices for a range, two p50s differ only by more than this factor. It is a convention.
+const FACTOR_WITHOUT_RANGE: f64 = 2.0;
+
+/// The p50 of one writer at one load, with fsync and in the page cache.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::survey) struct FsyncCost {
+    pub(in crate::survey) synced_ms: f64,
+    pub(in crate::survey) cached_ms: f64,
+    pub(in crate::survey) certainty: Certainty,
+}
+
+/// What the slices show of the difference between the two p50s.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum Certainty {
+    Measured,
+    /// fsync is slower, but another survey's difference may be a multiple or a fraction of this one.
+    Rough,
+    /// The difference is within the noise.
+    Undecided,
+    /// fsync was faster beyond the noise, so something else held up the writes to the page cache.
+    Impossible,
+}
+
+impl Certainty {
+    /// Judges the `ratio` of fsync's p50 to the page cache's, of which one or both may be noisy.
+    fn of(ratio: Estimate, is_noisy: bool) -> Certainty {
+        // A range also has the variance of the next survey, which doubles that of this one.
+        let own = |bound: f64| ratio.value * (bound / ratio.value).powf(FRAC_1_SQRT_2);
+        let (low, high) = match ratio.range {
+            Some((low, high)) => (own(low), own(high)),
+            None => (ratio.value / FACTOR_WITHOUT_RANGE, ratio.value * FACTOR_WITHOUT_RANGE),
+        };
+        if high < 1.0 {
+            Certainty::Impossible
+        } else if low <= 1.0 {
+            Certainty::Undecided
+        } else if is_noisy || ratio.range.is_none() {
+            Certainty::Rough
+        } else {
+            Certainty::Measured
+        }
+    }
+}
+
+impl FsyncCost {
+    /// Returns what fsync adds, if the slices show that it adds anything.
+    pub(in crate::survey) fn added_ms(self) -> Option<f64> {
+        matches!(self.certainty, Certainty::Measured | Certainty::Rough)
+            .then_some(self.synced_ms - self.cached_ms)
+    }
+}
+
+/// Times are in ms.
+#[derive(Clone, Copy, Debug)]
+struct CpuWait {
+    added: f64,
+    /// What fsync adds to the same writes without brokers.
+    added_to_plain: f64,
+    /// The share of fsync's slices in which some thread was queued for a CPU.
+    queued_share: f64,
+}
+
+impl CpuWait {
+    /// The drive must explain less than half of it, and the CPUs must have had a queue most of the time.
+    fn is_mostly_cpu_wait(self) -> bool {
+        let of_drive = SYNCS_PER_RECORD * self.added_to_plain;
+        of_drive < self.added / 2.0 && self.queued_share > 0.5
+    }
+}
+
+impl Findings {
+    pub(in crate::survey) fn fsync_cost(&self, load: Load, writer: Writer) -> Option<FsyncCost> {
+        let with_fsync = self.latency(load, Fsync, writer)?;
+        let (synced, cached) = (with_fsync.p50?, self.latency(load, PageCache, writer)?.p50?);
+        Some(FsyncCost {
+            synced_ms: synced.value(),
+            cached_ms: cached.value(),
+            certainty: Certainty::of(
+                with_fsync.ratio?.estimate,
+                synced.too_noisy || cached.too_noisy,
+            ),
+        })
+    }
+
+    pub(in crate::survey) fn is_fsync_waiting_for_cpus(&self, load: Load) -> bool {
+        self.cpu_wait(load).is_some_and(CpuWait::is_mostly_cpu_wait)
+    }
+
+    /// Returns `None` unless both differences are decided, since an unknown one clears no drive.
+    fn cpu_wait(&self, load: Load) -> Option<CpuWait> {
+        Some(CpuWait {
+            added: self.fsync_cost(load, Acks::All.into())?.added_ms()?,
+            added_to_plain: self.fsync_cost(load, Writer::Bare)?.added_ms()?,
+            queued_share: self.latency(load, Fsync, Acks::All)?.queued_share?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cpus_are_named_only_if_they_had_a_queue_and_the_drive_explains_little() {
+        let in_memory = CpuWait { added: 9.0, added_to_plain: 0.3, queued_share: 0.7 };
+        assert!(in_memory.is_mostly_cpu_wait());
+        assert!(!CpuWait { queued_share: 0.2, ..in_memory }.is_mostly_cpu_wait());
+        assert!(!CpuWait { added_to_plain: 5.0, ..in_memory }.is_mostly_cpu_wait());
+    }
+
+    #[test]
+    fn a_difference_is_stated_only_beyond_its_noise() {
+        for (value, range, expected) in [
+            (1.3, Some((1.2, 1.4)), Certainty::Measured),
+            (1.3, Some((0.92, 1.8)), Certainty::Measured),
+            (1.3, Some((0.88, 1.9)), Certainty::Undecided),
+            (0.9, Some((0.7, 1.15)), Certainty::Undecided),
+            (0.5, Some((0.4, 0.6)), Certainty::Impossible),
+            (2.1, None, Certainty::Rough),
+            (1.9, None, Certainty::Undecided),
+            (1.0, None, Certainty::Undecided),
+            (0.39 / 50.0, None, Certainty::Impossible),
+        ] {
+            let ratio = Estimate { value, range, rounds: 1 };
+            assert_eq!(Certainty::of(ratio, false), expected, "{ratio:?}");
+        }
+    }
+}
