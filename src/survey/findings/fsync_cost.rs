@@ -99,11 +99,13 @@ impl Findings {
         self.cpu_wait(load).is_some_and(CpuWait::is_mostly_cpu_wait)
     }
 
-    /// Returns `None` unless both differences are decided, since an unknown one clears no drive.
     fn cpu_wait(&self, load: Load) -> Option<CpuWait> {
+        // An impossible result of the plain writes does not clear the drive.
+        let plain = self.fsync_cost(load, Writer::Bare)?;
+        let plain = Some(plain).filter(|cost| cost.certainty != Certainty::Impossible)?;
         Some(CpuWait {
             added: self.fsync_cost(load, Acks::All.into())?.added_ms()?,
-            added_to_plain: self.fsync_cost(load, Writer::Bare)?.added_ms()?,
+            added_to_plain: (plain.synced_ms - plain.cached_ms).max(0.0),
             queued_share: self.latency(load, Fsync, Acks::All)?.queued_share?,
         })
     }

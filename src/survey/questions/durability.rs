@@ -26,7 +26,8 @@ const METHOD: &str = "Latency runs from the time a record was due to its acknowl
     slowest mode carried when the rates were chosen; their batches linger for 1 ms, or up to 10 \
     on few CPUs, which is part of every latency. The bare writer is a thread for each replica and shard that appends and syncs \
     whatever is due, at the same pace and linger, with no broker or network; a record counts once \
-    all three replicas have it. A p50 is a robust mean of the slices' medians. The higher percentiles come from one \
+    all three replicas have it. Its threads all sync at the same instant, and write to new files in \
+    each slice, so fsync can cost it more than it costs the brokers. A p50 is a robust mean of the slices' medians. The higher percentiles come from one \
     unbroken run of each cell, with retention and segments of full size. \
     Light load gets such runs from --budget 10m on, or without \
     half load; the bare writer gets none.";

@@ -20,7 +20,7 @@ const NEXT: [&str; 2] = [
 ];
 const LONGER: &str = "decide fsync's cost: repeat on a quiet host with a larger --budget";
 const PLAIN_WRITES_COST_MORE: &str =
-    " That can exceed the brokers' figure, of which it is no part.";
+    " That is a separate test, and not a part of the brokers' cost.";
 
 pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<Line>) {
     let table = modes::table(survey, findings);

@@ -1,7 +1,8 @@
 //! A paced load without brokers: each replica is a thread that appends what is due, and syncs it.
 //!
-//! A record counts once every replica has it, and its latency runs from its due time. That is what
-//! the disks and the host's scheduler alone cost an `acks=all` write.
+//! A record counts once every replica has it, and its latency runs from its due time. All replicas
+//! sync at the same instant, while the brokers' syncs are spread in time. The result is therefore a
+//! reference for an `acks=all` write, and not a part of its latency.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
