@@ -90,6 +90,12 @@ impl Client {
         Ok(sent.elapsed())
     }
 
+    /// Discards the response to a [`Client::round_trip`] that timed out, which makes the connection
+    /// usable again.
+    pub(crate) fn finish_round_trip(&mut self) -> Result<(), ClientError> {
+        self.receive(ApiKey::ApiVersions).map(drop)
+    }
+
     /// The offset at `edge` of each of these `partitions`, or its error. Only a leader gives one.
     pub(crate) fn offsets(
         &mut self,

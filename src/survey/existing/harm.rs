@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::survey::questions::counted;
 
-/// A pause may end just as one new connection times out, so it takes two in a row.
+/// The load stops once a broker has shut out this many new connections since it last answered one. A
+/// single one is not enough, because a pause may end just as a new connection times out.
 const SHUT_OUT_TIMES: u32 = 2;
 /// One pause must not end a load. A search waits as long before it calls one overloaded.
 const SILENCE_S: f64 = 5.0;
@@ -190,10 +191,12 @@ struct BrokerState {
 impl Harm {
     pub(crate) fn on_knock(&mut self, now_s: f64, broker: i32, knock: Knock) -> Option<Sign> {
         let state = self.brokers.entry(broker).or_default();
-        state.shut_out = if knock == Knock::ShutOut { state.shut_out + 1 } else { 0 };
         state.is_unanswered = knock != Knock::Answered;
-        if knock == Knock::Answered {
-            state.answered_at_s = now_s;
+        match knock {
+            Knock::Answered => (state.shut_out, state.answered_at_s) = (0, now_s),
+            Knock::ShutOut => state.shut_out += 1,
+            // A pause does not show that the broker accepts connections again.
+            Knock::Silent => {}
         }
         if state.shut_out >= SHUT_OUT_TIMES {
             return Some(Sign::ShutOut { broker });
@@ -269,6 +272,18 @@ mod tests {
         assert_eq!(with(Knock::Silent, 30.0), Some(15.0));
         assert_eq!(with(Knock::ShutOut, 0.5), None);
         assert_eq!(with(Knock::ShutOut, 30.0), Some(10.5));
+    }
+
+    #[test]
+    fn only_an_answered_connection_clears_one_that_was_shut_out() {
+        for (between, expected) in
+            [(Knock::Silent, Some(Sign::ShutOut { broker: 1 })), (Knock::Answered, None)]
+        {
+            let mut harm = Harm::default();
+            assert_eq!(harm.on_knock(1.0, 1, Knock::ShutOut), None);
+            assert_eq!(harm.on_knock(2.0, 1, between), None);
+            assert_eq!(harm.on_knock(3.0, 1, Knock::ShutOut), expected);
+        }
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod growth;
 mod guard;
 pub(crate) mod harm;
 mod obstacles;
+mod old_connection;
 mod other_topics;
 pub(crate) mod real;
 pub(crate) mod search;

@@ -11,6 +11,7 @@ use kafka_protocol::messages::TopicName;
 use super::blind::{BlindSpot, BlindSpots, Readings};
 use super::deletion::DeletionWatch;
 use super::harm::{self, Harm, Knock, Sign};
+use super::old_connection::OldConnection;
 use super::other_topics::{Listings, OtherTopics};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
@@ -74,7 +75,7 @@ struct BrokerWatch {
     shared: Arc<Shared>,
     endpoint: Endpoint,
     timeout: Duration,
-    standing: Option<Client>,
+    standing: OldConnection,
     is_denied: bool,
     sight: Readings,
 }
@@ -145,7 +146,7 @@ impl Watcher {
                 shared: Arc::clone(&shared),
                 endpoint: broker.endpoint.clone(),
                 timeout: answer_timeout(broker),
-                standing: None,
+                standing: OldConnection::default(),
                 is_denied: false,
                 sight: shared.load.blind.readings_of(spot),
             };
@@ -279,13 +280,8 @@ impl BrokerWatch {
     fn knock(&mut self) -> Knock {
         let outcome = match knock(&self.endpoint, &self.shared.access, self.timeout) {
             Ok(_) => Knock::Answered,
-            Err(_) if self.standing.as_mut().is_some_and(|old| old.round_trip().is_ok()) => {
-                Knock::ShutOut
-            }
-            Err(_) => {
-                self.standing = None;
-                Knock::Silent
-            }
+            Err(_) if self.standing.is_answered() => Knock::ShutOut,
+            Err(_) => Knock::Silent,
         };
         self.shared.apply(|harm, now_s| harm.on_knock(now_s, self.endpoint.id, outcome));
         outcome
@@ -298,7 +294,7 @@ impl BrokerWatch {
             None => self.endpoint.connect(&self.shared.access, self.timeout)?,
         };
         let is_shown = self.read_lag(&mut client)?;
-        self.standing = Some(client);
+        self.standing = OldConnection::new(client);
         Ok(is_shown)
     }
 

@@ -260,6 +260,11 @@ impl Client {
     /// Sends `frame` and reads the next response. Errors name `api`.
     fn exchange(&mut self, api: wire::ApiKey, frame: &Bytes) -> Result<Bytes, ClientError> {
         self.send(frame).map_err(|source| self.broken(api, source))?;
+        self.receive(api)
+    }
+
+    /// Reads the next response. Errors name `api`.
+    pub(super) fn receive(&mut self, api: wire::ApiKey) -> Result<Bytes, ClientError> {
         let size_bytes = self.receive_size().map_err(|source| self.broken(api, source))?;
         if TLS_RECORD_PREFIXES.contains(&(size_bytes >> 16)) {
             return Err(ClientError::Encrypted { address: self.address.clone() });

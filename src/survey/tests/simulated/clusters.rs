@@ -258,6 +258,15 @@ fn a_connection_limit_takes_only_producers_that_the_user_did_not_ask_for() {
 }
 
 #[test]
+fn a_pause_during_a_lockout_does_not_prolong_it() {
+    let conditions =
+        Conditions { free_connections: 32, surge_at_s: 1.51, outage_s: 2.4..4.2, ..HEALTHY };
+    let Driven { cluster, screen, .. } = drive(&conditions, &need(5.0), false);
+    assert_eq!(cluster.loads.borrow()[0].1, Some(Sign::ShutOut { broker: 1 }), "{screen}");
+    assert!(cluster.locked_out_s.get() <= 3.0, "{screen}");
+}
+
+#[test]
 fn a_restart_leaves_a_verdict_open_and_does_not_lower_a_capacity() {
     let restarting = Conditions { outage_s: 15.0..35.0, is_restart: true, ..HEALTHY };
     let verdict = drive(&restarting, &need(20.0), false);
