@@ -23,6 +23,7 @@ pub struct BenchControllerArguments {
 /// `ackmark bench-controller`
 pub fn run(arguments: &BenchControllerArguments) -> Result<Exit, Failure> {
     let data = super::directories::prepare_data("--data", &arguments.data)?;
+    super::signals::exit_without_scratch()?;
     let executable = std::env::current_exe()
         .map_err(|error| Failure::invalid(format!("cannot find this program: {error}")))?;
     let (bench, ranges) = controller::run_with_ranges(&executable, &data, arguments.rounds)

@@ -23,6 +23,7 @@ pub struct BenchFloorArguments {
 /// `ackmark bench-floor`
 pub fn run(arguments: &BenchFloorArguments) -> Result<Exit, Failure> {
     let data = super::directories::prepare_data("--data", &arguments.data)?;
+    super::signals::exit_without_scratch()?;
     let (bench, ranges) =
         floor::run_with_ranges(&data, arguments.pairs).map_err(|error| Failure::usage(&error))?;
     super::print(&floor::render_with_ranges(&bench, &ranges))?;

@@ -13,6 +13,7 @@ use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
 
 use crate::harness::live::terminal;
+use crate::harness::machine::scratch;
 use crate::runtime::measure::threads;
 
 use super::exit::Failure;
@@ -39,13 +40,8 @@ pub fn stop_flag() -> Result<Arc<AtomicBool>, Failure> {
 pub fn stop_flag_with(before_exit: impl Fn() + Send + 'static) -> Result<Arc<AtomicBool>, Failure> {
     let stop = Arc::new(AtomicBool::new(false));
     let flag = stop.clone();
-    let mut stopping = vec![SIGINT, SIGTERM];
-    // nohup(1) ignores it for good.
-    if !is_ignored(SIGHUP) {
-        stopping.push(SIGHUP);
-    }
     let first = OnceCell::new();
-    on_each(&stopping, move |signal| {
+    on_each(&stopping_signals(), move |signal| {
         let since_first = first.get_or_init(Instant::now).elapsed();
         HUNG_UP.fetch_or(signal == SIGHUP, Ordering::Relaxed);
         if flag.swap(true, Ordering::Relaxed) && since_first > SAME_REQUEST {
@@ -55,6 +51,25 @@ pub fn stop_flag_with(before_exit: impl Fn() + Send + 'static) -> Result<Arc<Ato
         }
     })?;
     Ok(stop)
+}
+
+/// Makes the first signal remove this process's scratch folders and end it. This suits the commands
+/// that have no partial result to store.
+pub(super) fn exit_without_scratch() -> Result<(), Failure> {
+    on_each(&stopping_signals(), |_| {
+        scratch::remove_all_before_exit().iter().for_each(|failure| super::say(failure));
+        super::say("interrupted");
+        std::process::exit(INTERRUPTED_STATUS);
+    })
+}
+
+fn stopping_signals() -> Vec<i32> {
+    let mut signals = vec![SIGINT, SIGTERM];
+    // nohup(1) ignores SIGHUP for good.
+    if !is_ignored(SIGHUP) {
+        signals.push(SIGHUP);
+    }
+    signals
 }
 
 /// Hears of every SIGTERM and SIGINT.

@@ -42,6 +42,7 @@ mod moves;
 mod object_store;
 mod observed;
 mod overload;
+mod probe;
 mod producer_config;
 mod published;
 mod quorum;

@@ -125,11 +125,6 @@ impl PatternFile {
         }
     }
 
-    /// Length of one write.
-    pub(crate) fn write_bytes(&self) -> usize {
-        self.pattern.write_bytes
-    }
-
     /// Waits until all that was written is on the device.
     pub(crate) fn finish(&self) -> io::Result<()> {
         self.file.sync_all()

@@ -8,6 +8,8 @@ use crate::harness::machine::text;
 
 /// Samples that must lie beyond a percentile before it is reported.
 const SAMPLES_BEYOND_MIN: f64 = 10.0;
+/// The number of samples from which a p99 is reported.
+pub(crate) const P99_SAMPLES_MIN: usize = 100 * SAMPLES_BEYOND_MIN as usize;
 
 /// Durations in nanoseconds, in ascending order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -9,9 +9,12 @@ mod output;
 mod tests;
 
 use std::io;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+
+use rustix::process::{Signal, set_parent_process_death_signal};
 
 use crate::kafka::types::{DurabilityMode, Preparation};
 
@@ -152,11 +155,14 @@ pub(crate) fn run_prepared(
 }
 
 fn run_with(job: &FioPattern, arguments: Vec<String>) -> Result<FioResult, FioError> {
-    let output =
-        Command::new("fio").args(arguments).output().map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => FioError::NotInstalled,
-            _ => FioError::Start(error),
-        })?;
+    let mut command = Command::new("fio");
+    // fio ends with this process, so that it does not go on loading the disk after an interrupt.
+    // SAFETY: the closure makes one system call, and neither allocates nor takes a lock.
+    unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::TERM))?)) };
+    let output = command.args(arguments).output().map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => FioError::NotInstalled,
+        _ => FioError::Start(error),
+    })?;
     let (stdout, stderr) =
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     if output.status.success() {

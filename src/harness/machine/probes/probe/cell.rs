@@ -1,21 +1,19 @@
 //! Probes one mode at one write size: in a tight loop, alternating with fio, and at a modest rate.
 
-use std::io;
 use std::time::Duration;
+use std::{fs, io};
 
 use serde_json::{Value, json};
 
 use crate::analysis::statistics::median::lower_median;
-use crate::kafka::types::DurabilityMode;
+use crate::kafka::types::{DurabilityMode, Preparation};
 use crate::runtime::measure::clock;
 
 use super::super::fio::{self, FioEnd, FioPattern, FioResult};
-use super::super::pattern::{PatternFile, WriteTime, syncs_apart};
+use super::super::pattern::{Pattern, PatternFile, WriteTime, syncs_apart};
 use super::super::samples::Samples;
-use super::{
-    CELL_BYTES_MAX, CELL_DURATION, FILE_BYTES, PACED_DURATION, PACED_RATE_PER_SECOND, ProbeError,
-    ROUNDS_WITH_FIO, Site,
-};
+use super::length::Length;
+use super::{PACED_DURATION, PACED_RATE_PER_SECOND, ProbeError, ROUNDS_WITH_FIO, Site};
 use crate::harness::machine::DeviceCounters;
 
 /// A tight loop.
@@ -68,17 +66,16 @@ pub struct PacedCell {
 /// Measures a tight loop. If fio is enabled, alternates with it three times.
 pub(super) fn measure(
     site: &Site<'_>,
-    mode: DurabilityMode,
-    write_bytes: usize,
+    pattern: &Pattern,
+    length: Length,
 ) -> Result<ProbeCell, ProbeError> {
-    let pattern = site.pattern(mode, write_bytes);
+    let Pattern { mode, write_bytes, .. } = *pattern;
     let rounds = if site.with_fio { ROUNDS_WITH_FIO } else { 1 };
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     let mut power_loss_doubt = None;
     for _ in 0..rounds {
         let before = DeviceCounters::sample(site.directory);
-        let round = PatternFile::open(pattern.clone()).and_then(|mut file| tight(&mut file));
-        let round = round.map_err(site.failed(mode.name()))?;
+        let round = tight(pattern, length.per_round(rounds)).map_err(site.failed(mode.name()))?;
         if mode.is_synced() {
             let after = DeviceCounters::sample(site.directory);
             let sent = after.zip(before).map(|(now, then)| now.since(&then));
@@ -87,20 +84,13 @@ pub(super) fn measure(
             let doubt = site.sync_path.doubt(mode, needed, sent.as_ref());
             power_loss_doubt = power_loss_doubt.or(doubt);
         }
-        ours.push(round);
         if site.with_fio {
-            theirs.push(fio::run(&FioPattern {
-                path: pattern.path.clone(),
-                mode,
-                write_bytes,
-                file_bytes: FILE_BYTES,
-                end: FioEnd::TimeOrBytes(CELL_DURATION, CELL_BYTES_MAX),
-                rate_per_second: None,
-            })?);
+            theirs.push(run_fio(site, pattern, &round)?);
         }
+        ours.push(round);
     }
     let fio = compare(&ours, &theirs);
-    let iops = lower_median(ours.iter().map(|round| round.iops)).unwrap_or(0.0);
+    let iops = lower_median(ours.iter().map(Round::iops)).unwrap_or(0.0);
     let times: Vec<WriteTime> = ours.into_iter().flat_map(|round| round.times).collect();
     let of = |part: fn(&WriteTime) -> Duration| times.iter().map(part).collect::<Samples>();
     Ok(ProbeCell {
@@ -125,8 +115,10 @@ pub(super) fn measure_paced(
         let mut file = PatternFile::open(site.pattern(mode, write_bytes))?;
         let mut pace = super::super::pace::Pace::new(PACED_RATE_PER_SECOND);
         let count = pace.ticks_in(PACED_DURATION);
+        // A disk that cannot keep the pace needs longer for these writes.
+        let deadline = clock::now().plus(Length::of_row(None).duration_max);
         let mut times = Vec::new();
-        for _ in 0..count {
+        for _ in (0..count).take_while(|_| clock::now() < deadline) {
             pace.wait();
             times.push(file.write_next()?.total());
         }
@@ -138,23 +130,60 @@ pub(super) fn measure_paced(
 }
 
 struct Round {
-    iops: f64,
+    /// The time spent writing, without that for preparing files.
+    elapsed: Duration,
     times: Vec<WriteTime>,
 }
 
-/// Ends with a sync, so that one cell's dirty pages do not burden the next.
-fn tight(file: &mut PatternFile) -> io::Result<Round> {
-    let mut times = Vec::new();
-    let started = clock::now();
-    let elapsed = || clock::now().since(started);
-    let mut written_bytes = 0;
-    while elapsed() < CELL_DURATION && written_bytes < CELL_BYTES_MAX {
-        times.push(file.write_next()?);
-        written_bytes += file.write_bytes() as u64;
+impl Round {
+    fn iops(&self) -> f64 {
+        self.times.len() as f64 / self.elapsed.as_secs_f64()
     }
-    let iops = times.len() as f64 / elapsed().as_secs_f64();
-    file.finish()?;
-    Ok(Round { iops, times })
+}
+
+fn is_append(pattern: &Pattern) -> bool {
+    pattern.preparation != Preparation::ZeroFill
+}
+
+/// Writes without a pause until `length` is reached. Appends continue in a new file when theirs is
+/// full. Each file is synced at the end, so that one row's dirty pages do not burden the next.
+fn tight(pattern: &Pattern, length: Length) -> io::Result<Round> {
+    let Pattern { write_bytes, file_bytes, .. } = *pattern;
+    let mut round = Round { elapsed: Duration::ZERO, times: Vec::new() };
+    let is_over = |round: &Round| length.is_reached(round.elapsed, round.times.len(), write_bytes);
+    while !is_over(&round) {
+        let (mut file, writes_max) = match is_append(pattern) {
+            true => (PatternFile::create(pattern.clone())?, file_bytes / write_bytes as u64),
+            false => (PatternFile::open(pattern.clone())?, u64::MAX),
+        };
+        let (started, elapsed_before) = (clock::now(), round.elapsed);
+        for _ in 0..writes_max {
+            round.times.push(file.write_next()?);
+            round.elapsed = elapsed_before + clock::now().since(started);
+            if is_over(&round) {
+                break;
+            }
+        }
+        file.finish()?;
+        if is_append(pattern) {
+            fs::remove_file(&pattern.path)?;
+        }
+    }
+    Ok(round)
+}
+
+/// Runs `pattern` through fio for as long as the probe's own `round` took.
+fn run_fio(site: &Site<'_>, pattern: &Pattern, round: &Round) -> Result<FioResult, ProbeError> {
+    let Pattern { mode, write_bytes, file_bytes, preparation, .. } = *pattern;
+    let path = pattern.path.clone();
+    let end = if is_append(pattern) { FioEnd::FileGrown } else { FioEnd::Time(round.elapsed) };
+    let job = FioPattern { path, mode, write_bytes, file_bytes, end, rate_per_second: None };
+    if !is_append(pattern) {
+        return Ok(fio::run(&job)?);
+    }
+    let result = fio::run_prepared(&job, preparation, round.elapsed)?;
+    fs::remove_file(&job.path).map_err(site.failed("appends with fio"))?;
+    Ok(result)
 }
 
 fn compare(ours: &[Round], theirs: &[FioResult]) -> Option<FioCell> {
@@ -162,7 +191,7 @@ fn compare(ours: &[Round], theirs: &[FioResult]) -> Option<FioCell> {
         let of_round = |round: &FioResult| Some(round.total.quantile_ns(quantile)? as f64);
         lower_median(theirs.iter().filter_map(of_round)).map(|ns| ns as u64)
     };
-    let ratios = ours.iter().zip(theirs).map(|(our, their)| our.iops / their.iops);
+    let ratios = ours.iter().zip(theirs).map(|(our, their)| our.iops() / their.iops);
     Some(FioCell {
         iops: lower_median(theirs.iter().map(|round| round.iops))?,
         p50_ns: quantile(0.5)?,
@@ -198,7 +227,7 @@ impl ProbeCell {
         let mark = if self.power_loss_doubt.is_some() { " !" } else { "" };
         let mut row = vec![
             format!("{}{mark}", self.mode.name()),
-            format!("{} KiB", self.write_bytes >> 10),
+            size(self.write_bytes),
             format!("{:.0}", self.iops),
             microseconds(self.write.median_ns()),
             microseconds(self.write.p99_ns()),
@@ -236,6 +265,11 @@ impl PacedCell {
             microseconds(self.total.quantile_ns(0.9)),
         ]
     }
+}
+
+/// Formats the size of a write, such as `4 KiB` or `2300 B`.
+pub(super) fn size(bytes: usize) -> String {
+    if bytes.is_multiple_of(1024) { format!("{} KiB", bytes / 1024) } else { format!("{bytes} B") }
 }
 
 /// Formats nanoseconds as microseconds, or `n/a` for a percentile with too few samples.

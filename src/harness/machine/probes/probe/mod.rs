@@ -1,12 +1,14 @@
 //! `ackmark probe DIR`: what the directory's disk does by itself, mode by mode, with nothing of
 //! ackmark's log, network or replication in the way.
 //!
-//! About ten seconds and less than 1 GiB of writes; with fio beside it about forty seconds and less
-//! than 4 GiB, since every cell is then measured three times by each, in turn. All files lie in one
-//! folder inside the directory, which is removed afterwards, on error too.
+//! Each row of the latency tables runs until it has enough writes for a p99, within the bounds of
+//! the module `length`. All files lie in one folder inside the directory, which is removed
+//! afterwards, on error too.
 
 mod bandwidth;
 mod cell;
+mod headline;
+mod length;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -19,6 +21,7 @@ use serde_json::{Value, json};
 
 use crate::kafka::types::{DurabilityMode, Preparation};
 
+use self::length::Length;
 use super::fio::{self, FioError};
 use super::pattern::{self, Pattern};
 use super::scratch::{Scratch, ScratchError};
@@ -42,30 +45,45 @@ pub(crate) const MODES: [DurabilityMode; 5] = [
 /// Write lengths of a probe.
 pub(crate) const WRITE_BYTES: [usize; 2] = [4 << 10, 64 << 10];
 
-/// One file for all tight loops: larger than any device's own small cache of hot blocks, small
-/// enough to fill quickly.
+/// The size of the file that is overwritten, and of each file that is appended to. It is larger than
+/// any device's own small cache of hot blocks, and small enough to fill quickly.
 const FILE_BYTES: u64 = 64 << 20;
-
-/// A tight loop ends at the first of these two.
-const CELL_DURATION: Duration = Duration::from_millis(400);
-const CELL_BYTES_MAX: u64 = 64 << 20;
 
 /// The rate of a modest run, which no busy CPU and no warm device helps along.
 const PACED_RATE_PER_SECOND: u32 = 500;
 const PACED_DURATION: Duration = Duration::from_millis(500);
 
 /// Rounds of each cell when alternating with fio; the median of three drops one outlier.
-const ROUNDS_WITH_FIO: usize = 3;
+const ROUNDS_WITH_FIO: u32 = 3;
 
 /// The peak disk use: the tight loops' file and the growing one of the bandwidth part.
 const SPACE_BYTES: u64 = FILE_BYTES + bandwidth::WRITTEN_BYTES;
+
+/// What the user chose for a probe.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Settings {
+    /// Whether fio runs the same patterns, interleaved with the probe.
+    pub(crate) with_fio: bool,
+    /// The size of each write, instead of [`WRITE_BYTES`].
+    pub(crate) write_bytes: Option<usize>,
+    /// How long each row runs, instead of until it has a p99.
+    pub(crate) row_duration: Option<Duration>,
+}
+
+/// A [`Probe`], whose rows are overwrites, together with the rows of appends.
+#[derive(Debug)]
+pub(crate) struct Report {
+    probe: Probe,
+    /// Appends in each synced mode, by size and mode.
+    appends: Vec<ProbeCell>,
+}
 
 /// What `probe` found.
 #[derive(Debug)]
 pub struct Probe {
     /// The host, file system and device that were probed.
     pub environment: Environment,
-    /// Tight loops, by length and mode.
+    /// Tight loops of overwrites, by length and mode.
     pub cells: Vec<ProbeCell>,
     /// Paced writes of the shortest length, by mode.
     pub paced: Vec<PacedCell>,
@@ -106,8 +124,19 @@ pub enum ProbeError {
     },
 }
 
-/// Probes `directory`, and compares with fio if `with_fio` is set.
+/// Probes `directory` with overwrites, and compares with fio if `with_fio` is set.
 pub fn probe(directory: &Path, with_fio: bool) -> Result<Probe, ProbeError> {
+    let settings = Settings { with_fio, ..Settings::default() };
+    Ok(measure(directory, settings, false)?.probe)
+}
+
+/// Probes `directory` with appends and overwrites.
+pub(crate) fn report(directory: &Path, settings: Settings) -> Result<Report, ProbeError> {
+    measure(directory, settings, true)
+}
+
+fn measure(directory: &Path, settings: Settings, with_appends: bool) -> Result<Report, ProbeError> {
+    let Settings { with_fio, row_duration, .. } = settings;
     let fio_version = match with_fio {
         true => Some(fio::version().ok_or(FioError::NotInstalled)?),
         false => None,
@@ -119,22 +148,32 @@ pub fn probe(directory: &Path, with_fio: bool) -> Result<Probe, ProbeError> {
     let sync_path = environment.sync_path();
     let site = Site { directory, path: scratch.path().join("file"), with_fio, sync_path };
     let (modes, skipped) = modes(&environment);
+    let sizes = settings.write_sizes();
+    let rows = sizes.iter().flat_map(|size| {
+        modes.iter().map(move |&(mode, block_bytes)| (mode, size.next_multiple_of(block_bytes)))
+    });
 
+    // The appends come first, so that the headline's disk has not yet been loaded by other rows.
+    let mut appends = Vec::new();
+    for (mode, write_bytes) in rows.clone().filter(|(mode, _)| with_appends && mode.is_synced()) {
+        let length = if appends.is_empty() { Length::of_headline } else { Length::of_row };
+        let pattern = site.append_pattern(mode, write_bytes);
+        appends.push(cell::measure(&site, &pattern, length(row_duration))?);
+    }
     pattern::zero_filled(&site.path, FILE_BYTES).map_err(site.failed("preparing a file"))?;
     let mut cells = Vec::new();
-    for length in WRITE_BYTES {
-        for (mode, block_bytes) in &modes {
-            cells.push(cell::measure(&site, *mode, length.next_multiple_of(*block_bytes))?);
-        }
+    for (mode, write_bytes) in rows {
+        let pattern = site.pattern(mode, write_bytes);
+        cells.push(cell::measure(&site, &pattern, Length::of_row(row_duration))?);
     }
     let mut paced = Vec::new();
     for (mode, block_bytes) in &modes {
-        paced.push(cell::measure_paced(&site, *mode, WRITE_BYTES[0].max(*block_bytes))?);
+        paced.push(cell::measure_paced(&site, *mode, sizes[0].next_multiple_of(*block_bytes))?);
     }
     let bandwidth = bandwidth::measure(&site, environment.direct_io.is_ok())?;
 
     let sent = DeviceCounters::sample(directory).zip(device).map(|(now, then)| now.since(&then));
-    Ok(Probe {
+    let probe = Probe {
         environment,
         cells,
         paced,
@@ -143,7 +182,37 @@ pub fn probe(directory: &Path, with_fio: bool) -> Result<Probe, ProbeError> {
         fio_version,
         device_counters: sent,
         contamination: HostSample::sample().since(&host),
-    })
+    };
+    Ok(Report { probe, appends })
+}
+
+impl Settings {
+    fn write_sizes(self) -> Vec<usize> {
+        self.write_bytes.map_or_else(|| WRITE_BYTES.to_vec(), |bytes| vec![bytes])
+    }
+
+    /// Returns the longest time that the tables of appends and overwrites can take together.
+    pub(crate) fn latency_duration_max(self) -> Duration {
+        let synced_modes = MODES.iter().filter(|mode| mode.is_synced()).count();
+        let rows = (self.write_sizes().len() * (MODES.len() + synced_modes)) as u32;
+        let own = Length::of_headline(self.row_duration).duration_max
+            + Length::of_row(self.row_duration).duration_max * (rows - 1);
+        if self.with_fio { own * 2 } else { own }
+    }
+}
+
+impl Report {
+    /// Returns the JSON object of the [`Probe`], with the further key `appends`.
+    pub(crate) fn to_json(&self) -> Value {
+        let mut json = self.probe.to_json();
+        json["appends"] = self.appends.iter().map(ProbeCell::to_json).collect();
+        json
+    }
+
+    /// Returns all findings as text, ending with a newline.
+    pub(crate) fn to_text(&self) -> String {
+        text::render(&self.probe, &self.appends)
+    }
 }
 
 impl Probe {
@@ -175,7 +244,7 @@ impl Probe {
 
     /// All findings as text, ending with a newline.
     pub fn to_text(&self) -> String {
-        text::render(self)
+        text::render(self, &[])
     }
 }
 
@@ -193,13 +262,23 @@ impl Site<'_> {
         move |source| ProbeError::Io { directory, part, source }
     }
 
+    /// Returns the pattern that overwrites the zero-filled file.
     fn pattern(&self, mode: DurabilityMode, write_bytes: usize) -> Pattern {
         Pattern {
             path: self.path.clone(),
             mode,
             preparation: Preparation::ZeroFill,
             write_bytes,
-            file_bytes: FILE_BYTES,
+            file_bytes: FILE_BYTES - FILE_BYTES % write_bytes as u64,
+        }
+    }
+
+    /// Returns the pattern that appends to a new, preallocated file, as fio and most logs do.
+    fn append_pattern(&self, mode: DurabilityMode, write_bytes: usize) -> Pattern {
+        Pattern {
+            path: self.path.with_file_name("appended"),
+            preparation: Preparation::Fallocate,
+            ..self.pattern(mode, write_bytes)
         }
     }
 }

@@ -1,34 +1,48 @@
-//! Renders a probe as text: facts, figures, and their interpretation.
+//! Renders a probe as text: the answer, its limits, the tables, and then the facts of the host.
 
-use super::Probe;
+use super::cell::size;
+use super::{Probe, ProbeCell, headline};
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 use crate::harness::machine::text::shown;
 use crate::harness::machine::{DeviceFacts, Environment};
 
-pub(super) fn render(probe: &Probe) -> String {
-    let mut tight = Table::new(&["mode"])
-        .numbers(&["length", "IOPS", "write p50", "p99", "sync p50", "p99", "both p50", "p99"])
-        .titled("Tight loop, one writer, zero-filled file (microseconds)");
-    if probe.fio_version.is_some() {
-        tight = tight.numbers(&["fio IOPS", "p50", "p99", "IOPS / fio"]);
-    }
-    probe.cells.iter().for_each(|cell| tight.push(cell.row()));
+pub(super) fn render(probe: &Probe, appends: &[ProbeCell]) -> String {
+    let tight = |pattern: &str, cells: &[ProbeCell]| {
+        let mut table = Table::new(&["mode"])
+            .numbers(&["length", "IOPS", "write p50", "p99", "sync p50", "p99", "both p50", "p99"])
+            .titled(format!("{pattern}, one writer, no pauses (microseconds)"));
+        if probe.fio_version.is_some() {
+            table = table.numbers(&["fio IOPS", "p50", "p99", "IOPS / fio"]);
+        }
+        cells.iter().for_each(|cell| table.push(cell.row()));
+        Block::from(table)
+    };
     let mut paced = Table::new(&["mode"]).numbers(&["p50", "p90"]).titled(paced_title(probe));
     probe.paced.iter().for_each(|cell| paced.push(cell.row()));
     let mut rates =
         Table::new(&["path"]).numbers(&["rate"]).titled("Sequential 1 MiB writes (MiB/s)");
     probe.bandwidth.rows().into_iter().for_each(|row| rates.push(row));
-    let blocks =
-        [facts(&probe.environment), tight.into(), paced.into(), rates.into(), notes(probe)];
+    let missing_p99 = headline::missing_p99(appends.iter().chain(&probe.cells));
+    let blocks = [
+        headline::of(appends, &probe.cells),
+        Block::Warnings(warnings(probe, appends)),
+        tight("Appends to a new, preallocated file", appends),
+        tight("Overwrites of a zero-filled file", &probe.cells),
+        Block::note(missing_p99.unwrap_or_default()),
+        paced.into(),
+        rates.into(),
+        facts(&probe.environment),
+        notes(probe),
+    ];
     document::text(&blocks, UNLIMITED)
 }
 
 fn paced_title(probe: &Probe) -> String {
     match probe.paced.first() {
         Some(cell) => format!(
-            "Paced, {} writes/s of {} KiB (microseconds, with the sync)",
+            "Paced, {} overwrites/s of {} (microseconds, with the sync)",
             cell.rate_per_second,
-            cell.write_bytes >> 10
+            size(cell.write_bytes)
         ),
         None => "Paced".to_owned(),
     }
@@ -136,20 +150,20 @@ fn uring(environment: &Environment) -> String {
     }
 }
 
+/// Returns what limits the meaning of the latencies: doubts about each mode, then the host's warnings.
+fn warnings(probe: &Probe, appends: &[ProbeCell]) -> Vec<String> {
+    let doubts = super::MODES.into_iter().filter_map(|mode| {
+        let cells = appends.iter().chain(&probe.cells).filter(|cell| cell.mode == mode);
+        let doubt = cells.filter_map(|cell| cell.power_loss_doubt.as_ref()).next()?;
+        Some(format!("{mode} is NOT SHOWN to survive power loss: {doubt}"))
+    });
+    doubts.chain(probe.environment.warnings(1).iter().map(ToString::to_string)).collect()
+}
+
 fn notes(probe: &Probe) -> Block {
     let mut notes = Vec::new();
-    let mut doubts: Vec<_> = (probe.cells.iter())
-        .filter_map(|cell| Some((cell.mode, cell.power_loss_doubt.as_ref()?)))
-        .collect();
-    doubts.dedup_by_key(|(mode, _)| *mode);
-    for (mode, doubt) in doubts {
-        notes.push(format!("! {mode} is NOT SHOWN to survive power loss: {doubt}"));
-    }
     for (mode, reason) in &probe.skipped {
         notes.push(format!("{mode} was left out: {reason}"));
-    }
-    for warning in probe.environment.warnings(1) {
-        notes.push(warning.to_string());
     }
     if let Some(sent) = &probe.device_counters {
         notes.push(format!(
@@ -163,7 +177,7 @@ fn notes(probe: &Probe) -> Block {
     notes.push(format!("CPU time stolen by the hypervisor: {}", shown(steal)));
     if let Some(version) = &probe.fio_version {
         notes.push(format!(
-            "{version} ran in turn with the probe: {} for the direct modes, psync for the \
+            "{version} was interleaved with the probe: {} for the direct modes, psync for the \
              others; its sync and write percentiles are added as independent",
             crate::harness::machine::probes::fio::direct_engine()
         ));

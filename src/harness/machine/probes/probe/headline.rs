@@ -1,0 +1,40 @@
+//! The answer with which a probe begins: how long a small write with fdatasync takes.
+
+use super::super::samples::P99_SAMPLES_MIN;
+use super::cell::{ProbeCell, size};
+use crate::analysis::report::document::Block;
+use crate::analysis::report::numbers::latency;
+use crate::kafka::types::DurabilityMode;
+
+/// A suggested duration exceeds the estimated one by this factor, because disks vary.
+const DURATION_MARGIN: f64 = 1.2;
+
+/// Returns a sentence on the first row with fdatasync in each table.
+pub(super) fn of(appends: &[ProbeCell], overwrites: &[ProbeCell]) -> Block {
+    let sentence = |(noun, cells): (&str, &[ProbeCell])| {
+        let cell = cells.iter().find(|cell| cell.mode == DurabilityMode::Fsync)?;
+        let p50 = latency(cell.total.median_ns()?);
+        let count = cell.total.count();
+        let tail = match cell.total.p99_ns() {
+            Some(p99) => format!(" and {} (p99), over {count} writes", latency(p99)),
+            None => format!("; {count} writes are too few for a p99"),
+        };
+        let size = size(cell.write_bytes);
+        Some(Block::Headline(format!(
+            "An {noun} of {size} with fdatasync takes {p50} (p50){tail}."
+        )))
+    };
+    let patterns = [("append", appends), ("overwrite", overwrites)];
+    Block::group(patterns.into_iter().filter_map(sentence).collect())
+}
+
+/// Says why some of `cells` have no p99, and how to get one.
+pub(super) fn missing_p99<'a>(cells: impl Iterator<Item = &'a ProbeCell>) -> Option<String> {
+    let lacking = cells.filter(|cell| cell.total.p99_ns().is_none());
+    let iops = lacking.map(|cell| cell.iops).reduce(f64::min)?;
+    let seconds = (DURATION_MARGIN * P99_SAMPLES_MIN as f64 / iops).ceil();
+    Some(format!(
+        "n/a: a p99 needs {P99_SAMPLES_MIN} writes, and the row's time ended before that. \
+         --duration {seconds}s gives every row enough time."
+    ))
+}
