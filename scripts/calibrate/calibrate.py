@@ -18,6 +18,7 @@ from random import Random
 
 import agreement
 import answers
+import appends
 import bodies
 import capacities
 import costs
@@ -45,6 +46,7 @@ from harness import Harness, measured
 
 PARTS = {
     "drives": drives.check,
+    "appends": appends.check,
     "null": costs.check_null,
     "syncs": costs.check_syncs,
     "tails": tails.check,
@@ -78,6 +80,7 @@ FURTHER_PARTS = {
 }
 ALL_PARTS = PARTS | FURTHER_PARTS
 TRIALS = {
+    "appends": appends.TRIALS,
     "null": costs.FILE_SYSTEMS,
     "stalls": list(stalls.TRIALS),
     "rules": list(rules.TRIALS),
@@ -128,7 +131,7 @@ def main() -> int:
             parser.error(f"--trials {trial}: these parts have {', '.join(known) or 'none'}")
     if {*PARTS, "hosts"}.intersection(parts) and os.geteuid() != 0:
         parser.error("loop devices, control groups and network namespaces need root")
-    if {"drives", "syncs", "verdicts", "answers", "rules", "gate"}.intersection(
+    if {"drives", "appends", "syncs", "verdicts", "answers", "rules", "gate"}.intersection(
         parts
     ) and not shutil.which("fio"):
         parser.error("the reference measurements need fio: apt-get install fio")

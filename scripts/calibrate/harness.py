@@ -162,12 +162,14 @@ class Harness:
                 print(f"$ {subcommand} {options}\n{screen}", file=sys.stderr)
             self.keep(*Path(out).glob("*/"))
             stored = next(Path(out).glob("survey/*/survey.json"))
-            screen += subprocess.check_output([self.ackmark, "report", stored], text=True)
+            screen += subprocess.check_output(
+                [self.ackmark, "report", stored], text=True
+            )
             return Survey(screen, json.loads(stored.read_text()), took_s)
 
 
-def fio(folder: Path, job: str) -> list[Any]:
-    """What each thread of a job of sequential writes did."""
+def fio_jobs(folder: Path, job: str) -> list[Any]:
+    """Runs a job of sequential writes, and returns fio's report on each of its threads."""
     command = [
         "fio",
         f"--directory={tempfile.mkdtemp(dir=folder)}",
@@ -175,7 +177,12 @@ def fio(folder: Path, job: str) -> list[Any]:
     ]
     command += ["--name=reference", "--thread", "--rw=write", *job.split()]
     done = subprocess.run(command, capture_output=True, check=True)
-    return [thread["write"] for thread in json.loads(done.stdout)["jobs"]]
+    return list(json.loads(done.stdout)["jobs"])
+
+
+def fio(folder: Path, job: str) -> list[Any]:
+    """What each thread of a job of sequential writes wrote."""
+    return [thread["write"] for thread in fio_jobs(folder, job)]
 
 
 def fio_sync_ms(folder: Path) -> float:
