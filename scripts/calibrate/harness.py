@@ -163,7 +163,7 @@ class Harness:
             self.keep(*Path(out).glob("*/"))
             stored = next(Path(out).glob("survey/*/survey.json"))
             screen += subprocess.check_output(
-                [self.ackmark, "report", stored], text=True
+                [self.ackmark, "report", "--details", stored], text=True
             )
             return Survey(screen, json.loads(stored.read_text()), took_s)
 

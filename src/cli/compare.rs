@@ -97,8 +97,9 @@ fn compare_surveys(
     CompareArguments { base, new, html, common }: &CompareArguments,
 ) -> Result<Exit, Failure> {
     let load = |path: &Path| Survey::load(path).map_err(|error| Failure::usage(&error));
+    let folders = [base, new].map(|path| path.display().to_string());
     let (base, new) = (load(base)?, load(new)?);
-    let comparison = survey::compare::compare(&base, &new, common.same_within);
+    let comparison = survey::compare::compare(&base, &new, common.same_within).of_folders(folders);
     if let Some(file) = html {
         return super::report::deliver(file, &comparison.page(&base, &new));
     }

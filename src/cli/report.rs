@@ -29,6 +29,10 @@ pub struct ReportArguments {
     #[arg(value_name = "RESULT", required = true)]
     results: Vec<PathBuf>,
 
+    /// After a survey's findings, print the tables of each workload that it ran
+    #[arg(long, conflicts_with_all = ["html", "hgrm", "omb", "bars"])]
+    details: bool,
+
     /// Write one self-contained HTML file instead; - is standard output
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
@@ -49,19 +53,19 @@ pub struct ReportArguments {
 
 /// `ackmark report`
 pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
-    if let ReportArguments { hgrm: None, omb: None, bars: false, results, html } = arguments {
+    if let ReportArguments { hgrm: None, omb: None, bars: false, results, html, .. } = arguments {
         if let [path] = &results[..]
             && is_isr_cost(path)
         {
             return super::isr_cost::report(path, html.as_deref());
         }
         if results.iter().any(|path| is_share(path)) {
-            return report_shares(results, html.as_deref());
+            return report_shares(arguments);
         }
         if let [path] = &results[..]
             && is_survey(path)
         {
-            return report_survey(path, html.as_deref());
+            return report_survey(path, arguments);
         }
     }
     let load = |path: &PathBuf| folder::load(path).map_err(|error| Failure::usage(&error));
@@ -95,16 +99,24 @@ pub(super) fn page_of(paths: &[PathBuf], results: &[RunResult]) -> String {
     html::render(&sources)
 }
 
-/// A survey's answers, followed by the reports of its results.
-fn report_survey(path: &Path, html: Option<&Path>) -> Result<Exit, Failure> {
+/// Prints a survey's summary and findings, or writes its HTML report.
+fn report_survey(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failure> {
     let survey = Survey::load(path).map_err(|error| Failure::usage(&error))?;
     let summary = questions::answer(&survey);
-    if let Some(file) = html {
+    if let Some(file) = &arguments.html {
         return deliver(file, &page::render(&survey, &summary));
     }
     let mut parts = vec![screen::render(&survey, &summary), screen::details(&survey, &summary)];
-    parts.extend(survey.results.iter().map(on_terminal));
+    parts.extend(workload_reports(&survey, arguments.details));
     super::print(&parts.join("\n")).map(|()| Exit::Done)
+}
+
+/// Returns the tables of each workload of `survey`, or else a line that says how to get them.
+fn workload_reports(survey: &Survey, has_details: bool) -> Vec<String> {
+    if has_details || survey.results.is_empty() {
+        return survey.results.iter().map(on_terminal).collect();
+    }
+    vec!["Add --details for the percentiles, stages and errors of each workload.\n".to_owned()]
 }
 
 fn is_share(path: &Path) -> bool {
@@ -112,21 +124,22 @@ fn is_share(path: &Path) -> bool {
 }
 
 /// The verdict on the whole load. A lone share's own figures follow it.
-fn report_shares(paths: &[PathBuf], html: Option<&Path>) -> Result<Exit, Failure> {
-    let shares = load_shares(paths)?;
+fn report_shares(arguments: &ReportArguments) -> Result<Exit, Failure> {
+    let shares = load_shares(&arguments.results)?;
     let whole = whole::join(&shares)
         .map_err(|error| Failure::unusable(format!("a share has a damaged histogram: {error}")))?;
     let summary = questions::answer(&whole);
-    if let Some(file) = html {
+    if let Some(file) = &arguments.html {
         deliver(file, &page::render(&whole, &summary))?;
     } else {
         let mut parts = vec![screen::render(&whole, &summary)];
         if let [StoredShare { survey, .. }] = &shares[..] {
             parts.push("The figures below are those of this share alone.\n".to_owned());
             parts.push(screen::details(survey, &questions::answer(survey)));
-            parts.extend(survey.results.iter().map(on_terminal));
+            parts.extend(workload_reports(survey, arguments.details));
         } else if !whole.results.is_empty() {
             parts.push(screen::details(&whole, &summary));
+            parts.extend(workload_reports(&whole, arguments.details));
         }
         super::print(&parts.join("\n"))?;
     }

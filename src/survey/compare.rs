@@ -1,11 +1,13 @@
 //! Two surveys side by side: two drives, two file systems, or one of them twice.
 
+use std::path::Path;
+
 use serde::Serialize;
 
 use super::figure::Figure;
 use super::findings::{Findings, stalls};
 use super::need::Need;
-use super::page::pictures;
+use super::page::{by_load, pictures};
 use super::questions::{answer, capacity, drive, loaded_linger, rate_text, system, verdict};
 use super::screen::DETAILS_WIDTH;
 use super::segments;
@@ -15,11 +17,13 @@ use super::system::System;
 use super::workloads::Part;
 use crate::analysis::report::document::{self, Block};
 use crate::config::units::show_size;
+use crate::harness::machine::scratch;
 
 const UNEQUAL_LOADS: &str = "unequal loads";
 const ONE_SYNC: &str = "one sync";
 const LEGEND: &str = "A change is marked if each figure lies outside the other's range. \
-    ~: decided by few stalls; ?: very noisy; +: or more.";
+    ~: decided by few stalls; ?: very noisy; +: or more; n/a: not measured in that survey; \
+    -: no ratio.";
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Comparison {
@@ -30,6 +34,15 @@ pub(crate) struct Comparison {
     tables: Vec<Figures>,
     cautions: Vec<String>,
     conclusion: String,
+    /// Where each survey is stored, as the user named it.
+    #[serde(skip)]
+    folders: Option<[String; 2]>,
+    /// The directory whose disk each survey measured. A survey of a running cluster has none.
+    #[serde(skip)]
+    directories: [Option<String>; 2],
+    /// How many of the `cautions`, at their start, say why the two surveys are hard to compare.
+    #[serde(skip)]
+    difference_count: usize,
     #[serde(skip)]
     findings: [Findings; 2],
 }
@@ -155,6 +168,7 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     } else if base.record.bare.is_empty() != new.record.bare.is_empty() {
         cautions.push("only one survey has a bare writer: their methods may differ".to_owned());
     }
+    let difference_count = cautions.len();
     for (side, own, theirs) in [("base", &one, &other), ("new", &other, &one)] {
         let whose =
             |caution: &String| if theirs.cautions.contains(caution) { "both" } else { side };
@@ -162,11 +176,36 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         cautions.extend(own.map(|caution| format!("{}: {caution}", whose(caution))));
     }
     let conditions = conditions([(base, &one), (new, &other)]);
+    let directories = [base, new].map(measured_directory);
     let [base, new] = [&one, &other].map(|summary| format!("{}; {}", summary.host, summary.setup));
     let conclusion =
         capacities.map_or_else(|| conclusion(&tables, [&one, &other]), capacity::difference);
     let findings = [one.findings, other.findings];
-    Comparison { base, new, conditions, tables, cautions, conclusion, findings }
+    Comparison {
+        base,
+        new,
+        conditions,
+        tables,
+        cautions,
+        conclusion,
+        folders: None,
+        directories,
+        difference_count,
+        findings,
+    }
+}
+
+/// Returns the first directory that `survey` was given.
+fn measured_directory(survey: &Survey) -> Option<String> {
+    if survey.record.cluster.is_some() {
+        return None;
+    }
+    let path = Path::new(drive::environment(survey)["filesystem"]["directory"].as_str()?);
+    // A survey that ran no load knows only the temporary folder of its probes.
+    let is_scratch = path
+        .file_name()
+        .is_some_and(|name| name.to_string_lossy().starts_with(scratch::NAME_PREFIX));
+    Some(if is_scratch { path.parent()? } else { path }.display().to_string())
 }
 
 fn engines(survey: &Survey) -> Option<String> {
@@ -360,44 +399,62 @@ fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
     if let [Some(base), Some(new)] =
         summaries.map(|summary| Some(summary.verdict.as_ref()?.outcome.name()))
     {
-        sentences.push(format!(
-            "The verdict was {} and is {}.",
-            base.to_uppercase(),
-            new.to_uppercase()
-        ));
+        let [base, new] = [base, new].map(str::to_uppercase);
+        sentences.insert(0, format!("The verdict was {base} and is {new}."));
     }
     sentences.join(" ")
 }
 
 impl Comparison {
+    /// Names the folders in which the base and the new survey are stored.
+    pub(crate) fn of_folders(self, folders: [String; 2]) -> Comparison {
+        Comparison { folders: Some(folders), ..self }
+    }
+
     pub(crate) fn text(&self) -> String {
         document::text(&self.blocks(None), DETAILS_WIDTH)
     }
 
     pub(crate) fn page(&self, base: &Survey, new: &Survey) -> String {
         let [before, after] = &self.findings;
-        let chart = pictures::capacities(&[(", base", base), (", new", new)])
-            .or_else(|| pictures::by_load(&[(", base", base, before), (", new", new, after)]));
-        document::page("Two surveys compared", &self.blocks(chart.map(Block::from)))
+        let charts = pictures::capacities(&[(", base", base), (", new", new)])
+            .map(Block::from)
+            .or_else(|| by_load::section(&[(", base", base, before), (", new", new, after)]));
+        document::page("Two surveys compared", &self.blocks(charts))
     }
 
-    fn blocks(&self, chart: Option<Block>) -> Vec<Block> {
+    /// Gives the conclusion first, then what was compared and what limits the conclusion.
+    fn blocks(&self, charts: Option<Block>) -> Vec<Block> {
         let mut conditions = document::Table::new(&[""]).words(&["base", "new"]);
         for Condition { name, base, new } in
             self.conditions.iter().filter(|condition| condition.has_value())
         {
             conditions.push([Some((*name).to_owned()), base.clone(), new.clone()]);
         }
-        let mut blocks = vec![conditions.into()];
-        blocks.extend(chart.into_iter().chain(self.tables.first().map(|_| Block::note(LEGEND))));
+        let (differences, own_cautions) = self.cautions.split_at(self.difference_count);
+        let mut blocks = vec![
+            Block::Headline(self.conclusion.clone()),
+            self.names(),
+            Block::Warnings(differences.to_vec()),
+            conditions.into(),
+        ];
+        blocks.extend(charts.into_iter().chain(self.tables.first().map(|_| Block::note(LEGEND))));
         blocks.extend(self.tables.iter().map(Figures::block));
-        blocks.push(Block::Labelled(vec![
-            ("base:".into(), self.base.clone()),
-            ("new:".into(), self.new.clone()),
-        ]));
-        blocks.push(Block::Warnings(self.cautions.clone()));
-        blocks.push(Block::Headline(self.conclusion.clone()));
+        let setups = vec![("base:".into(), self.base.clone()), ("new:".into(), self.new.clone())];
+        blocks.push(Block::section("Hosts and setups", vec![Block::Labelled(setups)]));
+        let own_cautions = vec![Block::Warnings(own_cautions.to_vec())];
+        blocks.push(Block::section("Warnings of each survey", own_cautions));
         blocks
+    }
+
+    /// Says where each survey is stored, and which directory it measured.
+    fn names(&self) -> Block {
+        let sides = ["base:", "new:"].into_iter().zip(self.folders.iter().flatten());
+        let lines = sides.zip(&self.directories).map(|((side, folder), directory)| {
+            let measured = directory.as_ref().map(|directory| format!(", a survey of {directory}"));
+            (side.to_owned(), format!("{folder}{}", measured.unwrap_or_default()))
+        });
+        Block::Labelled(lines.collect())
     }
 }
 
@@ -421,7 +478,7 @@ impl Figures {
                 (None, Some(ratio)) => {
                     format!("{} {}", times(ratio), if ratio > 1.0 { "HIGHER" } else { "LOWER" })
                 }
-                (None, None) => String::new(),
+                (None, None) => document::Entry::missing().text,
             };
             table.push([
                 format!("{}: {}", pair.row, pair.column.heading).into(),

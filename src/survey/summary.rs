@@ -132,14 +132,28 @@ impl Table {
             });
             table.push([document::Entry::from(row.label.as_str())].into_iter().chain(entries));
         }
+        let has_gap = |row: &Row| columns.iter().any(|&column| row.entries[column].is_missing());
+        if self.rows.iter().any(has_gap) {
+            table = table.with_note("n/a: not measured, or does not apply to that row.");
+        }
         table.into()
     }
 
-    /// The largest value of a column fills 70 % of its width.
+    /// Returns whether the figures of `column` get bars. All bars of a table have one scale, so they
+    /// are drawn only for figures of one unit.
+    fn has_bars(&self, column: usize) -> bool {
+        let has_one_unit = ["_ms", "_ratio", "_percent"].iter().any(|unit| self.id.ends_with(unit))
+            || self.id.starts_with("outage");
+        has_one_unit || matches!(self.columns[column].basis, Some((Metric::Throughput, _)))
+    }
+
+    /// Returns the bar of `entry`. The table's largest value fills 70 % of a bar's width.
     fn bar(&self, column: usize, entry: &Entry) -> Option<Bar> {
-        let estimate = entry.figure()?.estimate;
-        let others =
-            self.rows.iter().filter_map(|row| row.entries.get(column)?.figure()).map(Figure::value);
+        let estimate = entry.figure().filter(|_| self.has_bars(column))?.estimate;
+        let entries = self.rows.iter().flat_map(|row| row.entries.iter().enumerate());
+        let others = entries
+            .filter(|(column, _)| self.has_bars(*column))
+            .filter_map(|(_, entry)| entry.figure().map(Figure::value));
         let largest = others.fold(f64::MIN_POSITIVE, f64::max);
         let (low, high) = estimate.range.unwrap_or((estimate.value, estimate.value));
         let [value, low, high] = [estimate.value, low, high].map(|length| 0.7 * length / largest);
@@ -197,4 +211,33 @@ pub(super) fn percent(share: f64) -> String {
 pub(super) fn capitalised(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(id: &'static str, values: [Option<f64>; 2]) -> Table {
+        let row = |label| Row::new(label, values.map(|value| Figure::of(&[value])));
+        let rows =
+            vec![row("fsync"), Row::new("other", [1.0; 2].map(|value| Figure::of(&[Some(value)])))];
+        let columns = Column::plain(&["light", "half"]);
+        Table { id, title: String::new(), columns, rows, is_main: false }
+    }
+
+    #[test]
+    fn the_bars_of_a_table_share_one_scale_and_mixed_units_get_none() {
+        let page = |id| document::page("", &[table(id, [Some(45.0), Some(1.9)]).block()]);
+        let ratios = page("p50_ratio");
+        assert_eq!(ratios.matches("--value:70%").count(), 1, "{ratios}");
+        assert!(ratios.contains("--value:3%"), "{ratios}");
+        assert!(!page("preset").contains("--value:"));
+    }
+
+    #[test]
+    fn a_gap_is_explained_only_where_there_is_one() {
+        let text = |values| document::text(&[table("p50_ms", values).block()], 80);
+        assert!(text([Some(1.0), None]).contains("n/a: not measured"));
+        assert!(!text([Some(1.0), Some(2.0)]).contains("n/a"));
+    }
 }

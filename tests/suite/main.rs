@@ -63,6 +63,7 @@ mod seccomp;
 mod secrets;
 mod surroundings;
 mod survey;
+mod survey_reports;
 mod synthetic;
 mod tls;
 mod without_uring;

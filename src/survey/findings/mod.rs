@@ -4,6 +4,7 @@ pub(super) mod brokers;
 pub(super) mod drift;
 pub(super) mod fsync_cost;
 pub(super) mod latency;
+pub(super) mod load_curve;
 pub(super) mod outages;
 pub(super) mod scale;
 pub(super) mod stalls;

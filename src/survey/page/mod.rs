@@ -1,5 +1,6 @@
 //! A summary as one HTML page: the answers, then pictures, tables and the full reports.
 
+pub(super) mod by_load;
 pub(super) mod pictures;
 
 use super::questions::drive;
@@ -22,8 +23,8 @@ const METHOD: [&str; 2] = [
      events; it cannot allow for a longer stall than that run met. The \
      ranges of latencies and throughputs also include the host's drift: twice the standard \
      deviation of a steady cell's p50 between the fifths of the survey. Larger changes between \
-     surveys are not covered. Where two ranges overlap widely, the difference may be noise. In \
-     the tables, bars compare the rows of one column, and the thin line is the range.",
+     surveys are not covered. Where two ranges overlap widely, the difference may be noise. \
+     All bars of a table have one scale, and the thin line is the range.",
 ];
 
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
@@ -34,11 +35,19 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
         // A shell would not split copied flags at a no-break space.
         lines.iter_mut().for_each(|(_, text)| *text = text.replace('\u{a0}', " "));
     }
-    blocks.extend(pictures::first(survey, &summary.findings).map(Block::from));
+    // The chart that explains the answer follows it, and is not shown again below.
+    let mut timelines = pictures::over_time(survey).into_iter().map(Block::from);
+    let mut load_charts = by_load::section(&[("", survey, &summary.findings)]);
+    blocks.extend(match (&survey.record.capacity, &survey.record.need) {
+        (Some(_), _) => pictures::capacities(&[("", survey)]).map(Block::from),
+        (None, Some(_)) => timelines.next(),
+        (None, None) => load_charts.take(),
+    });
     blocks.push(screen::particulars::section(survey, summary));
     let mut stalls = screen::worst_stalls(survey);
-    stalls.push(Block::Gallery(pictures::over_time(survey).into_iter().map(Block::from).collect()));
+    stalls.push(Block::Gallery(timelines.collect()));
     blocks.push(Block::section("Stalls, and latency over time", stalls));
+    blocks.extend(load_charts);
     for gallery in pictures::of(survey, &summary.findings) {
         let pictures = Block::Gallery(gallery.pictures.into_iter().map(Block::from).collect());
         blocks.push(Block::section(gallery.title, vec![Block::note(gallery.note), pictures]));

@@ -5,18 +5,19 @@ use crate::analysis::report::html::chart::{
     Chart, Line, LinearScale, LogScale, Mark, Tick, dots, path, round_latency,
 };
 use crate::analysis::report::stalls;
-use crate::kafka::types::{Acks, DurabilityMode};
-use crate::survey::figure::Figure;
+use crate::kafka::types::Acks;
+use crate::survey::findings::Findings;
 use crate::survey::findings::latency::{CURVE_DECADES, Load};
-use crate::survey::findings::{Findings, verdict};
 use crate::survey::outage::{Point, Timeline};
 use crate::survey::plan::REPLICAS;
 use crate::survey::questions::{labelled_runs, mode_label};
 use crate::survey::stored::Survey;
-use crate::survey::workloads::{ALL_MODES, MODES};
+use crate::survey::workloads::MODES;
 
 /// An axis extends by this factor, so that no point lies on its edge.
 const AXIS_MARGIN: f64 = 1.05;
+/// A range extends a latency axis below its lowest point by at most this factor.
+const RANGE_BELOW_POINTS_MAX: f64 = 2.0;
 
 /// Charts under one heading.
 pub(super) struct Gallery {
@@ -25,29 +26,25 @@ pub(super) struct Gallery {
     pub(super) pictures: Vec<Picture>,
 }
 
-struct Curve {
-    class: String,
-    name: String,
-    points: Vec<(f64, f64)>,
+#[derive(Clone)]
+pub(super) struct Curve {
+    pub(super) class: String,
+    pub(super) name: String,
+    pub(super) points: Vec<(f64, f64)>,
     /// At each x, the range of y.
-    ranges: Vec<(f64, (f64, f64))>,
-    has_dots: bool,
+    pub(super) ranges: Vec<(f64, (f64, f64))>,
+    pub(super) has_dots: bool,
 }
 
 /// An axis: its title, its ticks from the low end, and the place of a value on it.
-struct Axis {
+pub(super) struct Axis {
     title: &'static str,
     ticks: Vec<Tick>,
-    share: Box<dyn Fn(f64) -> f64>,
+    pub(super) share: Box<dyn Fn(f64) -> f64>,
 }
 
 pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
     let mut galleries = vec![
-        Gallery {
-            title: "Latency against throughput",
-            note: "A line that turns upwards has met the mode's limit. Vertical bars are ranges.",
-            pictures: Vec::from_iter(by_load(&[("", survey, findings)])),
-        },
         Gallery {
             title: "Latency by percentile",
             note: "A line ends where fewer than ten batches lie beyond it.",
@@ -66,15 +63,6 @@ pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
     ];
     galleries.retain(|gallery| !gallery.pictures.is_empty());
     galleries
-}
-
-/// The one picture beside the answer.
-pub(super) fn first(survey: &Survey, findings: &Findings) -> Option<Picture> {
-    match (&survey.record.capacity, &survey.record.need) {
-        (Some(_), _) => capacities(&[("", survey)]),
-        (None, Some(_)) => over_time(survey).into_iter().next(),
-        (None, None) => by_load(&[("", survey, findings)]),
-    }
 }
 
 /// The latency of each paced unbroken run, with its stalls and storage events.
@@ -98,14 +86,14 @@ impl Curve {
 }
 
 impl Axis {
-    fn linear(title: &'static str, values: impl Iterator<Item = f64>) -> Axis {
+    pub(super) fn linear(title: &'static str, values: impl Iterator<Item = f64>) -> Axis {
         let scale = LinearScale { high: AXIS_MARGIN * values.fold(f64::MIN_POSITIVE, f64::max) };
         let ticks = scale.x_ticks(|value| format!("{}", (value * 1e3).round() / 1e3));
         Axis { title, ticks, share: Box::new(move |value| scale.share(value)) }
     }
 
     /// Makes an axis for loads in MB/s, which is logarithmic if they span more than a decade.
-    fn load(lowest: f64, highest: f64) -> Axis {
+    pub(super) fn load(lowest: f64, highest: f64) -> Axis {
         match LogScale::of([1e6 * lowest, 1e6 * highest]) {
             Some(scale) if highest > 10.0 * lowest => Axis {
                 title: "offered MB/s (log)",
@@ -121,10 +109,12 @@ impl Axis {
     }
 
     /// Makes an axis for the y values of `curves`, which are in ms.
-    fn latency(curves: &[Curve]) -> Option<Axis> {
+    pub(super) fn latency(curves: &[Curve]) -> Option<Axis> {
         let points = curves.iter().flat_map(|curve| &curve.points).map(|(_, ms)| *ms);
-        let ends =
-            curves.iter().flat_map(|curve| &curve.ranges).flat_map(|(_, range)| [range.0, range.1]);
+        // A range that has had a linger subtracted can reach zero. Its bar then ends at the axis.
+        let floor_ms = points.clone().fold(f64::MAX, f64::min) / RANGE_BELOW_POINTS_MAX;
+        let ranges = curves.iter().flat_map(|curve| &curve.ranges);
+        let ends = ranges.flat_map(|(_, (low, high))| [low.max(floor_ms), *high]);
         let scale = LogScale::of(points.chain(ends).map(|ms| ms * 1e6))?;
         let ticks = scale.y_ticks(round_latency).into_iter().map(flipped).collect();
         Some(Axis {
@@ -139,7 +129,13 @@ fn flipped(tick: Tick) -> Tick {
     Tick { at: 1.0 - tick.at, ..tick }
 }
 
-fn picture(title: String, x: &Axis, y: Axis, curves: &[Curve], marks: Vec<Mark>) -> Picture {
+pub(super) fn picture(
+    title: String,
+    x: &Axis,
+    y: Axis,
+    curves: &[Curve],
+    marks: Vec<Mark>,
+) -> Picture {
     let place = |(at, value): (f64, f64)| ((x.share)(at), (y.share)(value));
     let mut lines = Vec::new();
     let mut draw =
@@ -170,52 +166,8 @@ fn picture(title: String, x: &Axis, y: Axis, curves: &[Curve], marks: Vec<Mark>)
     }
 }
 
-/// Each rate at which `mode` was measured, in records per second and ascending, with its p50.
-fn p50_by_rate(survey: &Survey, findings: &Findings, mode: DurabilityMode) -> Vec<(f64, Figure)> {
-    if survey.record.need.is_some() {
-        return verdict::p50_by_rate(survey, mode.name());
-    }
-    let point = |load: Load| {
-        let rate = survey.cells(load.slices()).first()?.rate.asked_per_s?;
-        Some((rate, findings.latency(load, mode, Acks::All)?.p50?))
-    };
-    [Load::Light, Load::Half, Load::Heavy].into_iter().filter_map(point).collect()
-}
-
-/// The median against the load, for surveys with a suffix for their legend. Later ones are dashed.
-pub(in crate::survey) fn by_load(surveys: &[(&str, &Survey, &Findings)]) -> Option<Picture> {
-    let mut curves = Vec::new();
-    for (dashes, (suffix, survey, findings)) in surveys.iter().enumerate() {
-        let others = ALL_MODES.into_iter().filter(|mode| !MODES.contains(mode));
-        for (index, mode) in MODES.into_iter().chain(others).enumerate() {
-            let figures =
-                p50_by_rate(survey, findings, mode).into_iter().filter(|(_, p50)| !p50.too_noisy);
-            let figures = figures.map(|(rate, p50)| (survey.record.megabytes(rate), p50.estimate));
-            let points = figures.clone().map(|(at, p50)| (at, p50.value)).collect();
-            let ranges = figures.filter_map(|(at, p50)| Some((at, p50.range?))).collect();
-            let name = format!("{}{suffix}", mode_label(mode.name()));
-            curves.push(Curve {
-                ranges,
-                has_dots: true,
-                ..Curve::new(format!("m{index} d{dashes}"), name, points)
-            });
-        }
-    }
-    curves.retain(|curve| !curve.points.is_empty());
-    // Single points show nothing that the tables do not.
-    curves.iter().find(|curve| curve.points.len() > 1)?;
-    let x = Axis::linear(
-        "offered MB/s",
-        curves.iter().flat_map(|curve| &curve.points).map(|point| point.0),
-    );
-    let need = surveys.first()?.1.record.need.as_ref();
-    let at = need.map(|need| (x.share)(need.bytes_per_s / 1e6));
-    let mark = at.map(|at| Mark { from: at, to: at, label: "need".to_owned(), level: 0 });
-    let title = format!("p50 with acks={}", need.map_or("all", |need| &need.acks));
-    Some(picture(title, &x, Axis::latency(&curves)?, &curves, Vec::from_iter(mark)))
-}
-
-/// The latency at each load that the searches tried, with their limits. Suffixes are as in [`by_load`].
+/// The latency at each load that the searches tried, with their limits. Each survey has a suffix for
+/// its names in the legend, and a second one is dashed.
 pub(in crate::survey) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Picture> {
     let found: Vec<_> =
         surveys.iter().map(|(_, survey)| survey.record.capacity.as_ref()).collect::<Option<_>>()?;

@@ -128,6 +128,12 @@ fn tails(findings: &Findings) -> Option<String> {
     ))
 }
 
+/// Returns whether `table` only rearranges the values of [`latencies`]. Scripts still read such a
+/// table from `survey.json`.
+pub(in crate::survey) fn is_repetition(table: &Table) -> bool {
+    matches!(table.id, "p50_ms" | "p99_ms")
+}
+
 fn latencies(survey: &Survey, findings: &Findings) -> Table {
     let row = |mode: DurabilityMode, writer: Writer| {
         let figures = Load::MAIN.into_iter().flat_map(|load| {

@@ -5,7 +5,7 @@ pub(super) mod cautions;
 pub(crate) mod command;
 mod distance;
 pub(super) mod drive;
-mod durability;
+pub(super) mod durability;
 pub(super) mod isr;
 pub(super) mod preset;
 pub(super) mod reasons;

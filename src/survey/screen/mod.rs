@@ -12,7 +12,7 @@ mod plain;
 mod shares;
 mod verdict;
 
-use super::questions::{cautions, drive, isr, labelled_runs};
+use super::questions::{cautions, drive, durability, isr, labelled_runs};
 use super::stored::Survey;
 use super::summary::{Section, Summary, Table};
 use crate::analysis::report::document::{self, Block};
@@ -60,6 +60,7 @@ pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
         body.extend(
             tables
                 .filter(|table| !table.is_empty() && !isr::is_superseded(section, table))
+                .filter(|table| !durability::is_repetition(table))
                 .map(Table::block),
         );
         body.push(Block::note(&section.method));

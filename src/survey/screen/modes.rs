@@ -5,7 +5,7 @@ use crate::kafka::types::{Acks, DurabilityMode};
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::latency::{Latency, Load};
-use crate::survey::questions::{mode_label, rate_text};
+use crate::survey::questions::{loaded_linger, mode_label, rate_text};
 use crate::survey::stored::Survey;
 use crate::survey::workloads::MODES;
 
@@ -42,6 +42,7 @@ pub(super) fn table(survey: &Survey, findings: &Findings) -> Table {
         findings.peak(mode).filter(|_| acks == Acks::All)?.megabytes_per_s
     });
     let mut above = None;
+    let mut has_gap = false;
     for (at, &(acks, mode)) in rows.iter().enumerate() {
         if columns.iter().any(|column| column[at].is_some()) {
             let group = if above.replace(acks) == Some(acks) {
@@ -51,12 +52,22 @@ pub(super) fn table(survey: &Survey, findings: &Findings) -> Table {
             };
             let first = at - at % MODES.len();
             let figures = columns.iter().map(|column| {
-                column[at]
-                    .map(|figure| figure.among(&column[first..][..MODES.len()]))
-                    .unwrap_or_default()
+                column[at].map(|figure| figure.among(&column[first..][..MODES.len()]))
             });
-            table.push([group, mode_label(mode.name()).to_owned()].into_iter().chain(figures));
+            has_gap |= columns.iter().any(|column| column[at].is_none());
+            let labels = [group, mode_label(mode.name()).to_owned()].map(Some);
+            table.push(labels.into_iter().chain(figures));
         }
     }
-    table
+    table.with_note(note(survey, has_gap))
+}
+
+/// Says which columns include a linger, since the others do not, and what a dash means.
+fn note(survey: &Survey, has_gap: bool) -> String {
+    let half = Load::Half.slices();
+    let linger = loaded_linger(survey).filter(|_| survey.result(half).is_some()).map(|linger| {
+        format!("The times at {} include up to {linger} of linger.", rate_text(survey, half))
+    });
+    let gap = has_gap.then(|| "A dash means not measured.".to_owned());
+    linger.into_iter().chain(gap).collect::<Vec<_>>().join(" ")
 }

@@ -9,10 +9,9 @@ use crate::survey::findings::Findings;
 use crate::survey::findings::fsync_cost::{Certainty, FsyncCost};
 use crate::survey::findings::latency::{Load, Writer};
 use crate::survey::questions::isr::min_isr_lines;
-use crate::survey::questions::{drive, loaded_linger, rate_text};
+use crate::survey::questions::{drive, rate_text};
 use crate::survey::stored::Survey;
 use crate::survey::summary::number;
-use crate::survey::workloads::Part;
 
 const NEXT: [&str; 2] = [
     "test your own load: repeat with --need RATE --p99 TIME",
@@ -27,10 +26,6 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
     let mut tested = vec![lines::brokers(survey)];
     if survey.record.modes.iter().any(|mode| mode == DirectDsync.name()) {
         tested.push("O_DIRECT is with O_DSYNC, which syncs each write".to_owned());
-    }
-    if let Some(linger) = loaded_linger(survey).filter(|_| survey.result(Part::Half).is_some()) {
-        let rate = rate_text(survey, Part::Half);
-        tested.push(format!("at {rate}, the times include up to {linger} of linger"));
     }
     let mut lines = vec![("Tested", stacked(tested)), ("Limit", limit(findings))];
     match findings.peak(Fsync).and_then(|peak| peak.typical()) {

@@ -525,7 +525,7 @@ fn a_range_wider_than_three_marks_its_figure_which_is_not_drawn() {
     let value = super::summary::number(p50.value());
     assert!(screen_of(&survey).contains(&format!("roughly {value}")));
     assert_says(&survey, &[&format!(" {value}? {}", p50.range_text())]);
-    assert!(page::pictures::by_load(&[("", &survey, &summary.findings)]).is_none());
+    assert!(page::by_load::section(&[("", &survey, &summary.findings)]).is_none());
 }
 
 #[test]

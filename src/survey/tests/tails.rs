@@ -44,13 +44,13 @@ fn each_row_shows_its_own_tail_and_is_marked_if_few_stalls_decide_it() {
 fn a_comparison_concludes_that_a_pausing_drive_is_slower() {
     let calm = tails(CALM, CALM);
     let pausing = tails(CALM, [0, 500, 0, 500, 0, 500, 0, 500, 0]);
-    let ending = |base, new| compare(base, new, 0.03).text().lines().last().map(str::to_owned);
+    let opening = |base, new| compare(base, new, 0.03).text().lines().next().map(str::to_owned);
     for (base, new, word) in [(&calm, &pausing, "slower"), (&pausing, &calm, "faster")] {
-        let text = ending(base, new).expect("a line");
+        let text = opening(base, new).expect("a line");
         assert!(text.starts_with(&format!("The new survey is {word} in")), "{text}");
         assert!(text.ends_with("2 of 4 p99s (up to 48x)."), "{text}");
     }
-    assert!(ending(&pausing, &pausing).is_some_and(|text| text.starts_with("Neither")));
+    assert!(opening(&pausing, &pausing).is_some_and(|text| text.starts_with("Neither")));
 }
 
 #[test]

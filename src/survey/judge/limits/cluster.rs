@@ -107,7 +107,9 @@ const REFUSAL: Limit = Limit {
     },
     remedy: |run| {
         let known = run.seen.view.main_refusal().and_then(|it| advice_by_name(&it.error));
-        known.unwrap_or("look the errors up in `ackmark report` and the brokers' logs").into()
+        known
+            .unwrap_or("look the errors up in `ackmark report --details` and the brokers' logs")
+            .into()
     },
     #[cfg(test)]
     example: || lost(Remainder::Refused),

@@ -1,0 +1,169 @@
+//! The charts of latency against throughput, for one survey or for two that are compared.
+
+use super::pictures::{Axis, Curve, picture};
+use crate::analysis::report::document::{Block, Picture};
+use crate::analysis::report::html::chart::{Line, Mark, path};
+use crate::kafka::types::DurabilityMode;
+use crate::survey::estimate::Estimate;
+use crate::survey::findings::load_curve::{self, Percentile};
+use crate::survey::findings::{Findings, verdict};
+use crate::survey::questions::{loaded_linger, mode_label};
+use crate::survey::stored::Survey;
+use crate::survey::summary::number;
+use crate::survey::workloads::{ALL_MODES, MODES};
+
+const TITLE: &str = "Latency against throughput";
+
+/// The load axis is logarithmic if a maximum exceeds the highest measured load by this factor. On a
+/// linear axis, all points would then be crowded at its left end.
+const LOG_AXIS_FROM: f64 = 5.0;
+
+/// A survey with its findings, and the suffix of its names in the legend. A second one is dashed.
+type Side<'a> = (&'a str, &'a Survey, &'a Findings);
+
+/// One mode of one survey.
+struct Series<'a> {
+    survey: &'a Survey,
+    findings: &'a Findings,
+    mode: DurabilityMode,
+    /// The CSS class of the mode's colour.
+    colour: String,
+    /// The CSS class of the survey's dashes.
+    dashes: String,
+    name: String,
+}
+
+/// Returns the charts with their caption, unless they would show nothing that the tables do not.
+pub(in crate::survey) fn section(sides: &[Side<'_>]) -> Option<Block> {
+    let verdicts = sides.iter().filter(|(_, survey, _)| survey.record.need.is_some()).count();
+    let (note, pictures) = match verdicts {
+        0 => of_modes(sides)?,
+        _ if verdicts == sides.len() => of_verdicts(sides)?,
+        // The latencies of a verdict include the linger, and those of a plain survey do not.
+        _ => return None,
+    };
+    let gallery = Block::Gallery(pictures.into_iter().map(Block::from).collect());
+    Some(Block::section(TITLE, vec![Block::note(note), gallery]))
+}
+
+/// Draws the p50 and the p99 without the linger, on equal axes, and marks each mode's maximum.
+fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
+    let series = series(sides);
+    let charts = [Percentile::P50, Percentile::P99].map(|percentile| {
+        let curves = series.iter().filter_map(|series| {
+            series.curve(&load_curve::of(series.survey, series.findings, series.mode, percentile))
+        });
+        (percentile, curves.collect::<Vec<Curve>>())
+    });
+    let [(_, p50s), (_, p99s)] = &charts;
+    if !has_line(p50s) {
+        return None;
+    }
+    let all = [&p50s[..], p99s].concat();
+    let maxima: Vec<(&Series<'_>, f64)> =
+        series.iter().filter_map(|series| Some((series, series.maximum()?))).collect();
+    let (lowest, highest) = load_range(&all);
+    let end = maxima.iter().map(|(_, maximum)| *maximum).fold(highest, f64::max);
+    let x = match end > LOG_AXIS_FROM * highest {
+        true => Axis::load(lowest, end),
+        false => Axis::linear("offered MB/s", [end].into_iter()),
+    };
+    let mut pictures = Vec::new();
+    for (percentile, curves) in charts.iter().filter(|(_, curves)| !curves.is_empty()) {
+        let title = format!("{} of acks=all, without linger", percentile.name());
+        let mut picture = picture(title, &x, Axis::latency(&all)?, curves, Vec::new());
+        picture.chart.lines.extend(maxima.iter().map(|(series, maximum)| {
+            let at = (x.share)(*maximum);
+            let path = path([Some((at, 0.0)), Some((at, 1.0))]);
+            let dashes = if series.dashes == "d0" { "d2" } else { "d1" };
+            Line { class: format!("{} {dashes}", series.colour), path, values: String::new() }
+        }));
+        pictures.push(picture);
+    }
+    let has_linger = sides.iter().any(|(_, survey, _)| loaded_linger(survey).is_some());
+    let sentences = [
+        has_linger.then_some(
+            "Above light load, batches linger before they are sent. The tables include that time, \
+             and these charts leave it out.",
+        ),
+        (!maxima.is_empty())
+            .then_some("A broken vertical line marks each mode's maximum throughput."),
+        Some(match p99s.is_empty() {
+            true => "No p99 was measured; that needs more --budget or --max-write.",
+            false => "The p99 was measured only at the loads that have a point.",
+        }),
+        Some("Thin bars are ranges."),
+    ];
+    Some((sentences.into_iter().flatten().collect::<Vec<_>>().join(" "), pictures))
+}
+
+/// Draws the p50 at the needed load and at the other loads that were tried. All have the same linger.
+fn of_verdicts(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
+    let curve = |series: &Series<'_>| {
+        let rates = verdict::p50_by_rate(series.survey, series.mode.name()).into_iter();
+        let points = rates.map(|(rate, p50)| (series.survey.record.megabytes(rate), p50.estimate));
+        series.curve(&points.collect::<Vec<_>>())
+    };
+    let curves: Vec<Curve> = series(sides).iter().filter_map(curve).collect();
+    if !has_line(&curves) {
+        return None;
+    }
+    let need = sides.first()?.1.record.need.as_ref()?;
+    let x = Axis::linear("offered MB/s", [load_range(&curves).1].into_iter());
+    let at = (x.share)(need.bytes_per_s / 1e6);
+    let mark = Mark { from: at, to: at, label: "need".to_owned(), level: 0 };
+    let title = format!("p50 of acks={}", need.acks);
+    let picture = picture(title, &x, Axis::latency(&curves)?, &curves, vec![mark]);
+    let note = "The times include the producers' linger, as in the verdict. Loads other than the \
+                needed one ran only briefly. Thin bars are ranges.";
+    Some((note.to_owned(), vec![picture]))
+}
+
+fn series<'a>(sides: &[Side<'a>]) -> Vec<Series<'a>> {
+    let modes = MODES.into_iter().chain(ALL_MODES.into_iter().filter(|mode| !MODES.contains(mode)));
+    let mut series = Vec::new();
+    for (side, &(suffix, survey, findings)) in sides.iter().enumerate() {
+        series.extend(modes.clone().enumerate().map(|(index, mode)| Series {
+            survey,
+            findings,
+            mode,
+            colour: format!("m{index}"),
+            dashes: format!("d{side}"),
+            name: format!("{}{suffix}", mode_label(mode.name())),
+        }));
+    }
+    series
+}
+
+fn has_line(curves: &[Curve]) -> bool {
+    curves.iter().any(|curve| curve.points.len() > 1)
+}
+
+/// Returns the lowest and the highest load of all points, in MB/s.
+fn load_range(curves: &[Curve]) -> (f64, f64) {
+    let loads = curves.iter().flat_map(|curve| &curve.points).map(|(load, _)| *load);
+    (loads.clone().fold(f64::MAX, f64::min), loads.fold(0.0, f64::max))
+}
+
+impl Series<'_> {
+    /// Returns the mode's maximum throughput in MB/s, if it was measured.
+    fn maximum(&self) -> Option<f64> {
+        Some(self.findings.peak(self.mode)?.megabytes_per_s?.value())
+    }
+
+    /// Returns the line through `points`, which are pairs of MB/s and ms, if there are any.
+    fn curve(&self, points: &[(f64, Estimate)]) -> Option<Curve> {
+        let maximum = self.maximum().filter(|_| self.survey.record.need.is_none());
+        let name = match maximum {
+            Some(maximum) => format!("{} (maximum {} MB/s)", self.name, number(maximum)),
+            None => self.name.clone(),
+        };
+        (!points.is_empty()).then(|| Curve {
+            class: format!("{} {}", self.colour, self.dashes),
+            name,
+            points: points.iter().map(|(load, ms)| (*load, ms.value)).collect(),
+            ranges: points.iter().filter_map(|(load, ms)| Some((*load, ms.range?))).collect(),
+            has_dots: true,
+        })
+    }
+}
