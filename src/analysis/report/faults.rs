@@ -60,7 +60,7 @@ pub fn kept(cell: &Cell) -> Option<String> {
         true => "promised to be kept",
         false => "not promised to be kept",
     };
-    let text = format!(
+    let mut text = format!(
         "{} acknowledged ({promise}), {} lost in {lossy} of {} repeats, {} elsewhere, {} duplicated, \
          {} seen and gone, {} partitions diverge",
         sum(|check| check.acknowledged),
@@ -71,6 +71,14 @@ pub fn kept(cell: &Cell) -> Option<String> {
         sum(|check| check.visible_lost),
         sum(|check| check.divergent_partitions),
     );
+    let rare = [
+        (sum(|check| check.reordered), "reordered"),
+        (sum(|check| check.damaged), "damaged"),
+        (sum(|check| check.phantom), "never sent"),
+    ];
+    for (count, anomaly) in rare.into_iter().filter(|(count, _)| *count > 0) {
+        text.push_str(&format!(", {count} {anomaly}"));
+    }
     Some(match sum(|check| check.expired) {
         0 => text,
         expired => format!("{text}; {expired} expired before the replicas were read"),

@@ -1,7 +1,8 @@
-//! The report on the terminal: a table with a row for each cell, then the details and warnings.
+//! The report on the terminal: the conclusion, a table with a row for each cell, then the details and
+//! warnings.
 
 use super::document::{self, Block, UNLIMITED, WIDTH};
-use super::topics::{self, gist, overview, warnings};
+use super::topics::{self, conclusion, overview, warnings};
 use super::{origin, outages};
 use crate::analysis::results::schema::RunResult;
 
@@ -27,17 +28,22 @@ pub(crate) fn events(results: &[RunResult]) -> String {
 pub fn render(result: &RunResult) -> String {
     let mut topics = vec![outages::section(&[result])];
     topics.extend(topics::details(result));
-    below_table(result, topics, warnings::of(result))
+    around_table(result, topics, warnings::of(result))
 }
 
 /// The answer alone, for a terminal on which the whole report would scroll it away.
 pub(crate) fn brief(result: &RunResult) -> String {
-    let mut topics = vec![gist::of(result), outages::section(&[result])];
+    let mut topics = vec![outages::section(&[result])];
     topics.extend(topics::of_events(result));
-    below_table(result, topics, warnings::of_figures(result))
+    around_table(result, topics, warnings::of_figures(result))
 }
 
-fn below_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) -> String {
+fn around_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) -> String {
+    let title = format!("conclusion of {}", result.workload.name);
+    let mut conclusion = document::text(&[Block::section(title, conclusion::of(result))], WIDTH);
+    if !conclusion.is_empty() {
+        conclusion.push('\n');
+    }
     let heading = Block::group(vec![
         Block::paragraph(format!("{}: {}", result.workload.name, overview::shape(result))),
         Block::note(origin::host(result)),
@@ -48,5 +54,5 @@ fn below_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) ->
     let mut rest = vec![overview::legend(result)];
     rest.extend(topics);
     rest.push(Block::section("warnings", vec![Block::Warnings(warnings)]));
-    format!("{top}{COLUMNS}\n\n{}", document::text(&rest, WIDTH))
+    format!("{conclusion}{top}{COLUMNS}\n\n{}", document::text(&rest, WIDTH))
 }

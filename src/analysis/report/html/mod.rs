@@ -22,7 +22,7 @@ mod summary;
 pub(super) mod timeline;
 
 use crate::analysis::report::document::{self, Block, Fold, Section};
-use crate::analysis::report::topics::{self, overview, warnings};
+use crate::analysis::report::topics::{self, conclusion, overview, warnings};
 use crate::analysis::report::{origin, outages};
 use crate::analysis::results::schema::{Cell, RunResult};
 
@@ -99,7 +99,11 @@ fn sections(run: &str, result: &RunResult) -> Vec<Section> {
         let text = summary::sentences(group, &load::knees(group, &result.sweeps)).join(" ");
         Block::section(&group.label, vec![Block::Paragraph(text)])
     });
-    add("summary", "Summary", summaries.chain([cells::eventful(run, result)]).collect());
+    // The summaries of the groups describe a steady load, and say little about faults.
+    let mut summary = conclusion::of(result);
+    summary.retain(|_| !result.workload.fault.is_empty());
+    summary.extend(summaries.chain([cells::eventful(run, result)]));
+    add("summary", "Summary", summary);
     add("events", "Events", vec![outages::section(&[result])]);
     add("doubts", "Warnings", vec![Block::Warnings(warnings::of(result))]);
     let table = overview::table(result, Some(&|cell: &Cell| cells::id(run, cell)));

@@ -1,7 +1,9 @@
 //! What the terminal and the page both say about a run, topic by topic.
 
+mod audit;
+pub(super) mod conclusion;
 mod devices;
-pub(super) mod gist;
+mod expected_errors;
 pub(super) mod isr;
 mod notes;
 pub(super) mod overview;
@@ -33,7 +35,7 @@ pub(super) fn details(result: &RunResult) -> Vec<Block> {
         rebalance::section(result),
         readers::section(result),
         notes::failovers(result),
-        notes::audit(result),
+        audit::section(result),
         isr::changes(result),
         traffic::section(result),
         traffic::store(result),
@@ -56,7 +58,7 @@ pub(super) fn details(result: &RunResult) -> Vec<Block> {
 pub(super) fn of_events(result: &RunResult) -> Vec<Block> {
     let mut topics = vec![rebalance::section(result)];
     if !result.workload.fault.is_empty() {
-        topics.extend([notes::failovers(result), notes::audit(result)]);
+        topics.extend([notes::failovers(result), audit::section(result)]);
     }
     topics
 }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
 use super::{listing, merged, per_cell};
 use crate::analysis::report::document::Block;
 use crate::analysis::report::{faults, memory, numbers, stages};
@@ -80,19 +78,6 @@ pub(super) fn throughput(result: &RunResult) -> Block {
 pub(super) fn failovers(result: &RunResult) -> Block {
     let title = "failover times from the loss of a leader (median; max)";
     listing(title, per_cell(result, &faults::failover), "")
-}
-
-/// What the checker counted.
-pub(super) fn audit(result: &RunResult) -> Block {
-    // Each repeat has a seed of its own.
-    let seed = result.workload.load.get("seed").and_then(Value::as_u64).unwrap_or_default();
-    let last = result.cells.iter().map(|cell| cell.repeats.len() as u64).max().unwrap_or_default();
-    let seeds = match last {
-        0 | 1 => format!("seed {seed}"),
-        repeats => format!("seeds {seed} to {}", seed.wrapping_add(repeats - 1)),
-    };
-    let title = format!("read back from every replica (records, including warm-up; {seeds})");
-    listing(&title, per_cell(result, &faults::kept), "")
 }
 
 pub(super) fn stages(result: &RunResult) -> Block {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::analysis::report::document::{WIDTH, text};
 use crate::analysis::report::entries::statistic;
-use crate::analysis::results::schema::Latency;
+use crate::analysis::results::schema::{Check, ErrorCount, Event, Latency};
 
 #[test]
 fn a_percentile_without_samples_enough_says_how_many_it_needs() {
@@ -75,15 +75,86 @@ fn the_floor_legend_explains_only_the_symbols_in_use() {
 }
 
 #[test]
-fn the_brief_report_sums_up_the_sound_cells_and_keeps_the_warnings_on_figures() {
+fn the_brief_report_begins_with_the_conclusion_and_keeps_the_warnings_on_figures() {
     let stored = include_str!("../../../../fixtures/results/v2/paced.json");
-    let mut result: RunResult = serde_json::from_str(stored).unwrap();
+    let result: RunResult = serde_json::from_str(stored).unwrap();
     let brief = crate::analysis::report::terminal::brief(&result);
     assert!(brief.lines().count() <= 22, "{brief}");
-    let range = "from 2.12 ms (acks=1 page-cache) to 6.63 ms (acks=all direct-dsync)";
-    assert!(brief.contains(range) && brief.contains("! oversubscribed"), "{brief}");
+    let start = "conclusion of paced\n  acks=1    The ack p50 is 2.12 ms with page-cache and ";
+    assert!(brief.starts_with(start) && brief.contains("! oversubscribed"), "{brief}");
     assert!(!brief.contains("volatile") && !brief.contains("peak memory"), "{brief}");
-    result.cells[3].status = crate::analysis::results::schema::Status::Partial;
-    let gist = text(&[gist::of(&result)], 1_000);
-    assert!(gist.contains("to 4.94 ms") && gist.contains("leaves out"), "{gist}");
+}
+
+#[test]
+fn a_clean_audit_is_one_line_and_any_anomaly_names_its_cell() {
+    let clean = Check { acknowledged: 100, ..Check::default() };
+    let audited = |second: Option<Check>| {
+        let mut result = twins(|cell| cell.name = "second".to_owned());
+        result.cells[0].repeats[0].check = Some(clean.clone());
+        result.cells[1].repeats[0].check = second;
+        text(&[audit::section(&result)], WIDTH)
+    };
+    assert_eq!(
+        audited(Some(clean.clone())),
+        "No record was lost, duplicated or reordered in 2 cells (200 acknowledged).\n"
+    );
+    assert!(audited(None).contains("in the audited cells, 1 of 2"));
+    assert_eq!(
+        audited(Some(Check { duplicated_by_retries: 3, ..clean.clone() })),
+        "No record was lost in 2 cells (200 acknowledged). The producers' retries duplicated 3 and \
+         reordered 0.\n"
+    );
+    for (check, words) in [
+        (Check { lost: 1, ..clean.clone() }, "1 lost"),
+        (Check { moved: 1, ..clean.clone() }, "1 elsewhere"),
+        (Check { duplicated: 1, ..clean.clone() }, "1 duplicated"),
+        (Check { reordered: 1, ..clean.clone() }, "1 reordered"),
+        (Check { visible_lost: 1, ..clean.clone() }, "1 seen and gone"),
+        (Check { phantom: 1, ..clean.clone() }, "1 never sent"),
+        (Check { damaged: 1, ..clean.clone() }, "1 damaged"),
+        (Check { divergent_partitions: 1, ..clean.clone() }, "1 partitions diverge"),
+    ] {
+        let audit = audited(Some(check)).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(audit.contains("second 100") && audit.contains(words), "{audit}");
+        assert!(audit.contains("in 1 of 2 cells"), "{audit}");
+    }
+    assert!(audit::section(&twins(|_| {})).is_empty());
+}
+
+#[test]
+fn only_the_errors_that_an_injected_fault_explains_share_a_line() {
+    let failures = |planned: &str, injected: &str, error: &str| {
+        let mut result = twins(|_| {});
+        result.workload.fault.push([("kind".to_owned(), planned.into())].into());
+        for (cell, batches) in result.cells.iter_mut().zip([2, 3]) {
+            let count = ErrorCount { batches, records: batches };
+            cell.warnings.push(count.describe(error));
+            cell.errors.insert(error.to_owned(), count);
+            cell.repeats[0].errors.insert(error.to_owned(), count);
+            let (kind, what) = (injected.to_owned(), String::new());
+            cell.repeats[0].events.push(Event {
+                at_us: 0,
+                kind,
+                what,
+                until_us: None,
+                back_us: None,
+            });
+        }
+        let mut warnings = warnings::of(&result);
+        warnings.retain(|warning| warning.contains(error));
+        warnings
+    };
+    assert_eq!(
+        failures("pause", "pause", "NOT_ENOUGH_REPLICAS"),
+        ["the faults made 5 batches fail in 2 of 2 cells: NOT_ENOUGH_REPLICAS"]
+    );
+    assert_eq!(failures("disk-full", "disk-full", "KAFKA_STORAGE_ERROR").len(), 1);
+    for (planned, injected, error) in [
+        ("pause", "pause", "CORRUPT_MESSAGE"),
+        ("pause", "pause", "KAFKA_STORAGE_ERROR"),
+        ("pause", "skipped", "NOT_ENOUGH_REPLICAS"),
+        ("min-isr", "min-isr", "DISCONNECTED"),
+    ] {
+        assert_eq!(failures(planned, injected, error).len(), 2, "{planned}, {injected}: {error}");
+    }
 }

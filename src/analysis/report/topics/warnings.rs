@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::expected_errors;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult, Status};
 
 /// A share of stolen CPU time above which it is said, in percent (spec/measurement.md M40).
@@ -29,6 +30,7 @@ pub(crate) fn of_figures(result: &RunResult) -> Vec<String> {
 /// All of them, the run's own first.
 pub fn of(result: &RunResult) -> Vec<String> {
     let mut warnings = result.warnings.clone();
+    warnings.extend(expected_errors::summary(result));
     warnings.extend(of_cells(result));
     warnings.extend(steal(result));
     warnings.extend(throttled(result));
@@ -42,7 +44,8 @@ pub fn of(result: &RunResult) -> Vec<String> {
 fn of_cells(result: &RunResult) -> Vec<String> {
     let mut by_text: BTreeMap<&str, Vec<&Cell>> = BTreeMap::new();
     for cell in &result.cells {
-        for warning in &cell.warnings {
+        let is_unexpected = |warning: &&String| !expected_errors::covers(result, cell, warning);
+        for warning in cell.warnings.iter().filter(is_unexpected) {
             by_text.entry(warning).or_default().push(cell);
         }
     }

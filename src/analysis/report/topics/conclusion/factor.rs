@@ -1,0 +1,57 @@
+//! Finds the one factor in which a run's cells differ.
+
+use std::collections::BTreeSet;
+
+use crate::analysis::report::numbers;
+use crate::analysis::results::schema::{Cell, Factors};
+use crate::config::keys;
+
+/// Cells that differ in one factor only, in the order of the matrix.
+pub(super) struct Comparison<'a> {
+    /// The value of `acks` that the cells share; empty if the run has no other comparison.
+    pub(super) condition: String,
+    pub(super) sides: Vec<Side<'a>>,
+}
+
+pub(super) struct Side<'a> {
+    /// The factor's value, such as `hwm.gate=legacy`.
+    pub(super) label: String,
+    pub(super) cell: &'a Cell,
+}
+
+/// Returns one comparison if one factor varies, and one for each value of `acks` if that varies too.
+/// Returns none for a single cell, or if more factors vary.
+pub(super) fn comparisons(cells: &[Cell]) -> Vec<Comparison<'_>> {
+    if let Some(sides) = sides(&cells.iter().collect::<Vec<_>>()) {
+        return vec![Comparison { condition: String::new(), sides }];
+    }
+    let acks: BTreeSet<&str> = cells.iter().map(|cell| cell.factors.acks.as_str()).collect();
+    let comparison = |acks: &str| {
+        let own: Vec<&Cell> = cells.iter().filter(|cell| cell.factors.acks == acks).collect();
+        Some(Comparison { condition: format!("acks={acks}"), sides: sides(&own)? })
+    };
+    acks.into_iter().map(comparison).collect::<Option<_>>().unwrap_or_default()
+}
+
+/// Labels `cells` by the first factor that tells all of them apart.
+///
+/// Other factors may follow from that one: a system has its engine, and a preset sets several keys.
+/// The preset therefore comes first, and the system precedes the engine among the factors.
+fn sides<'a>(cells: &[&'a Cell]) -> Option<Vec<Side<'a>>> {
+    let labelled = |label: &dyn Fn(&Factors) -> Option<String>| {
+        let side = |&cell: &&'a Cell| Some(Side { label: label(&cell.factors)?, cell });
+        let sides: Vec<Side<'a>> = cells.iter().map(side).collect::<Option<_>>()?;
+        let distinct = sides.iter().map(|side| &side.label).collect::<BTreeSet<_>>().len();
+        (distinct > 1 && distinct == sides.len()).then_some(sides)
+    };
+    let presets = keys::factors().filter(|factor| factor.key == "preset");
+    let mut candidates = presets.chain(keys::factors());
+    candidates.find_map(|factor| labelled(&|own| factor.words(own))).or_else(|| labelled(&rate))
+}
+
+fn rate(factors: &Factors) -> Option<String> {
+    match (factors.rate_percent, factors.rate_per_s) {
+        (Some(percent), _) => Some(format!("{percent} % of the sustained rate")),
+        (None, rate) => Some(format!("{} records/s", numbers::count(rate? as f64))),
+    }
+}

@@ -1,0 +1,167 @@
+//! The metrics that a conclusion can state, and which of them answer a run's question.
+
+use crate::analysis::report::numbers;
+use crate::analysis::results::periods::Period;
+use crate::analysis::results::schema::{Cell, Repeat, RunResult};
+use crate::analysis::statistics::median::median;
+
+/// A consumer has fallen behind if it received less than this fraction of the acknowledged records.
+/// The value is a convention.
+const CONSUMED_FRACTION_MIN: f64 = 0.9;
+/// The machine's pauses distort a p99 if it is below this fraction without them. The value is a
+/// convention.
+const UNPAUSED_FRACTION_MIN: f64 = 0.8;
+
+/// Reads a value from one repeat of a cell, or from all of them if no repeat is given.
+type Reader = dyn Fn(&Cell, Option<&Repeat>) -> Option<f64>;
+
+pub(super) struct Metric {
+    /// The subject of the metric's sentence.
+    pub(super) subject: String,
+    pub(super) show: fn(f64) -> String,
+    /// Returns a cell's value without the machine's pauses, if they have distorted it.
+    pub(super) unpaused: fn(&Cell) -> Option<f64>,
+    read: Box<Reader>,
+}
+
+impl Metric {
+    fn new(
+        subject: &str,
+        show: fn(f64) -> String,
+        read: impl Fn(&Cell, Option<&Repeat>) -> Option<f64> + 'static,
+    ) -> Metric {
+        Metric { subject: subject.to_owned(), show, unpaused: |_| None, read: Box::new(read) }
+    }
+
+    pub(super) fn of_cell(&self, cell: &Cell) -> Option<f64> {
+        (self.read)(cell, None)
+    }
+
+    pub(super) fn of_repeats(&self, cell: &Cell) -> Vec<f64> {
+        cell.repeats.iter().filter_map(|repeat| (self.read)(cell, Some(repeat))).collect()
+    }
+}
+
+/// Returns the metrics that may apply to `result`, the most telling first. Faults show in the tail and
+/// at the consumer, and hardly in the median.
+pub(super) fn of(result: &RunResult) -> Vec<Metric> {
+    let ack_p99 = Metric { unpaused: unpaused_ack_p99, ..acknowledged("p99") };
+    if result.workload.fault.is_empty() {
+        return vec![rebalance(), throughput(), acknowledged("p50"), ack_p99];
+    }
+    let mut metrics: Vec<Metric> =
+        lost_records(result).into_iter().chain(consumer_throughput(result)).collect();
+    metrics.extend([rebalance(), failover(), throughput(), consumed("p99"), ack_p99]);
+    metrics.extend([consumed("p50"), acknowledged("p50")]);
+    metrics
+}
+
+/// Returns how many metrics the conclusion of `result` states in each of its `comparisons`. Without
+/// faults, two sentences in all leave room for the main table on a terminal of 24 lines.
+pub(super) fn count_shown(result: &RunResult, comparisons: usize) -> usize {
+    match (result.workload.fault.is_empty(), comparisons) {
+        (true, 0 | 1) => 2,
+        (true, _) => 1,
+        (false, _) => 3,
+    }
+}
+
+fn repeats<'a>(cell: &'a Cell, only: Option<&'a Repeat>) -> &'a [Repeat] {
+    only.map_or(cell.repeats.as_slice(), std::slice::from_ref)
+}
+
+fn time(value_ns: f64) -> String {
+    numbers::latency(value_ns as u64)
+}
+
+fn acknowledged(percentile: &'static str) -> Metric {
+    Metric::new(&format!("The ack {percentile}"), time, move |cell, only| {
+        let latency = only.map_or(&cell.latency.acknowledged, |repeat| &repeat.acknowledged);
+        Some(*latency.percentiles_ns.get(percentile)? as f64)
+    })
+}
+
+fn unpaused_ack_p99(cell: &Cell) -> Option<f64> {
+    let [all, unpaused] = cell.pause_cost()?.p99_ns?.map(|p99_ns| p99_ns as f64);
+    (unpaused < UNPAUSED_FRACTION_MIN * all).then_some(unpaused)
+}
+
+fn consumed(percentile: &'static str) -> Metric {
+    Metric::new(&format!("The end-to-end {percentile}"), time, move |cell, only| {
+        let latency = only.map_or(&cell.latency.consumed, |repeat| &repeat.consumed);
+        Some(*latency.percentiles_ns.get(percentile)? as f64)
+    })
+}
+
+/// Only a cell that is not paced has a throughput of its own.
+fn throughput() -> Metric {
+    let show = |bytes| format!("{}/s", numbers::megabytes(bytes));
+    Metric::new("The throughput", show, |cell, only| {
+        let records = only.map_or(cell.rate.achieved_per_s, |repeat| repeat.achieved_per_s);
+        cell.rate.asked_per_s.is_none().then_some(records * cell.factors.record_bytes as f64)
+    })
+}
+
+fn failover() -> Metric {
+    Metric::new("The median time from a leader's loss to the next ack", time, |cell, only| {
+        let losses = repeats(cell, only).iter().flat_map(|repeat| &repeat.failovers);
+        median(losses.filter_map(|loss| Some(*loss.took_ns.get("acknowledged")? as f64)))
+    })
+}
+
+fn rebalance() -> Metric {
+    let subject = "The mean pause of a group event, summed over all partitions,";
+    Metric::new(subject, time, |cell, only| {
+        let groups = repeats(cell, only).iter().filter_map(|repeat| repeat.group.as_ref());
+        let events = groups.flat_map(|group| &group.events);
+        let pauses_us: Vec<u64> = events.map(|event| event.lost_partition_us).collect();
+        let sum_ns = 1e3 * pauses_us.iter().sum::<u64>() as f64;
+        (!pauses_us.is_empty()).then(|| sum_ns / pauses_us.len() as f64)
+    })
+}
+
+/// `None` unless a cell has lost records.
+fn lost_records(result: &RunResult) -> Option<Metric> {
+    let subject = "The number of acknowledged records that were lost";
+    let metric = Metric::new(subject, numbers::count, |cell, only| {
+        let checks = repeats(cell, only).iter().filter_map(|repeat| repeat.check.as_ref());
+        checks.map(|check| check.lost as f64).reduce(|sum, lost| sum + lost)
+    });
+    result.cells.iter().any(|cell| metric.of_cell(cell) > Some(0.0)).then_some(metric)
+}
+
+/// `None` unless a cell's consumer fell behind its producers.
+///
+/// A repeat's last period also counts what the consumer received after the load had ended, so the rate
+/// is taken over the periods before it. A repeat of a single period has no such rate.
+fn consumer_throughput(result: &RunResult) -> Option<Metric> {
+    let is_behind = |cell: &Cell| {
+        let periods = early_periods(cell, &cell.repeats);
+        let consumed: u64 = periods.iter().map(|period| period.consumed.count).sum();
+        let acknowledged: u64 = periods.iter().map(|period| period.acknowledged.count).sum();
+        (consumed as f64) < CONSUMED_FRACTION_MIN * acknowledged as f64
+    };
+    let behind = result.cells.iter().find(|cell| is_behind(cell))?;
+    let window_s = length_s(&early_periods(behind, behind.repeats.get(..1)?));
+    let subject = format!("The consumer's throughput in the first {window_s:.0} s");
+    let show = |records| numbers::rate_or_latency(records, true);
+    Some(Metric::new(&subject, show, |cell, only| {
+        let periods = early_periods(cell, repeats(cell, only));
+        let records: u64 = periods.iter().map(|period| period.consumed.count).sum();
+        (!periods.is_empty()).then(|| records as f64 / length_s(&periods))
+    }))
+}
+
+/// Returns all periods of `repeats` except the last of each.
+fn early_periods<'a>(cell: &'a Cell, repeats: &[Repeat]) -> Vec<&'a Period> {
+    let mut periods = Vec::new();
+    for repeat in repeats {
+        let own = cell.periods.iter().filter(|period| period.repeat == repeat.repeat);
+        periods.extend(own.rev().skip(1));
+    }
+    periods
+}
+
+fn length_s(periods: &[&Period]) -> f64 {
+    periods.iter().map(|period| period.length_s).sum()
+}

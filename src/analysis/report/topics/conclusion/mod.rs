@@ -1,0 +1,173 @@
+//! The conclusion with which a run's report begins.
+//!
+//! If the matrix varies one `factor`, alone or beside `acks`, the conclusion compares that factor's
+//! values, and `metrics` chooses what is compared. If it switches a rule of the ISR off, the conclusion
+//! first says what that rule adds to an outage. With neither, it gives the range over all cells.
+
+mod factor;
+mod metrics;
+#[cfg(test)]
+mod tests;
+
+use self::factor::{Comparison, Side};
+use self::metrics::Metric;
+use crate::analysis::report::document::Block;
+use crate::analysis::report::{numbers, outages};
+use crate::analysis::results::schema::{Cell, RunResult, Status};
+
+/// A factor with more values than this is compared in one metric only.
+const SIDES_IN_ALL_METRICS_MAX: usize = 3;
+/// A factor with more values than this is represented by its first, lowest and highest side.
+const SIDES_NAMED_MAX: usize = 6;
+/// A smaller ratio is written as a fraction, since two decimals would round it to nothing.
+const DECIMAL_RATIO_MIN: f64 = 0.1;
+
+/// Returns the parts of the conclusion, the most important first.
+pub(crate) fn of(result: &RunResult) -> Vec<Block> {
+    let mut answers: Vec<Block> =
+        outages::rule_sentences(result).into_iter().map(Block::Paragraph).collect();
+    answers.extend(factor_compared(result));
+    if answers.is_empty() {
+        answers.push(ranges(result));
+    }
+    [broken_guarantee(result)].into_iter().chain(answers).chain([limits(result)]).collect()
+}
+
+fn broken_guarantee(result: &RunResult) -> Block {
+    Block::Headline(match &result.violations()[..] {
+        [] => String::new(),
+        [only] => format!("A guarantee was broken in {only}"),
+        [first, others @ ..] => {
+            format!("A guarantee was broken in {first} (and {} more)", others.len())
+        }
+    })
+}
+
+fn is_complete(cell: &Cell) -> bool {
+    cell.status == Status::Complete
+}
+
+/// `None` unless the cells differ in one factor, alone or beside `acks`.
+fn factor_compared(result: &RunResult) -> Option<Block> {
+    let comparisons = factor::comparisons(&result.cells);
+    let (metrics, count) = (metrics::of(result), metrics::count_shown(result, comparisons.len()));
+    let mut paragraphs = Vec::new();
+    for Comparison { condition, mut sides } in comparisons {
+        sides.retain(|side| is_complete(side.cell));
+        let count = if sides.len() > SIDES_IN_ALL_METRICS_MAX { 1 } else { count };
+        let text = sentences(&metrics, count, |metric| compared(metric, &sides));
+        paragraphs.extend((!text.is_empty()).then_some((condition, text)));
+    }
+    match &paragraphs[..] {
+        [] => None,
+        [(condition, text)] if condition.is_empty() => Some(Block::paragraph(text)),
+        _ => Some(Block::Labelled(paragraphs)),
+    }
+}
+
+fn ranges(result: &RunResult) -> Block {
+    let cells: Vec<&Cell> = result.cells.iter().filter(|cell| is_complete(cell)).collect();
+    if cells.is_empty() {
+        return Block::paragraph("No cell ran to its end.");
+    }
+    let (metrics, count) = (metrics::of(result), metrics::count_shown(result, 0));
+    Block::Paragraph(sentences(&metrics, count, |metric| range(metric, &cells)))
+}
+
+/// Writes a sentence on each of the first `count` metrics for which there is a `predicate`.
+fn sentences(
+    metrics: &[Metric],
+    count: usize,
+    predicate: impl Fn(&Metric) -> Option<String>,
+) -> String {
+    let sentence = |metric: &Metric| Some(format!("{} {}.", metric.subject, predicate(metric)?));
+    metrics.iter().filter_map(sentence).take(count).collect::<Vec<_>>().join(" ")
+}
+
+/// States `metric` for each side, with its ratio to the first side. `None` if no side has a value.
+fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
+    let mut values: Vec<(f64, &Side<'_>)> =
+        sides.iter().filter_map(|side| Some((metric.of_cell(side.cell)?, side))).collect();
+    let &(first_value, first) = values.first()?;
+    if values.len() > SIDES_NAMED_MAX {
+        let (lowest, highest) = extremes(&values)?;
+        let named = [first, lowest.1, highest.1];
+        values.retain(|(_, side)| named.iter().any(|other| other.label == side.label));
+    }
+    let mut phrases = Vec::new();
+    for (value, side) in values {
+        let mut phrase = format!("{} with {}", shown(metric, value, side.cell), side.label);
+        let is_distorted = (metric.unpaused)(first.cell).or((metric.unpaused)(side.cell)).is_some();
+        if !phrases.is_empty() && !is_distorted && value > 0.0 && first_value > 0.0 {
+            let is_noise = repeats_overlap(metric, [first.cell, side.cell]);
+            let doubt = if is_noise { ", but the repeats overlap" } else { "" };
+            phrase.push_str(&format!(" ({}{doubt})", ratio(value / first_value)));
+        }
+        phrases.push(phrase);
+    }
+    let last = phrases.pop()?;
+    Some(match phrases.is_empty() {
+        true => format!("is {last}"),
+        false => format!("is {} and {last}", phrases.join(", ")),
+    })
+}
+
+fn ratio(to_first: f64) -> String {
+    match to_first < DECIMAL_RATIO_MIN {
+        true => format!("1/{:.0} of the first", to_first.recip()),
+        false => format!("{} times the first", numbers::significant(to_first)),
+    }
+}
+
+/// Whether both cells were repeated, and neither is below the other in all repeats.
+fn repeats_overlap(metric: &Metric, cells: [&Cell; 2]) -> bool {
+    let [one, other] = cells.map(|cell| metric.of_repeats(cell));
+    let reaches = |from: &[f64], to: &[f64]| {
+        from.len() > 1 && from.iter().any(|own| to.iter().any(|theirs| own >= theirs))
+    };
+    reaches(&one, &other) && reaches(&other, &one)
+}
+
+/// States the lowest and the highest value of `metric`, each with its cell.
+fn range(metric: &Metric, cells: &[&Cell]) -> Option<String> {
+    let values: Vec<(f64, &Cell)> =
+        cells.iter().filter_map(|cell| Some((metric.of_cell(cell)?, *cell))).collect();
+    let (lowest, highest) = extremes(&values)?;
+    let [from, to] = [lowest, highest]
+        .map(|(value, cell)| format!("{} ({})", shown(metric, value, cell), cell.name));
+    Some(if values.len() == 1 {
+        format!("is {from}")
+    } else {
+        format!("ranges from {from} to {to}")
+    })
+}
+
+/// Returns the entries with the lowest and the highest value.
+fn extremes<T: Copy>(values: &[(f64, T)]) -> Option<((f64, T), (f64, T))> {
+    let order = |one: &&(f64, T), other: &&(f64, T)| one.0.total_cmp(&other.0);
+    Some((*values.iter().min_by(order)?, *values.iter().max_by(order)?))
+}
+
+fn shown(metric: &Metric, value: f64, cell: &Cell) -> String {
+    let mark = if cell.marks().is_empty() { "" } else { " [?]" };
+    let unpaused = (metric.unpaused)(cell)
+        .map(|unpaused| format!(" [{} without the machine's pauses]", (metric.show)(unpaused)));
+    format!("{}{mark}{}", (metric.show)(value), unpaused.unwrap_or_default())
+}
+
+/// Says which cells the conclusion leaves out or marks.
+fn limits(result: &RunResult) -> Block {
+    let (complete, partial): (Vec<&Cell>, Vec<&Cell>) =
+        result.cells.iter().partition(|cell| is_complete(cell));
+    let marked = complete.iter().filter(|cell| !cell.marks().is_empty()).count();
+    let all = result.cells.len();
+    let mut notes = Vec::new();
+    if !partial.is_empty() && !complete.is_empty() {
+        notes.push(format!("This leaves out the partial cells ({} of {all}).", partial.len()));
+    }
+    if marked > 0 {
+        notes
+            .push(format!("[?] marks the cells that did not run as labelled ({marked} of {all})."));
+    }
+    Block::Note(notes.join(" "))
+}

@@ -1,0 +1,178 @@
+use serde_json::json;
+
+use super::*;
+use crate::analysis::report::document::{UNLIMITED, text};
+use crate::analysis::results::observed::{Observation, Verdict};
+use crate::analysis::results::schema::Check;
+
+/// A result whose cells have two repeats and an ack p50 of 100 us, 200 us and so on.
+fn result_of(count: usize, vary: impl Fn(usize, &mut Cell)) -> RunResult {
+    let stored = include_str!("../../../../../fixtures/results/v2/paced.json");
+    let mut result: RunResult = serde_json::from_str(stored).unwrap();
+    let mut plain = result.cells[0].clone();
+    plain.repeats = vec![plain.repeats[0].clone(); 2];
+    plain.repeats[1].repeat = plain.repeats[0].repeat + 1;
+    plain.latency.consumed.percentiles_ns.clear();
+    plain.observed.clear();
+    result.cells = vec![plain; count];
+    for (index, cell) in result.cells.iter_mut().enumerate() {
+        cell.name = format!("cell {index}");
+        set_p50(cell, [100 * (index as u64 + 1); 2]);
+        vary(index, cell);
+    }
+    result
+}
+
+fn set_p50(cell: &mut Cell, repeats_us: [u64; 2]) {
+    let percentiles = |p50_us: u64| [("p50".to_owned(), 1_000 * p50_us)].into();
+    cell.latency.acknowledged.percentiles_ns = percentiles(repeats_us.iter().sum::<u64>() / 2);
+    for (repeat, p50_us) in cell.repeats.iter_mut().zip(repeats_us) {
+        repeat.acknowledged.percentiles_ns = percentiles(p50_us);
+    }
+}
+
+fn vary_gate(index: usize, cell: &mut Cell) {
+    cell.factors.hwm_gate = ["kip966", "legacy"][index % 2].to_owned();
+}
+
+fn concluded(result: &RunResult) -> String {
+    text(&[Block::group(of(result))], UNLIMITED)
+}
+
+#[test]
+fn one_factor_is_compared_value_by_value() {
+    assert_eq!(
+        concluded(&result_of(2, vary_gate)),
+        "The ack p50 is 100 us with hwm.gate=kip966 and 200 us with hwm.gate=legacy (2.00 times the \
+         first).\n"
+    );
+    let acks = result_of(2, |index, cell| cell.factors.acks = ["1", "all"][index].to_owned());
+    assert!(concluded(&acks).contains("100 us with acks=1 and 200 us with acks=all"));
+    let presets = result_of(2, |index, cell| {
+        if index == 1 {
+            cell.factors.group.insert("preset".to_owned(), "fast".to_owned());
+            cell.factors.fetch_pipeline = "pipelined".to_owned();
+        }
+    });
+    assert!(concluded(&presets).contains("200 us with preset=fast"));
+}
+
+#[test]
+fn a_factor_beside_acks_is_compared_under_each_acks() {
+    let conclusion = concluded(&result_of(4, |index, cell| {
+        vary_gate(index, cell);
+        cell.factors.acks = ["1", "all"][index / 2].to_owned();
+    }));
+    let lines: Vec<&str> = conclusion.lines().collect();
+    assert_eq!(lines.len(), 2, "{conclusion}");
+    assert!(lines[0].starts_with("acks=1 ") && lines[0].contains("(2.00 times"), "{conclusion}");
+    assert!(lines[1].starts_with("acks=all ") && lines[1].contains("(1.33 times"), "{conclusion}");
+}
+
+#[test]
+fn two_other_factors_give_a_range() {
+    let result = result_of(4, |index, cell| {
+        vary_gate(index, cell);
+        cell.factors.partitions = 1 + index as u32 / 2;
+    });
+    assert_eq!(concluded(&result), "The ack p50 ranges from 100 us (cell 0) to 400 us (cell 3).\n");
+    assert_eq!(concluded(&result_of(1, vary_gate)), "The ack p50 is 100 us (cell 0).\n");
+}
+
+#[test]
+fn a_long_sweep_names_its_first_lowest_and_highest_value() {
+    let result = result_of(SIDES_NAMED_MAX + 1, |index, cell| {
+        cell.factors.rate_per_s = Some(1_000 * (index as u64 + 1));
+        if index == 2 {
+            set_p50(cell, [5; 2]);
+        }
+    });
+    assert_eq!(
+        concluded(&result),
+        "The ack p50 is 100 us with 1000 records/s, 5.00 us with 3000 records/s (1/20 of the first) \
+         and 700 us with 7000 records/s (7.00 times the first).\n"
+    );
+}
+
+#[test]
+fn a_difference_is_doubted_only_if_the_repeats_overlap() {
+    let is_doubted = |repeats_us: [[u64; 2]; 2]| {
+        let result = result_of(2, |index, cell| {
+            vary_gate(index, cell);
+            set_p50(cell, repeats_us[index]);
+        });
+        concluded(&result).contains("the repeats overlap")
+    };
+    assert!(is_doubted([[100, 120], [119, 140]]) && is_doubted([[119, 140], [100, 120]]));
+    assert!(!is_doubted([[100, 120], [121, 140]]) && !is_doubted([[121, 140], [100, 120]]));
+}
+
+#[test]
+fn a_value_that_the_machine_s_pauses_distort_says_so_and_has_no_ratio() {
+    let result = result_of(2, vary_gate);
+    let sides = factor::comparisons(&result.cells).remove(0).sides;
+    let mut p50 = metrics::of(&result).into_iter().find(|metric| metric.subject == "The ack p50");
+    let p50 = p50.as_mut().unwrap();
+    p50.unpaused = |cell| (cell.factors.hwm_gate == "legacy").then_some(90_000.0);
+    assert_eq!(
+        compared(p50, &sides).unwrap(),
+        "is 100 us with hwm.gate=kip966 and 200 us [90.0 us without the machine's pauses] with \
+         hwm.gate=legacy"
+    );
+}
+
+#[test]
+fn partial_cells_are_left_out_and_mislabelled_ones_are_marked() {
+    let mut result = result_of(2, vary_gate);
+    let confirmed = Observation::confirmed("engine", "uring", "");
+    result.cells[0].observed.push(Observation { verdict: Verdict::Differs, ..confirmed });
+    result.cells[1].status = Status::Partial;
+    assert_eq!(
+        concluded(&result),
+        "The ack p50 is 100 us [?] with hwm.gate=kip966.\nThis leaves out the partial cells (1 of 2). \
+         [?] marks the cells that did not run as labelled (1 of 2).\n"
+    );
+    result.cells[0].status = Status::Partial;
+    assert_eq!(concluded(&result), "No cell ran to its end.\n");
+}
+
+#[test]
+fn a_consumer_that_falls_behind_under_faults_comes_first() {
+    let conclusion = |received_early: u64| {
+        let mut result = result_of(2, |index, cell| {
+            vary_gate(index, cell);
+            let early = if index == 0 { received_early } else { 10_000 };
+            // The consumer catches up in the last period.
+            for (length_s, written, received) in [(10, 10_000, early), (1, 1_000, 11_000 - early)] {
+                let latency = |count: u64| json!({ "count": count, "ns": {} });
+                let period = json!({
+                    "repeat": cell.repeats[0].repeat, "length_s": length_s, "failed_records": 0,
+                    "consumed_records": received, "acknowledged": latency(written),
+                    "schedule_lag": latency(written), "consumed": latency(received),
+                });
+                cell.periods.push(serde_json::from_value(period).unwrap());
+            }
+        });
+        result.workload.fault.push([("kind".to_owned(), json!("delay"))].into());
+        concluded(&result)
+    };
+    let expected = "The consumer's throughput in the first 10 s is 200 records/s with \
+                    hwm.gate=kip966 and 1000 records/s with hwm.gate=legacy (5.00 times the first).";
+    assert!(conclusion(2_000).starts_with(expected), "{}", conclusion(2_000));
+    assert!(conclusion(8_999).starts_with("The consumer's"));
+    assert!(conclusion(9_001).starts_with("The ack p50"));
+}
+
+#[test]
+fn lost_records_and_broken_guarantees_precede_the_latencies() {
+    let mut result = result_of(2, |index, cell| {
+        vary_gate(index, cell);
+        cell.repeats[0].check = Some(Check { lost: 7 * index as u64, ..Check::default() });
+    });
+    result.workload.fault.push([("kind".to_owned(), json!("kill"))].into());
+    let lost = "The number of acknowledged records that were lost is 0 with hwm.gate=kip966 and 7 \
+                with hwm.gate=legacy.";
+    assert!(concluded(&result).starts_with(lost), "{}", concluded(&result));
+    result.cells[1].repeats[0].check.as_mut().unwrap().violations.push("7 are gone".to_owned());
+    assert!(concluded(&result).starts_with("A guarantee was broken in cell 1, repeat"));
+}
