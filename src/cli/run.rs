@@ -15,7 +15,8 @@ use crate::config::hosts::HostFile;
 use crate::config::units::{Scalar, URING_ALIASES, size_in};
 use crate::config::workload::Workload;
 use crate::config::workload::input::Input;
-use crate::config::workload::shipped::Shipped;
+use crate::config::workload::shipped::{EVENTS, Shipped};
+use crate::harness::runner::ExpectedDuration;
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::run::{self, RunError, Settings};
 use crate::harness::runner::subject::{LaunchOptions, Subject};
@@ -26,8 +27,8 @@ use super::live::LiveArguments;
 use super::workloads::Overrides;
 use super::{directories, fetch_kafka, share, signals};
 
-/// Names all shipped workloads that begin with it.
-const EVENTS: &str = "isr-events";
+/// The HTML report in a result's folder.
+const REPORT_FILE: &str = "report.html";
 
 /// Start a cluster on this machine, drive the workload, store the result and print the table
 #[derive(Debug, Args)]
@@ -99,23 +100,31 @@ pub fn run(mut arguments: RunArguments) -> Result<Exit, Failure> {
     arguments.out = directories::for_results(&arguments.out)?;
     let arguments = &arguments;
     let name = arguments.workload.as_deref();
-    if name.is_some_and(|name| name == Path::new(EVENTS) && !name.is_file()) {
-        return run_events(arguments, &stop);
+    if let Some(members) = name.and_then(Shipped::set_named) {
+        return run_events(arguments, &members, &stop);
     }
-    let (folder_name, result) = measure_editions(arguments, editions(arguments, name)?, &stop)?;
+    let editions = editions(arguments, name)?;
+    let mut total = Some(expected_duration(arguments, &editions));
+    let (folder_name, result) = measure_editions(arguments, editions, &mut total, &stop)?;
     finish(&arguments.out, &folder_name, &result)
 }
 
 /// Runs the workloads of [`EVENTS`] in turn. Each has its own result; they share a table and a page.
-fn run_events(arguments: &RunArguments, stop: &AtomicBool) -> Result<Exit, Failure> {
-    let members = Shipped::all().filter(|shipped| shipped.name.starts_with(EVENTS));
-    let workloads = members.map(|shipped| editions(arguments, Some(Path::new(shipped.name))));
+fn run_events(
+    arguments: &RunArguments,
+    members: &[Shipped],
+    stop: &AtomicBool,
+) -> Result<Exit, Failure> {
+    let workloads = members.iter().map(|member| editions(arguments, Some(Path::new(member.name))));
+    let workloads = workloads.collect::<Result<Vec<_>, _>>()?;
+    let mut total = Some(expected_duration(arguments, workloads.iter().flatten()));
     let page =
         arguments.out.join(format!("{EVENTS}-{}.html", time::folder_name(SystemTime::now())));
     let (mut folders, mut results) = (Vec::new(), Vec::new());
     let mut ended = Ok(());
-    for editions in workloads.collect::<Result<Vec<_>, _>>()? {
-        ended = measure_editions(arguments, editions, stop).and_then(|(folder_name, result)| {
+    for editions in workloads {
+        let measured = measure_editions(arguments, editions, &mut total, stop);
+        ended = measured.and_then(|(folder_name, result)| {
             let folder = store(&arguments.out, &folder_name, &result)?;
             super::say(&format!("stored in {}", folder.display()));
             folders.push(folder);
@@ -134,19 +143,27 @@ fn run_events(arguments: &RunArguments, stop: &AtomicBool) -> Result<Exit, Failu
     ended.map(|()| exit)
 }
 
+fn expected_duration<'a>(
+    arguments: &RunArguments,
+    workloads: impl IntoIterator<Item = &'a Workload>,
+) -> ExpectedDuration {
+    ExpectedDuration::of(workloads, !arguments.no_floors && arguments.hosts.is_none())
+}
+
 /// Measures the editions of one workload in turn, into one result.
 fn measure_editions(
     arguments: &RunArguments,
     mut editions: Vec<Workload>,
+    total: &mut Option<ExpectedDuration>,
     stop: &AtomicBool,
 ) -> Result<(String, RunResult), Failure> {
-    let (folder_name, mut result) = measure(arguments, editions.remove(0), stop)?;
+    let (folder_name, mut result) = measure(arguments, editions.remove(0), total, stop)?;
     for earlier in editions {
         if result.is_interrupted() {
             break;
         }
         super::say("measuring the cells again at the rate of an earlier release");
-        match measure(arguments, earlier, stop) {
+        match measure(arguments, earlier, total, stop) {
             Ok((_, measured)) => result.add_edition(measured),
             // The cells that were measured are still stored.
             Err(failure) => {
@@ -158,14 +175,16 @@ fn measure_editions(
     Ok((folder_name, result))
 }
 
-/// The result of `workload`, and the name of its folder.
+/// Returns the name of the result's folder, and the result of `workload`.
+///
+/// The command's first workload takes and prints the `total` duration, once the flags are accepted.
 fn measure(
     arguments: &RunArguments,
     mut workload: Workload,
+    total: &mut Option<ExpectedDuration>,
     stop: &AtomicBool,
 ) -> Result<(String, RunResult), Failure> {
     workload.cluster.more_data_dirs = arguments.data[1..].to_vec();
-    workload.cluster.precondition_bytes = arguments.precondition;
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;
     if let Some(file) = &hosts {
@@ -182,7 +201,11 @@ fn measure(
     let starts_kafka = workload.matrix.systems.contains(&SystemKind::Kafka);
     let kafka = starts_kafka.then(|| fetch_kafka::jars(&arguments.kafka)).transpose()?;
     workload.notes.iter().for_each(|note| super::say(note));
+    if let Some(total) = total.take() {
+        super::say(&format!("expected duration: {total}"));
+    }
     let live = arguments.live.start(&workload)?;
+    live.show_duration(&expected_duration(arguments, [&workload]));
     let settings = Settings {
         workload,
         subject: Subject::Embedded(LaunchOptions {
@@ -215,8 +238,22 @@ pub fn finish(out: &Path, folder_name: &str, result: &RunResult) -> Result<Exit,
         false => super::report::on_terminal(result),
     });
     super::say(&format!("stored in {}", folder.display()));
+    write_page(&folder, result);
     printed?;
     Ok(conclude(std::slice::from_ref(result)))
+}
+
+/// Writes the HTML report beside the result. A failure leaves the exit status as it is, since the report
+/// can be made from the stored result.
+fn write_page(folder: &Path, result: &RunResult) {
+    let page = super::report::page_of(&[folder.to_owned()], std::slice::from_ref(result));
+    if let Err(failure) = super::report::deliver(&folder.join(REPORT_FILE), &page) {
+        super::say(&format!(
+            "{}; write the HTML report elsewhere with: ackmark report {} --html FILE",
+            failure.message,
+            quoted(folder)
+        ));
+    }
 }
 
 /// Writes `path` as one word of a shell command.
@@ -277,6 +314,7 @@ fn editions(arguments: &RunArguments, name: Option<&Path>) -> Result<Vec<Workloa
 }
 
 fn with_flags(arguments: &RunArguments, mut workload: Workload) -> Workload {
+    workload.cluster.precondition_bytes = arguments.precondition;
     if let Some(engine) = arguments.engine {
         workload.set_engines(&[engine]);
     }

@@ -73,17 +73,39 @@ impl Overrides {
 /// `ackmark workloads`
 pub fn run(arguments: &WorkloadsArguments) -> Result<Exit, Failure> {
     match &arguments.workload {
-        Some(name) => {
-            let (workload, text) = arguments.overrides.read(name)?;
-            workload.notes.iter().for_each(|note| super::say(note));
-            super::print(&text)?;
-        }
+        Some(name) => match Shipped::set_named(name) {
+            Some(members) => print_set(name, &members, &arguments.overrides)?,
+            None => super::print(&validated(name, &arguments.overrides)?)?,
+        },
         None if arguments.overrides.set.is_empty() => {
             super::print(&list(io::stdout().is_terminal()))?
         }
         None => return Err(Failure::unusable("--set needs a WORKLOAD".to_owned())),
     }
     Ok(Exit::Done)
+}
+
+/// Returns the TOML of the workload `name`, and prints its notes.
+fn validated(name: &Path, overrides: &Overrides) -> Result<String, Failure> {
+    let (workload, text) = overrides.read(name)?;
+    workload.notes.iter().for_each(|note| super::say(note));
+    Ok(text)
+}
+
+/// Prints the workloads that `run` measures for the set `name`, each below a line with its own name.
+fn print_set(name: &Path, members: &[Shipped], overrides: &Overrides) -> Result<(), Failure> {
+    let mut texts = Vec::new();
+    for member in members {
+        let text = validated(Path::new(member.name), overrides)?;
+        texts.push(format!("# ==> {} <==\n{text}", member.name));
+    }
+    super::print(&texts.join("\n"))?;
+    super::say(&format!(
+        "{} stands for these {} workloads. A file holds only one: print it by its own name to save it.",
+        name.display(),
+        members.len()
+    ));
+    Ok(())
 }
 
 /// Without titles, every line begins with a workload's name, as scripts expect.

@@ -166,6 +166,8 @@ fn a_fault_on_a_named_broker_hits_the_same_role_in_every_cell() {
     );
     let result = ended.result();
     assert_eq!(result.cells.len(), 4);
+    assert_eq!(ended.errors.matches("expected duration: about ").count(), 1);
+    assert_eq!(ended.output.matches("No record was lost").count(), 1);
     for cell in &result.cells {
         let events = &cell.repeats[0].events;
         for node in ["broker-1 (leader)", "broker-2 (follower)"] {

@@ -69,6 +69,9 @@ fn workloads_are_listed_and_printed_in_an_empty_folder() {
     assert!(edited.contains("\nrepeats = 77\n"), "{edited}");
     fs::write(folder.path().join("isr-gate"), &edited).unwrap();
     assert_eq!(ackmark("workloads isr-gate", 0), edited, "a file takes precedence");
+    let set = ackmark("workloads isr-events --set repeats=77", 0);
+    assert_eq!(set.matches("\nrepeats = 77\n").count(), 4, "{set}");
+    assert!(set.contains("name = \"isr-events-4-distance\""), "{set}");
     assert!(ackmark("run isr-gat", 2).contains("`ackmark workloads` lists"));
     assert!(ackmark("gate --baseline a b --set repeats=1", 2).contains("cannot be used with"));
     for command in ["run", "drive ci --bootstrap=:", "gate --against=none"] {

@@ -1,5 +1,7 @@
 //! The workloads that `build.rs` embeds in the program.
 
+use std::path::Path;
+
 use super::overrides::Override;
 
 /// Name and file content, sorted by name.
@@ -17,6 +19,9 @@ const EARLIER_EDITIONS: [(&str, &[(&str, &str)]); 1] = [(
     ],
 )];
 
+/// The name that stands for all shipped workloads whose names begin with it.
+pub(crate) const EVENTS: &str = "isr-events";
+
 /// A workload that runs without a checkout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shipped {
@@ -31,6 +36,12 @@ impl Shipped {
             let schema = text.split_once('\n').filter(|(line, _)| line.starts_with("#:schema"));
             Shipped { name, text: schema.map_or(text, |(_, rest)| rest) }
         })
+    }
+
+    /// Returns the workloads that `name` stands for, if it is [`EVENTS`] and no file has that name.
+    pub(crate) fn set_named(name: &Path) -> Option<Vec<Shipped>> {
+        let members = Shipped::all().filter(|shipped| shipped.name.starts_with(EVENTS));
+        (name == Path::new(EVENTS) && !name.is_file()).then(|| members.collect())
     }
 
     /// By its full name, or without its folder if that is unambiguous.

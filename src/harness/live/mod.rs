@@ -21,6 +21,7 @@ use std::time::Instant;
 
 use crossbeam::channel::{self, Receiver, RecvTimeoutError, Sender};
 
+use crate::harness::runner::ExpectedDuration;
 use crate::harness::runner::progress::{Progress, SNAPSHOT_INTERVAL, Update};
 use crate::runtime::measure::exporter;
 use crate::runtime::measure::threads::stand_back;
@@ -63,6 +64,7 @@ pub enum LiveError {
 #[derive(Debug)]
 pub struct Live {
     updates: Sender<Update>,
+    state: Arc<Mutex<State>>,
     is_watched: bool,
     metrics: Option<SocketAddr>,
     thread: Option<JoinHandle<()>>,
@@ -94,10 +96,17 @@ impl Live {
         let terminal = if settings.plain { None } else { Terminal::take() };
         let is_watched = terminal.is_some() || metrics.is_some();
         let (updates, told) = channel::unbounded();
-        let show = move || show(&told, &state, terminal, lines);
+        let shown = Arc::clone(&state);
+        let show = move || show(&told, &shown, terminal, lines);
         let thread = thread::Builder::new().name("live".to_owned()).spawn(show);
         let thread = Some(thread.map_err(LiveError::Thread)?);
-        Ok(Live { updates, is_watched, metrics, thread })
+        Ok(Live { updates, state, is_watched, metrics, thread })
+    }
+
+    /// Shows the `expected` duration beside the elapsed time, since the view hides earlier messages.
+    pub(crate) fn show_duration(&self, expected: &ExpectedDuration) {
+        let bound = if expected.is_incomplete() { "more than" } else { "about" };
+        held(&self.state).expected = format!("{bound} {}", expected.rounded());
     }
 
     /// The run's side.

@@ -19,6 +19,8 @@ pub(super) struct State {
     /// The number of cell measurements in the run, including repeats.
     pub(super) steps: usize,
     pub(super) started: Instant,
+    /// How long the run is expected to take; empty if that is unknown.
+    pub(super) expected: String,
     /// Where metrics are served.
     pub(super) metrics: Option<SocketAddr>,
     /// The latest status message between cells.
@@ -61,6 +63,7 @@ impl State {
             workload: workload.to_owned(),
             steps,
             started,
+            expected: String::new(),
             metrics: None,
             note: String::new(),
             cell: None,

@@ -54,11 +54,13 @@ pub(super) fn draw(frame: &mut Frame<'_>, state: &State, now: Instant) {
 fn head_line(state: &State, now: Instant) -> Line<'static> {
     let elapsed_s = now.saturating_duration_since(state.started).as_secs();
     let metrics = state.metrics.map_or(String::new(), |address| format!("   metrics at {address}"));
+    let expected =
+        if state.expected.is_empty() { String::new() } else { format!(" of {}", state.expected) };
     let step = state.cell.as_ref().map_or(state.totals.cells_finished, |cell| cell.step as u64);
     Line::from(vec![
         Span::styled(format!("ackmark run: {}", state.workload), TITLE),
         Span::raw(format!(
-            "   cell {step} of {}   {}:{:02}{metrics}",
+            "   cell {step} of {}   {}:{:02}{expected}{metrics}",
             state.steps,
             elapsed_s / 60,
             elapsed_s % 60

@@ -37,4 +37,5 @@ pub use deprecated::{child, cluster, drive, local_cluster};
 pub use load::member_hosts;
 pub(crate) use observe::interference;
 pub use observe::{floors, links, partitions};
+pub(crate) use plan::duration::ExpectedDuration;
 pub use plan::{cell, subject};

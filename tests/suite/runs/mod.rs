@@ -176,6 +176,10 @@ fn a_complete_run_is_stored_with_everything_it_measured() {
         assert_eq!(cell.repeats[0].nodes.len(), 5, "controller, three brokers, driver");
     }
     assert!(ended.output.contains("where the ack p50 went"), "{}", ended.output);
+    assert!(ended.output.starts_with("conclusion of t\n"), "{}", ended.output);
+    let page = ended.errors.lines().last().and_then(|line| line.strip_prefix("report in "));
+    let page = fs::read_to_string(ended.folder.path().join(page.expect("a report's path")));
+    assert!(page.expect("an HTML report").contains("All cells"));
 }
 
 /// One record at a time: without an acknowledgement beside the fetch that waits at the leader, a

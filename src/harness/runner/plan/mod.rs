@@ -1,6 +1,7 @@
 //! Checks that a workload can run, and turns its cells into driver specifications.
 
 pub mod cell;
+pub(super) mod duration;
 pub(super) mod engines;
 pub(super) mod space;
 pub mod subject;

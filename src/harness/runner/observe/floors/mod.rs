@@ -116,6 +116,24 @@ impl RunFloors {
         RunFloors::measure_observed(workload, &[], directory, stop)
     }
 
+    /// Estimates how long [`RunFloors::measure`] takes.
+    pub(crate) fn expected_duration(workload: &Workload) -> Duration {
+        let mut parts: Vec<(Files, FloorSettings, Option<DurabilityMode>)> = Vec::new();
+        for cell in workload.cells() {
+            let Some(settings) = settings_of(workload, &cell, &[]) else { continue };
+            for mode in [None, Some(cell.durability).filter(|mode| mode.is_synced())] {
+                let part = (Files::of(workload, &cell), settings, mode);
+                if !parts.contains(&part) {
+                    parts.push(part);
+                }
+            }
+        }
+        // Every pace has two round trips and a page-cache write. A synced mode adds a durable write
+        // with one writer and one with all brokers writing.
+        let count = |mode: Option<DurabilityMode>| if mode.is_some() { 2 } else { 3 };
+        parts.iter().map(|(_, settings, mode)| settings.part_duration * count(*mode)).sum()
+    }
+
     /// As [`RunFloors::measure`], with the batch sizes of each cell's `repeats`.
     pub(crate) fn measure_observed(
         workload: &Workload,
