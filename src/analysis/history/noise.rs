@@ -3,7 +3,8 @@
 //! Both are found from the differences between consecutive runs, of which a step changes only one.
 //! Costs and limits are fitted on the generators of `tests/benchmark.rs`, which checks them.
 
-use std::f64::consts::SQRT_2;
+use std::f64::consts::{FRAC_PI_2, SQRT_2};
+use std::ops::Range;
 
 use super::changes::{SEGMENT_MIN, median};
 
@@ -24,6 +25,10 @@ const SWITCHES_MIN: usize = 8;
 const GAP_DEVIATIONS: f64 = 4.0;
 /// A stay in the rarer mode is a level if it is this many times as long as the median stay. Fitted.
 const STAY_FACTOR: f64 = 10.0;
+/// A stay is compared with at most this many runs on each side of it. It is a plain choice.
+const NEIGHBOURS_MAX: usize = 12;
+/// A stay that misses the rarer mode by this many standard errors is a level. It is a plain choice.
+const MISS_DEVIATIONS: f64 = 3.0;
 
 /// The standard deviation at each run. `logs` has at least two values.
 pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
@@ -77,11 +82,42 @@ pub(super) fn in_one_mode(logs: &[f64]) -> Option<Vec<f64>> {
         median(&Vec::from_iter(own.map(|stay| stay.len() as f64)))
     });
     let (rarer, shift) = if high <= low { (1, -gap) } else { (0, gap) };
-    let shifts = stays.iter().flat_map(|stay| {
-        let is_noise = stay[0] == rarer && stay.len() as f64 <= STAY_FACTOR * low.min(high);
-        std::iter::repeat_n(if is_noise { shift } else { 0.0 }, stay.len())
-    });
-    Some(logs.iter().zip(shifts).map(|(log, shift)| log + shift).collect())
+    let mut moved = logs.to_vec();
+    let mut start = 0;
+    for (index, stay) in stays.iter().enumerate() {
+        let end = start + stay.len();
+        let reach = |stay: Option<&&[usize]>| stay.map_or(0, |stay| stay.len().min(NEIGHBOURS_MAX));
+        let sides =
+            [start - reach(stays[..index].last())..start, end..end + reach(stays.get(index + 1))];
+        let is_brief = stay[0] == rarer && stay.len() as f64 <= STAY_FACTOR * low.min(high);
+        if is_brief && !misses_mode(logs, start..end, sides, shift, within) {
+            moved[start..end].iter_mut().for_each(|log| *log += shift);
+        }
+        start = end;
+    }
+    Some(moved)
+}
+
+/// Whether the runs of `stay`, moved by `shift`, would form a level above or below those on all
+/// `sides`. They then are a step, and moving them could turn a regression into an improvement.
+/// `within` is the deviation of a difference between two runs.
+fn misses_mode(
+    logs: &[f64],
+    stay: Range<usize>,
+    sides: [Range<usize>; 2],
+    shift: f64,
+    within: f64,
+) -> bool {
+    let runs = stay.len();
+    let moved = median(&logs[stay]) + shift;
+    let miss = |side: Range<usize>| {
+        // A median has pi/2 times the variance of a mean.
+        let variance = FRAC_PI_2 * (1.0 / runs as f64 + 1.0 / side.len() as f64);
+        (moved - median(&logs[side])) / (within / SQRT_2 * variance.sqrt())
+    };
+    let misses: Vec<f64> = sides.into_iter().filter(|side| !side.is_empty()).map(miss).collect();
+    runs >= SEGMENT_MIN
+        && [1.0, -1.0].iter().any(|sign| misses.iter().all(|miss| sign * miss > MISS_DEVIATIONS))
 }
 
 /// The common size of the large differences, if they have one, and the deviation of the others.

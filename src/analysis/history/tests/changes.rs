@@ -77,6 +77,24 @@ fn outliers_and_equal_values_are_no_change() {
 }
 
 #[test]
+fn a_recent_step_that_is_smaller_than_the_spikes_is_worse_and_a_burst_of_spikes_is_no_step() {
+    let ratios = |last: f64| -> Vec<f64> {
+        let value = |run: usize| {
+            let noise = [0.0, 0.1, -0.1, 0.05, -0.05, 0.15, -0.15][run % 7];
+            let spike = if run % 20 == 10 { 3.0 } else { 1.0 };
+            100.0 * f64::exp(noise / 1.5) * if run < 120 { spike } else { last }
+        };
+        let values: Vec<f64> = (0..128).map(value).collect();
+        find(&values, 0.03, 1).iter().map(|change| change.ratio()).collect()
+    };
+    for last in [2.0, 2.2, 5.0] {
+        let found = ratios(last);
+        assert!(found.len() == 1 && (found[0] / last - 1.0).abs() < 0.1, "{last}: {found:?}");
+    }
+    assert!(ratios(3.0).is_empty());
+}
+
+#[test]
 fn a_change_too_small_to_matter_and_a_series_too_short_are_left_out() {
     let step = |size: f64| [vec![100.0; 15], vec![100.0 * size; 15]].concat();
     assert!(points(&step(1.02)).is_empty());
