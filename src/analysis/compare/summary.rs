@@ -16,6 +16,7 @@ pub(crate) enum Detail {
 pub(crate) enum Doubt {
     ChangedLoad,
     StolenCpu,
+    ShortHistory,
     Noise,
     NotJudged,
 }
@@ -25,6 +26,7 @@ impl Doubt {
         match self {
             Doubt::ChangedLoad => "excused by a changed load",
             Doubt::StolenCpu => "slow while CPU time was stolen",
+            Doubt::ShortHistory => "slow in a history too short to decide",
             Doubt::Noise => "too noisy",
             Doubt::NotJudged => "not judged",
         }

@@ -62,7 +62,7 @@ pub(super) struct Recorded<'a> {
     pub(super) has_failed: bool,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Baseline<'a> {
     /// The latest runs of the current level that did not fail.
     pub(super) runs: Vec<Sample<'a>>,
@@ -154,7 +154,8 @@ impl<'a> Baseline<'a> {
     /// Student's t or by rank, whichever is higher. It never rises with the distance.
     pub(super) fn chance(&self, sample: &Sample<'_>, rules: &Rules) -> f64 {
         let excess = sample.cost - self.level;
-        let assumed = rules.assumed_noise.max(ASSUMED_NOISE_PER_ERROR * self.error_within(sample));
+        let within = self.typical_error().max(sample.error.unwrap_or(0.0));
+        let assumed = rules.assumed_noise.max(ASSUMED_NOISE_PER_ERROR * within);
         let freedom = self.freedom + ASSUMED_FREEDOM;
         let variance = self.variance_with_prior(assumed, ASSUMED_FREEDOM);
         let standard_error = self.standard_error(variance, sample);
@@ -165,11 +166,6 @@ impl<'a> Baseline<'a> {
     /// Pools the variance between runs with a prior `noise` that has `freedom` degrees of freedom.
     pub(super) fn variance_with_prior(&self, noise: f64, freedom: f64) -> f64 {
         (self.freedom * self.variance + freedom * noise.powi(2)) / (self.freedom + freedom)
-    }
-
-    /// Returns the standard error within `sample` or within a typical run, whichever is larger.
-    pub(super) fn error_within(&self, sample: &Sample<'_>) -> f64 {
-        self.typical_error().max(sample.error.unwrap_or(0.0))
     }
 
     /// The ranked costs, with the longest series of slow runs reduced to its first: what happened once

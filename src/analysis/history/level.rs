@@ -141,7 +141,7 @@ impl<'a> Level<'a> {
     fn is_significant(&self, sample: &Sample<'_>, carried: f64) -> bool {
         let may_test =
             self.is_failing() || young::knows_enough(&self.baseline, &self.pending, &self.rules);
-        sample.cost > young::gross_cost(&self.baseline, sample)
+        sample.cost > young::gross_cost(&self.baseline, &self.pending, &self.rules, sample)
             || (may_test && carried + self.evidence_of(sample) > self.threshold())
     }
 

@@ -21,19 +21,17 @@ const POWER_QUANTILE: f64 = 1.28;
 /// weight is small, so that the second run already outweighs the prior.
 const PRIOR_NOISE: f64 = 0.26;
 const PRIOR_FREEDOM: f64 = 0.3;
-/// However noisy the metric is, a gross slowdown has at least this factor. Derived: no lower threshold
-/// fails 90 % of the tripled runs of normal noise and only 3 % of the unchanged ones.
+/// However noisy the metric is, a gross slowdown is at least this multiple of the median. Fitted: a lower
+/// threshold fails over 3 % of the unchanged runs, and a higher one passes over 10 % of the tripled ones.
 const FACTOR_MIN: f64 = 1.9;
 /// However steady the metric is, a slowdown by this factor is gross. Fitted: few spikes are higher.
-const FACTOR_MAX: f64 = 2.5;
-/// A gross slowdown is also at least this multiple of the median, since the faster runs of a noisy
-/// metric lie far below that. Fitted.
-const MEDIAN_FACTOR_MIN: f64 = 1.8;
+const FACTOR_MAX: f64 = 2.6;
 /// A gross slowdown exceeds this many standard errors within a run. Fitted.
 const ERRORS_MIN: f64 = 1.5;
-/// A gross slowdown must exceed the slowest earlier run. After [`FIRST_RUNS`], the margin by which it
-/// must do so doubles every [`DOUBLING_RUNS`], so that the t-test takes over gradually. Both are plain
-/// choices.
+/// A gross slowdown is at least this multiple of the slowest ordinary run. Fitted.
+const SLOWEST_FACTOR_MIN: f64 = 1.2;
+/// After [`FIRST_RUNS`], that multiple grows from 1 and doubles every [`DOUBLING_RUNS`], so that the
+/// t-test takes over gradually. Both are plain choices.
 const FIRST_RUNS: usize = 5;
 const DOUBLING_RUNS: f64 = 10.0;
 /// The range within which a quiet history's runs lie, for each run after the second, as a multiple of
@@ -42,21 +40,33 @@ const QUIET_RANGE_PER_RUN: f64 = 0.45;
 
 /// Returns the cost above which a slow run as precise as `sample` fails, whatever the t-test says. It is
 /// infinite once the history has [`WINDOW`] runs.
-pub(super) fn gross_cost(baseline: &Baseline<'_>, sample: &Sample<'_>) -> f64 {
-    let runs = baseline.ranked.len();
-    if runs >= WINDOW {
+pub(super) fn gross_cost<'a>(
+    baseline: &Baseline<'a>,
+    pending: &[Recorded<'a>],
+    rules: &Rules,
+    sample: &Sample<'_>,
+) -> f64 {
+    if baseline.ranked.len() >= WINDOW {
         return f64::INFINITY;
     }
-    let variance = baseline.variance_with_prior(PRIOR_NOISE, PRIOR_FREEDOM);
-    let error = baseline.standard_error(variance.max(baseline.typical_error().powi(2)), sample);
+    // Without the pending runs, a first run that was fast by chance would stay the whole history.
+    let mut known = baseline.clone();
+    if !pending.iter().any(|run| run.has_failed) {
+        known.extend(pending, rules);
+    }
+    let variance = known.variance_with_prior(PRIOR_NOISE, PRIOR_FREEDOM);
+    let variance = variance.max(known.typical_error().powi(2));
+    let error = known.standard_error(variance, &Sample { error: None, ..*sample });
+    // One stray outage inflates the error of its run, but hardly moves the run's median. Only an error
+    // that this run shares with the earlier ones therefore counts.
+    let shared_error = known.typical_error().min(sample.error.unwrap_or(0.0));
     let excess = (GROSS_FACTOR.ln() - POWER_QUANTILE * error)
-        .clamp(FACTOR_MIN.ln(), FACTOR_MAX.ln())
-        .max(ERRORS_MIN * baseline.error_within(sample));
-    let margin = LN_2 * runs.saturating_sub(FIRST_RUNS) as f64 / DOUBLING_RUNS;
-    let (_, slowest) = extremes(baseline.ranked.iter().copied());
-    (undisturbed_level(baseline) + excess)
-        .max(baseline.level + MEDIAN_FACTOR_MIN.ln())
-        .max(slowest + margin)
+        .min(FACTOR_MAX.ln())
+        .max(ERRORS_MIN * shared_error);
+    let margin = LN_2 * known.ranked.len().saturating_sub(FIRST_RUNS) as f64 / DOUBLING_RUNS;
+    (undisturbed_level(&known) + excess)
+        .max(known.level + FACTOR_MIN.ln())
+        .max(slowest_ordinary_cost(&known, rules) + margin.max(SLOWEST_FACTOR_MIN.ln()))
 }
 
 /// Returns whether the t-test may fail a run. The `pending` runs count towards the history's length, so
@@ -81,6 +91,17 @@ fn undisturbed_level(baseline: &Baseline<'_>) -> f64 {
     let mut costs: Vec<f64> = baseline.runs.iter().map(|run| run.cost).collect();
     costs.sort_unstable_by(f64::total_cmp);
     costs.get(costs.len().saturating_sub(1) / 3).copied().unwrap_or(baseline.level)
+}
+
+/// Returns the highest cost of a run that did not fail, or that two separate series of slow runs have
+/// reached. A failure that happened once may have been a regression that was fixed.
+fn slowest_ordinary_cost(baseline: &Baseline<'_>, rules: &Rules) -> f64 {
+    let is_slow = |cost: &f64| cost - baseline.level > rules.allowed;
+    let series = baseline.ranked.chunk_by(|one, next| is_slow(one) && is_slow(next));
+    let mut peaks: Vec<f64> = series.map(|costs| extremes(costs.iter().copied()).1).collect();
+    peaks.sort_unstable_by(f64::total_cmp);
+    let repeated = peaks.into_iter().nth_back(1);
+    extremes(baseline.runs.iter().map(|run| run.cost).chain(repeated)).1
 }
 
 /// Returns the lowest and the highest of `costs`. Without any, their difference is negative.

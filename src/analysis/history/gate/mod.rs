@@ -91,6 +91,9 @@ struct Change {
     /// Whether a change of the load excuses the run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     excused: bool,
+    /// Whether the run is slower than the noise seen so far explains.
+    #[serde(skip)]
+    exceeds_noise: bool,
     /// The stolen CPU time of the level and of this run, if it may explain that the run is slow.
     #[serde(skip_serializing_if = "Option::is_none")]
     steal: Option<Rise>,
@@ -250,15 +253,13 @@ fn row(
     let excuse = baseline_run.and_then(|before| run.excuse(cell, figure, before));
     let has_load_changed = excuse.is_some();
     let excused = excuse.as_ref().is_some_and(|excuse| covers(excuse, figure, &assessment));
+    let exceeds_noise = assessment.steal.is_none() && level.exceeds_noise(&sample);
     let (decision, reason) = match excuse {
         Some(excuse) if excused => (
             Decision::Inconclusive,
             Some(format!("{}, so this run starts a new baseline", excuse.description())),
         ),
-        Some(excuse)
-            if assessment.decision == Decision::Regression
-                || (assessment.steal.is_none() && level.exceeds_noise(&sample)) =>
-        {
+        Some(excuse) if assessment.decision == Decision::Regression || exceeds_noise => {
             (Decision::Regression, Some(excuse.exceeded(base, figure.bigger_is_better)))
         }
         _ => {
@@ -277,6 +278,7 @@ fn row(
         detectable: level.detectable(&sample).exp_m1(),
         accepted: excused || (run.accepted && (has_load_changed || level.is_change(&sample))),
         excused,
+        exceeds_noise,
     });
     Row {
         judged: Judged { cell: cell.name.clone(), figure: name, limit, decision, reason },

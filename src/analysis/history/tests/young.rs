@@ -4,8 +4,9 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rand_distr::{Distribution, StandardNormal, StudentT};
 
-use super::gate::{jobs, steady};
+use super::gate::{jobs, judged, run, steady};
 use crate::analysis::compare::gate::Decision::{Inconclusive, Regression};
+use crate::analysis::compare::summary::Detail;
 use crate::analysis::history::baseline::{Rules, Sample};
 use crate::analysis::history::changes::median;
 use crate::analysis::history::level::Level;
@@ -32,13 +33,37 @@ fn outages(random: &mut ChaCha8Rng) -> Sample<'static> {
     sample(median(&costs) + normal(0.08, random), Some((squares / 4.0 / 3.0).sqrt()))
 }
 
+/// Draws the median of three outages, each of which may be a stray one that is 3 to 20 times as slow.
+fn outages_with_strays(random: &mut ChaCha8Rng) -> Sample<'static> {
+    let mut costs: [f64; 3] = std::array::from_fn(|_| {
+        let stray = if random.random_bool(0.06) { random.random_range(1.1..3.0) } else { 0.0 };
+        stray + normal(0.15, random)
+    });
+    costs.sort_unstable_by(f64::total_cmp);
+    // These are the probabilities with which the bootstrap takes each of the three as their median.
+    let weighted = || [7.0 / 27.0, 13.0 / 27.0, 7.0 / 27.0].into_iter().zip(costs);
+    let mean: f64 = weighted().map(|(weight, cost)| weight * cost).sum();
+    let variance: f64 = weighted().map(|(weight, cost)| weight * (cost - mean).powi(2)).sum();
+    sample(costs[1] + normal(0.08, random), Some((1.5 * variance).sqrt()))
+}
+
+/// Returns the regression gate of a median after runs with these values.
+fn after(values: &[f64]) -> Level<'static> {
+    let mut level =
+        Level::new(Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.001 });
+    for value in values {
+        level.add(sample(value.ln(), None), false);
+    }
+    level
+}
+
 fn fails(level: &Level<'_>, sample: &Sample<'_>) -> bool {
     level.assess(sample).is_some_and(|assessment| assessment.decision == Regression)
 }
 
 #[test]
 fn a_tripled_metric_fails_from_the_second_run_and_an_unchanged_one_rarely_does() {
-    let kinds: [(&str, f64, Draw); 5] = [
+    let kinds: [(&str, f64, Draw); 6] = [
         ("normal, 3 %", 0.05, |random| sample(normal(0.03, random), None)),
         ("normal, 15 %", 0.05, |random| sample(normal(0.15, random), None)),
         ("heavy tails", 0.05, |random| {
@@ -49,6 +74,7 @@ fn a_tripled_metric_fails_from_the_second_run_and_an_unchanged_one_rarely_does()
             sample(mode + normal(0.05, random), None)
         }),
         ("five outages", 0.15, outages),
+        ("three outages with strays", 0.15, outages_with_strays),
     ];
     let mut random = ChaCha8Rng::seed_from_u64(8);
     for (name, assumed_noise, draw) in kinds {
@@ -78,6 +104,30 @@ fn a_quiet_history_fails_a_smaller_slowdown_from_its_fourth_run() {
     assert_eq!(jobs(&mut steady(1), &[150.0; 3]), [Inconclusive, Inconclusive, Regression]);
     assert_eq!(jobs(&mut steady(3), &[130.0]), [Regression]);
     assert_eq!(jobs(&mut steady(5), &[120.0]), [Regression]);
+}
+
+#[test]
+fn a_slow_run_that_only_the_short_history_spares_is_not_called_noisy() {
+    let judgement = judged(&steady(2), &run(2, 200.0));
+    let text = judgement.text(Detail::FailedMetrics);
+    assert!(text.contains(" slow in a history too short to decide"), "{text}");
+    let details = judgement.text(Detail::EveryMetric);
+    assert!(details.contains("inconclusive acks=all \"fsync\": acknowledged p50"), "{details}");
+}
+
+#[test]
+fn a_fixed_regression_does_not_hide_the_next_one_but_a_spike_that_recurs_is_noise() {
+    let tripled = sample(3_f64.ln(), None);
+    assert!(fails(&after(&[1.0, 5.0, 1.0]), &tripled));
+    assert!(fails(&after(&[1.0, 5.0, 5.0, 1.0]), &tripled));
+    assert!(!fails(&after(&[1.0, 3.0, 1.0, 3.0, 1.0]), &tripled));
+}
+
+#[test]
+fn a_first_run_that_was_fast_by_chance_does_not_stay_the_whole_history() {
+    let level = after(&[0.6, 1.0, 0.9, 1.1]);
+    assert!(!fails(&level, &sample(1.2_f64.ln(), None)));
+    assert!(fails(&level, &sample(3_f64.ln(), None)));
 }
 
 #[test]
