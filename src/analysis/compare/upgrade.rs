@@ -113,12 +113,13 @@ impl Excuse {
         (new, after): (&RunResult, &Cell),
     ) -> Option<Excuse> {
         let methods = [before, after].map(method::of);
-        let [before, after] =
-            [(base, &methods[0]), (new, &methods[1])].map(|(result, method)| Load {
+        let [before, after] = [(base, before, &methods[0]), (new, after, &methods[1])].map(
+            |(result, cell, method)| Load {
                 method: method.as_deref().unwrap_or_default(),
-                sent: SentLoad::of(result),
+                sent: SentLoad::of(result, cell),
                 knows_linger_scope: result.workload.load.contains_key("linger_scope"),
-            });
+            },
+        );
         Excuse::between(before, after, reads_application_anew(methods.clone()))
     }
 
@@ -195,9 +196,13 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
             moves_batching: true,
         },
         Rule {
-            applies: has_gained(BROKER_LINGER) && !before.knows_linger_scope,
+            // The only partition of a topic lingers alike in both scopes.
+            applies: has_gained(BROKER_LINGER)
+                && !before.knows_linger_scope
+                && after.sent.partitions != Some(1),
             change: "a linger per broker",
-            moves_rate: true,
+            // The loads with these marks have a fixed rate, which the scope of the linger does not move.
+            moves_rate: ![PRODUCERS, CLIENT, LINGER].into_iter().any(has_gained),
             moves_batching: true,
         },
         Rule {

@@ -74,7 +74,7 @@ impl Run {
             workload_settings: workload_settings(result),
             reread_settings: upgrade::reread_settings(result),
             steal_percents: recorded_cells(result).map(steal::percent).collect(),
-            sent_loads: recorded_cells(result).map(|_| SentLoad::of(result)).collect(),
+            sent_loads: recorded_cells(result).map(|cell| SentLoad::of(result, cell)).collect(),
             ..Entry::new(result, commit)?.into()
         })
     }

@@ -1,11 +1,11 @@
-//! The settings of a load that ackmark may choose by itself, with the values that a run really used.
+//! The settings that tell whether a change of method changed the load, as a run really used them.
 //!
-//! Results are matched by other values for these settings (see `method`), so that a series continues
-//! when the choice changes.
+//! Results are matched by other values for the threads and the linger (see `method`), so that a series continues
+//! when ackmark's choice of them changes.
 
 use serde::{Deserialize, Serialize};
 
-use super::schema::RunResult;
+use super::schema::{Cell, RunResult};
 use crate::config::units::duration_from_str;
 
 /// A value is `None` if the release that measured the run did not record it.
@@ -15,14 +15,17 @@ pub(crate) struct SentLoad {
     pub(crate) threads: Option<u64>,
     /// The producers' linger.
     pub(crate) linger_ns: Option<u64>,
+    /// The partitions that the producers wrote to.
+    pub(crate) partitions: Option<u64>,
 }
 
 impl SentLoad {
-    pub(crate) fn of(result: &RunResult) -> SentLoad {
+    pub(crate) fn of(result: &RunResult, cell: &Cell) -> SentLoad {
         let load = &result.workload.load;
         SentLoad {
             threads: load.get("threads").and_then(|count| count.as_u64()),
             linger_ns: load.get("linger").and_then(|linger| nanoseconds(linger.as_str()?)),
+            partitions: Some(cell.factors.partitions.into()),
         }
     }
 
@@ -31,6 +34,7 @@ impl SentLoad {
         SentLoad {
             threads: threads.and_then(|count| count.parse().ok()),
             linger_ns: linger.and_then(nanoseconds),
+            partitions: None,
         }
     }
 }

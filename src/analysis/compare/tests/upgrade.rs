@@ -14,7 +14,11 @@ use crate::analysis::results::sent_load::SentLoad;
 const MILLISECOND_NS: u64 = 1_000_000;
 
 fn load(method: &str, threads: u64, linger_ms: u64) -> Load<'_> {
-    let sent = SentLoad { threads: Some(threads), linger_ns: Some(linger_ms * MILLISECOND_NS) };
+    let sent = SentLoad {
+        threads: Some(threads),
+        linger_ns: Some(linger_ms * MILLISECOND_NS),
+        partitions: Some(6),
+    };
     Load { method, sent, knows_linger_scope: false }
 }
 
@@ -47,6 +51,18 @@ fn each_rule_excuses_a_latency_up_to_its_bound_and_only_if_the_load_differs() {
             assert!(covers(bound_ms - 0.1) && !covers(bound_ms + 0.1), "{after}");
         }
     }
+}
+
+#[test]
+fn a_linger_per_broker_excuses_neither_a_single_partition_nor_the_fixed_rate_of_a_verdict() {
+    let moves_rate = |method, partitions| {
+        let mut after = load(method, 1, 5);
+        after.sent.partitions = Some(partitions);
+        Excuse::between(load("", 1, 5), after, false).map(|excuse| excuse.moves_rate)
+    };
+    assert_eq!(moves_rate(", linger per broker", 6), Some(true));
+    assert_eq!(moves_rate(", linger per broker", 1), None);
+    assert_eq!(moves_rate(", linger per broker, independent producers: 6", 6), Some(false));
 }
 
 #[test]
