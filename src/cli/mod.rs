@@ -9,6 +9,7 @@ mod bench_driver;
 mod bench_floor;
 mod bench_journal;
 mod bench_request;
+mod bench_shards;
 mod bench_stream;
 mod cluster;
 mod compare;
@@ -169,6 +170,8 @@ enum Command {
     #[command(hide = true)]
     BenchShard(bench_request::BenchShardArguments),
     #[command(hide = true)]
+    BenchShards(bench_shards::BenchShardsArguments),
+    #[command(hide = true)]
     BenchStream(bench_stream::BenchStreamArguments),
     #[command(hide = true)]
     BenchDriver(bench_driver::BenchDriverArguments),
@@ -248,6 +251,7 @@ pub fn main() -> ExitCode {
         Command::BenchJournal(arguments) => bench_journal::run(&arguments),
         Command::BenchRelay(arguments) => bench_request::run_relay(&arguments),
         Command::BenchShard(arguments) => bench_request::run_shard(&arguments),
+        Command::BenchShards(arguments) => bench_shards::run(&arguments),
         Command::BenchStream(arguments) => bench_stream::run(&arguments),
         Command::Topics(arguments) => admin::run_topics(&arguments),
         Command::ElectLeaders(arguments) => admin::run_elect_leaders(&arguments),

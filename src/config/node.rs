@@ -10,6 +10,7 @@ use super::storage::StorageConfig;
 use crate::config::keys::defaults;
 use crate::config::keys::rebalance::group::OffsetsTopic;
 use crate::config::keys::replication::cluster::Cluster;
+use crate::config::keys::replication::preset::Preset;
 use crate::config::keys::table::{key, keys};
 use crate::config::keys::values::{Flag, bytes, count, time, time_above_zero};
 use crate::kafka::types::{
@@ -175,6 +176,17 @@ keys! {
 }
 
 impl BrokerConfig {
+    /// [`BrokerConfig::plain`] under `preset=fast`.
+    pub(crate) fn fast() -> BrokerConfig {
+        let plain = BrokerConfig::plain();
+        let cluster = Cluster::plain().with_preset(Preset::Fast, plain.log.durability);
+        BrokerConfig {
+            replica_fetch_pipeline: cluster.fetch_pipeline,
+            storage: StorageConfig::of(&cluster, plain.storage.layout),
+            ..plain
+        }
+    }
+
     /// `None` leaves the choice to what the host allows.
     pub(crate) fn named_engine(&self) -> Option<Engine> {
         let named = self.storage.named_engine;

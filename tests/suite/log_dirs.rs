@@ -63,6 +63,7 @@ fn any_other_folder_in_a_log_directory_is_refused() {
         "broker --config ../node --stop-with-stdin",
         "fetch-kafka",
         "bench-shard .",
+        "bench-shards .",
         "survey .. --out ../out --set journal_directory=.",
         "run --data .. --out .. --set name=logs",
     ] {

@@ -16,6 +16,7 @@ pub mod helper;
 mod helper_pool;
 mod reactor;
 mod socket;
+pub(crate) mod stepped;
 pub mod tls;
 pub mod uring;
 mod waker;

@@ -25,7 +25,7 @@ const SEND_PIECES_FEW: usize = 8;
 
 /// Frames that take a read each are read on up to this many bytes in one batch of events. Derived:
 /// one read of small frames takes as much.
-const READ_ON_BYTES_MAX: usize = 512 << 10;
+pub(in crate::runtime::engine) const READ_ON_BYTES_MAX: usize = 512 << 10;
 
 /// The slot is in the low bits, the number of the opening above them: unique, yet found in one step.
 const CONNECTION_SLOT_BITS: u32 = 20;

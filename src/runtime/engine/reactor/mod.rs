@@ -14,7 +14,7 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
 use bytes::{Bytes, BytesMut};
 
-pub(super) use self::connections::{Connection, slot_of};
+pub(super) use self::connections::{Connection, READ_ON_BYTES_MAX, slot_of};
 use self::files::Files;
 use self::listener::Listener;
 use super::helper_pool::HelperPool;

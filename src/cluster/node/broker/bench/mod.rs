@@ -2,13 +2,15 @@
 //! count. Shards and logs are the real ones; the engine and the kernel are left out.
 
 mod memory_io;
+pub(crate) mod shards;
 
 use std::error::Error;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 
 use self::memory_io::MemoryIo;
 use super::{Mailbox, OpenReplicas, Process, Shard, open_storage};
@@ -26,7 +28,7 @@ use crate::kafka::wire::{self, ProducePartition, ProduceRequest, ProduceResults,
 use crate::runtime::engine::{App, ConnectionId, Event};
 use crate::runtime::measure::clock;
 
-/// The first broker is the leader.
+/// The first broker leads the first partition.
 const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 const EPOCH: BrokerEpoch = BrokerEpoch(1);
 const TOPIC: &str = "bench";
@@ -69,7 +71,7 @@ pub(crate) fn run(directory: &Path, requests: u64) -> Result<(), Failure> {
     let mut cluster = Cluster {
         brokers: brokers.collect::<Result<_, _>>()?,
         now: MonotonicTime(1_000_000_000),
-        request: produce_request(),
+        request: produce_request(PartitionId(0), batch_of_one_record()),
         response: None,
         events: Vec::new(),
         frames: Vec::new(),
@@ -109,7 +111,7 @@ impl Broker {
         let process = Process::new(config.clone(), vec![mailbox.clone()], storage, open);
         let host = Host::new(ShardId::FIRST, config, ClockId(1), process, None);
         mailbox.send(Message::Registered(EPOCH));
-        mailbox.send(Message::Metadata(Arc::new((0..).map(Offset).zip(metadata()).collect())));
+        mailbox.send(metadata(1));
         let mut io = MemoryIo::new(u64::from(node_id.0.unsigned_abs()) * IDS_PER_BROKER)?;
         io.events.push(Event::Woken);
         Ok(Broker { shard: Shard::new(host, mailbox, inbox), io, deadline: None })
@@ -174,25 +176,41 @@ impl Cluster {
     }
 }
 
-fn metadata() -> Vec<Record> {
+fn address_of(id: BrokerId) -> SocketAddr {
+    ([127, 0, 0, id.0 as u8], 9092).into()
+}
+
+/// The brokers, and a topic whose leaders are placed on them round robin.
+fn metadata(partitions: usize) -> Message {
     let register = |id: BrokerId| {
         Record::RegisterBroker(RegisterBroker {
-            endpoints: vec![Endpoint::plain_text(([127, 0, 0, id.0 as u8], 9092).into())],
+            endpoints: vec![Endpoint::plain_text(address_of(id))],
             fenced: false,
             ..RegisterBroker::new(id, IncarnationId([id.0 as u8; 16]), EPOCH)
         })
     };
-    let id = TopicPartition { topic: TopicId([1; 16]), partition: PartitionId(0) };
-    let topic = Record::Topic { name: TOPIC.to_owned(), id: id.topic };
-    let partition = Record::Partition(id, PartitionRegistration::created(&BROKERS));
-    BROKERS.map(register).into_iter().chain([topic, partition]).collect()
+    let topic = TopicId([1; 16]);
+    let partition = |number: usize| {
+        let mut replicas = BROKERS;
+        replicas.rotate_left(number % BROKERS.len());
+        let id = TopicPartition { topic, partition: PartitionId(number as i32) };
+        Record::Partition(id, PartitionRegistration::created(&replicas))
+    };
+    let mut records = Vec::from(BROKERS.map(register));
+    records.push(Record::Topic { name: TOPIC.to_owned(), id: topic });
+    records.extend((0..partitions).map(partition));
+    Message::Metadata(Arc::new((0..).map(Offset).zip(records).collect()))
 }
 
-fn produce_request() -> Vec<u8> {
+fn batch_of_one_record() -> Bytes {
     let mut batch = BatchBuilder::default();
     batch.start(clock::wall_ms());
     batch.push(0, None, &[0xa5; VALUE_BYTES]);
-    let partitions = vec![ProducePartition { partition: PartitionId(0), records: batch.finish() }];
+    batch.finish()
+}
+
+fn produce_request(partition: PartitionId, records: Bytes) -> Vec<u8> {
+    let partitions = vec![ProducePartition { partition, records }];
     let request = ProduceRequest {
         transactional_id: None,
         acks: -1,
