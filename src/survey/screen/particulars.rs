@@ -7,6 +7,7 @@ use super::{WIDTH, labelled};
 use crate::analysis::report::document::{Block, Entry, Table};
 use crate::analysis::report::stalls::shares_text;
 use crate::analysis::results::culprit::culprit;
+use crate::analysis::results::stalls::Cause;
 use crate::config::units::show_size;
 use crate::survey::capacity::Capacity;
 use crate::survey::capacity::bracket::Bracket;
@@ -21,7 +22,7 @@ use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::{capacity, counted, preset, reasons, rolls, system};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{Summary, number};
-use crate::survey::workloads::Part;
+use crate::survey::workloads::{Part, mode_named};
 
 /// Returns an empty section for a survey without a need.
 pub(in crate::survey) fn section(survey: &Survey, summary: &Summary) -> Block {
@@ -44,9 +45,10 @@ fn of_search(survey: &Survey, verdict: &Verdict, found: &Capacity) -> Vec<Block>
         ("Once", stacked(found.events.iter().chain(&found.unconfirmed).map(capacity::reason))),
         ("Unclear", open.map(capacity::reason)),
     ];
-    if let Some(run) = held.and(verdict.modes.first()).and_then(|mode| mode.run.as_ref()) {
+    let stored_run = verdict.modes.first().and_then(|mode| mode.run.as_ref());
+    lines.extend(stored_run.into_iter().flat_map(|run| seen_by_client(&survey.record, run)));
+    if let Some(run) = held.and(stored_run) {
         lines.extend([
-            ("Changes", run.client_view.as_ref().and_then(cluster::changes)),
             ("Consumer", Some(end_to_end(run) + " at the load that holds")),
             ("Rolls", run.evidence.rolls.as_ref().and_then(rolls::unmeasured)),
             ("Not seen", Some(unseen(&survey.record, run))),
@@ -70,9 +72,17 @@ fn of_verdict(survey: &Survey, verdict: &Verdict) -> Vec<Block> {
         .iter()
         .any(|(change, effect)| *change == Change::Fast && !effect.falls_short());
     let has_own_brokers = record.profile().has_own_brokers;
+    let mut asked = verdict.need.durability.iter().filter_map(|name| mode_named(name));
+    let lack = if asked.any(|mode| mode.is_direct()) { ", which has no O_DIRECT" } else { "" };
     for (lead, command) in [
-        ("To try the preset fast:", preset::command(record, WIDTH).filter(|_| may_fast_help)),
-        ("To test Apache Kafka:", system::kafka_command(survey, WIDTH).filter(|_| has_own_brokers)),
+        (
+            "The preset fast keeps the same guarantees:".to_owned(),
+            preset::command(record, WIDTH).filter(|_| may_fast_help),
+        ),
+        (
+            format!("These were ackmark's brokers. For Apache Kafka{lack}:"),
+            system::kafka_command(survey, WIDTH).filter(|_| has_own_brokers),
+        ),
     ] {
         if let Some(command) = command {
             blocks.extend([Block::paragraph(lead), Block::Verbatim(command)]);
@@ -81,17 +91,26 @@ fn of_verdict(survey: &Survey, verdict: &Verdict) -> Vec<Block> {
     blocks
 }
 
-fn of_run(record: &Record, need: &Need, mode: &ModeVerdict, run: &UnbrokenRun) -> Vec<Line> {
+/// Returns the broker that stood out, and the changes of leaders and ISRs.
+fn seen_by_client(record: &Record, run: &UnbrokenRun) -> [Line; 2] {
     let view = run.client_view.as_ref();
     // The summary names a broker of a running cluster.
     let broker = view.filter(|_| record.cluster.is_none()).and_then(culprit);
+    [("Broker", broker.map(|broker| broker.words())), ("Changes", view.and_then(cluster::changes))]
+}
+
+fn of_run(record: &Record, need: &Need, mode: &ModeVerdict, run: &UnbrokenRun) -> Vec<Line> {
+    let view = run.client_view.as_ref();
     // The summary leaves these counts out if it names the quota as the limit.
     let limit = mode.explanation.as_ref().and_then(|explanation| explanation.limit.as_deref());
     let quota = view.filter(|_| limit == Some(FETCH_QUOTA.name)).and_then(cluster::quota);
     let is_behind = matches!(run.decision.reason, Reason::Lag(_));
+    // A client sees the cause of a stall only if that lies on its own machine.
+    let has_causes =
+        record.profile().shows_machine || run.evidence.shares.main_cause() != Some(Cause::Unknown);
     let in_stalls = need
         .limit_ms()
-        .filter(|_| !is_behind && record.profile().shows_machine)
+        .filter(|_| !is_behind && has_causes)
         .and_then(|ms| shares_text(&format!("over {ms} ms"), &run.evidence.shares));
     // Where the records waited can mislead: on busy CPUs, for example, syncs look slow.
     let symptom = run.decision.symptom.clone().filter(|_| mode.named_limit().is_none());
@@ -105,10 +124,11 @@ fn of_run(record: &Record, need: &Need, mode: &ModeVerdict, run: &UnbrokenRun) -
     });
     let may_hold = mode.outcome != Outcome::Fails;
     let shown_rolls = run.evidence.rolls.as_ref().filter(|rolls| may_hold || rolls.is_shrunken());
+    let [broker, changes] = seen_by_client(record, run);
     vec![
-        ("Broker", broker.map(|broker| broker.words())),
+        broker,
+        changes,
         ("Quota", quota),
-        ("Changes", view.and_then(cluster::changes)),
         ("Symptom", symptom.filter(|_| in_stalls.is_none())),
         ("Stalls", in_stalls),
         ("No broker", control),

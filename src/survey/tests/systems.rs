@@ -202,7 +202,7 @@ fn a_verdict_on_ackmarks_brokers_points_to_kafka_and_is_not_compared_with_it_unm
         &own,
         Outcome::Holds,
         &[
-            "To test Apache Kafka:",
+            "which has no O_DIRECT",
             "ackmark survey d --need 10MB/s --system kafka --durability page-cache",
         ],
     );
