@@ -17,7 +17,7 @@ enum Brief {
 const HUNG_DISK: Brief =
     Brief::Fixed("a broker declared its disk hung, and stopped its heartbeats");
 const COLD_KAFKA: Brief =
-    Brief::Fixed("the warm-up of kafka ended before it had settled: it may get faster");
+    Brief::Fixed("Kafka's warm-up ended before it had settled: it may get faster");
 
 /// The first phrase that a text contains decides.
 const STORED_PHRASES: [(&str, Severity, Brief); 22] = [

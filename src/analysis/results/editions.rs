@@ -15,6 +15,7 @@ const RATES: &str = "rate_per_s";
 impl RunResult {
     /// Appends the cells of `earlier`, whose rates are added to their names.
     pub(crate) fn add_edition(&mut self, earlier: RunResult) {
+        self.add_warnings(earlier.typed_warnings());
         let (current, mut own) = (timing(&self.workload), timing(&earlier.workload));
         own.retain(|key, value| current.get(key) != Some(value));
         if self.status == Status::Complete || earlier.is_interrupted() {

@@ -108,7 +108,7 @@ impl Warning {
     pub(crate) fn typed(&self) -> warning::Warning {
         let with = |severity| warning::Warning::new(severity, self.to_string());
         match self {
-            Warning::WriteThrough { device } => storage_facts::write_through(device),
+            Warning::WriteThrough { device } => storage_facts::write_through(&[device.as_str()]),
             Warning::Preloaded { libraries } => with(Severity::LessDurable)
                 .with_brief(format!("preloaded libraries may turn fsync into a no-op: {libraries}")),
             Warning::CpuQuota { cpus } => with(Severity::SlowCpus)
@@ -170,7 +170,7 @@ impl fmt::Display for Warning {
                  lost on power failure"
             ),
             Warning::WriteThrough { device } => {
-                f.write_str(&storage_facts::write_through(device).text)
+                f.write_str(&storage_facts::write_through(&[device.as_str()]).text)
             }
             Warning::VirtualDisk { device, driver } => write!(
                 f,

@@ -86,27 +86,24 @@ pub(crate) fn warnings(environment: &Value) -> impl Iterator<Item = Warning> + u
         .map(Warning::background)
 }
 
-/// Returns the warnings about a data `directory` whose settings change what a mode's name promises.
+/// Returns the warnings about a data `directory` whose file system changes what a mode's name promises.
 pub(crate) fn directory_warnings(directory: &Value) -> impl Iterator<Item = Warning> + use<> {
-    let names = directory["write_through_devices"].as_array().into_iter().flatten();
-    let names = names.filter_map(Value::as_str).collect::<Vec<_>>().join(", ");
     let synchronous = synchronous_setting(directory)
         .map(|setting| format!("{setting}, so every write waits for the disk, even without fsync"));
     let uncached = has_option(directory, &["dax", "dax=always"]).then(|| {
         "the file system is mounted with `dax`, so no mode uses the page cache".to_owned()
     });
-    let other_mode = synchronous.into_iter().chain(uncached);
-    (!names.is_empty())
-        .then(|| write_through(&names))
-        .into_iter()
-        .chain(other_mode.map(|text| Warning::new(Severity::OtherMode, text)))
+    synchronous.into_iter().chain(uncached).map(|text| Warning::new(Severity::OtherMode, text))
 }
 
 /// Words the warning for one or more `devices`. Their setting is normal with power-loss protection.
-pub(crate) fn write_through(devices: &str) -> Warning {
+pub(crate) fn write_through(devices: &[&str]) -> Warning {
+    let (verb, object, subject) =
+        if devices.len() == 1 { ("is", "it", "it") } else { ("are", "them", "each disk") };
     let text = format!(
-        "{devices} is set to `write through`, so the kernel sends it no flushes: synced writes are \
-         durable only if it has power-loss protection or no write cache"
+        "{} {verb} set to `write through`, so the kernel sends {object} no flushes: synced writes \
+         are durable only if {subject} has power-loss protection or no write cache",
+        devices.join(", ")
     );
     Warning::new(Severity::LessDurable, text)
 }
@@ -195,7 +192,5 @@ mod tests {
         }
         let attribute = json!({"filesystem": {"has_sync_attribute": true}});
         assert_eq!(severities(attribute), [Severity::OtherMode]);
-        assert_eq!(severities(json!({"write_through_devices": []})), []);
-        assert_eq!(severities(json!({"write_through_devices": ["sdb"]})), [Severity::LessDurable]);
     }
 }

@@ -88,9 +88,7 @@ impl BlockRun<'_, '_> {
                 let limit = if is_last { "load.level_window" } else { "--max-write" };
                 let words = format!("{system}: {reason}; raise {limit}, or use more CPUs");
                 self.run.progress.note(&words);
-                let brief = format!(
-                    "the warm-up of {system} ended before it had settled: it may get faster"
-                );
+                let brief = "Kafka's warm-up ended before it had settled: it may get faster";
                 self.run
                     .measurements
                     .warnings

@@ -64,11 +64,17 @@ impl Directory {
         filesystem.directory.pop();
         let (device, sensors) = (DeviceFacts::capture(folder), Sensors::below(folder));
         let capacity_bytes = sensors.as_ref().and_then(Sensors::capacity_bytes);
+        let mut write_through = sensors.as_ref().map(Sensors::write_through).unwrap_or_default();
+        if write_through.is_empty() {
+            // A container may show a device without those below it.
+            let dropping = device.iter().filter(|device| device.drops_flushes());
+            write_through.extend(dropping.map(|device| device.name.clone()));
+        }
         let mut facts = json!({
             "filesystem": filesystem.to_json(),
             "device": text::json(device.as_ref().map(DeviceFacts::to_json)),
             "capacity_bytes": text::json(capacity_bytes),
-            "write_through_devices": sensors.as_ref().map(Sensors::write_through).unwrap_or_default(),
+            "write_through_devices": write_through,
         });
         if speed {
             let time = |bytes| text::json(synced_write_ns(folder, bytes).ok().flatten());

@@ -5,6 +5,7 @@ mod precondition;
 pub(crate) mod recording;
 mod summary;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -172,21 +173,27 @@ impl Devices {
         self.hosts.iter().flat_map(|host| host.volumes.iter().map(move |volume| (host, volume)))
     }
 
-    /// Returns the warnings about the directories that hold logs or journals.
+    /// Returns each warning about the directories that hold logs or journals once, with all the devices
+    /// or directories that it concerns.
     fn directory_warnings(&self) -> Vec<Warning> {
-        let mut warnings = Vec::new();
-        for (host, volume) in self.volumes() {
-            if volume.brokers == 0 && !volume.is_journals() {
-                continue;
+        let mut write_through = BTreeSet::new();
+        let mut paths_of: BTreeMap<Warning, Vec<&str>> = BTreeMap::new();
+        let used = self.volumes().filter(|(_, volume)| volume.brokers > 0 || volume.is_journals());
+        for (host, volume) in used {
+            let facts = &volume.probe.facts;
+            let names = facts["write_through_devices"].as_array().into_iter().flatten();
+            write_through.extend(names.filter_map(Value::as_str).map(|name| host.qualified(name)));
+            for warning in storage_facts::directory_warnings(facts) {
+                paths_of.entry(warning).or_default().push(&volume.path);
             }
-            let is_one_of_several = host.name.is_some() || host.volumes.len() > 1;
-            warnings.extend(storage_facts::directory_warnings(&volume.probe.facts).map(
-                |warning| {
-                    if is_one_of_several { warning.on(&volume.path) } else { warning }
-                },
-            ));
         }
-        warnings
+        let names: Vec<&str> = write_through.iter().map(String::as_str).collect();
+        let of_devices = (!names.is_empty()).then(|| storage_facts::write_through(&names));
+        let has_several = self.volumes().count() > 1;
+        let located = paths_of.into_iter().map(|(warning, paths)| {
+            if has_several { warning.on(&paths.join(", ")) } else { warning }
+        });
+        of_devices.into_iter().chain(located).collect()
     }
 
     /// For each directory that commit groups are written to, whether its file system copies on write.
@@ -276,6 +283,22 @@ mod tests {
             volumes: (0..).zip(volumes).map(volume).collect(),
             ..Host::new(None, Connection::Local(Monitor::new(Vec::new())))
         }
+    }
+
+    #[test]
+    fn several_directories_share_each_warning() {
+        let mut host = host(&[("a", &["a"]), ("b", &["b"]), ("c", &["c"])]);
+        for (volume, name) in host.volumes.iter_mut().zip(["a", "b"]) {
+            volume.path = format!("/{name}");
+            volume.probe.facts = json!({
+                "write_through_devices": [name],
+                "filesystem": {"mount_options": "rw,sync"},
+            });
+        }
+        let warnings = Devices { hosts: vec![host], ..Devices::default() }.directory_warnings();
+        let [of_devices, of_mounts] = &warnings[..] else { panic!("{warnings:?}") };
+        assert!(of_devices.text.starts_with("a, b are set to `write through`"), "{warnings:?}");
+        assert!(of_mounts.text.ends_with("even without fsync (on /a, /b)"), "{warnings:?}");
     }
 
     #[test]
