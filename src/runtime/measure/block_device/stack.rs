@@ -112,8 +112,11 @@ impl Sysfs<'_> {
         let whole = |name: &String| Some(whole_device(&self.by_name(name)?).0);
         let devices: BTreeSet<PathBuf> = names.iter().map(whole).collect::<Option<_>>()?;
         let profiles = entries(&own.join("allocation/data"));
-        let redundancy =
-            profiles.iter().find_map(|profile| Redundancy::of_btrfs(profile, names.len() as u64));
+        // Copies on two partitions of one disk all take that disk's bandwidth.
+        let redundancy = profiles
+            .iter()
+            .find_map(|profile| Redundancy::of_btrfs(profile, names.len() as u64))
+            .filter(|_| devices.len() > 1);
         Some(Pool {
             devices: devices.into_iter().collect(),
             redundancy: redundancy.unwrap_or(Redundancy::NONE),
