@@ -30,6 +30,8 @@ pub(in crate::survey) enum Certainty {
     Rough,
     /// The difference is within the noise.
     Undecided,
+    /// There were too few slices to tell the noise, and the difference is too small to count without that.
+    TooFewSlices,
     /// fsync was faster beyond the noise, so something else held up the writes to the page cache.
     Impossible,
 }
@@ -45,6 +47,8 @@ impl Certainty {
         };
         if high < 1.0 {
             Certainty::Impossible
+        } else if low <= 1.0 && ratio.range.is_none() {
+            Certainty::TooFewSlices
         } else if low <= 1.0 {
             Certainty::Undecided
         } else if is_noisy || ratio.range.is_none() {
@@ -132,8 +136,8 @@ mod tests {
             (0.9, Some((0.7, 1.15)), Certainty::Undecided),
             (0.5, Some((0.4, 0.6)), Certainty::Impossible),
             (2.1, None, Certainty::Rough),
-            (1.9, None, Certainty::Undecided),
-            (1.0, None, Certainty::Undecided),
+            (1.9, None, Certainty::TooFewSlices),
+            (1.0, None, Certainty::TooFewSlices),
             (0.39 / 50.0, None, Certainty::Impossible),
         ] {
             let ratio = Estimate { value, range, rounds: 1 };

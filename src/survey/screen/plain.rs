@@ -5,11 +5,12 @@ use super::{busy, modes};
 use crate::analysis::report::document::Block;
 use crate::kafka::types::Acks;
 use crate::kafka::types::DurabilityMode::{DirectDsync, Fsync};
+use crate::runtime::measure::warning::Severity;
 use crate::survey::findings::Findings;
 use crate::survey::findings::fsync_cost::{Certainty, FsyncCost};
 use crate::survey::findings::latency::{Load, Writer};
 use crate::survey::questions::isr::min_isr_lines;
-use crate::survey::questions::{drive, rate_text};
+use crate::survey::questions::{cautions, drive, rate_text};
 use crate::survey::stored::Survey;
 use crate::survey::summary::number;
 
@@ -39,7 +40,7 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
         ("Min ISR", outage(survey, findings)),
         ("Long run", long_run(findings)),
         ("Untested", lines::untested_flushes(survey)),
-        ("Next", next_steps(findings)),
+        ("Next", next_steps(survey, findings)),
     ]);
     (vec![Block::group(cost(survey, findings)), table.into()], lines)
 }
@@ -53,6 +54,9 @@ fn added_by_fsync(cost: FsyncCost, rate: &str) -> String {
         Certainty::Measured => format!("{added} ms at {rate}"),
         Certainty::Rough => format!("roughly {added} ms at {rate}"),
         Certainty::Undecided => format!("an undecided amount at {rate} ({both}: within the noise)"),
+        Certainty::TooFewSlices => {
+            format!("an undecided amount at {rate} ({both}: too few measurements)")
+        }
         Certainty::Impossible => {
             format!("an unknown amount at {rate} ({both}: an impossible result)")
         }
@@ -83,10 +87,13 @@ fn cost(survey: &Survey, findings: &Findings) -> Vec<Block> {
 }
 
 /// Returns the next steps. A longer survey comes first if this one left the headline open.
-fn next_steps(findings: &Findings) -> Option<String> {
+fn next_steps(survey: &Survey, findings: &Findings) -> Option<String> {
+    // On a volume in memory or one that syncs every write, no budget makes the modes differ.
+    let mut warnings = cautions::of_modes(survey).into_iter();
+    let may_differ = warnings.all(|warning| warning.severity != Severity::OtherMode);
     let mut costs =
         Load::MAIN.into_iter().filter_map(|load| findings.fsync_cost(load, Acks::All.into()));
-    let longer = costs.any(|cost| cost.added_ms().is_none()).then_some(LONGER);
+    let longer = (may_differ && costs.any(|cost| cost.added_ms().is_none())).then_some(LONGER);
     stacked(longer.into_iter().chain(NEXT).take(NEXT.len()).map(str::to_owned))
 }
 

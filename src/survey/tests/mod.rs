@@ -726,7 +726,11 @@ fn the_headline_calls_an_impossible_or_undecided_cost_of_fsync_that() {
             "adds an unknown amount at 2.0 MB/s (0.39 ms with it and 50 without: an impossible",
             true,
         ),
-        (380, "adds an undecided amount at 2.0 MB/s (0.39 ms with it and 0.38 without", true),
+        (
+            380,
+            "adds an undecided amount at 2.0 MB/s (0.39 ms with it and 0.38 without: too few",
+            true,
+        ),
         (90, "adds roughly 0.30 ms at 2.0 MB/s", false),
     ] {
         let mut survey = sliced_into(1, |_, _| {});
@@ -739,5 +743,9 @@ fn the_headline_calls_an_impossible_or_undecided_cost_of_fsync_that() {
         let summary = unwrapped(&screen_of(&survey));
         assert!(summary.contains(words), "{summary}");
         assert_eq!(summary.contains("decide fsync's cost"), asks_for_more_time, "{summary}");
+        survey.results[0].environment["filesystem"]["mount_options"] = json!("rw,sync");
+        let summary = unwrapped(&screen_of(&survey));
+        assert!(summary.contains("mounted with `sync`"), "{summary}");
+        assert!(!summary.contains("decide fsync's cost"), "{summary}");
     }
 }
