@@ -36,6 +36,15 @@ fn limited_by_in_table<'a>(summary: &'a Value, mode: &str) -> &'a Value {
     &rows.iter().find(|row| row["label"] == mode_label(mode)).unwrap()["entries"][2]
 }
 
+/// Returns the same entry of an HTML report.
+fn limited_by_in_html(html: &str, mode: &str) -> String {
+    let table = html.split_once(">limited by<").unwrap().1.split_once("</table>").unwrap().0;
+    let label = format!(">{}</th>", mode_label(mode));
+    let row = table.split("</tr>").find(|row| row.contains(&label)).unwrap();
+    // The table ends with the columns "limited by" and "while a replica is rebuilt".
+    words_of_html(row.rsplit("</td>").nth(2).unwrap().rsplit("</th>").next().unwrap())
+}
+
 /// Checks the outputs of a verdict or a search, and returns the name of its limit if it has one.
 /// `html` is rendered only in that case.
 fn check(survey: &Survey, summary: &Summary, html: impl FnOnce() -> String) -> Option<String> {
@@ -62,13 +71,15 @@ fn check(survey: &Survey, summary: &Summary, html: impl FnOnce() -> String) -> O
     }
 
     let sentence = without_quotes(explanation.limit_words.as_ref().unwrap());
-    let report = format!("{text} {}", without_quotes(&screen::details(survey, summary)));
+    let (details, html) = (screen::details(survey, summary), html());
+    assert_eq!(limited_by_in_html(&html, &mode.durability), label, "{text}");
+    // A terminal may wrap this entry of the verdict's table.
+    let table = details.split("\n\n").find(|block| block.contains(" limited by ")).unwrap();
+    assert!(label.split(' ').all(|word| table.contains(word)), "{label}\n{table}");
+    let report = format!("{text} {}", without_quotes(&details));
     assert!(text.contains(&sentence), "{sentence}\n{text}");
-    for output in [report, words_of_html(&html())] {
+    for output in [report, words_of_html(&html)] {
         assert!(output.contains(&sentence), "{sentence}\n{output}");
-        // The table of the verdict may wrap this entry.
-        let table = output.split_once(" limited by ").unwrap().1;
-        assert!(label.split(' ').all(|word| table.contains(word)), "{label}\n{output}");
         assert!(explanation.named_limit().is_none() || !output.contains(" Symptom "), "{output}");
     }
     Some(name.clone())

@@ -117,6 +117,7 @@ pub(super) fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
 
 pub(super) fn assert_is(survey: &Survey, outcome: Outcome, phrases: &[&str]) {
     assert_says(survey, phrases);
+    super::one_limit::assert_one_limit(survey, &answer(survey));
     assert_eq!(answer(survey).verdict.map(|verdict| verdict.outcome), Some(outcome), "{phrases:?}");
 }
 

@@ -16,6 +16,7 @@ fn changed(mode: &str, change: impl Fn(&mut RunResult)) -> (Outcome, String) {
     survey.results.iter_mut().for_each(change);
     let summary = questions::answer(&survey);
     let screen = unwrapped(&screen::render(&survey, &summary));
+    crate::survey::tests::one_limit::assert_one_limit(&survey, &summary);
     (summary.verdict.unwrap().outcome, screen)
 }
 

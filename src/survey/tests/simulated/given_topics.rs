@@ -149,7 +149,9 @@ fn many_clusters_with_given_topics() {
 /// It has single blanks between its words.
 fn screen_of(conditions: Conditions, need: &Need, options: &Options) -> String {
     let survey = ask(&Running::new(conditions), need, options, 3 * MINUTE).unwrap();
-    let text = screen::render(&survey, &questions::answer(&survey));
+    let summary = questions::answer(&survey);
+    crate::survey::tests::one_limit::assert_one_limit(&survey, &summary);
+    let text = screen::render(&survey, &summary);
     Vec::from_iter(text.split_whitespace()).join(" ")
 }
 
