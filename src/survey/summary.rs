@@ -143,8 +143,10 @@ impl Table {
     /// are drawn only for figures of one unit.
     fn has_bars(&self, column: usize) -> bool {
         let has_one_unit = ["_ms", "_ratio", "_percent"].iter().any(|unit| self.id.ends_with(unit))
-            || self.id.starts_with("outage");
-        has_one_unit || matches!(self.columns[column].basis, Some((Metric::Throughput, _)))
+            || self.id == "outage_details";
+        // The tables of verdicts and of throughputs each have one such column.
+        let basis = self.columns[column].basis;
+        has_one_unit || matches!(basis, Some((Metric::P99 | Metric::Throughput, _)))
     }
 
     /// Returns the bar of `entry`. The table's largest value fills 70 % of a bar's width.
@@ -231,7 +233,7 @@ mod tests {
         let ratios = page("p50_ratio");
         assert_eq!(ratios.matches("--value:70%").count(), 1, "{ratios}");
         assert!(ratios.contains("--value:3%"), "{ratios}");
-        assert!(!page("preset").contains("--value:"));
+        assert!(!page("preset").contains("--value:") && !page("outage").contains("--value:"));
     }
 
     #[test]

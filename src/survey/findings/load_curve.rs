@@ -9,6 +9,7 @@ use crate::analysis::results::schema::Cell;
 use crate::config::units::duration_from_str;
 use crate::kafka::types::{Acks, DurabilityMode};
 use crate::survey::estimate::Estimate;
+use crate::survey::figure::Figure;
 use crate::survey::stored::{Method, Survey};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,12 +28,13 @@ impl Percentile {
 }
 
 /// Returns each load at which `percentile` was measured, in MB/s and ascending, with its value in ms.
+/// Each value keeps the marks that it has in the tables.
 pub(in crate::survey) fn of(
     survey: &Survey,
     findings: &Findings,
     mode: DurabilityMode,
     percentile: Percentile,
-) -> Vec<(f64, Estimate)> {
+) -> Vec<(f64, Figure)> {
     let point = |load: Load| {
         let latency = findings.latency(load, mode, Acks::All)?;
         let (figure, part) = match (percentile, survey.record.method) {
@@ -44,7 +46,7 @@ pub(in crate::survey) fn of(
         let linger = survey.result(part)?.workload.load.get("linger")?.as_str()?;
         let linger_ms = 1e3 * duration_from_str(linger).ok()?.as_secs_f64();
         let estimate = without_linger(figure.estimate, linger_ms, from_send_ms(cell, percentile))?;
-        Some((survey.record.megabytes(cell.rate.asked_per_s?), estimate))
+        Some((survey.record.megabytes(cell.rate.asked_per_s?), Figure { estimate, ..figure }))
     };
     [Load::Light, Load::Half, Load::Heavy].into_iter().filter_map(point).collect()
 }

@@ -4,7 +4,7 @@ use super::pictures::{Axis, Curve, picture};
 use crate::analysis::report::document::{Block, Picture};
 use crate::analysis::report::html::chart::{Line, Mark, path};
 use crate::kafka::types::DurabilityMode;
-use crate::survey::estimate::Estimate;
+use crate::survey::figure::Figure;
 use crate::survey::findings::load_curve::{self, Percentile};
 use crate::survey::findings::{Findings, verdict};
 use crate::survey::questions::{loaded_linger, mode_label};
@@ -13,6 +13,7 @@ use crate::survey::summary::number;
 use crate::survey::workloads::{ALL_MODES, MODES};
 
 const TITLE: &str = "Latency against throughput";
+const NOISY_POINTS: &str = "A value whose range is wider than 3x is too noisy to be drawn.";
 
 /// The load axis is logarithmic if a maximum exceeds the highest measured load by this factor. On a
 /// linear axis, all points would then be crowded at its left end.
@@ -33,6 +34,13 @@ struct Series<'a> {
     name: String,
 }
 
+/// The lines of one chart.
+struct Curves {
+    drawn: Vec<Curve>,
+    /// Whether a measured point was too noisy to be drawn.
+    omits_points: bool,
+}
+
 /// Returns the charts with their caption, unless they would show nothing that the tables do not.
 pub(in crate::survey) fn section(sides: &[Side<'_>]) -> Option<Block> {
     let verdicts = sides.iter().filter(|(_, survey, _)| survey.record.need.is_some()).count();
@@ -50,16 +58,16 @@ pub(in crate::survey) fn section(sides: &[Side<'_>]) -> Option<Block> {
 fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
     let series = series(sides);
     let charts = [Percentile::P50, Percentile::P99].map(|percentile| {
-        let curves = series.iter().filter_map(|series| {
-            series.curve(&load_curve::of(series.survey, series.findings, series.mode, percentile))
-        });
-        (percentile, curves.collect::<Vec<Curve>>())
+        let points = |series: &Series<'_>| {
+            load_curve::of(series.survey, series.findings, series.mode, percentile)
+        };
+        (percentile, Curves::of(&series, points))
     });
     let [(_, p50s), (_, p99s)] = &charts;
-    if !has_line(p50s) {
+    if !p50s.has_line() {
         return None;
     }
-    let all = [&p50s[..], p99s].concat();
+    let all = [&p50s.drawn[..], &p99s.drawn].concat();
     let maxima: Vec<(&Series<'_>, f64)> =
         series.iter().filter_map(|series| Some((series, series.maximum()?))).collect();
     let (lowest, highest) = load_range(&all);
@@ -69,9 +77,9 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
         false => Axis::linear("offered MB/s", [end].into_iter()),
     };
     let mut pictures = Vec::new();
-    for (percentile, curves) in charts.iter().filter(|(_, curves)| !curves.is_empty()) {
+    for (percentile, curves) in charts.iter().filter(|(_, curves)| !curves.drawn.is_empty()) {
         let title = format!("{} of acks=all, without linger", percentile.name());
-        let mut picture = picture(title, &x, Axis::latency(&all)?, curves, Vec::new());
+        let mut picture = picture(title, &x, Axis::latency(&all)?, &curves.drawn, Vec::new());
         picture.chart.lines.extend(maxima.iter().map(|(series, maximum)| {
             let at = (x.share)(*maximum);
             let path = path([Some((at, 0.0)), Some((at, 1.0))]);
@@ -88,10 +96,11 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
         ),
         (!maxima.is_empty())
             .then_some("A broken vertical line marks each mode's maximum throughput."),
-        Some(match p99s.is_empty() {
+        Some(match p99s.drawn.is_empty() && !p99s.omits_points {
             true => "No p99 was measured; that needs more --budget or --max-write.",
-            false => "The p99 was measured only at the loads that have a point.",
+            false => "The p99 is not measured at every load.",
         }),
+        (p50s.omits_points || p99s.omits_points).then_some(NOISY_POINTS),
         Some("Thin bars are ranges."),
     ];
     Some((sentences.into_iter().flatten().collect::<Vec<_>>().join(" "), pictures))
@@ -99,15 +108,14 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
 
 /// Draws the p50 at the needed load and at the other loads that were tried. All have the same linger.
 fn of_verdicts(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
-    let curve = |series: &Series<'_>| {
+    let curves = Curves::of(&series(sides), |series| {
         let rates = verdict::p50_by_rate(series.survey, series.mode.name()).into_iter();
-        let points = rates.map(|(rate, p50)| (series.survey.record.megabytes(rate), p50.estimate));
-        series.curve(&points.collect::<Vec<_>>())
-    };
-    let curves: Vec<Curve> = series(sides).iter().filter_map(curve).collect();
-    if !has_line(&curves) {
+        rates.map(|(rate, p50)| (series.survey.record.megabytes(rate), p50)).collect()
+    });
+    if !curves.has_line() {
         return None;
     }
+    let Curves { drawn: curves, omits_points } = curves;
     let need = sides.first()?.1.record.need.as_ref()?;
     let x = Axis::linear("offered MB/s", [load_range(&curves).1].into_iter());
     let at = (x.share)(need.bytes_per_s / 1e6);
@@ -116,7 +124,8 @@ fn of_verdicts(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
     let picture = picture(title, &x, Axis::latency(&curves)?, &curves, vec![mark]);
     let note = "The times include the producers' linger, as in the verdict. Loads other than the \
                 needed one ran only briefly. Thin bars are ranges.";
-    Some((note.to_owned(), vec![picture]))
+    let note = if omits_points { format!("{note} {NOISY_POINTS}") } else { note.to_owned() };
+    Some((note, vec![picture]))
 }
 
 fn series<'a>(sides: &[Side<'a>]) -> Vec<Series<'a>> {
@@ -135,8 +144,28 @@ fn series<'a>(sides: &[Side<'a>]) -> Vec<Series<'a>> {
     series
 }
 
-fn has_line(curves: &[Curve]) -> bool {
-    curves.iter().any(|curve| curve.points.len() > 1)
+/// Returns whether the tables mark `figure` with `?`. The p99 of an unbroken run never has that mark,
+/// because its wide range comes from stalls, which the chart must show.
+fn is_too_noisy(figure: &Figure) -> bool {
+    figure.too_noisy && figure.few_stalls.is_none()
+}
+
+impl Curves {
+    /// Makes a line of each of `series` from its points, which are pairs of MB/s and ms.
+    fn of(series: &[Series<'_>], points_of: impl Fn(&Series<'_>) -> Vec<(f64, Figure)>) -> Curves {
+        let mut curves = Curves { drawn: Vec::new(), omits_points: false };
+        for series in series {
+            let (noisy, points): (Vec<_>, Vec<_>) =
+                points_of(series).into_iter().partition(|(_, figure)| is_too_noisy(figure));
+            curves.omits_points |= !noisy.is_empty();
+            curves.drawn.extend(series.curve(&points));
+        }
+        curves
+    }
+
+    fn has_line(&self) -> bool {
+        self.drawn.iter().any(|curve| curve.points.len() > 1)
+    }
 }
 
 /// Returns the lowest and the highest load of all points, in MB/s.
@@ -152,7 +181,7 @@ impl Series<'_> {
     }
 
     /// Returns the line through `points`, which are pairs of MB/s and ms, if there are any.
-    fn curve(&self, points: &[(f64, Estimate)]) -> Option<Curve> {
+    fn curve(&self, points: &[(f64, Figure)]) -> Option<Curve> {
         let maximum = self.maximum().filter(|_| self.survey.record.need.is_none());
         let name = match maximum {
             Some(maximum) => format!("{} (maximum {} MB/s)", self.name, number(maximum)),
@@ -161,9 +190,38 @@ impl Series<'_> {
         (!points.is_empty()).then(|| Curve {
             class: format!("{} {}", self.colour, self.dashes),
             name,
-            points: points.iter().map(|(load, ms)| (*load, ms.value)).collect(),
-            ranges: points.iter().filter_map(|(load, ms)| Some((*load, ms.range?))).collect(),
+            points: points.iter().map(|(load, ms)| (*load, ms.value())).collect(),
+            ranges: points
+                .iter()
+                .filter_map(|(load, ms)| Some((*load, ms.estimate.range?)))
+                .collect(),
             has_dots: true,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::analysis::report::document;
+    use crate::survey::findings::latency::Load;
+
+    #[test]
+    fn a_noisy_p50_is_left_out_and_the_caption_says_so() {
+        let stored = Path::new("fixtures/releases/2afb42f6/surveys/survey/stored");
+        let survey = Survey::load(stored).expect("a stored survey");
+        let page = |noisy_loads: &[Load]| {
+            let mut findings = Findings::of(&survey);
+            for latency in &mut findings.latencies {
+                let too_noisy = noisy_loads.contains(&latency.load);
+                latency.p50 = latency.p50.map(|p50| Figure { too_noisy, ..p50 });
+            }
+            section(&[("", &survey, &findings)]).map(|block| document::page("", &[block]))
+        };
+        assert!(!page(&[]).expect("a chart").contains(NOISY_POINTS));
+        assert!(page(&[Load::Heavy]).expect("a chart").contains(NOISY_POINTS));
+        assert_eq!(page(&[Load::Half, Load::Heavy]), None);
     }
 }
