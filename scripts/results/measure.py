@@ -49,12 +49,12 @@ BROWSER_FLAGS = (
     "--disable-gpu",
     "--disable-background-networking",
     "--hide-scrollbars",
-    "--window-size=1100,560",
 )
 # The README has the answers as text, so its picture shows latency against throughput.
 CHART = "Latency against throughput"
-# For each command, the section that is pictured and the budget of a quick run in seconds.
-CHARTS = {"survey": (CHART, 20), "isr-cost": ("One outage under each variant", 80)}
+# For each command, the section that is pictured, the picture's height in pixels, and the budget of
+# a quick run in seconds.
+CHARTS = {"survey": (CHART, 640, 20), "isr-cost": ("One outage under each variant", 560, 80)}
 CHART_ONLY = "<style>main>:not(:has(>#chart)){display:none}</style>"
 
 
@@ -169,7 +169,7 @@ def run_survey(options: argparse.Namespace, out: Path, command_name: str = "surv
     """Keeps the summary of `survey` or `isr-cost`, its results, and a picture of one chart."""
     if not shutil.which(options.chromium):
         raise NotMeasured("its picture needs Chromium: install it, or set CHROMIUM")
-    title, quick_seconds = CHARTS[command_name]
+    title, height, quick_seconds = CHARTS[command_name]
     budget = f"--budget={quick_seconds if options.quick else plan.SURVEY_SECONDS}s"
     command = [program(), command_name, str(options.data), budget, f"--out={out.parent}/run"]
     with tempfile.TemporaryFile("w+") as screen:
@@ -190,7 +190,7 @@ def run_survey(options: argparse.Namespace, out: Path, command_name: str = "surv
     (out.parent / "run").rename(out / SURVEY_FOLDER)
     picture = out / f"{command_name}.png"
     browser = [options.chromium, *BROWSER_FLAGS, f"--user-data-dir={out.parent}/browser"]
-    browser += [f"--screenshot={picture}", charts.as_uri()]
+    browser += [f"--window-size=1100,{height}", f"--screenshot={picture}", charts.as_uri()]
     subprocess.run(browser, capture_output=True, check=True)
     if not picture.exists():
         raise NotMeasured(f"{options.chromium} wrote no picture")

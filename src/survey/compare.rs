@@ -22,8 +22,8 @@ use crate::harness::machine::scratch;
 const UNEQUAL_LOADS: &str = "unequal loads";
 const ONE_SYNC: &str = "one sync";
 const LEGEND: &str = "A change is marked if each figure lies outside the other's range. \
-    ~: decided by few stalls; ?: very noisy; +: or more; n/a: not measured in that survey; \
-    -: no ratio.";
+    ~: decided by few stalls; ?: very noisy; +: or more; *: ran otherwise than planned, as a \
+    warning below says; n/a: not measured in that survey; -: no value or no ratio.";
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Comparison {

@@ -86,6 +86,13 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
             let dashes = if series.dashes == "d0" { "d2" } else { "d1" };
             Line { class: format!("{} {dashes}", series.colour), path, values: String::new() }
         }));
+        // A mode without a point in this chart still has the line of its maximum.
+        for (series, _) in &maxima {
+            let entry = series.legend();
+            if !picture.legend.contains(&entry) {
+                picture.legend.push(entry);
+            }
+        }
         pictures.push(picture);
     }
     let has_linger = sides.iter().any(|(_, survey, _)| loaded_linger(survey).is_some());
@@ -180,15 +187,21 @@ impl Series<'_> {
         Some(self.findings.peak(self.mode)?.megabytes_per_s?.value())
     }
 
-    /// Returns the line through `points`, which are pairs of MB/s and ms, if there are any.
-    fn curve(&self, points: &[(f64, Figure)]) -> Option<Curve> {
+    /// Returns the CSS classes and the name of the mode in a legend.
+    fn legend(&self) -> (String, String) {
         let maximum = self.maximum().filter(|_| self.survey.record.need.is_none());
         let name = match maximum {
             Some(maximum) => format!("{} (maximum {} MB/s)", self.name, number(maximum)),
             None => self.name.clone(),
         };
+        (format!("{} {}", self.colour, self.dashes), name)
+    }
+
+    /// Returns the line through `points`, which are pairs of MB/s and ms, if there are any.
+    fn curve(&self, points: &[(f64, Figure)]) -> Option<Curve> {
+        let (class, name) = self.legend();
         (!points.is_empty()).then(|| Curve {
-            class: format!("{} {}", self.colour, self.dashes),
+            class,
             name,
             points: points.iter().map(|(load, ms)| (*load, ms.value())).collect(),
             ranges: points

@@ -4,7 +4,11 @@ use std::time::Duration;
 
 use super::model::World;
 use super::{Answer, Case};
+use crate::kafka::types::{Acks, DurabilityMode};
 use crate::survey::capacity::Goal;
+use crate::survey::findings::Findings;
+use crate::survey::findings::latency::Load;
+use crate::survey::findings::load_curve::{self, Percentile};
 use crate::survey::judge::advice::Change;
 use crate::survey::need::Need;
 use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
@@ -211,6 +215,24 @@ fn a_plain_survey_keeps_its_budget_on_an_nvme_server_and_on_a_slow_volume() {
         );
         assert_golden(&format!("plain-{name}"), &answer.screen);
     }
+}
+
+#[test]
+fn the_charted_p99_is_that_of_the_unbroken_run_without_the_linger() {
+    let world = World { sync_s: 5e-3, ..World::default() };
+    let mut survey = Case::new(world, None).run().unwrap().survey;
+    let findings = Findings::of(&survey);
+    let latency = findings.latency(Load::Half, DurabilityMode::Fsync, Acks::All).unwrap();
+    let from_send_ms = latency.tail.p99.unwrap().value() - 4.0;
+    let tails =
+        survey.results.iter_mut().filter(|result| result.workload.name == Part::HalfTails.name());
+    for cell in tails.flat_map(|result| &mut result.cells) {
+        let percentiles_ns = &mut cell.latency.acknowledged_service.percentiles_ns;
+        percentiles_ns.insert("p99".to_owned(), (1e6 * from_send_ms) as u64);
+    }
+    let points = load_curve::of(&survey, &findings, DurabilityMode::Fsync, Percentile::P99);
+    let [(_, p99)] = points[..] else { panic!("{points:?}") };
+    assert!((p99.value() - from_send_ms).abs() < 1e-3, "{p99:?} against {from_send_ms}");
 }
 
 #[test]
