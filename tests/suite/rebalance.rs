@@ -124,6 +124,23 @@ fn members_that_the_coordinator_refuses_are_told_of() {
     }
 }
 
+/// The first cell's fault moves the leader of the offsets topic, which outlives that cell.
+#[test]
+fn every_cell_begins_with_the_same_coordinator() {
+    let workload = "name = 't'\n[cluster]\nsegment_bytes = '2MiB'\n\
+                    [load]\nwarmup = '2s'\nduration = '3s'\nrepeats = 1\n\
+                    [matrix]\nrate = ['100/s']\nrecord_bytes = [64]\n\
+                    policy = ['eager', 'coop-immediate']\n[group]\nmembers = 2\n\
+                    [[fault]]\nkind = 'stop'\ntarget = 'group-coordinator'\nat = '500ms'\n\
+                    for = '1s'\n";
+    let result = run_workload(workload).result();
+    let stopped = |cell: &Cell| {
+        let fault = cell.repeats[0].events.iter().find(|event| event.kind == "stop");
+        fault.expect("the coordinator was stopped").what.split(' ').next().map(str::to_owned)
+    };
+    assert_eq!(stopped(&result.cells[0]), stopped(&result.cells[1]));
+}
+
 /// Offsets are committed only on revocation, so that a handover without a commit repeats records.
 fn upgrade(settings: &str, duration: &str, events: &str) -> String {
     format!(

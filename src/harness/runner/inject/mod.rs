@@ -3,6 +3,7 @@
 //! The caller must be the main thread: it restarts nodes, and the kernel kills a node when the
 //! thread that started it exits.
 
+mod coordinators;
 pub(super) mod injector;
 mod operator;
 mod roles;
@@ -50,6 +51,7 @@ const POLL: Duration = Duration::from_millis(20);
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const ELECT_LEADERS_VERSION: i16 = 3;
+const PREFERRED: i8 = 0;
 const LONGEST_LOG_BALANCED: i8 = 2;
 /// How long to wait for all brokers to join, before a cell and after its faults.
 const COMPLETE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -134,6 +136,12 @@ pub(crate) fn drive(
         }
         None => None,
     };
+    if group.is_some()
+        && !workload.faults.is_empty()
+        && let Err(reason) = coordinators::restore(cluster, stop)
+    {
+        injector.note("elect-leaders", reason);
+    }
     let readers = injector.rebuilds.measured(&outcome);
     let events = injector.into_events(outcome.measured_from, decisions);
     Ok(LoadOutcome { outcome, load, events, failovers, group, readers })
@@ -212,19 +220,20 @@ fn elect_manually(cluster: &Cluster, spec: &CellSpec, injector: &mut Injector<'_
             is_reported = true;
         }
         // The loop retries a failed request.
-        let _ = elect_longest_log(cluster, &spec.topic, waiting);
+        let _ = elect(cluster, LONGEST_LOG_BALANCED, &spec.topic, waiting);
         thread::sleep(POLL);
     }
 }
 
-fn elect_longest_log(
+fn elect(
     cluster: &Cluster,
+    election_type: i8,
     topic: &str,
     partitions: Vec<PartitionId>,
 ) -> Result<Response, ClientError> {
     let topic = StrBytes::from_string(topic.to_owned());
     let request = Request::ElectLeaders(ElectLeadersRequest {
-        election_type: LONGEST_LOG_BALANCED,
+        election_type,
         topics: Some(vec![ElectLeadersTopic { name: topic, partitions, desired_leaders: None }]),
         timeout_ms: millis(REQUEST_TIMEOUT),
     });
