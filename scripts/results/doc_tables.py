@@ -95,7 +95,7 @@ def events(results: Path) -> str | None:
         return None
     report = subprocess.check_output([program(), "report", *folders], text=True)
     loaded = [load(folder) for folder in folders]
-    table = report.partition(f"\n{loaded[0]['workload']['name']}: ")[0]
+    table = report.partition(f"\nconclusion of {loaded[0]['workload']['name']}\n")[0]
     return f"```text\n{table}```\n\n{provenance(*loaded)}.\n"
 
 

@@ -136,7 +136,7 @@ fn run_events(
         }
     }
     if !results.is_empty() {
-        super::print(&terminal::events(&results))?;
+        super::print(&terminal::of_set(EVENTS, &results))?;
         super::report::deliver(&page, &super::report::page_of(&folders, &results))?;
     }
     let exit = conclude(&results);

@@ -24,6 +24,11 @@ pub(crate) fn events(results: &[RunResult]) -> String {
     document::text(&[section, Block::Warnings(doubts)], WIDTH + 10)
 }
 
+/// Returns the report of the `results` of the set `name`: their conclusion, and then their [`events`].
+pub(crate) fn of_set(name: &str, results: &[RunResult]) -> String {
+    titled_conclusion(name, conclusion::of_set(results)) + &events(results)
+}
+
 /// The whole report, lines ended with `\n`.
 pub fn render(result: &RunResult) -> String {
     let mut topics = vec![outages::section(&[result])];
@@ -38,12 +43,14 @@ pub(crate) fn brief(result: &RunResult) -> String {
     around_table(result, topics, warnings::of_figures(result))
 }
 
+/// Lays out a conclusion and the blank line below it. The text is empty if the `blocks` are.
+fn titled_conclusion(name: &str, blocks: Vec<Block>) -> String {
+    let text = document::text(&[Block::section(format!("conclusion of {name}"), blocks)], WIDTH);
+    if text.is_empty() { text } else { text + "\n" }
+}
+
 fn around_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) -> String {
-    let title = format!("conclusion of {}", result.workload.name);
-    let mut conclusion = document::text(&[Block::section(title, conclusion::of(result))], WIDTH);
-    if !conclusion.is_empty() {
-        conclusion.push('\n');
-    }
+    let conclusion = titled_conclusion(&result.workload.name, conclusion::of(result));
     let heading = Block::group(vec![
         Block::paragraph(format!("{}: {}", result.workload.name, overview::shape(result))),
         Block::note(origin::host(result)),

@@ -45,32 +45,53 @@ pub(super) fn table(groups: &[Group<'_>]) -> Table {
     table
 }
 
-/// Returns a sentence for each rule that was switched off, with the most that it adds to any event.
+/// Returns a paragraph for each rule that was switched off, with the most that it adds to any event.
 pub(super) fn sentences(groups: &[Group<'_>]) -> Vec<String> {
-    let sentence = |rule: Rule| {
-        let values = groups.iter().flat_map(|group| {
-            Client::ALL.into_iter().filter_map(move |client| {
-                let added = added(group, rule, client)?;
-                Some((added, added.added_ms?, client, group.event))
-            })
-        });
-        let values: Vec<_> = values.collect();
-        let name = rule.label();
-        if !values.is_empty() && values.iter().all(|(added, ..)| added.finding == Finding::None) {
-            return Some(format!("The {name} adds nothing to these events."));
-        }
-        let (added, ms, client, event) = values.into_iter().max_by(|one, other| {
-            let is_cost = |added: &Added| added.finding == Finding::Cost;
-            is_cost(&one.0).cmp(&is_cost(&other.0)).then(one.1.total_cmp(&other.1))
-        })?;
-        let (ms, client) = (milliseconds(ms), client.label());
-        Some(match added.finding {
-            Finding::Cost => format!("The {name} adds up to {ms} ms, to {client} when {event}."),
-            _ => format!(
-                "The cost of the {name} is undecided. Its largest estimate is {ms} ms, for {client} \
-                 when {event}."
-            ),
+    Rule::ALL.into_iter().filter_map(|rule| largest_cost(groups, rule)).collect()
+}
+
+/// States the largest cost of `rule`, or else its largest undecided value.
+fn largest_cost(groups: &[Group<'_>], rule: Rule) -> Option<String> {
+    let values = groups.iter().flat_map(|group| {
+        Client::ALL.into_iter().filter_map(move |client| {
+            let added = added(group, rule, client)?;
+            Some((added, added.added_ms?, client, group))
         })
+    });
+    let rank = |added: &Added| match added.finding {
+        Finding::None => 0,
+        Finding::Undecided => 1,
+        Finding::Cost => 2,
     };
-    Rule::ALL.into_iter().filter_map(sentence).collect()
+    let (added, ms, client, group) = values
+        .max_by(|one, other| rank(&one.0).cmp(&rank(&other.0)).then(one.1.total_cmp(&other.1)))?;
+    let (name, ms) = (rule.label(), milliseconds(ms));
+    let case = format!("{} when {}", client.label(), situation(group, groups));
+    Some(match added.finding {
+        Finding::None => format!("The {name} adds nothing to these events."),
+        Finding::Cost => format!("The {name} adds up to {ms} ms, to {case}."),
+        Finding::Undecided => {
+            let reason = match added.events {
+                events if events < EVENTS_MIN => {
+                    format!("with {events} of the {EVENTS_MIN} events that a finding needs")
+                }
+                _ => "since its interval is too wide".to_owned(),
+            };
+            format!(
+                "The cost of the {name} is undecided, {reason}. Its largest estimate is {ms} ms, \
+                 for {case}."
+            )
+        }
+    })
+}
+
+/// Names the event of `group`, and those of its conditions that not all `groups` share.
+fn situation(group: &Group<'_>, groups: &[Group<'_>]) -> String {
+    let varies =
+        |condition: &&String| groups.iter().any(|other| !other.conditions.contains(condition));
+    let own: Vec<&str> = group.conditions.iter().filter(varies).map(String::as_str).collect();
+    match own.is_empty() {
+        true => group.event.to_owned(),
+        false => format!("{} ({})", group.event, own.join(", ")),
+    }
 }

@@ -40,7 +40,7 @@ const SHOWN: [&str; 8] = [
 /// One event under one set of conditions.
 struct Group<'a> {
     event: &'a str,
-    conditions: String,
+    conditions: Vec<String>,
     rows: Vec<Row<'a>>,
 }
 
@@ -62,9 +62,9 @@ pub(crate) fn section(results: &[&RunResult]) -> Block {
     Block::section([TITLE, if has_controls { CONTROLS } else { "" }].concat(), blocks)
 }
 
-/// Returns what each rule that `result` switches off adds to its events, in a sentence for each.
-pub(crate) fn rule_sentences(result: &RunResult) -> Vec<String> {
-    differences::sentences(&groups(result))
+/// Returns what each rule that `results` switch off adds to their events, in a paragraph for each.
+pub(crate) fn rule_sentences(results: &[&RunResult]) -> Vec<String> {
+    differences::sentences(&results.iter().copied().flat_map(groups).collect::<Vec<_>>())
 }
 
 fn groups(result: &RunResult) -> Vec<Group<'_>> {
@@ -114,7 +114,7 @@ fn rules(result: &RunResult, factors: &Factors) -> String {
 }
 
 /// The load, the settings that shape an outage, and whatever else varies in `result`.
-fn conditions(result: &RunResult, cell: &Cell) -> String {
+fn conditions(result: &RunResult, cell: &Cell) -> Vec<String> {
     let (factors, workload) = (&cell.factors, &result.workload);
     let setting = |key: &str| workload.cluster.get(key).and_then(|it| it.as_str()).unwrap_or("0s");
     let time = |value: &str, name: &str| (value != "0s").then(|| format!("{name} {value}"));
@@ -141,7 +141,7 @@ fn conditions(result: &RunResult, cell: &Cell) -> String {
         let varies = peers.any(|it| factor.words(&it.factors) != own);
         own.filter(|_| varies)
     });
-    Vec::from_iter(always.into_iter().flatten().chain(others)).join(", ")
+    always.into_iter().flatten().chain(others).collect()
 }
 
 impl Group<'_> {
@@ -169,7 +169,7 @@ impl Group<'_> {
         format!(
             "{}{rest}, back after {away} ({sample}): {}",
             initial.to_uppercase(),
-            self.conditions
+            self.conditions.join(", ")
         )
     }
 }
@@ -296,6 +296,31 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_s_largest_cost_names_its_conditions_and_says_why_it_is_undecided() {
+        let wait = |events: usize| {
+            let results = [(1.0, "0s"), (21.0, "20ms")].map(|(commit_ms, delay)| {
+                let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+                let mut model = Model::new(200.0, commit_ms, 1);
+                result.cells =
+                    Variant::ALL.map(|variant| model.outage_cell(variant, "1", events)).into();
+                for cell in &mut result.cells {
+                    cell.factors.commit_delay = delay.to_owned();
+                }
+                result
+            });
+            let report = crate::analysis::report::terminal::of_set("both", &results);
+            assert!(report.starts_with("conclusion of both\nThe "), "{report}");
+            rule_sentences(&results.each_ref()).remove(1)
+        };
+        let (decided, undecided) = (wait(12), wait(3));
+        assert!(decided.starts_with("The controller wait adds up to 2"), "{decided}");
+        assert!(undecided.contains("undecided, with 3 of the 10 events"), "{undecided}");
+        for sentence in [decided, undecided] {
+            assert!(sentence.ends_with(" (commit delay 20ms)."), "{sentence}");
+        }
+    }
+
+    #[test]
     fn the_table_gives_differences_and_marks_pauses_of_the_machine() {
         let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
         let mut model = Model::new(200.0, 25.0, 1);
@@ -306,7 +331,7 @@ mod tests {
         let calm = words(&result);
         assert!(calm.contains("min-ISR gate none (±") && calm.contains(") 25.0 ("), "{calm}");
         assert!(!calm.contains("pause"), "{calm}");
-        let [gate, wait] = &rule_sentences(&result)[..] else { panic!("{calm}") };
+        let [gate, wait] = &rule_sentences(&[&result])[..] else { panic!("{calm}") };
         assert!(gate.ends_with("ms, to acks=1 reads when two followers stop."), "{gate}");
         assert!(wait.starts_with("The controller wait adds up to 25."), "{wait}");
 
@@ -325,6 +350,6 @@ mod tests {
             paused.contains("no wait 0* ") && paused.contains("* The machine paused"),
             "{paused}"
         );
-        assert_eq!(rule_sentences(&result).len(), 1);
+        assert_eq!(rule_sentences(&[&result]).len(), 1);
     }
 }

@@ -25,12 +25,18 @@ const DECIMAL_RATIO_MIN: f64 = 0.1;
 /// Returns the parts of the conclusion, the most important first.
 pub(crate) fn of(result: &RunResult) -> Vec<Block> {
     let mut answers: Vec<Block> =
-        outages::rule_sentences(result).into_iter().map(Block::Paragraph).collect();
+        outages::rule_sentences(&[result]).into_iter().map(Block::Paragraph).collect();
     answers.extend(factor_compared(result));
     if answers.is_empty() {
         answers.push(ranges(result));
     }
     [broken_guarantee(result)].into_iter().chain(answers).chain([limits(result)]).collect()
+}
+
+/// Returns the conclusion of workloads that were run as one set and share a table of events.
+pub(crate) fn of_set(results: &[RunResult]) -> Vec<Block> {
+    let rules = outages::rule_sentences(&results.iter().collect::<Vec<_>>());
+    results.iter().map(broken_guarantee).chain(rules.into_iter().map(Block::Paragraph)).collect()
 }
 
 fn broken_guarantee(result: &RunResult) -> Block {
@@ -97,8 +103,8 @@ fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
     let mut phrases = Vec::new();
     for (value, side) in values {
         let mut phrase = format!("{} with {}", shown(metric, value, side.cell), side.label);
-        let is_distorted = (metric.unpaused)(first.cell).or((metric.unpaused)(side.cell)).is_some();
-        if !phrases.is_empty() && !is_distorted && value > 0.0 && first_value > 0.0 {
+        let is_fair = has_fair_ratio(metric, [first.cell, side.cell]);
+        if !phrases.is_empty() && is_fair && value > 0.0 && first_value > 0.0 {
             let is_noise = repeats_overlap(metric, [first.cell, side.cell]);
             let doubt = if is_noise { ", but the repeats overlap" } else { "" };
             phrase.push_str(&format!(" ({}{doubt})", ratio(value / first_value)));
@@ -110,6 +116,13 @@ fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
         true => format!("is {last}"),
         false => format!("is {} and {last}", phrases.join(", ")),
     })
+}
+
+/// Returns whether both cells ran as labelled, undistorted by pauses and on the same system. Two systems
+/// have a table of their own, which gives a ratio only after further checks, such as Kafka's warm-up.
+fn has_fair_ratio(metric: &Metric, cells: [&Cell; 2]) -> bool {
+    let is_sound = |cell: &Cell| cell.marks().is_empty() && (metric.unpaused)(cell).is_none();
+    cells[0].factors.system == cells[1].factors.system && cells.into_iter().all(is_sound)
 }
 
 fn ratio(to_first: f64) -> String {

@@ -122,6 +122,19 @@ fn a_value_that_the_machine_s_pauses_distort_says_so_and_has_no_ratio() {
 }
 
 #[test]
+fn another_system_or_a_mislabelled_cell_has_no_ratio() {
+    let systems = result_of(2, |index, cell| {
+        cell.factors.system = ["ackmark", "kafka"][index].to_owned();
+    });
+    assert_eq!(concluded(&systems), "The ack p50 is 100 us with ackmark and 200 us with kafka.\n");
+
+    let mut mislabelled = result_of(2, vary_gate);
+    let confirmed = Observation::confirmed("engine", "uring", "");
+    mislabelled.cells[1].observed.push(Observation { verdict: Verdict::Differs, ..confirmed });
+    assert!(concluded(&mislabelled).contains("200 us [?] with hwm.gate=legacy.\n"));
+}
+
+#[test]
 fn partial_cells_are_left_out_and_mislabelled_ones_are_marked() {
     let mut result = result_of(2, vary_gate);
     let confirmed = Observation::confirmed("engine", "uring", "");
