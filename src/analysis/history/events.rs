@@ -6,10 +6,14 @@ use std::ops::RangeInclusive;
 
 use crate::kafka::types::cold::ColdSort;
 
+use super::changes::RUNS_MIN;
 use super::series::Step;
 use super::timeline::Timeline;
 use super::titles::{self, Title};
 use super::trend::{Drift, StepRange, Trend};
+
+/// The longest drift, in runs, that may be a step which noise has blurred. It is a plain choice.
+const BLURRED_STEP_RUNS_MAX: usize = 2 * RUNS_MIN;
 
 /// The series of a history with their common axis, their titles and their events.
 pub(super) struct Overview<'a> {
@@ -21,9 +25,9 @@ pub(super) struct Overview<'a> {
     pub(super) events: Vec<Event<'a>>,
 }
 
-/// Findings of one kind that can have one cause.
+/// Findings that can have one cause.
 pub(super) struct Event<'a> {
-    /// Never empty. Of steps, the first is the one whose position is known best.
+    /// Never empty. The first gives the event its kind and its position.
     pub(super) findings: Vec<Finding<'a>>,
 }
 
@@ -62,12 +66,24 @@ impl<'a> Overview<'a> {
         let mut ungrouped: Vec<Finding<'a>> = (trends.iter().zip(&timeline.slots_of).enumerate())
             .flat_map(|(series, (trend, slots))| findings(series, trend, slots))
             .collect();
-        let mut events = Vec::new();
+        let titles = titles::of(trends);
+        let mut events: Vec<Event<'a>> = Vec::new();
         while let Some(event) = take_largest_event(&mut ungrouped) {
-            events.push(event);
+            let is_alone = event.findings.len() == 1;
+            let mut findings = Vec::new();
+            for finding in event.findings {
+                match events.iter_mut().find(|larger| larger.explains(&finding, is_alone, &titles))
+                {
+                    Some(larger) => larger.findings.push(finding),
+                    None => findings.push(finding),
+                }
+            }
+            if !findings.is_empty() {
+                events.push(Event { findings });
+            }
         }
         events.cold_sort_by_key(|event| event.findings[0].slot);
-        Overview { trends, timeline, titles: titles::of(trends), events }
+        Overview { trends, timeline, titles, events }
     }
 
     /// Yields the events with their numbers, newest first.
@@ -84,6 +100,28 @@ impl<'a> Event<'a> {
 
     pub(super) fn is_worse(&self) -> bool {
         self.movements().any(|(_, movement)| movement.is_worse)
+    }
+
+    /// Returns whether `stray` is this event's step as a noisier metric of the same cell shows it:
+    /// one run off, where no other series has a step (`is_alone`), or blurred into a short drift.
+    fn explains(&self, stray: &Finding<'_>, is_alone: bool, titles: &[Title]) -> bool {
+        let [first, _, ..] = &self.findings[..] else { return false };
+        let (start, end) = (*stray.slots.start(), *stray.slots.end());
+        let is_near = match (first.kind, stray.kind) {
+            (Kind::Step(..), Kind::Step(..)) => {
+                is_alone && (start.saturating_sub(1)..=end + 1).contains(&first.slot)
+            }
+            (Kind::Step(..), Kind::Drift(_)) => {
+                stray.width() < BLURRED_STEP_RUNS_MAX && (start + 1..=end).contains(&first.slot)
+            }
+            _ => false,
+        };
+        let is_worse = stray.movement().map(|movement| movement.is_worse);
+        let has_moved_alike = self.movements().any(|(finding, movement)| {
+            titles[finding.series] == titles[stray.series] && Some(movement.is_worse) == is_worse
+        });
+        let has_series = self.findings.iter().any(|finding| finding.series == stray.series);
+        is_near && has_moved_alike && !has_series
     }
 }
 

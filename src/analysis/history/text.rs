@@ -96,7 +96,7 @@ pub(super) fn when(overview: &Overview<'_>, event: &Event<'_>) -> String {
     }
 }
 
-/// `worse by 48 to 55 % in acknowledged p50, consumed p50 of acks=all fsync`
+/// `worse by 48 to 55 % in acknowledged p50 and consumed p50, for acks=all fsync`
 pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
     let in_direction = |is_worse: bool| {
         let (mut findings, percents): (Vec<&Finding<'_>>, Vec<f64>) = (event.movements())
@@ -110,7 +110,7 @@ pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
         let metrics = findings.iter().map(|finding| &overview.trends[finding.series].series.figure);
         let cells = findings.iter().map(|finding| &overview.titles[finding.series].whole);
         Some(format!(
-            "{} by {size} % in {} of {}",
+            "{} by {size} % in {}, for {}",
             direction(is_worse),
             listed(metrics, METRICS_NAMED_MAX, "metric"),
             listed(cells, CELLS_NAMED_MAX, "cell")
@@ -122,7 +122,7 @@ pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
         Kind::Method(..) => {
             let cells = event.findings.iter().map(|finding| &overview.titles[finding.series].whole);
             let cells = listed(cells, CELLS_NAMED_MAX, "cell");
-            format!("runs of {cells} are not compared across it")
+            format!("each side is searched separately, for {cells}")
         }
         _ if parts.is_empty() => "no step was found".to_owned(),
         _ => parts.join("; "),
@@ -165,7 +165,10 @@ fn position(overview: &Overview<'_>, finding: &Finding<'_>) -> Option<String> {
         Kind::Drift(drift) => {
             let points = &overview.trends[finding.series].series.points;
             let [from, to] = [drift.first, drift.last].map(|at| date(&points[at].started_at));
-            Some(format!("over {} runs from {from} to {to}", drift.last - drift.first + 1))
+            Some(format!(
+                "as a drift over {} runs from {from} to {to}",
+                drift.last - drift.first + 1
+            ))
         }
         Kind::Environment(..) | Kind::Method(..) => None,
     }
@@ -197,9 +200,10 @@ fn listed<'a>(names: impl Iterator<Item = &'a String>, most: usize, noun: &str) 
             distinct.push(name);
         }
     }
-    match distinct.len().saturating_sub(most) {
-        0 | 1 => distinct.join(", "),
-        more => format!("{} and {more} more {noun}s", distinct[..most].join(", ")),
+    match (distinct.len().saturating_sub(most), &distinct[..]) {
+        (_, [] | [_]) => distinct.concat(),
+        (0 | 1, [others @ .., last]) => format!("{} and {last}", others.join(", ")),
+        (more, _) => format!("{} and {more} more {noun}s", distinct[..most].join(", ")),
     }
 }
 

@@ -20,7 +20,7 @@ const ID_DIGITS: usize = 7;
 /// Any other label keeps this many of its last characters.
 const LABEL_CHARACTERS_MAX: usize = 12;
 /// With more runs than this, dots are small and have no confidence intervals, which would hide them.
-const SPARSE_RUNS_MAX: usize = 100;
+pub(super) const SPARSE_RUNS_MAX: usize = 100;
 /// Values that span more than this ratio get a logarithmic axis, on which the lowest stay readable.
 const LINEAR_RATIO_MAX: f64 = 10.0;
 /// The distance between the dots of one run's durability modes, as a fraction of a run's width. It
@@ -180,6 +180,10 @@ fn marks(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) -> Vec<Mark>
         let finding = event.findings.iter().find(|finding| metric.contains(&finding.series))?;
         let (first, last) = match finding.kind {
             Kind::Step(..) => (*finding.slots.start(), *finding.slots.end()),
+            // This drift is a blurred step, which the event's other series place.
+            Kind::Drift(_) if matches!(event.findings[0].kind, Kind::Step(..)) => {
+                (event.findings[0].slot, event.findings[0].slot)
+            }
             _ => (finding.slot, finding.slot),
         };
         let (from, to) = (left_edge(axis, first), left_edge(axis, last));

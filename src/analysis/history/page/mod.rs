@@ -16,10 +16,6 @@ use super::trend::Trend;
 /// How many of the latest runs the table below a chart has. `--export csv` has all runs.
 const TABLE_RUNS_MAX: usize = 20;
 
-const LEGEND: &str = "Each dot is a run: point at it to see its commit, date and value. Thin bars \
-    are 95 % confidence intervals, and lines are the fitted baselines and drifts. A flag has the \
-    number of a change above, and the shade behind it covers the runs in which a step may lie.";
-
 /// The page.
 pub fn render(workload: &str, series: &[Series]) -> String {
     let trends: Vec<Trend> = series.iter().cloned().map(Trend::from).collect();
@@ -31,7 +27,7 @@ pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
     let overview = Overview::of(trends);
     let mut blocks = vec![Block::Headline(capitalised(&text::headline(&overview)))];
     blocks.extend(overview.newest_first().map(|(number, event)| line(&overview, number, event)));
-    blocks.extend([Block::Note(text::scope(trends).join("\n")), Block::note(LEGEND)]);
+    blocks.extend([Block::Note(text::scope(trends).join("\n")), legend()]);
 
     let drawn = (0..trends.len()).filter(|&series| !trends[series].series.points.is_empty());
     let mut cells = grouped(drawn, |series| &overview.titles[series].without_mode);
@@ -49,7 +45,18 @@ pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
     document::page(&format!("{workload} over time"), &blocks)
 }
 
-/// An event's line, which opens to the series that moved.
+fn legend() -> Block {
+    Block::Note(format!(
+        "Each dot is a run: point at it to see its commit, date and value. Lines are the fitted \
+         baselines and drifts. In charts of up to {} runs, thin bars are 95 % confidence intervals. \
+         A flag has the number of a change above, and the shade behind it covers the runs in which \
+         a step may lie.",
+        chart::SPARSE_RUNS_MAX
+    ))
+}
+
+/// An event's line, which opens to the series that moved. The style sheet colours the line of an
+/// event whose details are warnings.
 fn line(overview: &Overview<'_>, number: usize, event: &Event<'_>) -> Block {
     let mut details = text::detail_lines(overview, event);
     if details.is_empty() {
@@ -59,7 +66,11 @@ fn line(overview: &Overview<'_>, number: usize, event: &Event<'_>) -> Block {
         title: format!("{number}. {}", capitalised(&text::when(overview, event))),
         id: format!("change-{number}"),
         fold: Some(Fold { is_open: false, gist: text::what(overview, event) }),
-        blocks: vec![Block::List(details)],
+        blocks: vec![if event.is_worse() {
+            Block::Warnings(details)
+        } else {
+            Block::List(details)
+        }],
     })
 }
 

@@ -57,8 +57,8 @@ fn steps_at_one_commit_share_a_line_and_steps_at_the_next_commit_do_not() {
         };
         (0..21).map(modes).collect()
     };
-    let worse = "worse by 50 % in acknowledged p50, acknowledged p99 of acks=all page-cache";
-    let better = "better by 50 % in acknowledged p50, acknowledged p99 of acks=all fsync";
+    let worse = "worse by 50 % in acknowledged p50 and acknowledged p99, for acks=all page-cache";
+    let better = "better by 50 % in acknowledged p50 and acknowledged p99, for acks=all fsync";
     assert_eq!(lines(&history(9)), [format!("between c8 and c9 on 2026-01-01: {worse}; {better}")]);
     assert_eq!(
         lines(&history(10)),
@@ -67,6 +67,56 @@ fn steps_at_one_commit_share_a_line_and_steps_at_the_next_commit_do_not() {
             format!("between c8 and c9 on 2026-01-01: {worse}")
         ]
     );
+}
+
+/// A history of `count` runs and two cells whose latencies double at run `count / 2`, except that
+/// `p99` gives the factor of the p99 of fsync in each run.
+fn with_own_p99(count: usize, p99: impl Fn(usize) -> f64) -> Vec<Run> {
+    let modes = |index: usize| {
+        let p50_us = level(index, count / 2, 100.0, 200.0);
+        let mut run = run(index, &[("page-cache", p50_us), ("fsync", p50_us)]);
+        let figures = run.entry.cells[1].figures.iter_mut();
+        for figure in figures.filter(|figure| figure.name == "acknowledged p99") {
+            figure.value *= p99(index) * 100.0 / p50_us;
+        }
+        run
+    };
+    (0..count).map(modes).collect()
+}
+
+#[test]
+fn a_single_step_one_run_off_joins_the_step_of_its_cell_and_keeps_its_own_range() {
+    let stepping = |at, to| with_own_p99(24, move |index| level(index, at, 1.0, to));
+    let runs = stepping(11, 2.0);
+    let [line] = &lines(&runs)[..] else { panic!("{:?}", lines(&runs)) };
+    assert!(line.starts_with("between c11 and c12"), "{line}");
+    let text = text::render_trends("nightly", &trend::of(&runs, 0.03));
+    assert_eq!(text.matches("between c10 and c11").count(), 1, "{text}");
+    // A step that is further away or in the other direction is a change of its own.
+    assert_eq!([lines(&stepping(10, 2.0)).len(), lines(&stepping(11, 0.5)).len()], [2, 2]);
+}
+
+#[test]
+fn a_short_drift_across_a_step_of_its_cell_joins_that_step_and_a_long_one_does_not() {
+    let drifting = |count| with_own_p99(count, move |index| 2f64.powf(index as f64 / count as f64));
+    let runs = drifting(16);
+    let [line] = &lines(&runs)[..] else { panic!("{:?}", lines(&runs)) };
+    assert!(line.starts_with("between c7 and c8"), "{line}");
+    let text = text::render_trends("nightly", &trend::of(&runs, 0.03));
+    assert_eq!(text.matches("as a drift over").count(), 1, "{text}");
+    let lines = lines(&drifting(60));
+    assert!(lines.len() == 2 && lines[1].starts_with("drift from"), "{lines:?}");
+}
+
+#[test]
+fn only_a_change_for_the_worse_is_a_warning_on_the_page() {
+    for (after, warnings) in [(200.0, 1), (50.0, 0)] {
+        let step = |index| run(index, &[("fsync", level(index, 9, 100.0, after))]);
+        let runs: Vec<Run> = (0..18).map(step).collect();
+        let page = page::render_trends("nightly", &trend::of(&runs, 0.03));
+        assert!(page.contains("id=\"change-1\""), "{page}");
+        assert_eq!(page.matches("class=\"notes\"").count(), warnings, "{page}");
+    }
 }
 
 #[test]
