@@ -179,7 +179,7 @@ doc-tables: build
 	scripts/calibrate/published.py
 
 ## Component benchmarks
-.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-clients bench-request bench-stream bench-instructions bench-engines soak-driver
+.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-clients bench-request bench-stream bench-instructions bench-shards bench-engines soak-driver
 
 # time the hot code alone: batch and CRC, append, high watermark, fetch from memory
 bench:
@@ -225,6 +225,10 @@ bench-stream: build
 # count the brokers' instructions per request on simulated I/O; needs valgrind
 bench-instructions: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
+
+# count a batch's cost with 1 to 16 shards on simulated I/O, and project cores; three minutes; needs valgrind
+bench-shards: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_shards.py
 
 # compare the uring, glommio and epoll engines
 bench-engines: build

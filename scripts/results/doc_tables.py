@@ -56,7 +56,7 @@ COMPARISONS = ["latency", "throughput"]
 STORAGE = {"loaded-partitions": "storage/*-partitions"}
 # Commands whose output is shown as printed.
 VERBATIM = ["survey", "isr-cost", "request", "clients", "verdict-cost"]
-VERBATIM += ["stream", "memory-stream", "tail-stream"]
+VERBATIM += ["stream", "memory-stream", "tail-stream", "shards"]
 # The alternative text of each command's picture.
 PICTURES = {
     "survey": "Latency against throughput",

@@ -142,7 +142,9 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
         "KAFKA": str(options.kafka.resolve()),
     }
     command, is_storage = list(step.command), step.matches("storage")
-    if options.quick:
+    if options.quick and step.name == plan.SHARDS:
+        command += ["--quick"]
+    elif options.quick:
         command += ["--rounds=1", "--seconds=8" if is_storage else "--milliseconds=500"]
     with tempfile.TemporaryFile("w+") as printed, chdir(ROOT):
         status = call([*RUN_BENCHMARK, *command], environ | variables, printed)

@@ -17,6 +17,7 @@ REPEATS_MIN = 5
 CLIENTS = ("scripts/bench_clients.py", "--only")
 VERDICT_COST = ("verdict", "tls", "flat-out")
 STREAM = ("scripts/bench_stream.py", "--only")
+SHARDS = "experiments/shards"
 SHORT_TAIL = ("tail", "--rounds=3", "--seconds=10", "--segment-mib=16")
 
 # The workloads whose latencies are published, with the part of the matrix that the table shows.
@@ -145,11 +146,12 @@ def steps() -> list[Step]:
         Step("experiments/request", 240, command=("scripts/bench_request.py",)),
         Step("experiments/clients", 290, command=(*CLIENTS, "peers", "crowd")),
         Step("experiments/stream", 720, command=(*STREAM, "max", "p50")),
-        # These four do not fit into the ninety minutes of the others.
+        # These five do not fit into the ninety minutes of the others.
         Step(ISR_COST, SURVEY_SECONDS + 5, only_when_named=True),
         Step("experiments/verdict-cost", 570, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
         Step("experiments/memory-stream", 180, command=(*STREAM, "memory"), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
+        Step(SHARDS, 180, command=("scripts/bench_shards.py",), only_when_named=True),
         *(workload_step(file) for file in files(*COUNTS)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
