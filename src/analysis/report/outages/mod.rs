@@ -14,6 +14,8 @@ use crate::kafka::types::cold::ColdSort;
 
 const TITLE: &str = "The cost of each event";
 const CONTROLS: &str = ", with and without the min-ISR gate and the wait for the controller";
+/// The title that sets the table of totals off from that of the differences above it.
+const TOTALS: &str = "The total time for which each event held clients up:";
 
 const CLIENTS: [&str; 3] = ["writes", "reads", "worst\nwait"];
 /// The causes' labels, in the order of `Causes::parts_ns`.
@@ -54,7 +56,9 @@ struct Row<'a> {
 /// One table for all `results`, and on a page a timeline of each event. Empty without outages.
 pub(crate) fn section(results: &[&RunResult]) -> Block {
     let groups = Vec::from_iter(results.iter().copied().flat_map(groups));
-    let mut blocks = vec![differences::table(&groups).into(), table(&groups).into()];
+    let differences = Block::from(differences::table(&groups));
+    let title = if differences.is_empty() { "" } else { TOTALS };
+    let mut blocks = vec![differences, table(&groups).titled(title).into()];
     blocks.extend(groups.iter().map(pictures::of));
     let mut cells = results.iter().flat_map(|result| &result.cells);
     let has_controls =

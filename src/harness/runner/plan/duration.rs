@@ -3,14 +3,15 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::config::workload::{Pacing, Workload};
+use crate::config::workload::{Fault, Pacing, Workload};
 use crate::harness::runner::observe::floors::RunFloors;
 use crate::kafka::types::SystemKind;
 
 /// The time that a repeat of a cell takes beside its load, to start its cluster and create its topic.
 /// This and the next two constants were fitted to the published results.
 const SETUP: Duration = Duration::from_millis(300);
-/// The further time that a repeat with faults takes, for the nodes' recovery and the audit.
+/// The further time that a repeat takes after faults of its nodes, for their recovery and the audit. A
+/// link recovers at once.
 const RECOVERY: Duration = Duration::from_millis(1_200);
 /// The usual number of probes in the search for a saturation rate.
 const PROBES: u32 = 6;
@@ -84,7 +85,8 @@ impl fmt::Display for ExpectedDuration {
 
 fn cells(workload: &Workload) -> Duration {
     let load = &workload.load;
-    let recovery = if workload.faults.is_empty() { Duration::ZERO } else { RECOVERY };
+    let spares_nodes = workload.faults.iter().all(Fault::is_of_network);
+    let recovery = if spares_nodes { Duration::ZERO } else { RECOVERY };
     (SETUP + load.warmup + load.duration + recovery)
         * (workload.cells().len() * load.repeats) as u32
 }
@@ -134,6 +136,8 @@ mod tests {
         for longer in [time("", true), time(fault, false), time("rate = '50%'", false)] {
             assert!(longer > time("", false));
         }
+        let cut = "[[fault]]\nkind = 'cut'\ntarget = 'follower -> leader'\nat = '1s'\nfor = '1s'";
+        assert_eq!(time(cut, false), time("", false));
     }
 
     #[test]

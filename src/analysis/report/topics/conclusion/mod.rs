@@ -179,8 +179,10 @@ fn limits(result: &RunResult) -> Block {
         notes.push(format!("This leaves out the partial cells ({} of {all}).", partial.len()));
     }
     if marked > 0 {
-        notes
-            .push(format!("[?] marks the cells that did not run as labelled ({marked} of {all})."));
+        notes.push(format!(
+            "The cells that did not run as labelled ({marked} of {all}) have a question mark; the \
+             warnings give the causes."
+        ));
     }
     Block::Note(notes.join(" "))
 }

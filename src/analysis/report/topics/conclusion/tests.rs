@@ -143,7 +143,8 @@ fn partial_cells_are_left_out_and_mislabelled_ones_are_marked() {
     assert_eq!(
         concluded(&result),
         "The ack p50 is 100 us [?] with hwm.gate=kip966.\nThis leaves out the partial cells (1 of 2). \
-         [?] marks the cells that did not run as labelled (1 of 2).\n"
+         The cells that did not run as labelled (1 of 2) have a question mark; the warnings give the \
+         causes.\n"
     );
     result.cells[0].status = Status::Partial;
     assert_eq!(concluded(&result), "No cell ran to its end.\n");
