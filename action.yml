@@ -53,9 +53,10 @@ runs:
       env:
         PROGRAM: ${{ inputs.program }}
     # A runner that keeps its disk has the program already. Any other gets it from GitHub's cache.
+    # The commit is named, since an organisation may refuse actions that are named by a tag.
     - id: restore
       if: steps.locate.outputs.missing == 'true'
-      uses: actions/cache/restore@v4
+      uses: actions/cache/restore@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       continue-on-error: true
       with:
         path: ${{ steps.locate.outputs.path }}
@@ -68,7 +69,7 @@ runs:
     # Saved at once, because a job that ends with a regression would save nothing at its end.
     - id: save
       if: steps.install.outputs.built == 'true'
-      uses: actions/cache/save@v4
+      uses: actions/cache/save@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       continue-on-error: true
       with:
         path: ${{ steps.locate.outputs.path }}
