@@ -226,9 +226,9 @@ bench-stream: build
 bench-instructions: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
 
-# count a batch's cost with 1 to 16 shards on simulated I/O, and project cores; three minutes; needs valgrind
+# count a batch's cost with 1 to 16 shards on simulated I/O, and project cores; three minutes; PRESETS="default fast"; needs valgrind
 bench-shards: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_shards.py
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_shards.py $(if $(PRESETS),--presets $(PRESETS))
 
 # compare the uring, glommio and epoll engines
 bench-engines: build

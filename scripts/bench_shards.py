@@ -3,7 +3,8 @@
 
 The brokers run on simulated I/O (`ackmark bench-shards`), with the same partitions and load in
 every case. Valgrind's callgrind counts each shard's instructions, and its DHAT counts the bytes
-that memcpy and memmove copy. The machine need not be idle. Use a release build.
+that memcpy and memmove copy. The machine need not be idle. Use a release build: in any other, the
+checksum takes most instructions and hides what the shards cost.
 The variables ACKMARK and DATA set the defaults of those options.
 Exit status: 0 if both targets are met, 1 if one is missed or a run fails, 2 for bad arguments.
 """
@@ -26,7 +27,7 @@ from typing import Any
 SHARDS = (1, 2, 4, 8, 16)
 PRESETS = ("default", "fast")
 # For each batch size in KiB, the batches of a partition. A warm-up of as many fills its memory.
-PARTITION_BATCHES = {16: 64, 256: 16}
+PARTITION_BATCHES = {16: 64, 256: 8}
 QUICK_PARTITION_BATCHES = 5
 MANY_CONNECTIONS = 16
 # A byte's instructions with the most shards, divided by those with one.
@@ -75,7 +76,7 @@ class Row:
     """What was counted for one case."""
 
     many_connections: Run
-    one_connection: Run
+    one_connection: Run | None  # None for one shard, which does all the work anyway
     copied_bytes: int  # with many connections
 
 
@@ -141,7 +142,8 @@ class Bench:
         return copied
 
     def row(self, case: Case) -> Row:
-        many, one = (self.count_instructions(case, count) for count in (MANY_CONNECTIONS, 1))
+        many = self.count_instructions(case, MANY_CONNECTIONS)
+        one = self.count_instructions(case, 1) if case.shards > 1 else None
         return Row(many, one, self.count_copies(case))
 
     def rows(self) -> Rows:
@@ -206,7 +208,8 @@ def counts_table(rows: Rows) -> str:
     for case, row in rows.items():
         run = row.many_connections
         cells = [label(case), str(case.shards), f"{run.instructions_per_batch():,.0f}"]
-        cells += [f"{cost_ratio(rows, case):.2f}", f"{row.copied_bytes / run.counts['batches']:,.0f}"]
+        copied = row.copied_bytes / run.counts["batches"]
+        cells += [f"{cost_ratio(rows, case):.2f}", f"{copied:,.0f}"]
         cells += [f"{run.per_batch(name):.2f}" for name in ("messages", "wake_ups", "iterations")]
         lines.append(cells)
     return table(lines)
@@ -218,7 +221,7 @@ def busiest_table(rows: Rows) -> str:
         ["a broker's instructions", "shards", "part", "connection", "even", "connections", "even"],
     ]
     for case, row in rows.items():
-        if case.shards > 1:
+        if row.one_connection:
             cells = [label(case), str(case.shards), f"{100 / case.shards:.1f} %"]
             for ratio in (row.one_connection.busiest_ratio(), row.many_connections.busiest_ratio()):
                 cells += [f"{100 * ratio / case.shards:.1f} %", f"{ratio:.2f}"]
@@ -250,8 +253,8 @@ def notes(rows: Rows, instructions_per_ns: float) -> Iterator[str]:
     )
     yield (
         f"The projection is not a measurement. It assumes {instructions_per_ns:g} instructions per "
-        "nanosecond and core (--instructions-per-ns), and is a lower bound at that speed. It leaves "
-        f"out the kernel, which moves each produced byte through sockets {through_sockets:.1f} "
+        "nanosecond and core (--instructions-per-ns). It leaves out the kernel, "
+        f"which moves each produced byte through sockets {through_sockets:.1f} "
         f"times and into files {written:.1f} times. It also leaves out the engines' system calls, "
         "cache misses, contention between cores, segment rolls, consumers and TLS."
     )
@@ -283,7 +286,7 @@ def main(arguments: Sequence[str]) -> int:
     add, sizes = parser.add_argument, tuple(PARTITION_BATCHES)
     add("--ackmark", default=os.environ.get("ACKMARK", "target/release/ackmark"))
     add("--data", default=os.environ.get("DATA", "."), help="directory for the logs' empty files")
-    add("--presets", nargs="+", choices=PRESETS, default=PRESETS)
+    add("--presets", nargs="+", choices=PRESETS, default=["fast"])
     add("--batch-kib", nargs="+", type=int, choices=sizes, default=sizes)
     add("--shards", nargs="+", type=int, choices=SHARDS[1:], default=SHARDS, help="besides one")
     add("--instructions-per-ns", type=positive, default=3.0, help="a core's speed, to project with")

@@ -19,7 +19,7 @@ def report(two_shards: list[int]) -> str:
     """Returns the report for two shards with these instructions, where one shard needs 20,000."""
     case, row = BENCH["Case"], BENCH["Row"]
     rows = {
-        case("fast", 16, 1): row(run([20_000], 1), run([20_000], 1), 30_000),
+        case("fast", 16, 1): row(run([20_000], 1), None, 30_000),
         case("fast", 16, 2): row(run(two_shards, 2), run([24_000], 2), 40_000),
     }
     text: str = BENCH["report"](rows, 2.5)
