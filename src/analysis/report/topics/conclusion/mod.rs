@@ -118,10 +118,10 @@ fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
     })
 }
 
-/// Returns whether both cells ran as labelled, undistorted by pauses and on the same system. Two systems
+/// Returns whether both cells ran on the same system, undistorted by the machine's pauses. Two systems
 /// have a table of their own, which gives a ratio only after further checks, such as Kafka's warm-up.
 fn has_fair_ratio(metric: &Metric, cells: [&Cell; 2]) -> bool {
-    let is_sound = |cell: &Cell| cell.marks().is_empty() && (metric.unpaused)(cell).is_none();
+    let is_sound = |cell: &Cell| (metric.unpaused)(cell).is_none();
     cells[0].factors.system == cells[1].factors.system && cells.into_iter().all(is_sound)
 }
 

@@ -122,7 +122,7 @@ fn a_value_that_the_machine_s_pauses_distort_says_so_and_has_no_ratio() {
 }
 
 #[test]
-fn another_system_or_a_mislabelled_cell_has_no_ratio() {
+fn another_system_has_no_ratio_and_a_mislabelled_cell_has_a_marked_one() {
     let systems = result_of(2, |index, cell| {
         cell.factors.system = ["ackmark", "kafka"][index].to_owned();
     });
@@ -131,7 +131,7 @@ fn another_system_or_a_mislabelled_cell_has_no_ratio() {
     let mut mislabelled = result_of(2, vary_gate);
     let confirmed = Observation::confirmed("engine", "uring", "");
     mislabelled.cells[1].observed.push(Observation { verdict: Verdict::Differs, ..confirmed });
-    assert!(concluded(&mislabelled).contains("200 us [?] with hwm.gate=legacy.\n"));
+    assert!(concluded(&mislabelled).contains("200 us [?] with hwm.gate=legacy (2.00 times"));
 }
 
 #[test]
