@@ -39,7 +39,10 @@ fn of_search(survey: &Survey, verdict: &Verdict, found: &Capacity) -> Vec<Block>
     let open = upper.filter(|trial| {
         trial.outcome == Outcome::Inconclusive && (trial.is_whole || trial.is_driver_bound)
     });
-    let unexplained = failed.filter(|trial| trial.named_limit().is_none());
+    // The limit may be that of a lighter load than the one that failed.
+    let has_limit =
+        found.limiting_trial().into_iter().chain(failed).any(|trial| trial.named_limit().is_some());
+    let unexplained = failed.filter(|_| !has_limit);
     let mut lines = vec![
         ("Symptom", unexplained.and_then(|trial| trial.cause.clone())),
         ("Once", stacked(found.events.iter().chain(&found.unconfirmed).map(capacity::reason))),
