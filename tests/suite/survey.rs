@@ -233,7 +233,11 @@ fn a_capacity_is_found_up_to_its_bound_and_followed_by_the_gate() {
     let history = folder.path().join("history");
     let history = history.to_str().unwrap();
     for (arguments, status, words) in [
-        (&["gate", "--baseline", &survey, &survey][..], 0, "capacity at acks=all fsync"),
+        (
+            &["gate", "--baseline", &survey, &survey, "--details"][..],
+            0,
+            "capacity at acks=all fsync",
+        ),
         (&["gate", "--baseline", &survey, &copy], 1, "-60 %"),
         (&["compare", &survey, &copy], 0, "capacity is LOWER"),
         (&["gate", "--history", history, "--record", &survey], 0, "history of capacity"),
