@@ -34,6 +34,8 @@ SEEDS ?= 10000
 KERNELS ?= 6.1 6.12-generic
 # Its parts, such as `machine` or `multipath reboot`, or those of another target; all if empty.
 PARTS ?=
+# The presets that `make bench-shards` counts; fast if empty.
+PRESETS ?=
 
 # Holds Apache Kafka's jars, which `make kafka` fetches.
 KAFKA ?= target/kafka
@@ -226,7 +228,7 @@ bench-stream: build
 bench-instructions: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
 
-# count a batch's cost with 1 to 16 shards on simulated I/O, and project cores; three minutes; PRESETS="default fast"; needs valgrind
+# count a batch's cost with 1 to 16 shards on simulated I/O, and project cores; three minutes; PRESETS; needs valgrind
 bench-shards: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_shards.py $(if $(PRESETS),--presets $(PRESETS))
 
