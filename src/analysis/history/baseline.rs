@@ -41,6 +41,8 @@ pub(super) struct Rules {
     pub(super) assumed_noise: f64,
     /// A single slow run fails if it is less likely than this.
     pub(super) significance: f64,
+    /// Whether the metric is a high percentile, which a stall in a single repeat can multiply.
+    pub(super) is_tail: bool,
 }
 
 /// One run's figure.

@@ -28,6 +28,9 @@ const FACTOR_MIN: f64 = 1.9;
 const FACTOR_MAX: f64 = 2.6;
 /// A gross slowdown exceeds this many standard errors within a run. Fitted.
 const ERRORS_MIN: f64 = 1.5;
+/// A gross slowdown of a tail exceeds this many of the run's own standard errors. Derived: the 95 %
+/// interval of five repeats then excludes the baseline, so one stalled repeat does not explain it.
+const TAIL_ERRORS_MIN: f64 = 2.78;
 /// A gross slowdown is at least this multiple of the slowest ordinary run. Fitted.
 const SLOWEST_FACTOR_MIN: f64 = 1.2;
 /// After [`FIRST_RUNS`], that multiple grows from 1 and doubles every [`DOUBLING_RUNS`], so that the
@@ -63,9 +66,10 @@ pub(super) fn gross_cost<'a>(
     let excess = (GROSS_FACTOR.ln() - POWER_QUANTILE * error)
         .min(FACTOR_MAX.ln())
         .max(ERRORS_MIN * shared_error);
+    let tail_error = sample.error.filter(|_| rules.is_tail).unwrap_or(0.0);
     let margin = LN_2 * known.ranked.len().saturating_sub(FIRST_RUNS) as f64 / DOUBLING_RUNS;
     (undisturbed_level(&known) + excess)
-        .max(known.level + FACTOR_MIN.ln())
+        .max(known.level + FACTOR_MIN.ln().max(TAIL_ERRORS_MIN * tail_error))
         .max(slowest_ordinary_cost(&known, rules) + margin.max(SLOWEST_FACTOR_MIN.ln()))
 }
 

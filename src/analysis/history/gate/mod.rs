@@ -104,6 +104,7 @@ struct Guarded {
     name: String,
     limit: f64,
     assumed_noise: f64,
+    is_tail: bool,
     /// Consumers' latency mostly varies with the acknowledgements', so it adds few false alarms and
     /// takes no share of [`SIGNIFICANCE`].
     shares_noise: bool,
@@ -208,6 +209,7 @@ fn guarded(cell: &EntryCell, options: &Options<'_>) -> Vec<Guarded> {
         name: metric.name(),
         limit: options.limits.of(metric),
         assumed_noise: if metric.is_tail() { ASSUMED_NOISE.1 } else { ASSUMED_NOISE.0 },
+        is_tail: metric.is_tail(),
         shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
             && has(&Endpoint::Acknowledged),
     });
@@ -216,6 +218,7 @@ fn guarded(cell: &EntryCell, options: &Options<'_>) -> Vec<Guarded> {
         name: figure.name.clone(),
         limit: options.limits.max_regression,
         assumed_noise: ASSUMED_NOISE.1,
+        is_tail: false,
         shares_noise: false,
     });
     of_load.chain(of_outages).collect()
@@ -232,6 +235,7 @@ fn row(
     let mut level = Level::new(Rules {
         allowed: limit.max(options.same_within).ln_1p(),
         assumed_noise: guarded.assumed_noise,
+        is_tail: guarded.is_tail,
         significance,
     });
     let baseline_run = replay(&mut level, &name, earlier);

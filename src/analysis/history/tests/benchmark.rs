@@ -207,7 +207,8 @@ fn an_episode_is_found_in_a_long_history() {
 /// Which runs fail a gate that judges this figure as one of ten.
 fn failures(costs: &[f64]) -> Vec<bool> {
     let commits = Vec::from_iter((0..costs.len()).map(|run| run.to_string()));
-    let rules = Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.001 };
+    let rules =
+        Rules { is_tail: false, allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.001 };
     let mut level = Level::new(rules);
     let mut failed = Vec::new();
     for (&cost, commit) in costs.iter().zip(&commits) {

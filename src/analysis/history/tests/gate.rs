@@ -108,7 +108,12 @@ fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
         let (mut false_alarms, mut caught) = (0, 0);
         for _ in 0..100 {
             let mut noise = noise(deviation, 0.0, &mut random);
-            let rules = Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.0025 };
+            let rules = Rules {
+                is_tail: false,
+                allowed: 1.1_f64.ln(),
+                assumed_noise: 0.05,
+                significance: 0.0025,
+            };
             let mut level = Level::new(rules);
             let failed = Vec::from_iter(commits.iter().enumerate().map(|(job, commit)| {
                 let cost = noise() + if job < 30 { 0.0 } else { 1.25_f64.ln() };

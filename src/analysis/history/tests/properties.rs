@@ -19,7 +19,7 @@ fn sample(cost: f64, random: &mut ChaCha8Rng) -> Sample<'static> {
 fn after_any_history(random: &mut ChaCha8Rng) -> (Level<'static>, f64, f64) {
     let allowed = random.random_range(0.03..0.3);
     let significance = 0.01 / random.random_range(1.0..40.0);
-    let mut gate = Level::new(Rules { allowed, assumed_noise: 0.05, significance });
+    let mut gate = Level::new(Rules { is_tail: false, allowed, assumed_noise: 0.05, significance });
     for _ in 0..random.random_range(1..6) {
         let [level, drift, noise, gap] = [0.7, 0.01, 0.4, 1.5].map(|most: f64| {
             if random.random_bool(0.5) { random.random_range(-most..most) } else { 0.0 }
@@ -70,8 +70,12 @@ fn a_slower_run_never_gets_a_better_outcome() {
 
 #[test]
 fn better_runs_replace_a_short_and_noisy_level() {
-    let mut level =
-        Level::new(Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.0033 });
+    let mut level = Level::new(Rules {
+        is_tail: false,
+        allowed: 1.1_f64.ln(),
+        assumed_noise: 0.05,
+        significance: 0.0033,
+    });
     let failed = [477, 650, 449, 350, 374, 313, 311, 321, 308, 310, 620].into_iter().filter(|us| {
         let sample =
             Sample { cost: f64::from(*us).ln(), error: None, steal_percent: None, commit: "" };

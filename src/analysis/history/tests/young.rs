@@ -49,8 +49,12 @@ fn outages_with_strays(random: &mut ChaCha8Rng) -> Sample<'static> {
 
 /// Returns the regression gate of a median after runs with these values.
 fn after(values: &[f64]) -> Level<'static> {
-    let mut level =
-        Level::new(Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.001 });
+    let mut level = Level::new(Rules {
+        is_tail: false,
+        allowed: 1.1_f64.ln(),
+        assumed_noise: 0.05,
+        significance: 0.001,
+    });
     for value in values {
         level.add(sample(value.ln(), None), false);
     }
@@ -80,8 +84,12 @@ fn a_tripled_metric_fails_from_the_second_run_and_an_unchanged_one_rarely_does()
     for (name, assumed_noise, draw) in kinds {
         let (mut caught, mut false_alarms) = ([0; RUNS], 0);
         for _ in 0..HISTORIES {
-            let mut level =
-                Level::new(Rules { allowed: 1.1_f64.ln(), assumed_noise, significance: 0.001 });
+            let mut level = Level::new(Rules {
+                is_tail: false,
+                allowed: 1.1_f64.ln(),
+                assumed_noise,
+                significance: 0.001,
+            });
             for caught in &mut caught {
                 let run = draw(&mut random);
                 *caught +=
@@ -116,6 +124,17 @@ fn a_slow_run_that_only_the_short_history_spares_is_not_called_noisy() {
 }
 
 #[test]
+fn a_tripled_tail_fails_unless_one_stalled_repeat_explains_it() {
+    let rules =
+        Rules { allowed: 1.25_f64.ln(), assumed_noise: 0.15, significance: 0.0005, is_tail: true };
+    let mut level = Level::new(rules);
+    level.add(sample(0.0, Some(0.02)), false);
+    for (factor, error, expected) in [(2.5, 0.38, false), (4.1, 0.77, false), (3.0, 0.3, true)] {
+        assert_eq!(fails(&level, &sample(f64::ln(factor), Some(error))), expected, "{factor}");
+    }
+}
+
+#[test]
 fn a_fixed_regression_does_not_hide_the_next_one_but_a_spike_that_recurs_is_noise() {
     let tripled = sample(3_f64.ln(), None);
     assert!(fails(&after(&[1.0, 5.0, 1.0]), &tripled));
@@ -133,8 +152,12 @@ fn a_first_run_that_was_fast_by_chance_does_not_stay_the_whole_history() {
 #[test]
 fn a_gross_slowdown_of_a_noisy_metric_keeps_failing() {
     for runs in 1..12 {
-        let mut level =
-            Level::new(Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.15, significance: 0.0002 });
+        let mut level = Level::new(Rules {
+            is_tail: false,
+            allowed: 1.1_f64.ln(),
+            assumed_noise: 0.15,
+            significance: 0.0002,
+        });
         for run in 0..runs {
             level.add(sample([0.0, 0.3, -0.3][run % 3], Some(0.5)), false);
         }
