@@ -237,8 +237,9 @@ pub fn finish(out: &Path, folder_name: &str, result: &RunResult) -> Result<Exit,
         ),
         false => super::report::on_terminal(result),
     });
-    super::say(&format!("stored in {}", folder.display()));
     write_page(&folder, result);
+    // Scripts find the result's folder in the last line.
+    super::say(&format!("stored in {}", folder.display()));
     printed?;
     Ok(conclude(std::slice::from_ref(result)))
 }

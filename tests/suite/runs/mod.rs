@@ -177,7 +177,9 @@ fn a_complete_run_is_stored_with_everything_it_measured() {
     }
     assert!(ended.output.contains("where the ack p50 went"), "{}", ended.output);
     assert!(ended.output.starts_with("conclusion of t\n"), "{}", ended.output);
-    let page = ended.errors.lines().last().and_then(|line| line.strip_prefix("report in "));
+    let mut last_lines = ended.errors.lines().rev();
+    assert!(last_lines.next().unwrap().starts_with("stored in "), "{}", ended.errors);
+    let page = last_lines.next().and_then(|line| line.strip_prefix("report in "));
     let page = fs::read_to_string(ended.folder.path().join(page.expect("a report's path")));
     assert!(page.expect("an HTML report").contains("All cells"));
 }
