@@ -54,7 +54,7 @@ BROWSER_FLAGS = (
 CHART = "Latency against throughput"
 # For each command, the section that is pictured, the picture's height in pixels, and the budget of
 # a quick run in seconds.
-CHARTS = {"survey": (CHART, 640, 20), "isr-cost": ("One outage under each variant", 560, 80)}
+CHARTS = {"survey": (CHART, 640, 20), "isr-cost": ("One outage under each variant", 532, 80)}
 CHART_ONLY = "<style>main>:not(:has(>#chart)){display:none}</style>"
 
 

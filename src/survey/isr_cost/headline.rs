@@ -120,7 +120,7 @@ fn unaffected(costs: &[&Cost]) -> Option<String> {
     };
     let writes = finding(|cost| cost.client == Client::Acks1Writes);
     let healthy = finding(|cost| cost.situation == Situation::Healthy);
-    let parts = [(writes, "for acks=1 writes"), (healthy, "while all replicas are in sync")];
+    let parts = [(writes, "for acks=1 writes"), (healthy, "at the p50 with all replicas in sync")];
     let sentence = |wanted: Finding, opening: &str| {
         let own =
             parts.iter().filter(|(finding, _)| *finding == Some(wanted)).map(|(_, words)| *words);

@@ -210,7 +210,7 @@ fn scaling(record: &Record) -> Option<String> {
     );
     Some(match situation {
         Situation::BelowMinIsr => format!(
-            "{detection} The gate adds the rest of your outage ({} ms here).",
+            "{detection} The gate adds your outage ({} ms here) less that time.",
             plan.outage_ms
         ),
         _ => format!("{detection} A longer outage adds nothing to that."),
