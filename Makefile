@@ -228,7 +228,7 @@ bench-stream: build
 bench-instructions: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
 
-# count a batch's cost with 1 to 16 shards on simulated I/O, and project cores; three minutes; PRESETS; needs valgrind
+# count a batch's cost with 1 to 16 shards on simulated I/O, and project cores; seven minutes; PRESETS; needs valgrind
 bench-shards: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_shards.py $(if $(PRESETS),--presets $(PRESETS))
 

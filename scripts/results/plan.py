@@ -151,7 +151,7 @@ def steps() -> list[Step]:
         Step("experiments/verdict-cost", 570, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
         Step("experiments/memory-stream", 180, command=(*STREAM, "memory"), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
-        Step(SHARDS, 180, command=("scripts/bench_shards.py",), only_when_named=True),
+        Step(SHARDS, 420, command=("scripts/bench_shards.py",), only_when_named=True),
         *(workload_step(file) for file in files(*COUNTS)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
