@@ -219,9 +219,9 @@ fn scaling(record: &Record) -> Option<String> {
 
 /// Says what the controller's commit consisted of.
 fn commit(Commit { total_ms, sync_ms, linger_ms, delay_ms }: Commit) -> String {
-    // The sync was probed separately, so it may exceed what the commit leaves for it.
     let rest_ms = (total_ms - linger_ms - delay_ms).max(0.0);
-    let sync_ms = sync_ms.map(|ms| ms.min(rest_ms));
+    // The sync was probed separately. If it leaves no time for round trips, the split is unknown.
+    let sync_ms = sync_ms.filter(|ms| *ms < rest_ms);
     let ms = |ms: f64| format!("{} ms", milliseconds(ms));
     let mut parts = match sync_ms {
         Some(sync_ms) => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::compare::Comparison;
 use super::plan::{Choices, Kind, Plan, Situation, SyncTimes};
-use super::stored::{IsrCost, Record, VERSION};
+use super::stored::{Commit, IsrCost, Record, VERSION};
 use super::{findings, page, summary};
 use crate::analysis::results::folder;
 use crate::analysis::results::rule_costs::tests::Model;
@@ -147,6 +147,21 @@ fn the_summary_answers_first() {
     assert_fits(&text);
     let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/golden/survey/isr-cost.txt");
     expect_test::expect_file![golden].assert_eq(&text);
+}
+
+#[test]
+fn a_commit_is_split_only_if_the_probed_sync_is_shorter() {
+    let mut record = answer(&choices(3, 2, &[]), &["page-cache"], 1.1, 14, 1).record;
+    for (sync_ms, parts) in [
+        (1.8, "took 1.9 ms: sync 1.8 ms, round trips 0.10 ms,"),
+        (2.0, "took 1.9 ms: sync and round trips 1.9 ms,"),
+    ] {
+        let sync_ms = Some(sync_ms);
+        record.findings.commit =
+            Some(Commit { total_ms: 1.9, sync_ms, linger_ms: 0.0, delay_ms: 0.0 });
+        let text = summary::render(&record);
+        assert!(words(&text).contains(parts), "{text}");
+    }
 }
 
 #[test]
