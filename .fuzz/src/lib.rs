@@ -195,7 +195,8 @@ pub fn objects(bytes: &[u8]) -> Verdict {
 pub fn results(bytes: &[u8]) -> Verdict {
     let result = results::folder::parse(Path::new("result.json"), bytes.to_vec()).map_err(words)?;
     let report = report::terminal::render(&result);
-    Ok(report.lines().next().unwrap_or_default().to_owned())
+    let table_title = report.lines().find(|line| line.contains(" cells x "));
+    Ok(table_title.unwrap_or_default().to_owned())
 }
 
 /// An error with its causes, as people are told.
