@@ -9,6 +9,7 @@ use super::findings::Findings;
 use super::findings::verdict::Verdict;
 use super::workloads::Part;
 use crate::analysis::report::document::{self, Bar, Block};
+pub(super) use crate::analysis::report::words::capitalised;
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Summary {
@@ -208,11 +209,6 @@ pub(super) fn number(value: f64) -> String {
 
 pub(super) fn percent(share: f64) -> String {
     format!("{} %", number(100.0 * share))
-}
-
-pub(super) fn capitalised(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
 }
 
 #[cfg(test)]

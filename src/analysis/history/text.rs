@@ -2,6 +2,7 @@
 
 use crate::analysis::report::document::{self, Block, UNLIMITED};
 use crate::analysis::report::numbers;
+use crate::analysis::report::words::counted;
 use crate::kafka::types::cold::ColdSort;
 
 use super::changes::RUNS_MIN;
@@ -205,10 +206,6 @@ fn listed<'a>(names: impl Iterator<Item = &'a String>, most: usize, noun: &str) 
         (0 | 1, [others @ .., last]) => format!("{} and {last}", others.join(", ")),
         (more, _) => format!("{} and {more} more {noun}s", distinct[..most].join(", ")),
     }
-}
-
-fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// `worse by 15 %: 66.4 us -> 76.1 us, between 1f3a… and 9c2b…`

@@ -27,3 +27,4 @@ pub(crate) mod targets;
 pub mod terminal;
 mod topics;
 pub mod traffic;
+pub(crate) mod words;

@@ -21,6 +21,7 @@ use super::stored::Survey;
 use super::summary::{Section, Summary, number};
 use super::workloads::Part;
 use crate::analysis::report::origin;
+pub(super) use crate::analysis::report::words::counted;
 use crate::analysis::results::schema::Cell;
 use crate::config::units::duration_from_str;
 use crate::config::units::show_size;
@@ -157,10 +158,6 @@ pub(super) fn mode_label(mode: &str) -> &str {
         "direct-dsync" => "O_DIRECT",
         other => other,
     }
-}
-
-pub(super) fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// `6 ms`, if half or heavy load was measured with a linger.

@@ -64,7 +64,7 @@ struct Dot {
 }
 
 enum Scale {
-    /// It starts at zero, so that half the latency is half the height.
+    /// The axis starts at zero, so that half the latency is half the height.
     Linear(LinearScale),
     Logarithmic(LogScale),
 }

@@ -6,6 +6,7 @@ mod chart;
 use std::cmp::Reverse;
 
 use crate::analysis::report::document::{self, Block, Fold, Section, Table};
+use crate::analysis::report::words::capitalised;
 use crate::kafka::types::cold::ColdSort;
 
 use super::events::{Event, Overview};
@@ -133,9 +134,4 @@ fn grouped<'a>(
         }
     }
     groups
-}
-
-fn capitalised(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
 }

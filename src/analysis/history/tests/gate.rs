@@ -30,13 +30,20 @@ pub(super) fn steady(runs: usize) -> Vec<Run> {
 
 /// Judges and records one job after the other.
 pub(super) fn jobs(history: &mut Vec<Run>, levels: &[f64]) -> Vec<Decision> {
-    let job = |level: &f64| {
+    let judge = |level: &f64| {
         let run = run(history.len(), *level);
-        let Outcome::Judged(decision) = judged(history, &run).decision else { panic!("{level}") };
-        history.push(run);
-        decision
+        job(history, run)
     };
-    levels.iter().map(job).collect()
+    levels.iter().map(judge).collect()
+}
+
+/// Judges `run` against `history`, and then records it.
+pub(super) fn job(history: &mut Vec<Run>, run: Run) -> Decision {
+    let Outcome::Judged(decision) = judged(history, &run).decision else {
+        panic!("run {} was not judged", history.len())
+    };
+    history.push(run);
+    decision
 }
 
 #[test]

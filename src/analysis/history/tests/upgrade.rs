@@ -1,9 +1,8 @@
 //! What a change of the load excuses against a history.
 
-use super::gate::{jobs, judged, run, steady};
+use super::gate::{job, jobs, judged, run, steady};
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
 use crate::analysis::compare::summary::Detail;
-use crate::analysis::history::gate::Outcome;
 use crate::analysis::history::run::Run;
 use crate::analysis::results::sent_load::SentLoad;
 
@@ -26,13 +25,11 @@ fn sized(index: usize, threads: u64, p50_us: f64) -> Run {
 
 /// Judges and records runs whose threads are sized to the load.
 fn sized_jobs(history: &mut Vec<Run>, threads: u64, p50s_us: &[f64]) -> Vec<Decision> {
-    let job = |p50_us: &f64| {
+    let judge = |p50_us: &f64| {
         let run = sized(history.len(), threads, *p50_us);
-        let Outcome::Judged(decision) = judged(history, &run).decision else { panic!("{p50_us}") };
-        history.push(run);
-        decision
+        job(history, run)
     };
-    p50s_us.iter().map(job).collect()
+    p50s_us.iter().map(judge).collect()
 }
 
 #[test]

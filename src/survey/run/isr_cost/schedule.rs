@@ -105,7 +105,7 @@ fn replica_factor(workload: &Workload) -> f64 {
 pub(super) struct ModeWork {
     pub(super) mode: DurabilityMode,
     pub(super) healthy: Work,
-    /// It is `None` if the partition has no follower.
+    /// The value is `None` if the partition has no follower.
     pub(super) outages: Option<Work>,
 }
 

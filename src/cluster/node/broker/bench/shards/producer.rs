@@ -44,7 +44,7 @@ impl Requests {
 /// One connection, which writes to each of its broker's partitions in rotation.
 pub(super) struct Producer {
     requests: Vec<Bytes>,
-    /// Its place among the connections to its broker.
+    /// The producer's index among the connections to its broker.
     stripe: Stripe,
     responses: FrameReader,
     quota: usize,
