@@ -1,4 +1,5 @@
-//! The samples of one cell of one side, block by block, and the percentile of any choice of blocks.
+//! Groups a cell's latency samples into blocks, which the bootstrap resamples, and computes
+//! percentiles over any selection of blocks.
 //!
 //! A block is one repeat of a run (or one whole run, where runs alternate). Pooling blocks pools
 //! their samples; percentiles are never averaged (spec/measurement.md M18).
@@ -6,14 +7,15 @@
 use crate::analysis::results::schema::{Cell, Latency, Repeat, Status};
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 
-/// The points at which a latency from the intended send time ends, and consumers' rebalance costs.
+/// Selects a distribution of a repeat: the event at which a record's latency ends, or the
+/// consumers' pauses in rebalances. A record's latency begins at its intended send time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Endpoint {
-    /// The acknowledgement was read.
+    /// The latency until the producer read the acknowledgement.
     Acknowledged,
-    /// The high watermark passed the batch.
+    /// The latency until the high watermark passed the batch.
     Committed,
-    /// A consumer had read it.
+    /// The latency until a consumer had read the record.
     Consumed,
     /// The longest pause of each partition in each event of a consumer group.
     Paused,
@@ -24,7 +26,7 @@ impl Endpoint {
     pub const ALL: [Endpoint; 4] =
         [Endpoint::Acknowledged, Endpoint::Committed, Endpoint::Consumed, Endpoint::Paused];
 
-    /// The endpoint's key in results.
+    /// Returns the endpoint's key in result files.
     pub fn name(self) -> &'static str {
         match self {
             Endpoint::Acknowledged => "acknowledged",
@@ -34,7 +36,7 @@ impl Endpoint {
         }
     }
 
-    /// The distribution of one repeat; `None` where it has none of the kind.
+    /// Returns this endpoint's distribution in `repeat`, or `None` if the repeat has none.
     pub fn of(self, repeat: &Repeat) -> Option<&Latency> {
         match self {
             Endpoint::Acknowledged => Some(&repeat.acknowledged),
@@ -51,28 +53,28 @@ impl Endpoint {
 pub struct BlockError {
     /// The cell's name.
     pub cell: String,
-    /// Which repeat, from 0.
+    /// The index of the repeat, from 0.
     pub repeat: usize,
-    /// Which distribution.
+    /// The name of the distribution, such as `acknowledged`.
     pub endpoint: &'static str,
     /// The decoding error.
     #[source]
     pub source: HistogramError,
 }
 
-/// Bucket counts, lowest value first.
+/// A histogram's buckets as pairs of a value in nanoseconds and a sample count, lowest value first.
 pub type Counts = Vec<(u64, u64)>;
 
-/// One block.
+/// The samples of one repeat, period or run, which the bootstrap resamples as a unit.
 #[derive(Clone, Debug, Default)]
 pub struct Block {
-    /// Its samples.
+    /// The block's samples, as histogram buckets.
     pub counts: Counts,
-    /// Independent events they come from.
+    /// The number of independent events that the samples come from.
     pub events: u64,
 }
 
-/// Samples that are each an event of their own.
+/// Treats each sample as an independent event.
 impl From<Counts> for Block {
     fn from(counts: Counts) -> Block {
         let events = counts.iter().map(|(_, count)| count).sum();
@@ -86,12 +88,13 @@ impl From<LatencyHistogram> for Block {
     }
 }
 
-/// The repeats of a cell that ran to their end.
+/// Returns the repeats of `cell` that ran to completion.
 pub fn complete_repeats(cell: &Cell) -> impl Iterator<Item = &Repeat> {
     cell.repeats.iter().filter(|repeat| repeat.status == Status::Complete)
 }
 
-/// Each complete repeat of `cell` as a block; of a single unbroken run, each of its periods.
+/// Returns one block for each complete repeat of `cell`. For the acknowledgements of a cell with a
+/// single repeat, returns one block for each period if the periods have histograms.
 ///
 /// # Errors
 /// [`BlockError`]
@@ -103,7 +106,8 @@ pub fn per_repeat(cell: &Cell, endpoint: Endpoint) -> Result<Vec<Block>, BlockEr
     complete_repeats(cell).map(block).collect()
 }
 
-/// The acknowledgements of a cell with one repeat, if its periods have their histograms.
+/// Returns the acknowledgement latencies of a cell with one repeat as one block for each period.
+/// Returns `None` unless there are several periods and all have histograms.
 fn per_period(cell: &Cell) -> Option<Vec<Block>> {
     let [Repeat { status: Status::Complete, acknowledged, .. }] = &cell.repeats[..] else {
         return None;
@@ -118,7 +122,7 @@ fn per_period(cell: &Cell) -> Option<Vec<Block>> {
     blocks.collect::<Option<Vec<Block>>>().filter(|blocks| blocks.len() > 1)
 }
 
-/// All complete repeats of `cell` as one block.
+/// Merges all complete repeats of `cell` into one block.
 ///
 /// # Errors
 /// [`BlockError`]
@@ -150,11 +154,12 @@ fn histogram(
     Ok(histogram.with_event_count(latency.events()))
 }
 
-/// Blocks on one grid of values, so that the percentile of any choice of them is a binary search.
+/// Blocks whose histograms share one grid of values, so that a binary search finds a percentile of
+/// any selection of them.
 #[derive(Clone, Debug)]
 pub struct Blocks {
     values_ns: Vec<u64>,
-    /// Per block: samples at or below each of `values_ns`.
+    /// For each block, the number of samples at or below each of `values_ns`.
     cumulative: Vec<Vec<u64>>,
     /// The number of independent events in all blocks.
     event_count: u64,
@@ -172,30 +177,31 @@ impl Blocks {
         Blocks { values_ns, cumulative, event_count }
     }
 
-    /// How many blocks.
+    /// Returns the number of blocks.
     pub fn len(&self) -> usize {
         self.cumulative.len()
     }
 
-    /// Whether there is no block.
+    /// Returns whether there is no block.
     pub fn is_empty(&self) -> bool {
         self.cumulative.is_empty()
     }
 
-    /// Samples of all blocks.
+    /// Returns the number of samples in all blocks.
     #[deprecated(note = "use `event_count` to decide which percentiles are supported")]
     pub fn sample_count(&self) -> u64 {
         self.cumulative.iter().filter_map(|block| block.last()).sum()
     }
 
-    /// The independent events in all blocks. Their number, not the sample count, limits the
-    /// percentiles that can be judged.
+    /// Returns the number of independent events in all blocks. This number, not the sample count,
+    /// limits the percentiles that can be judged.
     pub fn event_count(&self) -> u64 {
         self.event_count
     }
 
-    /// The value at `quantile` (0 to 1) of the samples of the blocks in `picks` pooled; a block
-    /// picked twice counts twice. `None` without samples.
+    /// Pools the blocks whose indexes are in `picks`, and returns the value at `quantile` (0 to 1)
+    /// in nanoseconds, or `None` if there are no samples. A block that is picked twice counts
+    /// twice.
     pub fn quantile(&self, quantile: f64, picks: &[usize]) -> Option<u64> {
         let below = |at: usize| picks.iter().map(|block| self.cumulative[*block][at]).sum::<u64>();
         let last = self.values_ns.len().checked_sub(1)?;

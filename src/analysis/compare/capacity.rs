@@ -1,4 +1,5 @@
-//! The regression gate for two capacities. Each lies between a load that held and one that failed.
+//! The regression gate for two capacity searches. Each capacity is known only to lie between the
+//! highest load that held and the lowest load that failed.
 
 use super::comparable::{Kind, Obstacle};
 use super::gate::{Decision, Judged, Judgement, Limits};
@@ -8,7 +9,8 @@ use super::upgrade::{Excuse, is_excuse};
 use super::verdict::Verdict;
 use crate::analysis::results::capacity::CapacityFigure;
 
-/// What the two searches were asked differently, beside the `excused` settings.
+/// Returns an obstacle for each setting in which the two searches differ, except the `excused`
+/// settings, and one if they measured different metrics.
 pub(crate) fn obstacles(
     base: &CapacityFigure,
     new: &CapacityFigure,
@@ -25,7 +27,8 @@ pub(crate) fn obstacles(
     }))
 }
 
-/// `report` compares the two stored runs, whose loads differ. Only its heading is kept.
+/// Judges the new capacity against the baseline's. `report` compares the two stored runs, but their
+/// loads differ, so its cells are replaced by one row for the capacity.
 pub(crate) fn judge(
     [base, new]: [&CapacityFigure; 2],
     report: Report,

@@ -1,4 +1,5 @@
-//! Which cluster a result measured.
+//! Identifies the cluster that a result measured, so that results of different clusters are not
+//! compared.
 
 use std::fmt;
 
@@ -14,7 +15,7 @@ pub(crate) struct Cluster {
     bootstrap: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<String>,
-    /// Advertised addresses, sorted; empty if unknown.
+    /// The brokers' advertised addresses, sorted. The list is empty if they are unknown.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     brokers: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -41,8 +42,9 @@ impl Cluster {
         self.bootstrap.is_some()
     }
 
-    /// The id or an address identifies a cluster, because one that CI creates for each job keeps its
-    /// address only. Its size and encryption must match too.
+    /// Returns whether both are the same cluster: the bootstrap address, the id or the brokers'
+    /// addresses match, and so do the number of brokers and the use of TLS. An address suffices
+    /// because a cluster that CI creates for each job gets a new id.
     pub(crate) fn is_same(&self, other: &Cluster) -> bool {
         let sizes = [self.brokers.len(), other.brokers.len()];
         let is_same_place = self.bootstrap == other.bootstrap

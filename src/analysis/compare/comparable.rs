@@ -16,28 +16,30 @@ pub(crate) use crate::runtime::measure::machine::differences;
 
 use super::cluster::Cluster;
 
-/// Settings of a load that change how much was measured, not what.
+/// The load settings that may differ between comparable results, because they do not change what is
+/// measured.
 const LOAD_FREE: [&str; 2] = ["repeats", "seed"];
 
 /// The setting that marks a run as slowed down on purpose.
 pub const SLOWDOWN_KEY: &str = "injected_slowdown";
 
-/// A setting that is listed only if it is not `uring`, so that older series continue.
+/// The key of the load generator's I/O engine. `settings` lists it only if it is not `uring`, so
+/// that series from before the key existed continue.
 const DRIVER_ENGINE: &str = "driver.engine";
-/// A setting that is listed only if the user gave a topic or topic settings.
+/// The key of the topic. `settings` lists it only if the user named a topic or gave topic settings.
 const TOPIC: &str = "topic";
 
 /// A kind of obstacle to a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// Another machine, device, file system, kernel or external cluster.
+    /// The machine, device, file system, kernel or external cluster differs.
     Environment,
-    /// Another version of the result schema.
+    /// The version of the result schema differs.
     Schema,
-    /// Another cluster or load, or no cell in common.
+    /// The cluster or load settings differ, or the results have no cell in common.
     Workload,
-    /// A build whose figures are not valid.
+    /// A result comes from a debug build, whose measurements are not valid.
     DebugBuild,
     /// A run that was slowed down on purpose.
     Slowdown,
@@ -48,7 +50,7 @@ impl Kind {
     pub const ALL: [Kind; 5] =
         [Kind::Environment, Kind::Schema, Kind::Workload, Kind::DebugBuild, Kind::Slowdown];
 
-    /// The name used on the command line.
+    /// Returns the name that the command line uses for this kind.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Environment => "environment",
@@ -65,7 +67,7 @@ impl Kind {
 pub struct Obstacle {
     /// The kind of obstacle.
     pub kind: Kind,
-    /// The key, and both sides' values.
+    /// A description of the obstacle, usually a key and its value on each side.
     pub what: String,
 }
 
@@ -142,7 +144,8 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     found
 }
 
-/// The settings in which any twins differ or, without twins, the workloads.
+/// Returns the key, the base value and the new value of each setting that differs between matching
+/// cells. If no cells match, the workloads' settings are compared instead.
 fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, String, String)> {
     let implied = added_settings::implied();
     let [of_base, of_new] = [base, new].map(|result| {
@@ -169,14 +172,14 @@ fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, St
     found.into_iter().flatten().collect()
 }
 
-/// The factors that identify `cell` across runs. A rate that is a share of the saturation resolves
-/// to another number in each.
+/// Returns the factors that identify `cell` across runs. A rate that was given as a percentage of
+/// the saturation rate is identified by that percentage, because the rate differs from run to run.
 pub(crate) fn identity(cell: &Cell) -> Factors {
     let rate_per_s = cell.factors.rate_per_s.filter(|_| cell.factors.rate_percent.is_none());
     Factors { rate_per_s, ..cell.factors.clone() }
 }
 
-/// Whether two cells of different runs measure the same thing.
+/// Returns whether two cells of different runs measure the same thing, which makes them *twins*.
 pub(crate) fn are_twins(one: &Cell, other: &Cell) -> bool {
     identity(one) == identity(other)
 }
@@ -185,7 +188,8 @@ fn directories(result: &RunResult) -> &[Value] {
     result.environment["data_directories"].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Cells of `result` that count batches where their twins in `other` count records.
+/// Counts the cells of `result` whose samples are batches while the matching cell of `other` has
+/// records as samples.
 fn by_batch(result: &RunResult, other: &RunResult) -> usize {
     let counts = |cell: &Cell, samples| cell.samples == samples;
     let differs = |cell: &&Cell| {
@@ -198,13 +202,13 @@ fn by_batch(result: &RunResult, other: &RunResult) -> usize {
     result.cells.iter().filter(differs).count()
 }
 
-/// The facts that describe the machine, by key and as recorded. [`obstacles`] ignores those that
-/// change from boot to boot.
+/// Returns the recorded facts about the machine, by key. [`obstacles`] ignores those that change
+/// from boot to boot.
 pub fn machine(environment: &Value) -> BTreeMap<String, String> {
     crate::runtime::measure::machine::recorded(environment)
 }
 
-/// The cluster, load and flush settings that must be equal, by key.
+/// Returns, by key, the cluster, load and flush settings that must be equal in comparable results.
 pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
     let workload = &result.workload;
     let tables =
@@ -214,7 +218,7 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
     });
     entries
         .filter(|(table, key, _)| *table != "load" || !LOAD_FREE.contains(key))
-        // Deprecated copies of factors: cells are matched by the factors themselves.
+        // A key that is also a factor is a deprecated copy. Cells are matched by their factors.
         .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
         .filter(|(_, key, _)| result.series_setting(key) != Some(&Value::Null))
         .map(|(table, key, value)| {
@@ -225,8 +229,8 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
         .cold_collect()
 }
 
-/// Keys whose values differ. A key that one side does not have says nothing: another release may
-/// have added it, with a default that changes nothing.
+/// Returns each key whose values differ, with both values. A key that only one side has is ignored:
+/// another release may have added it, with a default that changes nothing.
 fn differing(
     base: &BTreeMap<String, String>,
     new: &BTreeMap<String, String>,

@@ -1,5 +1,5 @@
-//! When a ratio between ackmark and Apache Kafka would mislead: it would measure a backlog, the
-//! JIT compiler or chance instead of the systems.
+//! Decides when a ratio between ackmark and Apache Kafka must be withheld, because it would measure
+//! a backlog, the JIT compiler or chance instead of the systems.
 
 use crate::analysis::results::observed::keeps_up;
 use crate::analysis::results::schema::{Cell, RunResult};
@@ -7,13 +7,13 @@ use crate::analysis::results::steady::{NOT_LEVEL, STILL_COMPILING};
 
 use super::blocks::complete_repeats;
 
-/// A cell has not settled if the medians of its repeats differ by more than this factor. It is a
-/// plain choice.
+/// A cell counts as unsettled if the median latencies of its repeats differ by more than this
+/// factor. The value is a judgement, not derived from measurements.
 const SPREAD_MAX: u64 = 3;
-/// Faults after which a broker's JVM is cold.
+/// The kinds of fault that restart a broker, after which its JVM is not warmed up.
 const RESTARTS: [&str; 3] = ["kill", "stop", "replace-disk"];
 
-/// What a figure measures.
+/// The kind of quantity that is compared.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Measure {
     Latency,
@@ -21,7 +21,8 @@ pub(super) enum Measure {
     Outage,
 }
 
-/// Why the ratio of this measure must not be shown, if it must not.
+/// Returns the reason to withhold the ratio of `measure` between the two cells, or `None` if the
+/// ratio may be shown.
 pub(super) fn objection(
     result: &RunResult,
     own: &Cell,
@@ -37,7 +38,8 @@ pub(super) fn objection(
     let reason = |holds: bool, text: &str| holds.then(|| text.to_owned());
     let either = |holds: fn(&Cell) -> bool| holds(own) || holds(kafka);
     let is_latency = measure == Measure::Latency;
-    // Full windows are how throughput is measured, but their latency is queueing.
+    // The `max` load mode keeps the in-flight window full. That measures throughput, but the
+    // latency is then mostly queueing.
     reason(is_latency && own.factors.load_mode == "max", "both saturated")
         .or_else(|| reason(either(|cell| cell.differs_in("driver")), "driver saturated"))
         .or_else(|| sides(is_saturated, "saturated"))
@@ -48,7 +50,7 @@ pub(super) fn objection(
 }
 
 fn is_saturated(cell: &Cell) -> bool {
-    // Older results have no observations.
+    // Older results have no observations, so their achieved and target rates are compared.
     let is_behind =
         cell.rate.asked_per_s.is_some_and(|asked| !keeps_up(cell.rate.achieved_per_s / asked));
     ["mode", "rate", "followers"].iter().any(|factor| cell.differs_in(factor))

@@ -1,8 +1,8 @@
-//! The regression gate: a report against limits.
+//! The regression gate, which judges a comparison report against limits.
 //!
-//! A figure fails if it is significantly worse and its estimate exceeds the limit. It passes if its
-//! confidence interval excludes such a regression. Anything else is inconclusive, and so is the whole
-//! if a figure of the baseline was not judged.
+//! A metric fails if it is significantly worse and its estimate exceeds the limit. It passes if its
+//! confidence interval excludes such a regression, and is inconclusive otherwise. The overall
+//! decision is also inconclusive if a metric of the baseline was not judged.
 
 use serde::Serialize;
 
@@ -13,7 +13,8 @@ use super::report::Report;
 use super::row::{Metric, ONE_SEARCH, Row};
 use super::verdict::Verdict;
 
-/// The assumed relative error of one saturation search. It is a plain choice.
+/// The relative error of the rate that one saturation search finds. The value is an assumption, not
+/// a measurement.
 const SEARCH_ERROR: f64 = 0.15;
 
 /// The largest allowed regressions, as fractions: 0.1 is 10 %.
@@ -31,7 +32,7 @@ impl Limits {
     }
 }
 
-/// The gate's decision on one figure, or on all of them.
+/// The regression gate's decision on one metric, or on all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Decision {
@@ -41,7 +42,7 @@ pub enum Decision {
     Regression,
     /// The data are too noisy to rule out a regression.
     Inconclusive,
-    /// The sample is too small to say anything.
+    /// The metric could not be judged, because it is missing or has too few samples.
     NotJudged,
 }
 
@@ -60,24 +61,24 @@ impl Decision {
     }
 }
 
-/// One figure and its limit.
+/// The regression gate's decision on one metric, with the limit that was applied.
 #[derive(Clone, Debug, Serialize)]
 pub struct Judged {
     /// The cell's name.
     pub cell: String,
-    /// The figure's name.
+    /// The metric's name.
     pub figure: String,
     /// The largest allowed regression, as a fraction.
     pub limit: f64,
-    /// The decision on this figure.
+    /// The decision on this metric.
     pub decision: Decision,
-    /// Why it is not a plain pass or fail.
+    /// The reason for an undecided metric, or a caveat about a regression.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
 
 impl Judged {
-    /// A cell that only the baseline has.
+    /// Returns the "not judged" entry for a cell that only the baseline has.
     pub(crate) fn missing(cell: &str, limits: &Limits) -> Judged {
         Judged {
             cell: cell.to_owned(),
@@ -89,14 +90,15 @@ impl Judged {
     }
 }
 
-/// The whole judgement.
+/// The regression gate's result: the overall decision, and the decision on each metric.
 #[derive(Clone, Debug, Serialize)]
 pub struct Judgement {
     /// The overall decision.
     pub decision: Decision,
     /// The limits that were applied.
     pub limits: Limits,
-    /// The rows of the report, then the cells that only the baseline has.
+    /// One decision for each row of the report, followed by one for each cell that only the
+    /// baseline has.
     pub figures: Vec<Judged>,
     /// The comparison on which the decisions rest.
     pub report: Report,
@@ -155,8 +157,10 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
     (Decision::Inconclusive, Some(reason))
 }
 
-/// Why nothing may be concluded from `result`; `None` if it is sound: complete, every cell with
-/// samples, no record failed. Injected outages may cause refusals below min ISR.
+/// Returns the reason why nothing may be concluded from `result`, or `None` if it is sound.
+///
+/// A sound result is complete, and has samples in every cell and no failed records.
+/// `NOT_ENOUGH_REPLICAS` errors are accepted in a cell with injected outages.
 pub fn unsound(result: &RunResult) -> Option<String> {
     let reason = |text: &Option<String>| text.as_deref().unwrap_or("no reason given").to_owned();
     if result.status == Status::Partial {

@@ -1,5 +1,5 @@
-//! Changes of the way in which logs are stored, records are batched or a survey measures. They
-//! move figures without being regressions.
+//! Describes a cell's *method*: how logs were stored, how records were batched and how a survey
+//! measured. A change of method can move metrics without being a regression.
 
 use crate::analysis::results::client_marks::{
     ALL_PARTITIONS, APPLICATION_SETTINGS, RECORD_WINDOW, REUSED_BODIES, SIZED_THREADS,
@@ -19,7 +19,8 @@ pub(super) const THREADS: &str = ", threads sized to the load";
 pub(super) const SHARED_PARTITIONS: &str = ", shares on all partitions";
 pub(super) const APPLICATION: &str = ", the application's settings";
 
-/// Layout, preparation and batching of `cell`; `None` if they are not known or [`original`].
+/// Describes the method of `cell`, such as its log layout, segment preparation and batching.
+/// Returns `None` if the description equals the [`original`] one.
 pub(crate) fn of(cell: &Cell) -> Option<String> {
     let mut method = match &cell.storage {
         Some(storage) => format!("{}, {}", storage.log_layout, storage.segment_preparation),
@@ -40,7 +41,8 @@ pub(crate) fn of(cell: &Cell) -> Option<String> {
     (method != original(&cell.name)).then_some(method)
 }
 
-/// How a survey measured `cell`, with how many independent producers, and with what linger of its own.
+/// Describes how a survey measured `cell`, including the number of independent producers and any
+/// linger that the survey chose. Returns `None` if the cell records no such method.
 fn measured_by(cell: &Cell) -> Option<String> {
     let producers = cell.observation("producers").map(|it| format!(", {PRODUCERS}: {}", it.asked));
     let linger = cell.observation(SIZED_LINGER).map(|it| format!("{LINGER}{}", it.asked));
@@ -52,13 +54,14 @@ fn measured_by(cell: &Cell) -> Option<String> {
     ))
 }
 
-/// Only cells that depend on `linger_scope` record it. Releases without it lingered per partition.
+/// Returns whether the producers lingered per broker, as Kafka's client does. Only cells that
+/// `linger_scope` affects record it, and releases without that key lingered per partition.
 fn batches_as_kafka(cell: &Cell) -> bool {
     cell.observation("linger_scope").is_some_and(|scope| scope.asked == "broker")
 }
 
-/// Whether `key` differs only because one of the results comes from a survey's unbroken runs and
-/// the other from a method that these replaced.
+/// Returns whether a change of the survey's method explains a difference in `key`. Surveys now run
+/// each load without interruption, with other durations and sizes than earlier methods used.
 pub(super) fn explains(key: &str, base: &RunResult, new: &RunResult) -> bool {
     const SIZES: [&str; 6] = [
         "load.duration",
@@ -73,13 +76,14 @@ pub(super) fn explains(key: &str, base: &RunResult, new: &RunResult) -> bool {
     SIZES.contains(&key) && base.workload.name == new.workload.name && base_method != new_method
 }
 
-/// What the cell called `name` ran with in the releases that did not record it.
+/// Returns the log layout and segment preparation that the cell called `name` used in the releases
+/// that did not record them.
 pub(crate) fn original(name: &str) -> &'static str {
     if name.contains("page-cache") { "segments, fallocate" } else { "segments, zero-fill" }
 }
 
-/// A note for each cell whose method differs. They do not prevent a comparison: a release must be
-/// comparable with the one before it.
+/// Returns a note for each cell whose method differs between the results. These notes do not
+/// prevent a comparison, because a release must be comparable with the one before it.
 pub(crate) fn changes(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     let method = |result: &RunResult, cell: &Cell| {
         let is_older = !result.workload.cluster.contains_key("segment_preparation");

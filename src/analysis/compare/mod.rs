@@ -1,10 +1,11 @@
-//! Compares measurements: ratios, confidence intervals and verdicts. No I/O.
+//! Compares measurements, and gives their ratios, confidence intervals and verdicts. The module
+//! does no I/O.
 //!
 //! Reading order: [`comparable`] (differences that prevent a comparison), [`blocks`] (a cell's
 //! samples by repeat), [`interval`] (a ratio's confidence interval), [`verdict`], [`row`] (one
-//! cell), [`report`] (two results, or interleaved rounds), [`within`] (null results of one run),
-//! [`systems`] (two systems in one run), [`replication`] (remote WAL against fetching), [`gate`]
-//! (the regression gate), [`text`] (formatting).
+//! cell), [`report`] (two results, or interleaved rounds), [`within`] (cells of one run that should
+//! not differ), [`systems`] (two systems in one run), [`replication`] (remote WAL against
+//! fetching), [`gate`] (the regression gate), [`text`] (formatting).
 //!
 //! Samples within a repeat are correlated, so each repeat is one block and uncertainty is estimated
 //! only between blocks (spec/measurement.md M17, M21, M22).

@@ -1,5 +1,5 @@
-//! The figures of a cell's outages that are compared, gated and followed over time. Each is the
-//! median over the outages of one event.
+//! Extracts the outage metrics of a cell that are compared, gated and tracked in a history. Each
+//! metric is the median cost over all outages of one kind of event.
 
 use crate::analysis::results::outages::Outage;
 use crate::analysis::results::schema::Cell;
@@ -7,15 +7,16 @@ use crate::analysis::statistics::median::median;
 
 use super::blocks::Endpoint;
 
-/// The fewest outages whose median is compared. A plain choice: a median of three ignores one
-/// outlier.
+/// The minimum number of outages whose median is compared. Three is the fewest whose median ignores
+/// one outlier.
 const OUTAGES_MIN: usize = 3;
-/// Separates the cost from the event in a figure's name.
+/// The text between the cost and the event in a metric's name.
 const SEPARATOR: &str = " when ";
 
 type Cost = fn(&Outage) -> Option<u64>;
 
-/// Name, the latency that it is part of, and its nanoseconds. Histories store the names.
+/// The costs of an outage. Each has a name, the latency that it contributes to, and a function that
+/// returns it in nanoseconds. Histories store the names.
 const COSTS: [(&str, Endpoint, Cost); 4] = [
     ("writes held", Endpoint::Acknowledged, |it| Some(it.writes.as_ref()?.held_ns)),
     ("reads held", Endpoint::Consumed, |it| Some(it.reads.as_ref()?.held_ns)),
@@ -23,27 +24,29 @@ const COSTS: [(&str, Endpoint, Cost); 4] = [
     ("controller wait", Endpoint::Committed, |it| Some(it.causes?.controller_ns())),
 ];
 
-/// One cost of one event, block by block.
+/// The samples of one cost of one kind of event, grouped into blocks.
 pub(crate) struct OutageFigure {
-    /// `reads held when one follower stops`
+    /// The metric's name, such as `reads held when one follower stops`.
     pub(crate) name: String,
     pub(super) endpoint: Endpoint,
     pub(crate) blocks_ns: Vec<Vec<f64>>,
 }
 
 impl OutageFigure {
-    /// The median of the blocks in `picks`, pooled.
+    /// Returns the median of the pooled blocks whose indexes are in `picks`.
     pub(crate) fn median_ns(&self, picks: &[usize]) -> Option<f64> {
         median(picks.iter().flat_map(|block| &self.blocks_ns[*block]).copied())
     }
 }
 
-/// The cost and the event, if `name` is that of an [`OutageFigure`].
+/// Splits the name of an [`OutageFigure`] into its cost and its event. Returns `None` for any other
+/// name.
 pub(crate) fn split_name(name: &str) -> Option<(&str, &str)> {
     name.split_once(SEPARATOR)
 }
 
-/// Each repeat is a block; of a single repeat, each outage.
+/// Returns the outage metrics of `cell`, with one block for each repeat. If there is only one
+/// repeat, each outage is a block.
 pub(crate) fn per_repeat(cell: &Cell) -> Vec<OutageFigure> {
     let mut blocks = Vec::from_iter(repeats(cell).map(Vec::from_iter));
     if blocks.len() == 1 {
@@ -56,7 +59,7 @@ pub(crate) fn per_repeat(cell: &Cell) -> Vec<OutageFigure> {
     figures
 }
 
-/// Each of `cells`, which are one cell in several runs, is a block.
+/// Returns the outage metrics of the same cell in several runs, with one block for each of `cells`.
 pub(super) fn per_run(cells: &[&Cell]) -> Vec<OutageFigure> {
     let blocks = Vec::from_iter(cells.iter().map(|cell| Vec::from_iter(repeats(cell).flatten())));
     cells.first().map_or_else(Vec::new, |cell| figures(cell, &blocks))
@@ -66,7 +69,8 @@ fn repeats(cell: &Cell) -> impl Iterator<Item = &Vec<Outage>> {
     cell.steady_state.iter().flat_map(|state| &state.windows).map(|window| &window.outages)
 }
 
-/// A cost that most outages do not have is left out, since a ratio to zero says nothing.
+/// Returns a metric for each cost of each event. A cost whose median is zero is left out, since a
+/// ratio to zero is meaningless.
 fn figures(cell: &Cell, blocks: &[Vec<&Outage>]) -> Vec<OutageFigure> {
     let mut figures = Vec::new();
     for (event, _) in cell.outages() {

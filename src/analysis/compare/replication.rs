@@ -1,6 +1,7 @@
-//! The targets of the experiment on replication through an object store: each cell whose followers
-//! read objects against its twin whose followers fetch from their leader, and against what it
-//! should be.
+//! Checks the targets of the remote WAL experiment.
+//!
+//! Each cell whose followers read from the object store is judged against absolute targets, and
+//! against its *twin*: the cell with the same factors whose followers fetch from the leader.
 
 use crate::analysis::report::bars::{Bar, bar};
 use crate::analysis::report::claims::share;
@@ -15,7 +16,8 @@ use crate::kafka::types::{Replication, StoreProfile};
 
 use super::within::{self, percent};
 
-/// All targets that the result has figures for; none where all followers fetch from their leaders.
+/// Judges every remote WAL target for which `result` has measurements. The list is empty if all
+/// followers fetch from their leaders.
 pub fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
     let reads_objects = |cell: &&Cell| cell.factors.replication != Replication::Direct.name();
     let of_cell = |cell: &Cell| {
@@ -38,7 +40,7 @@ pub fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
     bars.chain(result.sweeps.iter().filter_map(|sweep| sustained(result, sweep))).collect()
 }
 
-/// The factors of the cell's twin.
+/// Returns the factors of `cell`, changed so that followers fetch directly from the leader.
 fn direct(cell: &Cell) -> Factors {
     Factors { replication: Replication::Direct.name().to_owned(), ..cell.factors.clone() }
 }
@@ -60,13 +62,14 @@ fn stages(cell: &Cell) -> Option<Bar> {
     Some(TARGETS.remote_wal.stages.judge(&cell.name, Measured::Exact(ratio), percent(ratio)))
 }
 
-/// The target for latency against the sum of its parts. It applies only to a store without added
-/// latency.
+/// Judges the latency against its floor, the sum of its separately measured parts. The target
+/// applies only to a store without added latency.
 fn parts(cell: &Cell) -> Option<Bar> {
     let floor = cell.floor.as_ref().filter(|floor| floor.parts_ns.contains_key("put"))?;
     let ratio = floor.ratio.filter(|_| cell.factors.store_profile == StoreProfile::None.name())?;
     let measured = format!("{ratio:.2}x {}", numbers::latency(floor.floor_ns));
-    // Repeats keep no service time: their spread is that of the acknowledgement latency.
+    // Repeats do not store their service time, so the spread between them is taken from the
+    // acknowledgement latency.
     let p50 = |latency: &Latency| latency.percentiles_ns.get("p50").map(|ns| *ns as f64);
     let medians = Vec::from_iter(cell.repeats.iter().filter_map(|it| p50(&it.acknowledged)));
     let mean = medians.iter().sum::<f64>() / medians.len() as f64;
@@ -83,8 +86,8 @@ fn leader_alone(cell: &Cell, twin: Option<&Cell>, seed: u64) -> Option<Bar> {
     Some(TARGETS.remote_wal.acks_1.judge(&cell.name, value, measured))
 }
 
-/// The target for cross-zone bytes. They are normalised by the bytes produced, because cells differ
-/// in duration.
+/// Judges the target for cross-zone bytes. The bytes are normalised by the bytes produced, because
+/// cells differ in duration.
 fn crossing(cell: &Cell, twin: Option<&Cell>) -> Option<Bar> {
     let twin = twin.filter(|twin| has_zones(twin) && crossed(twin, Purpose::Replication) > 0)?;
     let ratio = replication_ratio(cell)? / replication_ratio(twin)?;
@@ -116,7 +119,8 @@ fn kept(cell: &Cell) -> Option<Bar> {
     Some(TARGETS.remote_wal.lost.judge(&cell.name, Measured::Exact(lost as f64), measured))
 }
 
-/// Each failover is one observation, paired with the twin's in order.
+/// Judges the failover time against the twin's. The failovers of the two cells are paired in order,
+/// and each pair is one observation.
 fn outage(cell: &Cell, twin: Option<&Cell>) -> Option<Bar> {
     let [own, direct] = [cell, twin?].map(|cell| {
         let losses = cell.repeats.iter().flat_map(|repeat| &repeat.failovers);
@@ -130,7 +134,7 @@ fn outage(cell: &Cell, twin: Option<&Cell>) -> Option<Bar> {
     Some(TARGETS.remote_wal.outage.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
-/// The target for cells in which only buckets failed.
+/// Judges the longest acknowledgement latency of a cell whose only faults were bucket outages.
 fn bucket_down(cell: &Cell) -> Option<Bar> {
     let mut events = cell.repeats.iter().flat_map(|repeat| &repeat.events).peekable();
     events.peek()?;
@@ -140,7 +144,8 @@ fn bucket_down(cell: &Cell) -> Option<Bar> {
     is_alone.then(|| TARGETS.remote_wal.bucket_down.judge(&cell.name, value, shown))
 }
 
-/// The sweep of a twin differs in its replication alone.
+/// Judges the saturation rate of `sweep` against that of the sweep that differs only in using
+/// direct replication.
 fn sustained(result: &RunResult, sweep: &Sweep) -> Option<Bar> {
     let first = |sweep: &Sweep| result.cells.get(*sweep.cells.first()?);
     let cell = first(sweep)?;
@@ -164,8 +169,9 @@ fn sustained(result: &RunResult, sweep: &Sweep) -> Option<Bar> {
     ))
 }
 
-/// Where the search left the saturation: between the highest sustained rate and the next one that
-/// failed or, if none failed, the unthrottled rate.
+/// Returns the bounds of the saturation rate in records per second. The lower is the highest
+/// sustained rate, and the upper is the next rate that failed or, if none failed, the unthrottled
+/// rate.
 fn search_bounds(sweep: &Sweep) -> Option<(f64, f64)> {
     let saturation = sweep.saturation.as_ref()?;
     let low = saturation.rate_per_s?;

@@ -14,21 +14,21 @@ use super::row::{CellBlocks, Pair, RateSource, Row, rows};
 use super::steal::{self, Rise};
 use super::verdict::{self, Correction, Verdict};
 
-/// Version of what `--json` prints.
+/// The version of the format that `--json` prints.
 const REPORT_VERSION: u32 = 1;
 
 /// What is compared, and how strictly.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Changes up to this share do not matter: 0.03 for 3 %.
+    /// The largest change that counts as no change, as a fraction: 0.03 is 3 %.
     pub same_within: f64,
     /// The bootstrap seed. The same seed gives the same report.
     pub seed: u64,
     /// The correction for multiple comparisons.
     pub correction: Correction,
-    /// Which end points.
+    /// The latency endpoints to compare.
     pub endpoints: Endpoints,
-    /// Which percentiles.
+    /// The percentiles to compare.
     pub percentiles: Vec<&'static Percentile>,
 }
 
@@ -42,7 +42,7 @@ pub enum Endpoints {
 }
 
 impl Options {
-    /// Options that compare every figure, for an exploratory table.
+    /// Returns options that compare every metric, for an exploratory table.
     pub fn everything(same_within: f64, seed: u64) -> Options {
         Options {
             same_within,
@@ -57,27 +57,27 @@ impl Options {
 /// The comparison of two sides.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// Version of this structure.
+    /// The version of this JSON format.
     pub report_version: u32,
     /// The baseline.
     pub base: Side,
     /// The side that is compared with the baseline.
     pub new: Side,
-    /// Whether blocks of both sides belong together pairwise.
+    /// Whether the sides ran in interleaved rounds, so that their blocks are compared in pairs.
     pub paired: bool,
     /// The confidence level of the intervals, as a fraction.
     pub confidence: f64,
-    /// Largest change called `same`, a share.
+    /// The largest change that gets the verdict `same`, as a fraction.
     pub same_within: f64,
     /// The bootstrap seed.
     pub seed: u64,
     /// The obstacles to the comparison that the user overrode.
     pub allowed: Vec<Obstacle>,
-    /// Cells of both, in the order of NEW.
+    /// The comparisons of the cells that both sides have, in the order of NEW.
     pub cells: Vec<CellReport>,
-    /// Cells that NEW does not have.
+    /// The names of the cells that only BASE has.
     pub only_in_base: Vec<String>,
-    /// Cells that BASE does not have.
+    /// The names of the cells that only NEW has.
     pub only_in_new: Vec<String>,
 }
 
@@ -86,20 +86,20 @@ pub struct Report {
 pub struct Side {
     /// The workload's name.
     pub workload: String,
-    /// Which runs.
+    /// The ids of this side's runs.
     pub run_ids: Vec<String>,
-    /// When the first of them began.
+    /// The start time of this side's first run.
     pub started_at: String,
-    /// The version that measured.
+    /// The version of ackmark that made the measurements.
     pub version: String,
 }
 
 /// The comparison of one cell.
 #[derive(Clone, Debug, Serialize)]
 pub struct CellReport {
-    /// Its name in NEW.
+    /// The cell's name in NEW.
     pub name: String,
-    /// Its figures.
+    /// One row for each metric of the cell.
     pub rows: Vec<Row>,
 }
 
@@ -171,7 +171,8 @@ fn rate_source(cell: &Cell) -> RateSource {
     }
 }
 
-/// The reports of several workloads as one, with verdicts corrected for all their rows.
+/// Merges the reports of several workloads into one, and corrects the verdicts for the total number
+/// of rows. Returns `None` if there are no reports.
 pub(crate) fn joined(reports: Vec<Report>, options: &Options) -> Option<Report> {
     let mut reports = reports.into_iter().map(|mut report| {
         let cells = report.cells.iter_mut().map(|cell| &mut cell.name);
@@ -241,7 +242,8 @@ fn report(
         let cell = new.cells.iter().find(|cell| cell.name == report.name);
         let excuse = cell.and_then(|cell| Excuse::of_cells((base, twin(base, cell)?), (new, cell)));
         let Some(excuse) = excuse else { continue };
-        // A report has a rate only where the workload does not fix it, so any change can move it.
+        // A report compares a rate only where the workload does not fix it, so the excuse applies
+        // to rate rows as well as to latency rows.
         for row in report.rows.iter_mut().filter(|row| row.verdict == Verdict::Worse) {
             let values = row.base.zip(row.new);
             row.reason = values.map(|(base, new)| excuse.reason(base, new, row.bigger_is_better));
@@ -273,7 +275,7 @@ fn side<'a>(runs: impl Iterator<Item = &'a RunResult> + Clone) -> Side {
     }
 }
 
-/// Gives all rows their verdicts, corrected for how many there are.
+/// Sets the p-value and the verdict of every row, corrected for multiple comparisons.
 fn judge(cells: &mut [CellReport], options: &Options) {
     let mut judged: Vec<(&mut Row, Estimate)> = cells
         .iter_mut()

@@ -1,4 +1,5 @@
-//! The rows of one cell: each figure of both sides, with how far their ratio can be trusted.
+//! Builds the rows that compare one cell: each metric's value on both sides, their ratio and its
+//! confidence interval.
 
 use serde::Serialize;
 
@@ -15,7 +16,8 @@ use super::verdict::Verdict;
 pub(super) const ONE_SEARCH: &str =
     "the rate is a share of the saturation, which a run searches once";
 
-/// Percentiles from this one on count as tails. It is a plain choice.
+/// The lowest quantile that counts as tail latency, to which the regression gate applies its tail
+/// limit.
 const TAIL_FROM: f64 = 0.95;
 
 /// The metric that a row compares.
@@ -23,12 +25,13 @@ const TAIL_FROM: f64 = 0.95;
 pub enum Metric {
     /// A percentile of a latency, in nanoseconds.
     Latency(Endpoint, &'static Percentile),
-    /// Records per second; not where the workload fixes it.
+    /// The throughput in records per second, which is compared only if the workload does not fix
+    /// it.
     Rate,
 }
 
 impl Metric {
-    /// `acknowledged p99`, `rate`.
+    /// Returns the metric's name, such as `acknowledged p99` or `rate`.
     pub fn name(self) -> String {
         match self {
             Metric::Latency(endpoint, percentile) => {
@@ -43,27 +46,28 @@ impl Metric {
     }
 }
 
-/// One figure of a cell on both sides.
+/// The comparison of one metric of a cell between the two sides.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
-    /// The metric. A figure of outages has the p50 of the latency that it is part of.
+    /// The metric. A row for an outage cost uses the p50 of the latency that the cost contributes
+    /// to.
     #[serde(skip)]
     pub metric: Metric,
-    /// The figure's display name.
+    /// The metric's display name.
     pub name: String,
-    /// `ns` or `records/s`.
+    /// The unit of `base` and `new`: `ns` or `records/s`.
     pub unit: &'static str,
-    /// Whether more is better.
+    /// Whether a higher value is better.
     pub bigger_is_better: bool,
-    /// Repeats, or rounds, on each side.
+    /// The number of blocks (repeats or rounds) of the baseline and of the new side.
     pub blocks: (usize, usize),
     /// The baseline's value; absent if the sample is too small.
     pub base: Option<f64>,
     /// The new value; absent if the sample is too small.
     pub new: Option<f64>,
-    /// `new / base`.
+    /// The new value divided by the baseline's value.
     pub ratio: Option<f64>,
-    /// Lower end of the confidence interval of `ratio`.
+    /// The lower end of the ratio's confidence interval.
     pub ratio_low: Option<f64>,
     /// The upper end of the ratio's confidence interval.
     pub ratio_high: Option<f64>,
@@ -71,15 +75,15 @@ pub struct Row {
     pub probability: Option<f64>,
     /// The verdict on the change.
     pub verdict: Verdict,
-    /// Why there is no firmer verdict.
+    /// The reason why the verdict is missing or should be doubted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The logarithm of how much worse `new` is.
+    /// The estimated logarithm of the factor by which `new` is worse than `base`.
     #[serde(skip)]
     pub estimate: Option<Estimate>,
 }
 
-/// One cell of one side, block by block.
+/// The measurements of one cell on one side, grouped into blocks.
 pub(super) struct CellBlocks {
     pub(super) latencies: [Blocks; 4],
     pub(super) rates: Vec<f64>,
@@ -94,7 +98,7 @@ pub(super) enum RateSource {
     Measurement,
 }
 
-/// A cell of both sides.
+/// The measurements of the same cell on both sides.
 pub(super) struct Pair {
     pub(super) name: String,
     pub(super) rate: RateSource,
@@ -102,13 +106,14 @@ pub(super) struct Pair {
     pub(super) new: CellBlocks,
 }
 
-/// All figures of a cell, without verdicts yet.
+/// Returns a row for each metric of a cell. The caller assigns the verdicts.
 pub(super) fn rows(pair: &Pair, paired: bool, options: &Options) -> Vec<Row> {
     let mut rows = Vec::new();
     let is_main_only = options.endpoints == Endpoints::Main;
     for (at, endpoint) in Endpoint::ALL.into_iter().enumerate() {
         let (base, new) = (&pair.base.latencies[at], &pair.new.latencies[at]);
-        // A gate names the figures that only the baseline has.
+        // The regression gate must report metrics that only the baseline has, so it keeps their
+        // rows.
         let is_empty = base.event_count() == 0 || (new.event_count() == 0 && !is_main_only);
         if is_empty || is_main_only && endpoint == Endpoint::Committed {
             continue;
@@ -125,7 +130,7 @@ pub(super) fn rows(pair: &Pair, paired: bool, options: &Options) -> Vec<Row> {
     rows
 }
 
-/// A percentile of one end point, and the samples of both sides that it is taken from.
+/// A percentile of one endpoint, and the samples of both sides from which it is computed.
 struct LatencyFigure<'a> {
     endpoint: Endpoint,
     percentile: &'static Percentile,
@@ -188,7 +193,7 @@ fn rate_row(pair: &Pair, paired: bool, options: &Options) -> Row {
 }
 
 impl Row {
-    /// What the host did that may explain a worse figure.
+    /// Returns the caveat of a row that got worse, such as a rise in CPU steal that may explain it.
     pub(super) fn doubt(&self) -> Option<&str> {
         let is_worse = self.verdict == Verdict::Worse && !self.is_too_wide();
         self.reason.as_deref().filter(|reason| is_worse && *reason != ONE_SEARCH)
@@ -214,7 +219,8 @@ impl Row {
         }
     }
 
-    /// Whether its interval says less than the single values in its `reason`.
+    /// Returns whether the confidence interval is too wide to be informative. `reason` then lists
+    /// the value of each block instead.
     pub(super) fn is_too_wide(&self) -> bool {
         self.ratio_low.zip(self.ratio_high).is_some_and(|ends| !claims::is_informative(ends))
     }
@@ -252,8 +258,8 @@ impl Row {
     }
 }
 
-/// Hashes the names with FNV-1a. Each figure has its own random stream, so adding a cell changes no
-/// other result.
+/// Hashes the names with FNV-1a to select a random stream. Each metric has its own stream, so
+/// adding a cell changes no other result.
 fn stream(cell: &str, figure: &str) -> u64 {
     let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     cell.bytes().chain([0]).chain(figure.bytes()).fold(0xcbf2_9ce4_8422_2325, step)

@@ -1,6 +1,7 @@
-//! Whether the hypervisor took more CPU time from one measurement than from another.
+//! Detects whether CPU steal (time taken by the hypervisor) was higher in one measurement than in
+//! another.
 //!
-//! Only the difference counts, because some hosts always take a share, and a load can provoke it.
+//! Only the difference counts, because some hosts always have steal, and a load can provoke it.
 
 use std::fmt;
 
@@ -10,18 +11,20 @@ use crate::analysis::results::schema::Cell;
 
 use super::blocks::complete_repeats;
 
-/// A rise by more percentage points than this can explain a slower figure. It is the share beyond
-/// which a repeat is graded as doubtful (spec/measurement.md M40).
+/// The rise in CPU steal, in percentage points, above which it can explain a slowdown. A repeat is
+/// graded as doubtful above the same percentage (spec/measurement.md M40).
 const RISE_PERCENT_MIN: f64 = 5.0;
 
-/// The mean stolen share of the complete repeats, to a tenth of a percent, if the host reports it.
+/// Returns the mean CPU steal of the complete repeats in percent, rounded to one decimal, or `None`
+/// if the host does not report it.
 pub(crate) fn percent(cell: &Cell) -> Option<f64> {
     let known = complete_repeats(cell).filter_map(|it| it.contamination["steal_percent"].as_f64());
     let (sum, count) = known.fold((0.0, 0.0), |(sum, count), it| (sum + it, count + 1.0));
     (count > 0.0).then(|| f64::round(10.0 * sum / count) / 10.0)
 }
 
-/// The stolen shares of a faster and a slower measurement, where they can explain the difference.
+/// A rise in CPU steal, from a faster measurement to a slower one, that is large enough to explain
+/// the slowdown.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Rise {
     pub(crate) from_percent: f64,

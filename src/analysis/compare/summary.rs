@@ -1,4 +1,4 @@
-//! The lines in which every form of the regression gate sums up its metrics.
+//! Renders the summary lines that all forms of the regression gate share.
 
 use std::collections::BTreeMap;
 

@@ -17,46 +17,47 @@ use super::interval::{self, Figure};
 
 const ENDPOINTS: [(Endpoint, &str); 2] =
     [(Endpoint::Acknowledged, "ack"), (Endpoint::Consumed, "consumed")];
-/// Percentiles that are shown.
+/// The percentiles that the comparison shows.
 const SHOWN: [&str; 3] = ["p50", "p99", "p99.9"];
 
-/// One figure of a pair of cells.
+/// One metric of an ackmark cell and of the matching Kafka cell.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
     /// The name of ackmark's cell.
     pub cell: String,
-    /// `ack p50`, `records/s` …
+    /// The metric's name, such as `ack` or `records/s`.
     pub figure: &'static str,
-    /// Which percentile, if it is of a latency.
+    /// The percentile's name, such as `p99`; empty if the metric is not a percentile.
     pub percentile: &'static str,
-    /// ackmark's value: nanoseconds, or a rate.
+    /// ackmark's value, in nanoseconds if `is_latency` is set and otherwise as a rate.
     pub own: f64,
-    /// Kafka's value.
+    /// Kafka's value, in the same unit.
     pub kafka: f64,
     /// 95 % confidence interval of `kafka / own`. Absent if no ratio should be quoted: a system was
     /// saturated or unsettled, or there was one repeat.
     pub interval: Option<(f64, f64)>,
-    /// Whether the figures are nanoseconds.
+    /// Whether the values are durations in nanoseconds.
     pub is_latency: bool,
 }
 
 /// A row with what is needed to print it.
 struct Compared {
     row: Row,
-    /// The ratio of each pair of blocks.
+    /// Kafka's value divided by ackmark's, for each pair of blocks.
     ratios: Vec<f64>,
     /// Why no ratio is shown.
     objection: Option<String>,
 }
 
-/// Both sides of a figure, from a choice of blocks, and how many there are.
+/// For each system, the number of blocks and a function that computes one metric from a selection
+/// of them.
 struct Sides<'a> {
     own: (usize, Figure<'a>),
     kafka: (usize, Figure<'a>),
 }
 
 impl Sides<'_> {
-    /// `None` if a side lacks the figure.
+    /// Builds the row for this metric, or returns `None` if a system has no value for it.
     fn row(
         &self,
         cell: &str,
@@ -81,12 +82,12 @@ impl Sides<'_> {
     }
 }
 
-/// Every figure that both systems have.
+/// Returns a row for every metric that both systems have.
 pub fn rows(result: &RunResult, seed: u64) -> Vec<Row> {
     compared(result, seed).into_iter().map(|it| it.row).collect()
 }
 
-/// The project's targets for the comparison with Kafka that apply to `result`.
+/// Judges those of the project's targets for the comparison with Kafka that apply to `result`.
 pub(crate) fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
     let judge = |Compared { row, objection, .. }: Compared| {
         let figure = format!("{} {}", row.figure, row.percentile).trim_end().to_owned();
@@ -113,11 +114,12 @@ fn compared(result: &RunResult, seed: u64) -> Vec<Compared> {
     own.filter_map(pair).flat_map(|(own, kafka)| rows_of(result, own, kafka, seed)).collect()
 }
 
-/// Kafka's cell with the same other factors as `own`.
+/// Finds the Kafka cell whose other factors are the same as those of `own`.
 fn twin<'a>(result: &'a RunResult, own: &Cell) -> Option<&'a Cell> {
     let factors = Factors { system: "kafka".to_owned(), ..own.factors.without_preset_choices() };
     result.cells.iter().find(|cell| {
-        // A preset, which `group` holds, and its commit route are not applied to Kafka.
+        // Presets (stored in `group`) and commit routes do not apply to Kafka, so they are ignored
+        // when matching.
         let Factors { group, commit_route, .. } = cell.factors.clone();
         cell.factors == Factors { group, commit_route, ..factors.clone() }
     })
@@ -164,7 +166,8 @@ fn rows_of(result: &RunResult, own: &Cell, kafka: &Cell, seed: u64) -> Vec<Compa
     rows
 }
 
-/// `None` where the independent events do not allow the percentile.
+/// Returns `percentile` of the picked blocks in nanoseconds, or `None` if there are too few
+/// independent events for it.
 fn quantile(blocks: &Blocks, percentile: &Percentile, picks: &[usize]) -> Option<f64> {
     let value = blocks.quantile(percentile.quantile, picks).map(|value_ns| value_ns as f64);
     value.filter(|_| blocks.event_count() >= percentile.samples_min)
@@ -179,8 +182,8 @@ fn rate(repeat: &Repeat) -> Option<f64> {
     Some(repeat.achieved_per_s)
 }
 
-/// Records acknowledged for each second of CPU time of controllers and brokers, the warm-up's
-/// included.
+/// Returns the records acknowledged per second of the controllers' and brokers' CPU time. Both
+/// quantities include the warm-up.
 fn per_cpu(repeat: &Repeat) -> Option<f64> {
     let nodes = repeat.nodes.iter().filter(|node| node.name != "driver");
     let used = nodes.map(|node| node.process.get("repeat_cpu_seconds").and_then(Value::as_f64));
@@ -188,18 +191,19 @@ fn per_cpu(repeat: &Repeat) -> Option<f64> {
     (used > 0.0).then(|| repeat.counts.acknowledged_records as f64 / used)
 }
 
-/// From the loss of the leader to the first acknowledgement of the next.
+/// Returns the nanoseconds from the loss of the leader to the first acknowledgement by the new
+/// leader.
 fn outage(failover: &Failover) -> Option<f64> {
     failover.took_ns.get("acknowledged").map(|took| *took as f64)
 }
 
-/// The outage without the time that the controller took to detect the loss.
+/// Returns the outage in nanoseconds, less the time that the controller took to detect the loss.
 fn after_detection(failover: &Failover) -> Option<f64> {
     let detection = failover.took_ns.get("detection")?;
     Some(outage(failover)? - *detection as f64)
 }
 
-/// The table for the terminal; empty unless both systems ran.
+/// Renders the comparison as a table for the terminal. The text is empty unless both systems ran.
 pub fn text(result: &RunResult, seed: u64) -> String {
     let rows = compared(result, seed);
     let mut table = Table::new(&["cell", "figure"])

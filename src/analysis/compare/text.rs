@@ -1,4 +1,5 @@
-//! A report and a judgement as text. Each figure stays on one line, so that logs can be searched.
+//! Renders a comparison report and the regression gate's judgement as text. Each metric stays on
+//! one line, so that logs can be searched.
 
 use std::collections::BTreeSet;
 
@@ -13,10 +14,10 @@ use super::summary::{self, Change, Detail, Doubt};
 use super::upgrade::is_excuse;
 use super::verdict::Verdict;
 
-/// The percentiles with a column of their own; `--json` has all.
+/// The percentiles that get a column in the table. `--json` prints all percentiles.
 const COLUMNS: [&str; 3] = ["p50", "p99", "p99.9"];
 
-/// The whole comparison, lines ended with `\n`.
+/// Renders the whole comparison. Each line ends with `\n`.
 pub fn report(report: &Report) -> String {
     document::text(&[heading(report), table(report), legend(report)], UNLIMITED)
 }
@@ -71,7 +72,7 @@ fn latency_row(cell: &CellReport, of: Endpoint) -> Option<Vec<String>> {
     Some([cell.name.clone(), label.to_owned()].into_iter().chain(figures).collect())
 }
 
-/// `1.07 (0.98-1.15) noisy`
+/// Formats a row's ratio, confidence interval and verdict, such as `1.07 (0.98-1.15) noisy`.
 fn shown(row: &Row) -> String {
     let Some(ratio) = row.ratio else { return "n/a".to_owned() };
     match row.ratio_low.zip(row.ratio_high).filter(|_| row.estimate.is_some()) {
@@ -83,7 +84,8 @@ fn shown(row: &Row) -> String {
     }
 }
 
-/// Formats an interval's bound. An extreme one shows only its order of magnitude.
+/// Formats a bound of a confidence interval. Bounds below 0.01 are shown as `0`, and those from 100
+/// as `>100`.
 fn bound(value: f64) -> String {
     match value {
         0.0..0.01 => "0".to_owned(),
@@ -129,7 +131,8 @@ fn changes(report: &Report, verdict: Verdict) -> Vec<String> {
         .collect()
 }
 
-/// `66.4 us -> 76.1 us, +15 % (+11 to +19 %)`
+/// Formats a row's values, their change and its confidence interval, such as `66.4 us -> 76.1 us,
+/// +15 % (+11 to +19 %)`.
 fn change(row: &Row) -> String {
     let value = |value: Option<f64>| match value {
         None => "n/a".to_owned(),
@@ -198,7 +201,8 @@ fn doubt(judged: &Judged, row: Option<&Row>) -> Option<(Doubt, Option<Change>)> 
     Some((doubt, change))
 }
 
-/// The line of one figure, and its reason below it.
+/// Renders the line with the decision on one metric, followed by a line with the reason if there is
+/// one.
 pub(crate) fn figure(judged: &Judged, change: Option<String>) -> String {
     let Judged { cell, figure, limit, decision, reason } = judged;
     let label = match decision {
@@ -213,7 +217,7 @@ pub(crate) fn figure(judged: &Judged, change: Option<String>) -> String {
     format!("{label:<12} {cell}: {figure}{change}\n{reason}")
 }
 
-/// The last line of a gate, from the decisions on its figures.
+/// Renders the regression gate's last line, which scripts read, from the decisions on all metrics.
 pub(crate) fn outcome(figures: impl Iterator<Item = Decision> + Clone) -> String {
     let count = figures.clone().count();
     let passed = figures.clone().filter(|figure| *figure == Decision::Pass).count();

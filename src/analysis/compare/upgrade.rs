@@ -1,8 +1,9 @@
-//! Tells where ackmark, and not the user, has changed the load, and how much of a slowdown that excuses.
+//! Detects that an upgrade of ackmark, and not the user, changed the generated load, and decides
+//! how much of a slowdown the regression gate excuses for that.
 //!
-//! Each such change has left a mark in the [`method`] of the cells that it affects. A further one needs a
-//! mark of its own, and a rule in [`Excuse::between`]. A rule applies only if the load that was sent
-//! differs, and it excuses no metric beyond [`Excuse::bound`].
+//! Each such change adds a mark to the [`method`] of the cells that it affects. A new change needs
+//! a mark of its own, and a rule in [`Excuse::between`]. A rule applies only if the load that was
+//! sent differs, and it excuses no metric beyond [`Excuse::bound`].
 
 use std::collections::BTreeMap;
 
@@ -15,15 +16,16 @@ use crate::analysis::results::method::PAYLOAD_DIGEST;
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::analysis::results::sent_load::SentLoad;
 
-/// A change of the load excuses a latency up to this multiple of its baseline, and a rate down to this
-/// fraction of it. It is a plain choice.
+/// A changed load excuses a latency of up to the baseline times this factor, and a rate of down to
+/// the baseline divided by it. The value is a judgement, not derived from measurements.
 const EXCUSED_FACTOR: f64 = 2.0;
-/// The beginning of the reason for a metric whose load changed.
+/// The prefix of the reason that is given for a metric whose load changed.
 pub(super) const LOAD_CHANGED: &str = "ackmark changed the load";
-/// The end of the reason for a metric that is excused against a stored baseline.
+/// The suffix of the reason that is given for a metric that is excused against a stored baseline.
 const NEW_BASELINE: &str = "; record a new baseline";
 
-/// The settings that a producer's file decides, some only since the releases that know `load.client`.
+/// The settings that are derived from a producer configuration file. Some are derived only by the
+/// releases that have `load.client`.
 const OF_FILE: [&str; 16] = [
     "batch_bytes",
     "batch_records_max",
@@ -50,7 +52,8 @@ const OF_PAYLOAD: [&str; 1] = ["payload_file"];
 pub(crate) struct Load<'a> {
     pub(crate) method: &'a str,
     pub(crate) sent: SentLoad,
-    /// Whether the release had `load.linger_scope`. If it did, another scope is the user's choice.
+    /// Whether the release had `load.linger_scope`. If it did, a change of scope was the user's
+    /// choice and excuses nothing.
     pub(crate) knows_linger_scope: bool,
 }
 
@@ -62,31 +65,34 @@ impl Load<'_> {
     }
 }
 
-/// One way in which the load changed.
+/// A way in which an upgrade can change the load, and whether it applies to the two loads that are
+/// compared.
 struct Rule {
     applies: bool,
     change: &'static str,
-    /// Whether the cluster may no longer sustain the rate that was asked for.
+    /// Whether the change can keep the cluster from sustaining the target rate.
     moves_rate: bool,
-    /// Whether batches fill differently, so that a record may wait for up to a whole linger longer.
+    /// Whether batches fill differently, which can add up to one linger time to a record's wait.
     moves_batching: bool,
 }
 
-/// The changes of the load between two runs of a cell, and what they excuse.
+/// The changes that an upgrade made to a cell's load, and the slowdown that they excuse.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Excuse {
     changes: String,
     /// Whether a rate that the workload fixes is excused too.
     pub(crate) moves_rate: bool,
-    /// How much longer a record may wait in its batch.
+    /// The additional time that a record may wait in its batch, in nanoseconds.
     added_wait_ns: u64,
 }
 
 impl Excuse {
-    /// Returns `None` if ackmark did not change the load. `is_reread` tells that it derived other
-    /// settings from the same producer's file or payload file.
+    /// Returns the excuse for the change from `before` to `after`, or `None` if ackmark did not
+    /// change the load. `is_reread` says that the new release derived different settings from the
+    /// same producer configuration or payload file.
     pub(crate) fn between(before: Load<'_>, after: Load<'_>, is_reread: bool) -> Option<Excuse> {
-        // A change of layout is the user's, and is judged even together with an upgrade.
+        // Only the user changes the log layout, so such a change is never excused, even together
+        // with an upgrade.
         if before.method.starts_with("journal") != after.method.starts_with("journal") {
             return None;
         }
@@ -131,13 +137,14 @@ impl Excuse {
         }
     }
 
-    /// Returns whether `new` is within the bound.
+    /// Returns whether the value `new` is no worse than the excuse allows, given the baseline
+    /// `base`.
     pub(crate) fn covers(&self, base: f64, new: f64, is_rate: bool) -> bool {
         let bound = self.bound(base, is_rate);
         if is_rate { new >= bound } else { new <= bound }
     }
 
-    /// `ackmark changed the load (another number of threads)`
+    /// Describes the change, as in `ackmark changed the load (another number of threads)`.
     pub(crate) fn description(&self) -> String {
         format!("{LOAD_CHANGED} ({})", self.changes)
     }
@@ -158,15 +165,15 @@ impl Excuse {
     }
 }
 
-/// Returns whether [`Excuse::reason`] gave `reason` for a metric within the bound. The released rows of
-/// a report can carry this only as text.
+/// Returns whether `reason` is the text that [`Excuse::reason`] gives for an excused metric. A
+/// report's rows are a released type with no field for this, so the text is matched.
 pub(super) fn is_excuse(reason: Option<&str>) -> bool {
     reason.is_some_and(|reason| reason.ends_with(NEW_BASELINE))
 }
 
 fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
     let has_gained = |mark: &str| !before.method.contains(mark) && after.method.contains(mark);
-    // A value that an earlier release did not record may have been another.
+    // If the earlier release did not record a value, it is assumed to differ.
     let differs = |old: Option<u64>, new: Option<u64>| old.is_none() || old != new;
     let is_one_sender = before.sent.threads == Some(1) && after.producers() == Some(1);
     [
@@ -177,7 +184,7 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
             moves_batching: true,
         },
         Rule {
-            // A load that has just got its producers is covered by the rule above.
+            // A load that has just switched to independent producers is covered by the rule above.
             applies: has_gained(CLIENT) && !has_gained(PRODUCERS),
             change: "the client's limits on requests",
             moves_rate: false,
@@ -196,7 +203,7 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
             moves_batching: true,
         },
         Rule {
-            // The only partition of a topic lingers alike in both scopes.
+            // With a single partition, lingering per broker and per partition are the same.
             applies: has_gained(BROKER_LINGER)
                 && !before.knows_linger_scope
                 && after.sent.partitions != Some(1),
@@ -232,13 +239,14 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
     ]
 }
 
-/// The part of `method` that names the client, which is all that a capacity's loads have in common.
+/// Returns the method that is recorded for a capacity search: `search`, followed by the part of
+/// `method` that names the client. Only that part is common to all loads of the search.
 pub(crate) fn client_mark(method: &str) -> Option<String> {
     Some(format!("search{}", &method[method.find(CLIENT).or(method.find(APPLICATION))?..]))
 }
 
-/// The settings of `result` that an earlier release may have derived differently from the same files.
-/// `None` if it is of such a release itself.
+/// Returns the settings of `result` that an earlier release may have derived differently from the
+/// same files. Returns `None` if `result` itself comes from such a release.
 pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
     let load = &result.workload.load;
     let of_file = OF_FILE.iter().filter(|_| result.has_producer_file());
@@ -247,13 +255,15 @@ pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
         .then(|| of_file.chain(of_payload).map(|key| (*key).to_owned()).collect())
 }
 
-/// Whether only the later of two methods reads a framework's file by the rules of that framework.
+/// Returns whether only the later of two methods reads a framework's configuration file, such as
+/// Spring Boot's, by the rules of that framework.
 pub(crate) fn reads_application_anew([before, after]: [Option<String>; 2]) -> bool {
     let has_mark = |method: Option<String>| method.is_some_and(|it| it.contains(APPLICATION));
     !has_mark(before) && has_mark(after)
 }
 
-/// Whether two runs agree in all the settings that both have, except those that were `reread`.
+/// Returns whether two runs agree in every setting that both have, ignoring those named in
+/// `reread`. Returns false if `reread` or `before` is empty.
 pub(crate) fn agree_beside(
     reread: &[String],
     before: &BTreeMap<String, String>,
@@ -267,14 +277,16 @@ pub(crate) fn agree_beside(
             .all(|(key, value)| is_reread(key) || after.get(key).is_none_or(|other| other == value))
 }
 
-/// The settings in which `base` may differ from `new` for its earlier release alone.
+/// Returns the settings in which `base` may differ from `new` only because an earlier release
+/// derived them.
 pub(crate) fn excused_settings(base: &RunResult, new: &RunResult) -> Vec<String> {
     let methods = [base, new].map(|result| method::of(result.cells.first()?));
     let is_reread = reread_settings(base).is_none() || reads_application_anew(methods);
     reread_settings(new).filter(|_| is_reread).unwrap_or_default()
 }
 
-/// `base` with those settings taken from `new`, so that their cells are matched.
+/// Returns a copy of `base` whose `excused_settings` have the values of `new`, so that the cells of
+/// both results match.
 pub(crate) fn aligned(base: &RunResult, new: &RunResult) -> RunResult {
     let mut aligned = base.clone();
     let settings = new.series_workload();
@@ -291,7 +303,7 @@ pub(crate) fn aligned(base: &RunResult, new: &RunResult) -> RunResult {
             }
         }
     }
-    // A file that gave the same load before excuses nothing.
+    // If the earlier release derived the same load from the file, there is nothing to excuse.
     let methods = [base, new].map(|result| method::of(result.cells.first()?));
     if reads_application_anew(methods) && aligned.workload.load == base.workload.load {
         aligned.mark_application_settings();

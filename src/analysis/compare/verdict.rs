@@ -1,7 +1,7 @@
 //! Verdicts on estimates, and corrections for multiple comparisons.
 //!
 //! A change is better or worse only if its whole confidence interval lies beyond the smallest
-//! change that matters. Where many figures are judged at once, the p-values are corrected for their
+//! change that matters. Where many metrics are judged at once, the p-values are corrected for their
 //! number (spec/measurement.md M22).
 
 use serde::Serialize;
@@ -24,7 +24,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// The verdict's label in tables.
+    /// Returns the verdict's label in tables.
     pub fn name(self) -> &'static str {
         match self {
             Verdict::Better => "better",
@@ -38,7 +38,8 @@ impl Verdict {
 /// The correction for multiple comparisons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Correction {
-    /// Holm: limits the family-wise error rate to 5 %. Suits a gate, which one false alarm fails.
+    /// Holm's method, which limits the family-wise error rate to 5 %. It suits the regression gate,
+    /// where one false alarm fails the whole run.
     Holm,
     /// Benjamini-Hochberg: limits the false discovery rate to 5 %. Suits an exploratory table.
     FalseDiscovery,
@@ -71,8 +72,8 @@ impl Correction {
     }
 }
 
-/// The probability of such an estimate if the true change were no larger than `same_within`, in
-/// either direction.
+/// Returns the two-sided p-value of `estimate` under the hypothesis that the true change is no
+/// larger than the fraction `same_within`.
 pub fn probability(estimate: &Estimate, same_within: f64) -> f64 {
     let reach = same_within.ln_1p();
     let mirrored = Estimate { log: -estimate.log, ..*estimate };
@@ -80,7 +81,8 @@ pub fn probability(estimate: &Estimate, same_within: f64) -> f64 {
     (2.0 * nearer).min(1.0)
 }
 
-/// The verdict on a figure where less is better. `adjusted` is the corrected [`probability`].
+/// Returns the verdict on a metric for which lower is better. `adjusted` is the [`probability`]
+/// after correction for multiple comparisons.
 pub fn verdict(estimate: &Estimate, adjusted: f64, same_within: f64) -> Verdict {
     let reach = same_within.ln_1p();
     let (low, high) = estimate.interval();

@@ -1,8 +1,9 @@
-//! Bounds the difference, within one run, between cells under the min-ISR gate and their legacy
-//! twins while every ISR is full.
+//! Bounds the latency cost of the min-ISR gate while every ISR is full, by comparing the `kip966`
+//! and `legacy` cells of one run.
 //!
-//! "Not significant" says nothing about a small sample; a bound does. The repeats are interleaved, so
-//! each is a pair of blocks, and the ratio's interval (see [`interval`]) is the bound.
+//! "Not significant" says nothing about a small sample, but a bound does. The repeats are
+//! interleaved, so each is a pair of blocks, and the ratio's confidence interval (see [`interval`])
+//! is the bound.
 
 use crate::analysis::report::claims::is_informative;
 use crate::analysis::report::document::{self, Table, UNLIMITED};
@@ -14,33 +15,34 @@ use super::interval::{self, Estimate};
 
 const ENDPOINTS: [(Endpoint, &str); 2] =
     [(Endpoint::Acknowledged, "ack"), (Endpoint::Committed, "commit")];
-/// Percentiles that are bounded.
+/// The percentiles for which a bound is computed.
 const BOUNDED: [&str; 2] = ["p50", "p99"];
 
-/// One figure of a pair of cells.
+/// The ratio of one metric between a cell and the cell that it is compared with, its *twin*.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bound {
-    /// The cell that is set against its twin.
+    /// The name of the cell that is compared with its twin.
     pub cell: String,
-    /// The figure's name, such as `ack p50`.
+    /// The metric's name, such as `ack p50`.
     pub figure: String,
-    /// The cell's figure divided by its twin's.
+    /// The cell's value divided by its twin's.
     pub ratio: f64,
     /// The ratio's 95 % confidence interval.
     pub interval: (f64, f64),
-    /// Pairs of repeats.
+    /// The number of pairs of repeats.
     pub blocks: usize,
 }
 
 impl Bound {
-    /// The largest difference that the interval leaves, a share.
+    /// Returns the largest difference from a ratio of 1 that the confidence interval allows, as a
+    /// fraction.
     pub fn within(&self) -> f64 {
         (self.interval.1 - 1.0).max(1.0 - self.interval.0).max(0.0)
     }
 }
 
-/// Every cell under `kip966` that has a twin under `legacy`, if no fault was injected. Figures that
-/// the samples do not support, and cells of a single repeat, are left out.
+/// Returns the bounds for every fault-free `kip966` cell that has a matching `legacy` cell. Cells
+/// with a single repeat, and percentiles with too few samples, are left out.
 pub fn gate(result: &RunResult, seed: u64) -> Vec<Bound> {
     gate_with_ratios(result, seed).into_iter().map(|(bound, _)| bound).collect()
 }
@@ -58,12 +60,13 @@ fn gate_with_ratios(result: &RunResult, seed: u64) -> Vec<(Bound, Vec<f64>)> {
     bounds
 }
 
-/// How far `cell` is from its `twin`, in every figure that both have.
+/// Returns the ratio of `cell` to `twin` for the p50 and p99 of the acknowledgement and commit
+/// latencies, where both cells have enough samples.
 pub fn apart(twin: &Cell, cell: &Cell, seed: u64) -> Vec<Bound> {
     with_ratios(twin, cell, seed).into_iter().map(|(bound, _)| bound).collect()
 }
 
-/// As [`apart`], each bound with the ratio of each pair of repeats.
+/// Returns the same bounds as [`apart`], each with the ratios of the individual pairs of repeats.
 pub(super) fn with_ratios(twin: &Cell, cell: &Cell, seed: u64) -> Vec<(Bound, Vec<f64>)> {
     let mut bounds = Vec::new();
     for (endpoint, name) in ENDPOINTS {
@@ -107,7 +110,8 @@ pub fn percent(ratio: f64) -> String {
     format!("{:+.1} %", 100.0 * (ratio - 1.0))
 }
 
-/// The ratio with its interval, or with the single `ratios` where that is too wide to be of use.
+/// Formats the ratio with its confidence interval. If the interval is too wide to be informative,
+/// lists the individual `ratios` instead.
 pub(super) fn range(bound: &Bound, ratios: &[f64]) -> String {
     let [ratio, low, high] = [bound.ratio, bound.interval.0, bound.interval.1].map(percent);
     if is_informative(bound.interval) {
@@ -117,7 +121,7 @@ pub(super) fn range(bound: &Bound, ratios: &[f64]) -> String {
     format!("{ratio}, too few repeats for an interval: {}", singles.join(", "))
 }
 
-/// Renders the bounds as text; empty without a pair of cells.
+/// Renders the bounds as a table. The text is empty if no cell has a twin.
 pub fn text(result: &RunResult, seed: u64) -> String {
     let title = "what the gate costs while every ISR is whole: kip966 over legacy, 95 % sure";
     let mut table = Table::new(&["", ""]).words(&[""]).titled(title);

@@ -1,4 +1,5 @@
-//! Fits CPU prices to a run, and predicts the cost of other loads.
+//! Fits a *price*, the CPU seconds per unit, to each term of the model, and predicts the CPU usage
+//! of other loads.
 
 use super::least_squares::{Explained, Sums};
 use super::load::{Demand, KEYS, Load};
@@ -6,11 +7,14 @@ use super::observed::Observed;
 use super::terms::{TERMS, Term};
 use crate::analysis::statistics::t_95;
 
-/// Cells required beyond the number of prices. Without them the fit is exact and its error unknown.
+/// The number of cells required beyond the number of prices. Without spare cells the fit is exact
+/// and its error unknown.
 const SPARE_CELLS: usize = 2;
-/// The tolerance within which collinear terms must keep their fitted relation in a prediction.
+/// The relative tolerance within which collinear terms must keep their fitted relation in a
+/// prediction.
 const SAME_RELATION: f64 = 0.1;
-/// The number of bisection steps.
+/// The number of bisection steps, enough to narrow the search range of `crossing` to the precision
+/// of an `f64`.
 const HALVINGS: usize = 60;
 
 /// Why there is no model, or no prediction.
@@ -33,7 +37,7 @@ pub enum Refusal {
     TooFew {
         /// The number of training cells.
         seen: usize,
-        /// Terms to fit.
+        /// The number of terms to fit.
         prices: usize,
     },
     /// The load differs in a key that the cells did not vary.
@@ -46,27 +50,27 @@ pub enum Refusal {
     },
 }
 
-/// How many CPUs are busy on average.
+/// The CPU usage, as the mean number of busy CPUs.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Busy {
-    /// CPUs used by the brokers.
+    /// The number of CPUs used by the brokers.
     pub brokers: f64,
-    /// CPUs used by all processes, including the driver.
+    /// The number of CPUs used by all processes, including the load generator.
     pub all: f64,
 }
 
-/// A figure with its confidence interval.
+/// An estimated value with its 95 % confidence interval.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
-    /// The best guess.
+    /// The point estimate.
     pub value: f64,
-    /// The lower end.
+    /// The lower end of the confidence interval.
     pub low: f64,
-    /// The upper end.
+    /// The upper end of the confidence interval.
     pub high: f64,
 }
 
-/// Prices in CPU seconds, by term.
+/// The CPU seconds per unit of each term, for the brokers and for all other processes.
 #[derive(Clone, Debug)]
 struct Prices {
     brokers: Vec<f64>,
@@ -76,30 +80,32 @@ struct Prices {
 /// The parameters that determine how often requests overlap on an event loop.
 #[derive(Clone, Copy, Debug)]
 struct Way {
-    /// The time for which a request is in flight.
+    /// The time for which a request is in flight, in seconds.
     seconds: f64,
     /// The number of brokers that share the requests.
     brokers: f64,
-    /// Event loops per broker.
+    /// The number of event loops per broker.
     shards: f64,
 }
 
 impl Way {
-    /// The shortest median of `seen`: in other cells requests also wait in line.
+    /// Takes the time in flight from the cell of `seen` with the lowest median service time,
+    /// because the others include more queueing.
     fn of(seen: &[Observed]) -> Option<Way> {
         let seconds = seen.iter().filter_map(|cell| cell.way_s).min_by(f64::total_cmp)?;
         let first = seen.first()?;
         Some(Way { seconds, brokers: first.brokers, shards: first.shards })
     }
 
-    /// With an event loop for each of `cpus` CPUs, and one for each broker at least.
+    /// Returns these parameters with one event loop for each of `cpus` CPUs, and at least one per
+    /// broker.
     fn over(self, cpus: f64) -> Way {
         Way { shards: (cpus / self.brokers).max(1.0), ..self }
     }
 
-    /// The share of requests that find their event loop idle. By Little's law, rate times latency
-    /// is the mean number in flight, n. With Poisson arrivals, none is in flight with probability
-    /// exp(-n).
+    /// Returns the fraction of requests that find their event loop idle. By Little's law, rate
+    /// times latency is the mean number in flight, n. With Poisson arrivals, none is in flight with
+    /// probability exp(-n).
     fn asleep(self, demand: &Demand) -> f64 {
         (-demand.batches * self.seconds / self.shards).exp()
     }
@@ -112,10 +118,10 @@ pub struct Costs {
     prices: Prices,
     /// The leave-one-out fits, whose spread gives the prices' uncertainty.
     without: Vec<Prices>,
-    /// Terms that have a price of their own.
+    /// The indexes of the terms that are linearly independent, and so get a price of their own.
     apart: Vec<usize>,
     explained: Vec<Explained>,
-    /// The relative noise of a cell's broker CPU time.
+    /// The relative standard deviation of the cells' broker CPU time around the fit.
     noise: f64,
     freedom: f64,
 }
@@ -124,11 +130,11 @@ impl Costs {
     /// Fits the model to the training cells.
     ///
     /// # Errors
-    /// [`Refusal`] if they are too few, or too much alike.
+    /// [`Refusal`] if the cells are too few, or too much alike.
     pub fn of(seen: &[Observed]) -> Result<Costs, Refusal> {
         let way = Way::of(seen).ok_or(Refusal::NoWay)?;
         let (apart, explained) = Sums::of(&rows(seen, way, |busy| busy.brokers)).apart();
-        // The second term is the request.
+        // Term 1 is the cost per produce request.
         if !apart.contains(&1) {
             return Err(Refusal::OneRate { seen: seen.len() });
         }
@@ -149,18 +155,20 @@ impl Costs {
         Ok(Costs { way, without: without.collect(), prices, apart, explained, noise, freedom })
     }
 
-    /// Every term that has a price of its own, with the brokers' price in CPU seconds.
+    /// Returns every term that has a price of its own, with the brokers' price in CPU seconds per
+    /// unit.
     pub fn prices(&self) -> Vec<(&'static Term, Estimate)> {
         let price = |&term: &usize| (&TERMS[term], self.estimate(0.0, |one| one.brokers[term]));
         self.apart.iter().map(price).collect()
     }
 
-    /// The terms that have no price of their own.
+    /// Returns the terms whose cost could not be separated from the other terms.
     pub fn untold(&self) -> impl Iterator<Item = &'static Term> {
         self.explained.iter().map(|one| &TERMS[one.column])
     }
 
-    /// How many of `cpus` CPUs brokers keep busy under `demand`.
+    /// Predicts the number of CPUs that the brokers keep busy under `demand`, on a machine with
+    /// `cpus` CPUs.
     ///
     /// # Errors
     /// [`Refusal::NotVaried`].
@@ -170,7 +178,7 @@ impl Costs {
         Ok(self.estimate(self.noise, |one| one.busy(demand, asleep, cpus)))
     }
 
-    /// The rate at which a load as `load` keeps `cpus` CPUs busy without a pause.
+    /// Predicts the rate, in records per second, at which `load` keeps all `cpus` CPUs fully busy.
     ///
     /// # Errors
     /// [`Refusal::NotVaried`].
@@ -181,7 +189,8 @@ impl Costs {
         Ok(rate)
     }
 
-    /// The CPUs that the brokers need at utilisation `busy`, with one event loop per CPU.
+    /// Predicts the number of CPUs that the brokers need to run at the utilisation `busy` (0 to 1),
+    /// with one event loop per CPU.
     ///
     /// # Errors
     /// [`Refusal::NotVaried`].
@@ -203,8 +212,8 @@ impl Costs {
         Ok(())
     }
 
-    /// Estimates the positive `figure` from the prices. Its uncertainty is the jackknife's, plus
-    /// `noise`.
+    /// Estimates the positive quantity that `figure` computes from the prices. The confidence
+    /// interval combines the jackknife variance with the relative error `noise`.
     fn estimate(&self, noise: f64, figure: impl Fn(&Prices) -> f64) -> Estimate {
         let value = figure(&self.prices);
         let others: Vec<f64> = self.without.iter().map(&figure).collect();
@@ -226,7 +235,8 @@ impl Prices {
         }
     }
 
-    /// What the brokers get of `cpus` CPUs.
+    /// Returns the number of CPUs that the brokers use, scaled down if all processes together need
+    /// more than `cpus`.
     fn busy(&self, demand: &Demand, asleep: f64, cpus: f64) -> f64 {
         let [brokers, others] =
             [&self.brokers, &self.others].map(|prices| sum(prices, demand, asleep));
@@ -246,7 +256,7 @@ impl Prices {
     }
 }
 
-/// Finds the point at which `is_below` stops holding.
+/// Finds the value at which `is_below` becomes false, by bisection on a logarithmic scale.
 fn crossing(is_below: impl Fn(f64) -> bool) -> f64 {
     let (mut low, mut high) = (1e-6, 1e12);
     for _ in 0..HALVINGS {
@@ -256,7 +266,7 @@ fn crossing(is_below: impl Fn(f64) -> bool) -> f64 {
     low
 }
 
-/// The CPU seconds per second that `demand` costs.
+/// Returns the CPU seconds per second that `demand` costs at `prices`.
 fn sum(prices: &[f64], demand: &Demand, asleep: f64) -> f64 {
     TERMS.iter().zip(prices).map(|(term, price)| (term.count)(demand, asleep) * price).sum()
 }
@@ -270,7 +280,8 @@ fn rows(cells: &[Observed], way: Way, part: fn(&Busy) -> f64) -> Vec<(Vec<f64>, 
     cells.iter().map(row).collect()
 }
 
-/// The keys in which `load` exceeds every cell of `seen`, each with its factor.
+/// Returns the keys in which `load` exceeds every cell of `seen`, each with the ratio of its value
+/// to the largest value seen.
 pub fn beyond(load: &Load, seen: &[Observed]) -> Vec<(&'static str, f64)> {
     let over = |key: &'static super::load::Key| {
         let most = seen.iter().map(|cell| (key.of)(&cell.load)).fold(0.0, f64::max);

@@ -3,9 +3,11 @@
 //! There are few terms, so every subset is tried. The best fit with only positive prices wins, and
 //! the remaining terms cost nothing.
 
-/// A column is independent if the others leave at least this share of it unexplained.
+/// A column counts as independent if the earlier columns leave more than this fraction of its norm
+/// unexplained.
 const TOLD_APART: f64 = 0.03;
-/// With a smaller pivot, a system of equations counts as singular.
+/// The smallest pivot of the Cholesky decomposition. At or below it, the system of equations counts
+/// as singular.
 const PIVOT_MIN: f64 = 1e-9;
 
 /// The sums for the normal equations, over rows that are each divided by their total.
@@ -21,7 +23,7 @@ pub struct Sums {
 /// A column expressed as a linear combination of the others.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Explained {
-    /// The column.
+    /// The index of the column.
     pub column: usize,
     /// The coefficient of each column.
     pub by: Vec<f64>,
@@ -60,7 +62,8 @@ impl Sums {
         (apart, explained)
     }
 
-    /// The prices of `columns`, zero for all others.
+    /// Fits non-negative prices to `columns`, and returns a price for every column. Columns that
+    /// are not listed get zero.
     pub fn prices(&self, columns: &[usize]) -> Vec<f64> {
         let mut best = (self.rows, Vec::new(), Vec::new());
         for choice in 1_usize..1 << columns.len() {

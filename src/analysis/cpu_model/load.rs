@@ -3,49 +3,50 @@
 use crate::analysis::report::numbers;
 use crate::config::keys::units::{self, Scalar};
 
-/// The size of a batch header.
+/// The size of a Kafka record batch header, in bytes.
 const BATCH_HEAD_BYTES: f64 = 61.0;
-/// A record's overhead besides its value.
+/// The assumed overhead of a record besides its value, in bytes.
 const RECORD_HEAD_BYTES: f64 = 16.0;
 
-/// A load by the keys of a workload, all as numbers, times in seconds.
+/// A load, described by the numeric values of its workload keys.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Load {
     /// Records per second over all partitions.
     pub rate: f64,
-    /// Value size.
+    /// The size of a record's value, in bytes.
     pub record_bytes: f64,
-    /// Partitions that are written to, evenly.
+    /// The number of partitions over which the records are spread evenly.
     pub partitions: f64,
-    /// Partitions that are not written to.
+    /// The number of partitions that are not written to.
     pub idle_partitions: f64,
-    /// Producer connections per leader.
+    /// The number of producer connections per leader.
     pub connections: f64,
-    /// The largest batch.
+    /// The maximum size of a batch, in bytes.
     pub batch_bytes: f64,
-    /// Maximum batching delay (linger.ms).
+    /// The maximum batching delay (`linger.ms`), in seconds.
     pub linger_s: f64,
 }
 
-/// What a cluster does in a second.
+/// The work that a load asks of a cluster, from which the model's terms are counted.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Demand {
     /// Records per second.
     pub records: f64,
-    /// Batches, each in a produce request of its own.
+    /// Batches per second. Each batch is sent in a produce request of its own.
     pub batches: f64,
-    /// Bytes of the records' values.
+    /// Bytes of record values per second.
     pub bytes: f64,
-    /// Partitions that are written to.
+    /// The number of partitions that are written to.
     pub partitions: f64,
-    /// Partitions that are not written to.
+    /// The number of partitions that are not written to.
     pub idle_partitions: f64,
-    /// Producer connections per leader.
+    /// The number of producer connections per leader.
     pub connections: f64,
 }
 
 impl Load {
-    /// Records of a batch: those that fall due while the first one lingers, if they fit.
+    /// Returns the number of records per batch: those that fall due while the first one lingers,
+    /// limited by the batch size.
     pub fn batch_records(&self) -> f64 {
         let fit = (self.batch_bytes - BATCH_HEAD_BYTES) / (self.record_bytes + RECORD_HEAD_BYTES);
         let due = 1.0 + (self.rate / self.partitions * self.linger_s).floor();
@@ -65,13 +66,13 @@ impl Load {
     }
 }
 
-/// A key of a workload that a load has.
+/// A workload key that corresponds to a field of a load.
 pub struct Key {
     /// The key's name in a workload, without its table.
     pub name: &'static str,
-    /// Its table, where one list of values can be given.
+    /// The key's full name with its table, such as `matrix.rate`.
     pub place: &'static str,
-    /// Its value in a load.
+    /// Returns the key's value in a load.
     pub of: fn(&Load) -> f64,
     /// Sets the key's value in a load.
     pub set: fn(&mut Load, f64),
@@ -81,7 +82,7 @@ pub struct Key {
     pub show: fn(f64) -> String,
 }
 
-/// Every key of a [`Load`], in the order in which a cell is named.
+/// Every key of a [`Load`], in the order in which they appear in a cell's name.
 pub const KEYS: [Key; 7] = [
     Key {
         name: "rate",
@@ -143,7 +144,7 @@ pub const KEYS: [Key; 7] = [
     },
 ];
 
-/// The largest count that a query may contain.
+/// The largest number of partitions or connections that a `KEY=VALUE` setting accepts.
 const COUNT_MAX: u64 = 1_000_000_000;
 
 fn count(text: &str, least: u64) -> Result<f64, String> {

@@ -1,4 +1,5 @@
-//! The cells of results as a model sees them, those apart that it must not see.
+//! Extracts the model's inputs from the cells of results, and splits the cells into a training set
+//! and a held-out validation set.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +15,17 @@ use crate::config::keys::units;
 use super::costs::Busy;
 use super::load::{Demand, KEYS, Load};
 
-/// The fewest values of a key that leave two for fitting when one is held out.
+/// The minimum number of distinct values that a key needs for its largest to be held out, so that
+/// two remain for fitting.
 const VALUES_MIN: usize = 3;
-/// Keys of the cluster that change what a record causes.
+/// The cluster keys that change the work per record. Results that differ in them cannot be
+/// combined.
 const CLUSTER_KEYS: [&str; 2] = ["brokers", "replication_factor"];
 
 /// Why results cannot be used.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum UnfitError {
-    /// No cell has what is needed.
+    /// No cell has CPU usage that was measured at a known rate.
     #[error(
         "{workload}: no cell has CPU usage at a known rate; use `ackmark run` of this release with \
          an open loop, numeric rates and no faults"
@@ -40,9 +43,9 @@ pub enum UnfitError {
         other: String,
         /// The key that differs.
         key: String,
-        /// Its value in the first result.
+        /// The key's value in the first result.
         one: String,
-        /// Its value in the other result.
+        /// The key's value in the other result.
         two: String,
     },
     /// The environment has no number of CPUs.
@@ -55,7 +58,7 @@ pub enum UnfitError {
     },
 }
 
-/// One cell, all repeats together.
+/// The load and the CPU usage of one cell, averaged over its repeats.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Observed {
     /// The requested load.
@@ -68,16 +71,16 @@ pub struct Observed {
     pub cpus: f64,
     /// The number of brokers that share the requests.
     pub brokers: f64,
-    /// Event loops per broker.
+    /// The number of event loops per broker.
     pub shards: f64,
-    /// How long half of the requests were on their way at the least, in seconds, if enough were seen.
+    /// The median service time of a produce request in seconds, if there were enough samples.
     pub way_s: Option<f64>,
 }
 
-/// A saturation that was searched for.
+/// The outcome of a saturation search.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Searched {
-    /// The load it was, at that rate.
+    /// The load, with its rate set to the saturation rate that was found.
     pub load: Load,
     /// The number of CPUs available.
     pub cpus: f64,
@@ -90,16 +93,17 @@ pub struct Group {
     pub name: String,
     /// The training cells, to which prices are fitted.
     pub seen: Vec<Observed>,
-    /// The validation cells: those beyond the training range, and those whose rate is a share of
-    /// the saturation.
+    /// The validation cells: those beyond the training range, and those whose rate is a percentage
+    /// of the saturation rate.
     pub held_out: Vec<Observed>,
-    /// The keys by which cells are held out.
+    /// The keys whose largest value is held out.
     pub held_out_by: Vec<&'static str>,
     /// The saturation searches, which are also held out.
     pub searched: Vec<Searched>,
 }
 
-/// All groups of `results`, in the order of their first cells.
+/// Groups the cells of `results` that differ only in their load. The groups are in the order of
+/// their first cells.
 ///
 /// # Errors
 /// [`UnfitError`]
@@ -166,7 +170,8 @@ impl Group {
         }
     }
 
-    /// Holds out the cells that lie beyond the range of the others.
+    /// Moves the cells that have the largest value of any key with enough distinct values from the
+    /// training set to the validation set.
     fn split(mut self) -> Group {
         let most = |key: &super::load::Key| {
             let mut values: Vec<f64> = self.seen.iter().map(|cell| (key.of)(&cell.load)).collect();
@@ -208,7 +213,7 @@ fn belong_together(first: &RunResult, other: &RunResult) -> Result<(), UnfitErro
     }
 }
 
-/// The factors that the cells of one group share: all except the load.
+/// Returns `factors` with those of the load cleared, which identifies a cell's group.
 fn without_load(factors: &Factors) -> Factors {
     Factors {
         rate_per_s: None,
@@ -221,7 +226,8 @@ fn without_load(factors: &Factors) -> Factors {
     }
 }
 
-/// `None` where the rate was not given, or it was not only load that cost something.
+/// Returns the load of `cell`, or `None` if the cell has no fixed rate, is incomplete, had faults
+/// or did not use all its connections.
 fn load(result: &RunResult, cell: &Cell) -> Option<Load> {
     let setting = |key: &str| result.workload.load.get(key);
     let linger = units::duration_from_str(setting("linger")?.as_str()?).ok()?;
@@ -237,7 +243,8 @@ fn load(result: &RunResult, cell: &Cell) -> Option<Load> {
     })
 }
 
-/// Summarises `cell`; `None` if a repeat lacks its processes' CPU usage.
+/// Summarises the load and CPU usage of `cell`. Returns `None` if a repeat lacks its processes' CPU
+/// usage.
 fn observed(cell: &Cell, load: Load, cpus: f64) -> Option<Observed> {
     let repeats: Option<Vec<Busy>> = cell.repeats.iter().map(busy).collect();
     let repeats = repeats.filter(|repeats| !repeats.is_empty())?;

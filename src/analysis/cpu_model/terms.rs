@@ -4,18 +4,19 @@ use super::load::Demand;
 
 /// A cause of CPU time.
 pub struct Term {
-    /// The unit of cost.
+    /// The term's name, which says what its cost is counted per.
     pub name: &'static str,
-    /// Units per second, given the share of requests (0 to 1) that find the brokers asleep.
+    /// Returns the units per second, given the demand and the fraction of requests (0 to 1) that
+    /// find their event loop idle.
     pub count: fn(&Demand, f64) -> f64,
     /// The workload key that must vary for this cost to be fitted.
     pub key: &'static str,
 }
 
-/// All terms. One that is collinear with earlier ones gets no cost of its own.
+/// All terms of the model. A term that is collinear with earlier ones gets no cost of its own.
 ///
-/// A request that finds a thread asleep also pays for the wake-up. Fewer do at higher rates, which
-/// makes records cheaper there.
+/// A request that finds a thread asleep also pays for the wake-up. Fewer requests do at higher
+/// rates, which lowers the cost per record.
 pub const TERMS: [Term; 8] = [
     Term { name: "baseline per second", count: |_, _| 1.0, key: "matrix.rate" },
     Term {

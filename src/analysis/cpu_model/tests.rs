@@ -1,4 +1,4 @@
-//! Made-up runs whose true prices are known, with noise.
+//! Tests the model on synthetic, noisy runs whose true prices are known.
 
 use std::path::Path;
 
@@ -15,14 +15,14 @@ use crate::analysis::results::schema::{Cell, Node, RunResult};
 const STORED: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/results/v2/paced.json"));
 const CPUS: f64 = 2.0;
-/// The brokers' true price for each term. The driver's are half as large.
+/// The brokers' true price for each term. The load generator's prices are half as large.
 const TRUTH: [f64; 8] = [0.02, 8e-5, 2e-4, 1e-3, 4e-6, 1e-6, 0.0, 0.0];
-/// The latency of a request.
+/// The service time of a request, in nanoseconds.
 const WAY_NS: u64 = 250_000;
-/// Largest error of a made-up measurement.
+/// The largest relative error of a synthetic measurement.
 const NOISE: f64 = 0.03;
 
-/// How many CPUs brokers and driver keep busy.
+/// Returns the true numbers of CPUs that the brokers and the load generator keep busy under `load`.
 fn truth(load: &Load) -> (f64, f64) {
     let demand = load.demand();
     let asleep = (-demand.batches * WAY_NS as f64 / 1e9).exp();
@@ -31,10 +31,10 @@ fn truth(load: &Load) -> (f64, f64) {
     (brokers, 0.5 * brokers)
 }
 
-/// A cell under `load` that costs `factor` times what it should.
+/// Builds a cell under `load` whose CPU usage is `factor` times the true one.
 fn cell(known: &Cell, load: &Load, index: usize, factor: f64) -> Cell {
     let (brokers, driver) = truth(load);
-    // Spread evenly, without a generator.
+    // Multiples of the golden ratio spread the noise evenly without a random generator.
     let noise = 1.0 + NOISE * (2.0 * (index as f64 * 0.618).fract() - 1.0);
     let node = |name: &str, cpus: f64| Node {
         name: name.to_owned(),
@@ -59,7 +59,8 @@ fn cell(known: &Cell, load: &Load, index: usize, factor: f64) -> Cell {
     cell
 }
 
-/// A run over all combinations, in which `factor` multiplies each cell's true cost.
+/// Builds a run with a cell for each combination of `rates` and `partitions`. `factor` multiplies
+/// each cell's true cost.
 fn run(rates: &[f64], partitions: &[f64], factor: fn(&Load) -> f64) -> RunResult {
     let mut result: RunResult = serde_json::from_str(STORED).expect("a result");
     result.workload.load.insert("linger".to_owned(), "10ms".into());

@@ -9,16 +9,16 @@ use super::observed::Group;
 use super::terms::Term;
 use super::trial::{ERROR_MAX, Figure, Prediction};
 
-/// Target CPU utilisation, which leaves headroom for bursts.
+/// The target CPU utilisation as a fraction, which leaves headroom for bursts.
 const BUSY: f64 = 0.7;
 
-/// Below this share of the offered rate, a cell is saturated.
+/// A cell counts as saturated if it achieved less than this fraction of the offered rate.
 const KEPT_UP: f64 = 0.95;
 
 const SATURATED: &str = "some cells did not reach the offered rate, so the fit is unreliable: a \
     process was saturated or the host was busy; lower matrix.rate or use an idle host";
 
-/// The fitted costs of a group and their validation. Each line ends with `\n`.
+/// Renders the fitted costs of a group and their validation. Each line ends with `\n`.
 pub fn group(group: &Group, costs: &Costs, predictions: &[Prediction]) -> String {
     let title = format!("{}: CPU costs fitted to {} cells", group.name, group.seen.len());
     let mut blocks = vec![Block::Headline(title)];
@@ -99,7 +99,8 @@ fn verdict(predictions: &[Prediction]) -> String {
     )
 }
 
-/// The CPUs that brokers would need under `load`, predicted from the costs of `group`.
+/// Renders the number of CPUs that the brokers would need under `load`, predicted from the costs of
+/// `group`.
 pub fn answer(group: &Group, costs: &Costs, load: &Load) -> String {
     let said: Vec<String> =
         KEYS.iter().map(|key| format!("{}={}", key.name, (key.show)((key.of)(load)))).collect();
@@ -135,7 +136,7 @@ fn name(group: &Group, load: &Load, figure: Figure) -> String {
     let cells = || group.seen.iter().chain(&group.held_out).map(|cell| &cell.load);
     let differs = |of: fn(&Load) -> f64| cells().any(|other| of(other) != of(load));
     let keys = KEYS.iter().filter(|key| differs(key.of));
-    // For a saturation figure the rate is the result, not an input.
+    // When the saturation rate is predicted, the rate is the result and not an input.
     let keys = keys.filter(|key| figure == Figure::Cpus || key.name != "rate");
     let words: Vec<String> =
         keys.map(|key| format!("{}={}", key.name, (key.show)((key.of)(load)))).collect();

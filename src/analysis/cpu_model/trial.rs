@@ -8,18 +8,18 @@ use super::costs::{Costs, Estimate, Refusal};
 use super::load::Load;
 use super::observed::{Group, groups};
 
-/// The largest error of a prediction that is of use.
+/// The largest relative error at which a prediction still counts as right.
 pub const ERROR_MAX: f64 = 0.25;
 
-/// The fewest predictions by which a model is judged.
+/// The minimum number of predictions from which the model's accuracy target is judged.
 const PREDICTIONS_MIN: usize = 12;
 
-/// One prediction.
+/// A prediction for a held-out cell, with the value that was measured.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Prediction {
     /// The load for which the prediction is made.
     pub load: Load,
-    /// The predicted figure.
+    /// The quantity that is predicted.
     pub figure: Figure,
     /// The estimate, or the reason for refusing one.
     pub said: Result<Estimate, Refusal>,
@@ -27,22 +27,22 @@ pub struct Prediction {
     pub measured: f64,
 }
 
-/// What is predicted.
+/// The quantity that is predicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Figure {
-    /// How many CPUs the brokers keep busy.
+    /// The number of CPUs that the brokers keep busy.
     Cpus,
-    /// The highest rate that is sustained.
+    /// The highest sustained rate, in records per second.
     Saturation,
 }
 
 impl Prediction {
-    /// The signed error relative to the measured value; `None` without an estimate.
+    /// Returns the signed error relative to the measured value, or `None` without an estimate.
     pub fn error(&self) -> Option<f64> {
         self.said.as_ref().ok().map(|said| said.value / self.measured - 1.0)
     }
 
-    /// Whether it was of use.
+    /// Returns whether there is an estimate and its relative error is at most `ERROR_MAX`.
     pub fn is_right(&self) -> bool {
         self.error().is_some_and(|error| error.abs() <= ERROR_MAX)
     }

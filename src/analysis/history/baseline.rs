@@ -1,7 +1,7 @@
-//! The runs that a new one is compared with: their level, their noise, and how likely a run is to
-//! lie a given distance from them by chance.
+//! The baseline of one metric: the runs that a new run is compared with, their median, their
+//! run-to-run noise, and the probability that a run lies a given distance from them by chance.
 //!
-//! [`level`](super::level) says what the fitted thresholds were fitted on.
+//! [`level`](super::level) names the data on which the empirically tuned thresholds were tuned.
 
 use crate::analysis::compare::interval::{CONFIDENCE, Estimate};
 use crate::analysis::statistics;
@@ -9,55 +9,61 @@ use crate::analysis::statistics;
 use super::changes::median;
 use super::noise::NORMAL_PER_MEDIAN_DEVIATION;
 
-/// Level and noise come from this many runs. Derived: they give normal noise to within 13 %.
+/// The number of recent runs from which the baseline and its noise are estimated. Thirty runs
+/// estimate the standard deviation of normal noise with a standard error of 13 %.
 pub(super) const WINDOW: usize = 30;
-/// A run is ranked among this many. Fitted: fewer forget that a figure has spikes.
+/// The number of recent runs among which a new run is ranked. The value was tuned empirically: with
+/// fewer runs, the gate forgets that a metric has occasional spikes.
 const RANKED_RUNS: usize = 90;
-/// An earlier run ties with a new one if it went this share of the way from the limit to the new one.
-/// Fitted: spikes differ in height.
+/// In the ranking, an earlier run counts as being as extreme as the new run if it got this fraction
+/// of the way from the limit to the new run's value. Spikes differ in height, so an exact tie is
+/// not required. The value was tuned empirically.
 const TIE_SHARE: f64 = 0.4;
-/// A residual counts as at most this many standard deviations, so that a spike does not inflate the
-/// noise. Derived: normal noise exceeds it once in 16,000 runs.
+/// The cap on a run's distance from the baseline, in standard deviations, so that a spike does not
+/// inflate the noise estimate. Normal noise exceeds it once in 16,000 runs.
 const RESIDUAL_DEVIATIONS_MAX: f64 = 4.0;
-/// The latest runs give the noise instead if their variance is [`NOISE_RISE`] times the window's.
-/// Both are fitted.
+/// The number of latest runs whose variance replaces the whole window's if it is more than
+/// [`NOISE_RISE`] times as high. Both values were tuned empirically.
 const LATEST_RUNS: usize = 5;
 const NOISE_RISE: f64 = 3.0;
-/// The degrees of freedom of [`Rules::assumed_noise`] and of a run's own error. Derived from a run of
-/// five repeats.
+/// The degrees of freedom given to [`Rules::assumed_noise`] and to a run's own standard error. A
+/// run of five repeats has four.
 const ASSUMED_FREEDOM: f64 = 4.0;
-/// The noise between runs is assumed to be at least this multiple of the error within one. Fitted;
-/// `make history-calibration` checks it.
+/// The noise between runs is assumed to be at least this multiple of the standard error within one
+/// run. The value was tuned empirically, and `make history-calibration` checks it.
 const ASSUMED_NOISE_PER_ERROR: f64 = 2.0;
-/// The least standard error, derived from the histograms' resolution.
+/// The lower limit of a standard error, as the logarithm of a ratio. It follows from the
+/// histograms' resolution.
 pub(super) const ERROR_MIN: f64 = 0.0005;
 
-/// Sizes are logarithms of ratios.
+/// The thresholds by which one metric is judged. Regressions and noise are natural logarithms of
+/// ratios.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules {
     /// The largest regression that passes.
     pub(super) allowed: f64,
-    /// Weighs in before a run fails, so that a few runs that happen to agree do not fail the next.
+    /// The prior for the run-to-run standard deviation. It is pooled with the observed noise, so
+    /// that a few runs that happen to agree do not fail the next.
     pub(super) assumed_noise: f64,
-    /// A single slow run fails if it is less likely than this.
+    /// A single slow run fails if its probability under the baseline's noise is below this value.
     pub(super) significance: f64,
     /// Whether the metric is a high percentile, which a stall in a single repeat can multiply.
     pub(super) is_tail: bool,
 }
 
-/// One run's figure.
+/// One run's value of a metric.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sample<'a> {
-    /// Its logarithm, negated for a rate: more is worse.
+    /// The logarithm of the value, negated for a rate, so that a higher cost is always worse.
     pub(super) cost: f64,
-    /// Standard error of `cost` from the run's repeats.
+    /// The standard error of `cost`, estimated from the run's repeats.
     pub(super) error: Option<f64>,
-    /// The share of the CPU time that the hypervisor took meanwhile.
+    /// The CPU steal during the run, in percent.
     pub(super) steal_percent: Option<f64>,
     pub(super) commit: &'a str,
 }
 
-/// A run that was judged.
+/// A run's sample, and whether the run failed the regression gate.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Recorded<'a> {
     pub(super) sample: Sample<'a>,
@@ -66,13 +72,15 @@ pub(super) struct Recorded<'a> {
 
 #[derive(Clone, Default)]
 pub(super) struct Baseline<'a> {
-    /// The latest runs of the current level that did not fail.
+    /// The latest runs of the current baseline that did not fail.
     pub(super) runs: Vec<Sample<'a>>,
     /// The median cost of `runs`.
     pub(super) level: f64,
-    /// The distance of each run of earlier levels from its own level. They only add to the noise.
+    /// The residuals of the runs of earlier baselines, each from its own baseline's median. They
+    /// are used only to estimate the noise.
     earlier_residuals: Vec<f64>,
-    /// The latest costs, also of failed runs. Those of earlier levels are shifted to this one.
+    /// The costs of the latest runs, including failed ones, among which a new run is ranked. Costs
+    /// from earlier baselines are shifted to the current one.
     pub(super) ranked: Vec<f64>,
     /// The variance between runs, and its degrees of freedom.
     variance: f64,
@@ -102,11 +110,13 @@ impl<'a> Baseline<'a> {
         }
     }
 
-    /// Makes `runs`, which is not empty, the level and keeps what is known about the noise.
+    /// Starts a new baseline from `runs`, which must not be empty, and keeps the residuals of the
+    /// old one for the noise estimate.
     pub(super) fn restart(&mut self, runs: &[Recorded<'a>], rules: &Rules) {
         let level = median(&Vec::from_iter(runs.iter().map(|run| run.sample.cost)));
         self.ranked.iter_mut().for_each(|cost| *cost += level - self.level);
-        // The old level's median used up one degree of freedom.
+        // The old baseline's median used up one degree of freedom, so its smallest residual is
+        // dropped.
         let mut residuals = Vec::from_iter(self.residuals());
         let distance = |at: &usize| residuals[*at].abs();
         if let Some(at) = (0..residuals.len()).min_by(|a, b| distance(a).total_cmp(&distance(b))) {
@@ -118,13 +128,14 @@ impl<'a> Baseline<'a> {
         self.extend(&Vec::from_iter(accepted), rules);
     }
 
-    /// Forgets the runs of the current level, so that they add nothing to the noise of the next.
+    /// Forgets the runs of the current baseline, so that they do not enter the noise estimate of
+    /// the next.
     pub(super) fn discard_level(&mut self) {
         self.ranked.truncate(self.ranked.len().saturating_sub(self.runs.len()));
         self.runs.clear();
     }
 
-    /// The median stolen share of those runs of the level that recorded one.
+    /// Returns the median CPU steal, in percent, of the baseline's runs that recorded it.
     pub(super) fn steal_percent(&self) -> Option<f64> {
         statistics::median::median(self.runs.iter().filter_map(|run| run.steal_percent))
     }
@@ -133,18 +144,19 @@ impl<'a> Baseline<'a> {
         self.runs.iter().map(|run| run.cost - self.level)
     }
 
-    /// The standard deviation between runs; `None` with one run.
+    /// Returns the standard deviation of the cost between runs, or `None` with only one run.
     pub(super) fn noise(&self) -> Option<f64> {
         (self.freedom > 0.0).then(|| self.variance.sqrt())
     }
 
-    /// Whether the runs say at least as much about the noise as [`Rules::assumed_noise`] does.
+    /// Returns whether the observed noise has at least as many degrees of freedom as the prior,
+    /// [`Rules::assumed_noise`].
     pub(super) fn knows_noise(&self) -> bool {
         self.freedom >= ASSUMED_FREEDOM
     }
 
-    /// The upper end of the level's 95 % confidence interval, from order statistics. `None` if there
-    /// are too few runs to have one.
+    /// Returns the upper end of the 95 % confidence interval of the baseline's median, from order
+    /// statistics, or `None` if there are too few runs.
     pub(super) fn upper_bound(&self) -> Option<f64> {
         let mut costs = Vec::from_iter(self.runs.iter().map(|run| run.cost));
         costs.sort_unstable_by(f64::total_cmp);
@@ -152,8 +164,11 @@ impl<'a> Baseline<'a> {
         costs.get((count / 2.0 + count.sqrt()).round() as usize).copied()
     }
 
-    /// The probability that an unchanged run lies as far from the level as `sample`, on its side: by
-    /// Student's t or by rank, whichever is higher. It never rises with the distance.
+    /// Returns the one-sided probability that an unchanged run lies at least as far from the
+    /// baseline as `sample`.
+    ///
+    /// The probability is computed by Student's t and by rank, and the higher is returned. It never
+    /// rises with the distance.
     pub(super) fn chance(&self, sample: &Sample<'_>, rules: &Rules) -> f64 {
         let excess = sample.cost - self.level;
         let within = self.typical_error().max(sample.error.unwrap_or(0.0));
@@ -170,8 +185,8 @@ impl<'a> Baseline<'a> {
         (self.freedom * self.variance + freedom * noise.powi(2)) / (self.freedom + freedom)
     }
 
-    /// The ranked costs, with the longest series of slow runs reduced to its first: what happened once
-    /// may have been a regression that was fixed.
+    /// Returns the ranked costs, with the longest streak of slow runs reduced to its first run.
+    /// That streak may have been a regression that was fixed, rather than noise.
     fn ordinary_costs(&self, rules: &Rules) -> Vec<f64> {
         let is_slow = |cost: &f64| cost - self.level > rules.allowed;
         let mut series = Vec::from_iter(self.ranked.chunk_by(|a, b| is_slow(a) && is_slow(b)));
@@ -181,7 +196,8 @@ impl<'a> Baseline<'a> {
         series.concat()
     }
 
-    /// The share of runs that came about as far as `excess`, with a continuity correction.
+    /// Returns the fraction of the ranked runs that lay about as far from the baseline as `excess`,
+    /// on the same side, with a continuity correction.
     fn share_reaching(&self, excess: f64, rules: &Rules) -> f64 {
         let reach = rules.allowed + TIE_SHARE * (excess.abs() - rules.allowed);
         let costs = self.ordinary_costs(rules).into_iter();
@@ -189,8 +205,8 @@ impl<'a> Baseline<'a> {
         (count as f64 - 0.5).max(0.0) / self.ranked.len() as f64
     }
 
-    /// What a further run is worth, as a share of an independent one, given the correlation between
-    /// consecutive runs.
+    /// Returns the effective sample size per run (0 to 1), given the lag-1 autocorrelation of the
+    /// runs.
     pub(super) fn independence(&self, rules: &Rules) -> f64 {
         let costs = self.ordinary_costs(rules);
         let count = costs.len() as f64;
@@ -201,7 +217,7 @@ impl<'a> Baseline<'a> {
         (1.0 - correlation) / (1.0 + correlation)
     }
 
-    /// Whether `sample` excludes a regression beyond the limit.
+    /// Returns whether `sample` excludes a regression beyond the limit, with 95 % confidence.
     pub(super) fn rules_out_regression(&self, sample: &Sample<'_>, rules: &Rules) -> bool {
         let freedom = self.freedom + sample.error.map_or(0.0, |_| ASSUMED_FREEDOM);
         let standard_error = self.standard_error(self.variance, sample);
@@ -209,7 +225,8 @@ impl<'a> Baseline<'a> {
         freedom > 0.0 && estimate.probability_above(rules.allowed) > CONFIDENCE
     }
 
-    /// The standard error of the excess of `sample`, given the variance between runs.
+    /// Returns the standard error of the difference between `sample` and the baseline, given the
+    /// `variance` between runs.
     pub(super) fn standard_error(&self, variance: f64, sample: &Sample<'_>) -> f64 {
         let runs = self.runs.len();
         let of_median = if runs > 2 { std::f64::consts::FRAC_PI_2 } else { 1.0 };

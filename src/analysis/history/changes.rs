@@ -1,6 +1,6 @@
-//! Steps and drifts in a series of figures (spec/measurement.md M23).
+//! Detects steps and drifts in one metric's series of values (spec/measurement.md M23).
 //!
-//! The series is split into constant and linear segments of its logarithm. A jump between two
+//! The logarithm of the series is split into constant and linear segments. A jump between two
 //! segments is a step, and a linear segment is a drift.
 
 use std::ops::Range;
@@ -10,40 +10,42 @@ use statrs::function::erf::erfc;
 use super::noise;
 use super::segments::{Fit, Segment};
 
-/// The fewest runs that form a level; fewer are outliers. It is a plain choice.
+/// The minimum number of runs in a segment. A shorter excursion is treated as outliers.
 pub const SEGMENT_MIN: usize = 4;
 
-/// The fewest runs in which to search for a change. It is a plain choice.
+/// The minimum number of runs in which a change is searched for.
 pub const RUNS_MIN: usize = 10;
 
-/// Largest [`Change::probability`] of a step that is reported. A plain choice: the conventional
-/// 1 %.
+/// The largest [`Change::probability`] of a step that is reported, which is the conventional 1 %.
 pub const SIGNIFICANCE: f64 = 0.01;
 
-/// The least rise of a drift that is reported, in standard errors. Fitted on `tests/benchmark.rs`.
+/// The smallest total change of a drift that is reported, in standard errors. The value was tuned
+/// on `tests/benchmark.rs`.
 const DRIFT_DEVIATIONS: f64 = 3.8;
 
-/// A change of level.
+/// A step: a lasting change of a metric's value from one run to the next.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Change {
-    /// The first run at the new level.
+    /// The index of the first run after the step.
     pub at: usize,
-    /// Median of the runs since the previous change, or the end of their drift.
+    /// The median of the runs since the previous step or, if they drift, the fitted value at their
+    /// end.
     pub before: f64,
-    /// Median of the runs until the next change, or the start of their drift.
+    /// The median of the runs until the next step or, if they drift, the fitted value at their
+    /// start.
     pub after: f64,
-    /// Approximate probability of such a step anywhere in a series without one.
+    /// The approximate probability of finding such a step anywhere in a series that has none.
     pub probability: f64,
 }
 
 impl Change {
-    /// `after / before`.
+    /// Returns `after` divided by `before`.
     pub fn ratio(&self) -> f64 {
         self.after / self.before
     }
 }
 
-/// Consecutive runs at one level or on one slope.
+/// Consecutive runs that lie on one constant or linear segment.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Stretch {
     pub(crate) runs: Range<usize>,
@@ -52,21 +54,25 @@ pub(crate) struct Stretch {
     pub(crate) is_drift: bool,
 }
 
-/// What [`analyse`] finds.
+/// The steps and stretches that [`analyse`] finds in a series.
 #[derive(Debug, Default)]
 pub(crate) struct Analysis {
-    /// Each with the earliest and latest plausible [`Change::at`].
+    /// The steps, each with the earliest and the latest plausible [`Change::at`].
     pub(crate) steps: Vec<(Change, (usize, usize))>,
     pub(crate) stretches: Vec<Stretch>,
 }
 
-/// The steps in `values`, in order; those smaller than the share `same_within` are left out. None in
-/// fewer than [`RUNS_MIN`] values. The search is deterministic and ignores the seed.
+/// Returns the steps in `values`, in order, leaving out those smaller than the fraction
+/// `same_within`.
+///
+/// A series of fewer than [`RUNS_MIN`] values has no steps. The search is deterministic and ignores
+/// the seed.
 pub fn find(values: &[f64], same_within: f64, _seed: u64) -> Vec<Change> {
     analyse(values, same_within).steps.into_iter().map(|(change, _)| change).collect()
 }
 
-/// As [`find`], with the uncertainty of each position, and drifts.
+/// Finds the same steps as [`find`], and also the uncertainty of each step's position and the
+/// drifts.
 pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
     if values.len() < RUNS_MIN {
         return Analysis::default();
@@ -96,7 +102,8 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
     let stretch = |segment: &Segment| {
         let runs = segment.runs.clone();
         let ends = (level(segment, runs.start as f64), level(segment, (runs.end - 1) as f64));
-        // A line's rise has three times the variance of its end. A ramp is also held by its levels.
+        // A fitted line's total rise has three times the variance of its end point. A ramp that
+        // joins two constant segments needs no such test.
         let error = (3.0 * fit.end_variance(segment)).sqrt();
         let is_clear = segment.is_joined || (ends.1 / ends.0).ln().abs() > DRIFT_DEVIATIONS * error;
         Stretch {
@@ -111,7 +118,7 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
     }
 }
 
-/// The middle value, or the mean of the two middle ones; NaN without values.
+/// Returns the median of `values`, or NaN if there are none.
 pub fn median(values: &[f64]) -> f64 {
     crate::analysis::statistics::median::median(values.iter().copied()).unwrap_or(f64::NAN)
 }

@@ -1,4 +1,5 @@
-//! A run's history entry: one figure per percentile, with a confidence interval from its repeats.
+//! Builds a run's history entry: the value of each metric of each cell, with a confidence interval
+//! from the repeats.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -21,10 +22,10 @@ pub const HISTORY_VERSION: u32 = 1;
 /// The bootstrap seed, fixed so that a result always gives the same line.
 const SEED: u64 = 1;
 
-/// One run.
+/// The summary of one run that a history stores.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
-    /// [`HISTORY_VERSION`].
+    /// The format version of the line, which is [`HISTORY_VERSION`].
     pub history_version: u32,
     /// The result's UUID; no run is in a history twice.
     pub run_id: String,
@@ -36,8 +37,8 @@ pub struct Entry {
     pub version: String,
     /// The result's environment fingerprint.
     pub fingerprint: String,
-    /// Sixteen hex digits over the machine's facts; in a history, those of the first run on that
-    /// machine. Runs of different machines are different series.
+    /// A digest of the machine's facts, as sixteen hex digits. In a history, every run on a machine
+    /// has the digest of the first run on it. Runs on different machines form different series.
     pub machine: String,
     /// The machine's display name.
     pub machine_name: String,
@@ -50,36 +51,38 @@ pub struct Entry {
 /// One cell of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct EntryCell {
-    /// Unique within the workload.
+    /// The cell's name, which is unique within the workload.
     pub name: String,
-    /// Sixteen hex digits over cluster, load and factors: cells of different settings are different
-    /// series, whatever their names.
+    /// A digest of the cluster settings, load settings and factors, as sixteen hex digits. Cells
+    /// with different settings form different series, whatever their names.
     pub settings: String,
-    /// The figures, in the result's order.
+    /// The cell's metrics, in the result's order.
     pub figures: Vec<Figure>,
-    /// Log layout and segment preparation; absent if they are those of the releases that did not
-    /// record them.
+    /// A description of how the cell was measured, such as its log layout and segment preparation.
+    /// It is absent if the method is that of the releases that did not record one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
 }
 
-/// One figure of a cell.
+/// The value of one metric of a cell.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Figure {
-    /// `acknowledged p99`, `rate`, `reads held when one follower stops`.
+    /// The metric's name, such as `acknowledged p99`, `rate` or `reads held when one follower
+    /// stops`.
     pub name: String,
-    /// `ns` or `records/s`.
+    /// The unit of the value: `ns` or `records/s`.
     pub unit: String,
-    /// Whether more is better.
+    /// Whether a higher value is better.
     pub bigger_is_better: bool,
     /// The value over the pooled repeats.
     pub value: f64,
-    /// Ends of the 95 % interval by the noise between repeats; absent with fewer than two.
+    /// The ends of the 95 % confidence interval, from the variation between repeats. It is absent
+    /// with fewer than two repeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval: Option<(f64, f64)>,
 }
 
-/// Why a result has no place in a history.
+/// The reason why a result cannot be recorded in a history.
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
     /// The run had an injected slowdown.
@@ -94,7 +97,7 @@ pub enum EntryError {
 }
 
 impl Entry {
-    /// What a history keeps of `result`, measured at `commit`.
+    /// Builds the history entry of `result`, which was measured at `commit`.
     ///
     /// # Errors
     /// [`EntryError`]
@@ -125,7 +128,7 @@ impl Entry {
     }
 }
 
-/// The cells that have a place in the entry of `result`.
+/// Returns the cells of `result` that its entry records, which are the complete ones.
 pub(super) fn recorded_cells(result: &RunResult) -> impl Iterator<Item = &Cell> {
     result.cells.iter().filter(|cell| cell.status == Status::Complete)
 }
@@ -176,7 +179,7 @@ fn figure(
     Some(Figure { name, unit, bigger_is_better, value, interval })
 }
 
-/// Three decimals: beyond them a figure here is noise.
+/// Rounds to three decimals, since further digits are noise.
 fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
@@ -194,14 +197,14 @@ fn settings(result: &RunResult, cell: &Cell) -> String {
     for (factor, value) in cell.other_settings() {
         settings.insert(format!("observed.{factor}"), value.to_owned());
     }
-    // Entries from before the samples were records have no such key, and are another series.
+    // Older entries, whose samples were batches, lack this key and so form a separate series.
     if cell.samples == Samples::Records {
         settings.insert("samples".to_owned(), "records".to_owned());
     }
     digest(&settings)
 }
 
-/// `AMD EPYC, 2 CPUs, Linux 6.18, ext4 on vda`
+/// Describes the machine, as in `AMD EPYC, 2 CPUs, Linux 6.18, ext4 on vda`.
 fn machine_name(environment: &Value) -> String {
     format!(
         "{}, {} CPUs, Linux {}, {} on {}",

@@ -1,5 +1,7 @@
-//! Changes of a machine's software and settings. They are marked on its series instead of beginning
-//! new ones, unless runs keep alternating between them, as in a pool of runners.
+//! Detects changes of a machine's software and settings.
+//!
+//! Such a change is marked on the machine's series and does not begin new ones, unless runs keep
+//! alternating between environments, as in a pool of CI runners.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,24 +10,26 @@ use crate::runtime::measure::machine::{MEMORY, UNKNOWN, differences};
 
 use super::run::{Run, is_same_cluster};
 
-/// Facts that an administrator changes without replacing hardware, besides the kernel's.
+/// The keys of the machine facts that an administrator can change without replacing hardware.
+/// `is_setting` adds the `kernel.` keys.
 const SETTINGS: &str = "filesystem.mount_options cpu.governor device.scheduler device.write_cache \
     device.force_unit_access device.atomic_write_bytes_max device.request_count_max \
     device.request_kibibytes_max device.writeback_throttle_us device.no_merges \
     device.completion_affinity device.polled";
 
-/// Facts that do not prevent a comparison but may move figures.
+/// The keys of the machine facts that do not prevent a comparison, but may move metrics.
 const VERSIONS: [&str; 2] = ["device.firmware", "cpu.microcode"];
 
 fn is_setting(key: &str) -> bool {
     (key.starts_with("kernel.") && key != MEMORY) || SETTINGS.split(' ').any(|it| it == key)
 }
 
-/// For each machine of `runs`, the first one with the same hardware and cluster.
+/// Maps the digest of each machine in `runs` to the digest of the first machine with the same
+/// hardware and cluster. Machines between which the runs keep alternating are left out.
 pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
     let mut hosts: Vec<&Run> = Vec::new();
     let mut host_of = BTreeMap::new();
-    // The latest first: earlier releases did not record the cluster.
+    // The latest runs are visited first, because earlier releases did not record the cluster.
     for run in runs.iter().copied().rev().filter(|run| !run.machine_facts.is_empty()) {
         let is_same = |host: &&Run| {
             is_same_cluster(host.cluster.as_ref(), run.cluster.as_ref())
@@ -50,13 +54,15 @@ pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
     first_of
 }
 
-/// Whether `values` change more often than trying and reverting each one explains.
+/// Returns whether `values` change more than twice per distinct value, which is more than trying
+/// and reverting each value would explain.
 fn alternates(values: &[&str]) -> bool {
     let distinct = values.iter().cold_collect::<BTreeSet<_>>().len();
     values.windows(2).filter(|pair| pair[0] != pair[1]).count() > 2 * distinct
 }
 
-/// The runs whose environment differs from that of the run before: index and description.
+/// Returns the index of each run whose environment differs from that of the run before, with a
+/// description of the difference.
 pub(super) fn changes(runs: &[&Run]) -> Vec<(usize, String)> {
     let mut found: BTreeMap<usize, Vec<String>> = BTreeMap::new();
     let mut add = |at: usize, key: &str, before: &str, after: &str| {

@@ -1,5 +1,5 @@
-//! Groups what was found in the single series into events: one change of the code, the environment
-//! or the method, with all the metrics that it moved.
+//! Groups the changes found in individual series into events. An event is one change of the code,
+//! the environment or the method, with all the metrics that it moved.
 
 use std::cmp::Reverse;
 use std::ops::RangeInclusive;
@@ -12,22 +12,23 @@ use super::timeline::Timeline;
 use super::titles::{self, Title};
 use super::trend::{Drift, StepRange, Trend};
 
-/// The longest drift, in runs, that may be a step which noise has blurred. It is a plain choice.
+/// The length, in runs, below which a drift may be a step that noise has blurred.
 const BLURRED_STEP_RUNS_MAX: usize = 2 * RUNS_MIN;
 
 /// The series of a history with their common axis, their titles and their events.
 pub(super) struct Overview<'a> {
     pub(super) trends: &'a [Trend],
     pub(super) timeline: Timeline<'a>,
-    /// One for each series.
+    /// The title of each series, in the order of `trends`.
     pub(super) titles: Vec<Title>,
-    /// Oldest first. An event's number is its index plus one.
+    /// The events, oldest first. An event's number is its index plus one.
     pub(super) events: Vec<Event<'a>>,
 }
 
-/// Findings that can have one cause.
+/// A group of findings that may have a common cause.
 pub(super) struct Event<'a> {
-    /// Never empty. The first gives the event its kind and its position.
+    /// The findings, of which there is at least one. The first gives the event its kind and its
+    /// position.
     pub(super) findings: Vec<Finding<'a>>,
 }
 
@@ -46,13 +47,13 @@ pub(super) struct Finding<'a> {
 pub(super) enum Kind<'a> {
     Step(&'a Step, &'a StepRange),
     Drift(&'a Drift),
-    /// What changed, and the step that coincides with it.
+    /// A change of the environment: its description, and the step that coincides with it, if any.
     Environment(&'a str, Option<&'a Step>),
-    /// The old method and the new one.
+    /// A change of method: the old method and the new one.
     Method(&'a str, &'a str),
 }
 
-/// How a metric moved.
+/// A metric's value before and after a change, and whether it got worse.
 #[derive(Clone, Copy)]
 pub(super) struct Movement {
     pub(super) before: f64,
@@ -102,8 +103,9 @@ impl<'a> Event<'a> {
         self.movements().any(|(_, movement)| movement.is_worse)
     }
 
-    /// Returns whether `stray` is this event's step as a noisier metric of the same cell shows it:
-    /// one run off, where no other series has a step (`is_alone`), or blurred into a short drift.
+    /// Returns whether `stray` is this event's step, seen in a noisier metric of the same cell.
+    /// That is so if it is one run away and no other series has a step there (`is_alone`), or if
+    /// noise has blurred it into a short drift.
     fn explains(&self, stray: &Finding<'_>, is_alone: bool, titles: &[Title]) -> bool {
         let [first, _, ..] = &self.findings[..] else { return false };
         let (start, end) = (*stray.slots.start(), *stray.slots.end());
@@ -137,7 +139,8 @@ impl Finding<'_> {
         }
     }
 
-    /// Whether this finding can have the cause of `other`, if that lies in its most likely slot.
+    /// Returns whether this finding can have the same cause as `other`, assuming that the cause
+    /// lies in the most likely slot of `other`.
     fn fits(&self, other: &Finding<'_>) -> bool {
         match (self.kind, other.kind) {
             (Kind::Step(..), Kind::Step(..)) | (Kind::Method(..), Kind::Method(..)) => {

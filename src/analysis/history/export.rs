@@ -1,6 +1,6 @@
-//! Figures of a run in the formats of other tools, and a history as CSV.
+//! Exports a run's metrics in the formats of other tools, and a whole history as CSV.
 //!
-//! A figure that does not exist is left out, never written as zero (spec/measurement.md M20).
+//! A missing value is left out, never written as zero (spec/measurement.md M20).
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::analysis::compare::outages;
 
 use super::entry::{Entry, EntryCell, Figure};
 
-/// A format.
+/// An export format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// github-action-benchmark, `customSmallerIsBetter`: the latencies.
@@ -21,7 +21,7 @@ pub enum Format {
     Bencher,
     /// Prometheus text exposition format 0.0.4, for a textfile collector or a push gateway.
     Prometheus,
-    /// One row a figure, the whole history.
+    /// CSV of the whole history, with one row for each metric of each cell of each run.
     Csv,
 }
 
@@ -35,7 +35,7 @@ impl Format {
         Format::Csv,
     ];
 
-    /// The name used on the command line.
+    /// Returns the format's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Format::GithubSmaller => "github-smaller",
@@ -46,7 +46,8 @@ impl Format {
         }
     }
 
-    /// `entries` by time in this format: the newest run, or all for CSV. Empty without a run.
+    /// Renders `entries`, which are sorted by time, in this format. CSV has all runs and the other
+    /// formats only the newest. The text is empty if there is no run.
     pub fn write(self, entries: &[Entry]) -> String {
         let Some(newest) = entries.last() else { return String::new() };
         match self {
@@ -64,7 +65,7 @@ impl Format {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Export {
     Released(Format),
-    /// Bencher Metric Format, version 1. A project of either version refuses the other one.
+    /// Bencher Metric Format, version 1. A Bencher project accepts only one of the two versions.
     BencherV1,
 }
 
@@ -80,7 +81,7 @@ impl Export {
         }
     }
 
-    /// As [`Format::write`].
+    /// Renders `entries` as [`Format::write`] does.
     pub(crate) fn write(self, entries: &[Entry]) -> String {
         match (self, entries.last()) {
             (Export::Released(format), _) => format.write(entries),
@@ -97,12 +98,14 @@ fn figures(entry: &Entry) -> impl Iterator<Item = (&EntryCell, &Figure)> {
     entry.cells.iter().flat_map(|cell| cell.figures.iter().map(move |figure| (cell, figure)))
 }
 
-/// Unique within a run and the same in every run: the join key of both services.
+/// Returns the name by which Bencher and github-action-benchmark match a metric between runs. It is
+/// unique within a run and the same in every run.
 fn full_name(entry: &Entry, cell: &EntryCell, figure: &Figure) -> String {
     format!("{} / {} / {}", entry.workload, cell.name, figure.name)
 }
 
-/// An array of `name`, `value`, `unit`, `range`, `extra`.
+/// Renders the latencies or the rates for github-action-benchmark, as an array of objects with
+/// `name`, `value`, `unit`, `range` and `extra`.
 fn github(entry: &Entry, bigger_is_better: bool) -> String {
     let of_direction =
         figures(entry).filter(|(_, figure)| figure.bigger_is_better == bigger_is_better);
@@ -122,8 +125,9 @@ fn github(entry: &Entry, bigger_is_better: bool) -> String {
     pretty(&Value::Array(benches.collect()))
 }
 
-/// Benchmarks by name, each with one of the two built-in measures: `latency` is nanoseconds,
-/// `throughput` operations per second. `wrap` gives the measures the form of a version.
+/// Renders the metrics for Bencher. Each is a benchmark with one built-in measure: `latency` in
+/// nanoseconds, or `throughput` in operations per second. `wrap` puts the measures into the
+/// structure of the wanted format version.
 fn bencher(entry: &Entry, wrap: fn(Value) -> Value) -> String {
     let benchmark = |(cell, figure): (&EntryCell, &Figure)| {
         let measure = if figure.bigger_is_better { "throughput" } else { "latency" };
@@ -137,7 +141,8 @@ fn bencher(entry: &Entry, wrap: fn(Value) -> Value) -> String {
     pretty(&Value::Object(figures(entry).map(benchmark).collect::<Map<_, _>>()))
 }
 
-/// Gauges in base units, each metric in one group.
+/// Renders the metrics as Prometheus gauges in base units, with the samples of each metric grouped
+/// together.
 fn prometheus(entry: &Entry) -> String {
     let labels = |extra: &[(&str, &str)]| {
         let common = [("workload", entry.workload.as_str())];
@@ -187,12 +192,12 @@ fn prometheus(entry: &Entry) -> String {
     metrics.into_iter().map(group).collect()
 }
 
-/// Backslash, double quote and line feed, as the exposition format asks.
+/// Escapes backslashes, double quotes and line feeds, as the Prometheus exposition format requires.
 fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-/// RFC 4180, with a header row.
+/// Renders all entries as RFC 4180 CSV, with a header row.
 fn csv(entries: &[Entry]) -> String {
     const HEADER: [&str; 13] = [
         "started_at",
@@ -235,8 +240,8 @@ fn csv(entries: &[Entry]) -> String {
     text
 }
 
-/// Text that a spreadsheet would evaluate gets an apostrophe in front. So does text after a
-/// semicolon or tab, where some locales start a new cell.
+/// Prefixes an apostrophe to text that a spreadsheet would evaluate as a formula. The same is done
+/// after a semicolon or a tab, where some locales start a new cell.
 fn inert(text: &str) -> String {
     let guarded = |part: &str| {
         let start = part.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
@@ -254,7 +259,7 @@ fn row<const N: usize>(fields: [String; N]) -> String {
     fields.map(quoted).join(",") + "\r\n"
 }
 
-/// Three decimals: beyond them a figure here is noise.
+/// Rounds to three decimals, since further digits are noise.
 fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }

@@ -1,4 +1,5 @@
-//! `results/history/NAME.jsonl`: one line of JSON a run, only ever appended to.
+//! Reads and appends to history files, such as `results/history/NAME.jsonl`. Each has one line of
+//! JSON per run, and is never rewritten.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -30,7 +31,7 @@ pub struct HistoryError {
     pub source: io::Error,
 }
 
-/// A history as read.
+/// The contents of a history file.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
     /// The entries, ordered by start time.
@@ -39,12 +40,13 @@ pub struct History {
     pub complaints: Vec<String>,
 }
 
-/// The file of `workload` below `folder`.
+/// Returns the path of the history file of `workload` in `folder`.
 pub fn path(folder: &Path, workload: &str) -> PathBuf {
     folder.join(format!("{workload}.{SUFFIX}"))
 }
 
-/// The workloads that have a history below `folder`, sorted; none if there is no such folder.
+/// Returns the sorted names of the workloads that have a history in `folder`. The list is empty if
+/// the folder does not exist.
 ///
 /// # Errors
 /// [`HistoryError`]
@@ -75,7 +77,7 @@ pub fn load(file: &Path) -> Result<History, HistoryError> {
     Ok(History { entries: runs.into_iter().map(|run| run.entry).collect(), complaints })
 }
 
-/// As [`load`]: the runs and the complaints.
+/// Reads a history as [`load`] does, and returns its runs and the warnings about invalid lines.
 pub(crate) fn load_runs(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     let (mut runs, complaints) = read(file)?;
     machines::unify(&mut runs);
@@ -84,8 +86,9 @@ pub(crate) fn load_runs(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryE
     Ok((runs, complaints))
 }
 
-/// As [`load_runs`], for the history that `run` is judged against: all runs or, if it is recorded
-/// already, those before it. Gives `run` the machine and the acceptance that it has in the history.
+/// Loads the runs that `run` is judged against, as [`load_runs`] does: all runs or, if `run` is
+/// already recorded, those before it. Also updates the machine digest, cell names and `accepted`
+/// flag of `run` to match the history.
 pub(crate) fn runs_before(
     folder: &Path,
     run: &mut Run,
@@ -103,7 +106,7 @@ pub(crate) fn runs_before(
     Ok((runs, complaints))
 }
 
-/// The valid lines in file order, and a complaint about each other one.
+/// Returns the valid lines in file order, and a warning about each invalid line.
 fn read(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     let bytes = match fs::read(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -111,7 +114,7 @@ fn read(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     };
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
     let (mut valid, mut complaints) = (Vec::<Run>::new(), Vec::new());
-    // Bytes, not text: one that is not UTF-8 damages its own line only.
+    // The file is split as bytes, so that invalid UTF-8 spoils only its own line.
     let lines = bytes.split(|&byte| byte == b'\n').enumerate();
     for (index, line) in lines.filter(|(_, line)| !line.trim_ascii().is_empty()) {
         match serde_json::from_slice::<Run>(line) {
@@ -147,8 +150,8 @@ pub fn append(folder: &Path, entry: &Entry) -> Result<bool, HistoryError> {
     append_with_machine(folder, entry, &Value::Null)
 }
 
-/// As [`append`], and stores the machine's facts from the result's `environment`, by which it is
-/// recognised after a reboot.
+/// Appends `entry` as [`append`] does, and also stores the machine's facts from the result's
+/// `environment`, so that the machine is recognised after a reboot.
 ///
 /// # Errors
 /// [`HistoryError`]
@@ -161,7 +164,8 @@ pub fn append_with_machine(
     append_run(folder, Run { machine_facts, ..entry.clone().into() })
 }
 
-/// As [`append`]. Accepting a run that is there already repeats its line.
+/// Appends `run` as [`append`] does. If a run that is already recorded is now accepted, its line is
+/// appended again with the flag set.
 pub(crate) fn append_run(folder: &Path, run: Run) -> Result<bool, HistoryError> {
     results::folder::create(folder).map_err(failed("create", folder))?;
     let file = path(folder, &run.entry.workload);
@@ -180,7 +184,8 @@ pub(crate) fn append_run(folder: &Path, run: Run) -> Result<bool, HistoryError> 
         .append(true)
         .open(&file)
         .map_err(failed("open", &file))?;
-    // A line that a crash cut short stays alone on its line, and is complained about.
+    // If a crash cut the last line short, a newline is added first, so that only that line is
+    // invalid.
     let torn = if ends_mid_line(&mut handle).map_err(failed("read", &file))? { "\n" } else { "" };
     handle.write_all(format!("{torn}{json}\n").as_bytes()).map_err(failed("write", &file))?;
     handle.sync_all().map_err(failed("sync", &file))?;

@@ -1,23 +1,25 @@
-//! Judges one figure's runs in order against its accepted level.
+//! Judges the runs of one metric, in order, against its accepted baseline (a `Level`).
 //!
-//! A run is *slow* if it is worse than the level by more than the limit. It fails in two cases:
+//! A run is *slow* if it is worse than the baseline by more than the limit. It fails in two cases:
 //!
-//! 1. Chance does not explain it and the slow runs before it. Their evidence, the negative logarithm
-//!    of [`Baseline::chance`], adds up as in Page's CUSUM test. They stay out of the baseline until
-//!    the figure has recovered, so that a regression cannot become its own excuse.
-//! 2. The slowdown lasts, whatever the noise. This is also measured from the best level since the
-//!    last accepted change, which catches a creep.
+//! 1. Chance does not explain it and the slow runs before it. Their *evidence*, the negative
+//!    logarithm of [`Baseline::chance`], adds up as in Page's CUSUM test. They stay out of the
+//!    baseline until the metric has recovered, so that a regression cannot inflate the noise that
+//!    would excuse it.
+//! 2. The slowdown lasts, whatever the noise. This is also measured from the best baseline since
+//!    the last accepted change, which catches a gradual slowdown (a *creep*).
 //!
 //! While the history is short, the rules of [`young`] decide the first case.
 //!
-//! A slow run that lost more CPU time to the hypervisor than the level's runs did is *disturbed*. It
-//! counts only towards the second case and adds nothing to the noise, unless the figure is failing.
+//! A slow run that had more CPU steal than the baseline's runs is *disturbed*. It counts only
+//! towards the second case and does not enter the noise estimate, unless the metric is already
+//! failing.
 //!
-//! An accepted run begins a new level only if this figure changed. A level of one run is as uncertain
-//! as that run, so it would hide the next regression of every other figure.
+//! An accepted run starts a new baseline only if this metric changed. A baseline of one run is as
+//! uncertain as that run, so restarting all metrics would hide the next regression of the others.
 //!
-//! Thresholds marked as fitted were fitted on the generators of `tests/benchmark.rs`, which checks
-//! them, and on public benchmark histories of hyper, congee and Mozilla's Talos.
+//! The empirically tuned thresholds were tuned on the generators of `tests/benchmark.rs`, which
+//! checks them, and on public benchmark histories of hyper, congee and Mozilla's Talos.
 
 use crate::analysis::compare::gate::Decision;
 use crate::analysis::compare::steal::Rise;
@@ -26,45 +28,52 @@ use super::baseline::{Baseline, ERROR_MIN, Recorded, Rules, Sample, WINDOW};
 use super::changes::SEGMENT_MIN;
 use super::young;
 
-/// A slowdown lasts if this many of the latest [`LASTING_WINDOW`] runs are slow. Both are fitted.
+/// A slowdown counts as lasting if this many of the latest [`LASTING_WINDOW`] runs are slow. Both
+/// values were tuned empirically.
 pub(super) const LASTING_RUNS: usize = 20;
 const LASTING_WINDOW: usize = 25;
-/// Each run takes this much off the evidence. Fitted; an unchanged run gives 1 on average.
+/// The CUSUM allowance, which each run subtracts from the accumulated evidence. An unchanged run
+/// adds 1 on average. The value was tuned empirically.
 const ALLOWANCE: f64 = 1.4;
-/// The share of the evidence that outlives a run that is not slow. Fitted.
+/// The fraction of the accumulated evidence that is kept after a run that is not slow. The value
+/// was tuned empirically.
 const KEPT_SHARE: f64 = 0.5;
-/// The most evidence that is carried on, as a multiple of that which fails. Fitted: a fixed regression
-/// is forgotten after a few runs.
+/// The cap on the accumulated evidence, as a multiple of the threshold at which a run fails. It was
+/// tuned so that a fixed regression is forgotten after a few runs.
 const EVIDENCE_MAX: f64 = 3.0;
-/// A better level needs this multiple of the evidence that fails, because a wrong one would fail
-/// every later run. Derived: it takes [`SEGMENT_MIN`] clearly better runs.
+/// The evidence needed to adopt a better baseline, as a multiple of the threshold at which a run
+/// fails. A wrongly adopted baseline would fail every later run, so this takes [`SEGMENT_MIN`]
+/// clearly better runs.
 const IMPROVEMENT_EVIDENCE: f64 = SEGMENT_MIN as f64 - 0.5;
-/// Fast runs in a row replace a level of fewer runs, if there are at least so many. Derived: six runs
-/// are the fewest that give their median a 95 % confidence interval.
+/// The minimum number of consecutive fast runs that replace a baseline of fewer runs. Six runs are
+/// the fewest that give their median a 95 % confidence interval.
 const OUTNUMBERING_MIN: usize = 6;
-/// An accepted run is a change if it is less likely than this. A plain choice: the conventional 1 %,
-/// which is not shared among the figures because the user has announced a change.
+/// The p-value below which an accepted run counts as a change. It is the conventional 1 %, and is
+/// not divided among the metrics because the user has announced a change.
 const ACCEPTED_SIGNIFICANCE: f64 = 0.01;
 
-/// A run against the level.
+/// The judgement of one run against the baseline.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Assessment<'a> {
     pub(super) decision: Decision,
-    /// The level, on the scale of [`Sample::cost`].
+    /// The baseline's median, on the scale of [`Sample::cost`].
     pub(super) level: f64,
-    /// Runs at that level.
+    /// The number of runs in the baseline.
     pub(super) runs: usize,
-    /// Standard deviation between runs; `None` with one run.
+    /// The standard deviation of the cost between runs; `None` with only one run.
     pub(super) noise: Option<f64>,
-    /// The first commit of the slow runs that this one continues or, after a creep, of the level.
+    /// The first commit of the streak of slow runs that this run continues. After a creep, it is
+    /// the first commit of the best baseline.
     pub(super) since: Option<&'a str>,
-    /// Whether it fails only against the best level, which `level` then describes.
+    /// Whether the run fails only against the best earlier baseline, which `level` and `runs` then
+    /// describe.
     pub(super) has_crept: bool,
-    /// The stolen CPU time, if the run is disturbed.
+    /// The rise in CPU steal over the baseline's, if the run is slow and the rise can explain it.
     pub(super) steal: Option<Rise>,
 }
 
-/// Where a run lies, relative to the level plus and minus the limit.
+/// Whether a run is better than the baseline by more than the limit, within the limit, or worse by
+/// more than the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Side {
     Fast,
@@ -72,7 +81,7 @@ enum Side {
     Slow,
 }
 
-/// The level with the lowest [`Baseline::upper_bound`] since a change was accepted.
+/// The baseline with the lowest [`Baseline::upper_bound`] since a change was last accepted.
 #[derive(Clone, Copy)]
 struct Best<'a> {
     bound: f64,
@@ -85,11 +94,11 @@ pub(super) struct Level<'a> {
     rules: Rules,
     baseline: Baseline<'a>,
     best: Option<Best<'a>>,
-    /// The cost of every run since the level began.
+    /// The cost of every run since the current baseline began.
     costs: Vec<f64>,
     /// The latest runs, which stay out of the baseline while they may be a change.
     pending: Vec<Recorded<'a>>,
-    /// The evidence of a regression that they carry over to the next run.
+    /// The evidence of a regression that the pending runs have accumulated.
     evidence: f64,
 }
 
@@ -105,7 +114,8 @@ impl<'a> Level<'a> {
         }
     }
 
-    /// `None` before the first run.
+    /// Judges `sample` against the baseline without recording it. Returns `None` if there is no
+    /// baseline yet.
     pub(super) fn assess(&self, sample: &Sample<'_>) -> Option<Assessment<'a>> {
         let Level { baseline, rules, .. } = self;
         baseline.runs.first()?;
@@ -137,7 +147,8 @@ impl<'a> Level<'a> {
         self.pending.last().is_some_and(|run| run.has_failed)
     }
 
-    /// Returns whether chance does not explain the slow `sample` and the `carried` evidence.
+    /// Returns whether the slow `sample`, together with the evidence `carried` over from earlier
+    /// runs, is more than chance explains.
     fn is_significant(&self, sample: &Sample<'_>, carried: f64) -> bool {
         let may_test =
             self.is_failing() || young::knows_enough(&self.baseline, &self.pending, &self.rules);
@@ -151,7 +162,8 @@ impl<'a> Level<'a> {
         self.side(sample) == Side::Slow && self.evidence_of(sample) > self.threshold()
     }
 
-    /// The smallest excess that would fail a single run as precise as `sample`.
+    /// Returns the smallest slowdown, as the logarithm of a ratio, that would fail a single run
+    /// with the same standard error as `sample`.
     pub(super) fn detectable(&self, sample: &Sample<'_>) -> f64 {
         let fails = |excess: &f64| {
             let sample = Sample { cost: self.baseline.level + excess, ..*sample };
@@ -161,7 +173,8 @@ impl<'a> Level<'a> {
         (0..1_000).map(|step| least * 1.01_f64.powi(step)).find(fails).unwrap_or(f64::INFINITY)
     }
 
-    /// Whether accepting `sample` begins a new level: it fails, or neither noise nor spikes explain it.
+    /// Returns whether accepting `sample` starts a new baseline, because it fails or because
+    /// neither noise nor spikes explain it.
     pub(super) fn is_change(&self, sample: &Sample<'_>) -> bool {
         let side = self.side(sample);
         let carried = if side == Side::Slow { self.evidence } else { 0.0 };
@@ -208,12 +221,14 @@ impl<'a> Level<'a> {
         }
     }
 
-    /// A level of very few runs may have been luck, so one return to it makes the slow runs noise.
+    /// Returns whether the baseline has enough runs to be trusted. A baseline of very few runs may
+    /// have been luck, so a single return to it discards the evidence of the slow runs.
     fn is_established(&self) -> bool {
         self.baseline.runs.len() >= SEGMENT_MIN
     }
 
-    /// Whether `sample` shows that the few runs of the level were slow for stolen CPU time.
+    /// Returns whether `sample` shows that the baseline's few runs were slowed by CPU steal: it is
+    /// faster and had less steal.
     fn has_begun_disturbed(&self, sample: &Sample<'_>) -> bool {
         !self.is_established()
             && self.side(sample) == Side::Fast
@@ -228,12 +243,12 @@ impl<'a> Level<'a> {
         }
     }
 
-    /// The latest pending runs that are all on `side`.
+    /// Returns the trailing pending runs that are all on `side`.
     fn streak(&self, side: Side) -> &[Recorded<'a>] {
         self.pending.rsplit(|run| self.side(&run.sample) != side).next().unwrap_or_default()
     }
 
-    /// The evidence that fails a run.
+    /// Returns the amount of evidence above which a run fails.
     fn threshold(&self) -> f64 {
         -self.rules.significance.ln()
     }
@@ -242,15 +257,17 @@ impl<'a> Level<'a> {
         -self.baseline.chance(sample, &self.rules).ln()
     }
 
-    /// The evidence that `sample` carries over. It is capped, because one spike says little about the
-    /// next run, and discounted against a short level, whose error all later runs share.
+    /// Returns the evidence that `sample` adds for later runs. It is capped, because one spike says
+    /// little about the next run, and reduced if the baseline has few runs, because all later runs
+    /// share the baseline's error.
     fn gain(&self, sample: &Sample<'_>) -> f64 {
         let weight = self.baseline.runs.len() as f64 / WINDOW as f64;
         let capped = self.evidence_of(sample).min(self.threshold());
         weight * self.baseline.independence(&self.rules) * (capped - ALLOWANCE)
     }
 
-    /// Whether `sample` and nearly all the latest runs are beyond the limit from `level`.
+    /// Returns whether `sample` and nearly all the latest runs are slower than the cost `level` by
+    /// more than the limit.
     fn lasts(&self, sample: &Sample<'_>, level: f64) -> bool {
         let is_slow = |cost: f64| cost - level > self.rules.allowed;
         let before = self.costs.iter().rev().take(LASTING_WINDOW - 1);
@@ -261,12 +278,13 @@ impl<'a> Level<'a> {
         let fast = self.streak(Side::Fast);
         let gains = fast.iter().map(|run| self.evidence_of(&run.sample) - ALLOWANCE);
         let evidence: f64 = gains.map(|gain| gain.min(self.threshold())).sum();
-        // Noisy first runs would otherwise keep every better one out, and the gate as blind as they are.
+        // Without this rule, noisy first runs would keep every better run out of the baseline, and
+        // the gate would stay insensitive.
         let outnumbering = (self.baseline.runs.len() + 1).clamp(OUTNUMBERING_MIN, LASTING_RUNS);
         fast.len() >= outnumbering || evidence > IMPROVEMENT_EVIDENCE * self.threshold()
     }
 
-    /// The commit of the first pending run that is nearer to `sample` than to the level.
+    /// Returns the commit of the first pending run that is nearer to `sample` than to the baseline.
     fn slow_since(&self, sample: &Sample<'_>) -> Option<&'a str> {
         let middle = f64::midpoint(self.baseline.level, sample.cost);
         self.pending.iter().find(|run| run.sample.cost > middle).map(|run| run.sample.commit)
@@ -278,7 +296,8 @@ impl<'a> Level<'a> {
             return;
         }
         let mut runs = std::mem::take(&mut self.pending);
-        // That many failures were a regression, which says nothing about the noise.
+        // A streak with this many failures was a regression, so its slow runs must not enter the
+        // noise estimate.
         let failures = runs.iter().filter(|run| run.has_failed).count();
         if self.is_established() && failures >= LASTING_RUNS {
             runs.retain(|run| self.side(&run.sample) != Side::Slow);
@@ -292,7 +311,8 @@ impl<'a> Level<'a> {
         }
     }
 
-    /// Begins a level with `sample` and the pending runs near it.
+    /// Starts a new baseline from `sample` and the pending runs that are within half the limit of
+    /// it.
     pub(super) fn accept(&mut self, sample: Sample<'a>) {
         let reach = self.rules.allowed / 2.0;
         self.pending.retain(|run| (run.sample.cost - sample.cost).abs() <= reach);

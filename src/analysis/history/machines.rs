@@ -1,4 +1,4 @@
-//! Which entries of a history were measured on the same machine.
+//! Determines which entries of a history were measured on the same machine.
 //!
 //! Entries that carry their machine's facts are matched as `compare` matches results. Those of
 //! earlier releases carry only a digest, which includes the device's name and the exact memory size
@@ -17,8 +17,8 @@ use super::entry::Entry;
 use super::run::{Run, is_same_cluster};
 
 const PAGE_BYTES: usize = 4096;
-/// How far the memory size of another boot is searched for, in each direction. It is a plain
-/// choice.
+/// The largest difference, in bytes, between the memory sizes that one machine is assumed to report
+/// after different boots.
 const MEMORY_DRIFT_BYTES: u64 = 16 << 20;
 const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 
@@ -28,7 +28,7 @@ pub(super) fn unify(lines: &mut [Run]) {
     let mut first: BTreeMap<usize, String> = BTreeMap::new();
     for (Run { entry, .. }, index) in lines.iter_mut().zip(indices) {
         let Some(index) = index else { continue };
-        // Two clusters can have one description.
+        // Two different clusters can have the same digest, so it is rehashed until it is unique.
         while !first.contains_key(&index) && first.values().any(|taken| *taken == entry.machine) {
             entry.machine = format!("{:016x}", fnv1a(FNV_OFFSET_BASIS, &entry.machine));
         }
@@ -37,11 +37,13 @@ pub(super) fn unify(lines: &mut [Run]) {
     }
 }
 
-/// Numbers the machines whose facts are known.
+/// Returns, for each line, the index of its machine among those whose facts are known, or `None` if
+/// it matches none.
 fn machine_of_each(lines: &[Run]) -> Vec<Option<usize>> {
     let (described, bare): (Vec<&Run>, Vec<&Run>) =
         lines.iter().partition(|line| !line.machine_facts.is_empty());
-    // Digests by the machine's name, until a machine claims them.
+    // The digests of lines without facts, by machine name. A digest is removed once it is matched
+    // to a machine.
     let mut unclaimed: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for Run { entry, .. } in bare {
         unclaimed.entry(&entry.machine_name).or_default().insert(&entry.machine);
@@ -90,7 +92,8 @@ fn machine_of_each(lines: &[Run]) -> Vec<Option<usize>> {
     lines.iter().map(index).collect()
 }
 
-/// What an earlier release may have recorded on the machine of `entry`, if it called it `name`.
+/// Returns the sets of facts that an earlier release may have recorded on the machine of `entry`,
+/// given that it named the machine `name`.
 fn earlier_facts(entry: &Entry, facts: &Facts, name: &str) -> Vec<Facts> {
     let (host, device) = entry.machine_name.rsplit_once(" on ").unwrap_or_default();
     let (earlier_host, earlier_device) = name.rsplit_once(" on ").unwrap_or_default();
@@ -122,7 +125,8 @@ fn earlier_facts(entry: &Entry, facts: &Facts, name: &str) -> Vec<Facts> {
     by_device.into_iter().flat_map(on_any_cpu).collect()
 }
 
-/// The hashes of `facts` with each memory size near its own.
+/// Returns the hashes that `facts` would have with each memory size near the recorded one, in steps
+/// of a page.
 fn hashes_by_memory(facts: &Facts) -> Vec<u64> {
     let text = lines(facts);
     let Some(bytes) = facts.get(MEMORY).and_then(|bytes| bytes.parse::<u64>().ok()) else {
@@ -134,7 +138,8 @@ fn hashes_by_memory(facts: &Facts) -> Vec<u64> {
     sizes.step_by(PAGE_BYTES).map(|size| fnv1a(fnv1a(head, &size.to_string()), tail)).collect()
 }
 
-/// Sixteen hex digits over sorted keys and values. Histories store it, so it must not change.
+/// Hashes the sorted keys and values into sixteen hex digits. Histories store the digest, so the
+/// algorithm must not change.
 pub(super) fn digest(parts: &BTreeMap<String, String>) -> String {
     format!("{:016x}", fnv1a(FNV_OFFSET_BASIS, &lines(parts)))
 }

@@ -4,10 +4,11 @@ use super::entry::EntryCell;
 use super::names::without_rate;
 use super::run::Run;
 
-/// Achieved rates within this ratio may come from one setting. It is a plain choice.
+/// The largest ratio between two achieved rates that is not reported as a change of the rate
+/// setting.
 const RATE_RATIO_MAX: f64 = 1.1;
 
-/// What differs between the cells of two runs.
+/// Describes what differs between the cells of `earlier` and of `run`.
 pub(super) fn between(earlier: &Run, run: &Run) -> String {
     let changed = Vec::from_iter(earlier.workload_settings.iter().filter_map(|(key, then)| {
         let now = run.workload_settings.get(key)?;
@@ -16,7 +17,7 @@ pub(super) fn between(earlier: &Run, run: &Run) -> String {
     if !changed.is_empty() {
         return changed.join("; ");
     }
-    // The lines of earlier releases have only names, digests and figures.
+    // The lines of earlier releases have no settings, only cell names, digests and values.
     let namesakes = earlier.entry.cells.iter().find_map(|then| {
         let is_namesake = |now: &&EntryCell| without_rate(&now.name) == without_rate(&then.name);
         Some((then, run.entry.cells.iter().find(is_namesake)?))

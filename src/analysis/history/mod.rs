@@ -1,10 +1,11 @@
-//! Many runs of one workload over time: the append-only history, its change points, a gate against
-//! it, and exports.
+//! Tracks many runs of one workload over time: the append-only history file, its change points, the
+//! regression gate against it, and exports.
 //!
-//! Reading order: [`entry`] (what is kept of a run), [`file`](mod@file) (one line of JSON a run),
+//! Reading order: [`entry`] (what is kept of a run), [`file`](mod@file) (one line of JSON per run),
 //! [`series`] (a history as series), [`changes`] (steps and drifts), `gate`, `level` and `baseline`
-//! (a new run against the accepted level), `events` (the changes of all series, grouped by cause),
-//! [`text`], [`page`] and [`export`] (output). Reads no result folder and starts no run.
+//! (a new run against the accepted baseline), `events` (the changes of all series, grouped by
+//! cause), [`text`], [`page`] and [`export`] (output). The module reads no result folder and starts
+//! no run.
 
 mod baseline;
 pub mod changes;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use super::entry::EntryCell;
 use super::run::Run;
 
-/// Gives each cell the name that it has in the last of `runs` that measured it. It keeps its rate if
-/// that alone told it from another cell of some run.
+/// Renames each cell to the name that it has in the last of `runs` that measured it. A name keeps
+/// its rate if, in some run, only the rate distinguishes it from another cell.
 pub(super) fn unify(runs: &mut [Run]) {
     let series = |cell: &EntryCell| (without_rate(&cell.name).to_owned(), cell.settings.clone());
     let mut names: BTreeMap<(String, String), String> = BTreeMap::new();

@@ -1,36 +1,46 @@
-//! The noise of a series of logarithms: its size at each run, and a second mode.
+//! Estimates the noise of a series of logarithms: its standard deviation at each run, and whether
+//! the series is bimodal.
 //!
 //! Both are found from the differences between consecutive runs, of which a step changes only one.
-//! Costs and limits are fitted on the generators of `tests/benchmark.rs`, which checks them.
+//! The empirically tuned constants were tuned on the generators of `tests/benchmark.rs`, which
+//! checks them.
 
 use std::f64::consts::{FRAC_PI_2, SQRT_2};
 use std::ops::Range;
 
 use super::changes::{SEGMENT_MIN, median};
 
-/// A normal distribution's standard deviation over its median absolute deviation. Derived: the
-/// reciprocal of the standard normal's upper quartile.
+/// The ratio of a normal distribution's standard deviation to its median absolute deviation. It is
+/// the reciprocal of the standard normal's upper quartile.
 pub(super) const NORMAL_PER_MEDIAN_DEVIATION: f64 = 1.4826;
-/// The least noise, derived from the histograms' resolution.
+/// The lower limit of the noise's standard deviation, as the logarithm of a ratio. It follows from
+/// the histograms' resolution.
 pub(super) const NOISE_MIN: f64 = 0.001;
-/// The number of noise sizes that are tried, each the square root of two times the last. Fitted.
+/// The number of candidate standard deviations of the noise. Each is the square root of two times
+/// the previous one. The value was tuned empirically.
 const SIZES: usize = 21;
-/// Costs are in squared standard deviations. A step or a spike costs at most this much. Fitted.
+/// The cap on the misfit of a step or a spike, in squared standard deviations. The value was tuned
+/// empirically.
 const OUTLIER_COST: f64 = 9.0;
-/// The cost of a change of the noise's size. Fitted.
+/// The penalty for a change of the noise's standard deviation, in squared standard deviations. The
+/// value was tuned empirically.
 const CHANGE_COST: f64 = 22.0;
-/// Fewest switches between two modes; fewer may be regressions and their fixes. Fitted.
+/// The minimum number of switches between two modes for a series to count as bimodal. Fewer
+/// switches may be regressions and their fixes. The value was tuned empirically.
 const SWITCHES_MIN: usize = 8;
-/// The least gap between two modes, in standard deviations of a difference within one. Fitted.
+/// The minimum gap between two modes, in standard deviations of the difference between two runs of
+/// one mode. The value was tuned empirically.
 const GAP_DEVIATIONS: f64 = 4.0;
-/// A stay in the rarer mode is a level if it is this many times as long as the median stay. Fitted.
+/// A *stay* (consecutive runs in one mode) in the rarer mode counts as a real step if it is more
+/// than this many times as long as the median stay. The value was tuned empirically.
 const STAY_FACTOR: f64 = 10.0;
-/// A stay is compared with at most this many runs on each side of it. It is a plain choice.
+/// The maximum number of runs on each side of a stay in one mode that the stay is compared with.
 const NEIGHBOURS_MAX: usize = 12;
-/// A stay that misses the rarer mode by this many standard errors is a level. It is a plain choice.
+/// A stay whose median is more than this many standard errors away from the rarer mode counts as a
+/// real step.
 const MISS_DEVIATIONS: f64 = 3.0;
 
-/// The standard deviation at each run. `logs` has at least two values.
+/// Returns the noise's standard deviation at each run. `logs` must have at least two values.
 pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
     let distances = distances(logs);
     let misfits = Vec::from_iter(distances.iter().map(|distance| misfits(*distance)));
@@ -47,9 +57,11 @@ pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
     (0..logs.len()).map(of_run).collect()
 }
 
-/// Twice the negative log-likelihood of a difference under each size of noise.
+/// Returns twice the negative log-likelihood of the difference `distance` under each candidate
+/// standard deviation.
 fn misfits(distance: f64) -> [f64; SIZES] {
-    // Equal values come from rounding as often as from a quiet machine.
+    // Equal values come from rounding as often as from a quiet machine, so they favour no
+    // candidate.
     if distance == 0.0 {
         return [0.0; SIZES];
     }
@@ -60,12 +72,13 @@ fn misfits(distance: f64) -> [f64; SIZES] {
     })
 }
 
-/// The standard deviation of all of `logs`, whatever their steps and spikes.
+/// Estimates one standard deviation for all of `logs`, in a way that is robust to steps and spikes.
 fn typical(logs: &[f64]) -> f64 {
     deviation(&distances(logs)) / SQRT_2
 }
 
-/// If the series keeps switching between two modes, moves the rarer one onto the other.
+/// Returns `logs` with the runs of the rarer mode shifted onto the other mode, or `None` if the
+/// series does not keep switching between two modes.
 pub(super) fn in_one_mode(logs: &[f64]) -> Option<Vec<f64>> {
     let (gap, within) = gap_between_modes(logs)?;
     let modes = cheapest_path(logs.len() - 1, 2, &|at, from, to| {
@@ -98,9 +111,11 @@ pub(super) fn in_one_mode(logs: &[f64]) -> Option<Vec<f64>> {
     Some(moved)
 }
 
-/// Whether the runs of `stay`, moved by `shift`, would form a level above or below those on all
-/// `sides`. They then are a step, and moving them could turn a regression into an improvement.
-/// `within` is the deviation of a difference between two runs.
+/// Returns whether the runs of `stay`, shifted by `shift`, would still lie clearly above or below
+/// the runs on all `sides`.
+///
+/// Such runs are a real step, and shifting them could turn a regression into an improvement.
+/// `within` is the standard deviation of the difference between two runs of one mode.
 fn misses_mode(
     logs: &[f64],
     stay: Range<usize>,
@@ -120,7 +135,9 @@ fn misses_mode(
         && [1.0, -1.0].iter().any(|sign| misses.iter().all(|miss| sign * miss > MISS_DEVIATIONS))
 }
 
-/// The common size of the large differences, if they have one, and the deviation of the others.
+/// Returns the gap between two modes and the standard deviation of the differences within a mode.
+/// Returns `None` unless the large differences between consecutive runs all have about the same
+/// size.
 fn gap_between_modes(logs: &[f64]) -> Option<(f64, f64)> {
     let in_order = distances(logs);
     let mut distances = in_order.clone();
@@ -145,7 +162,8 @@ fn deviation(distances: &[f64]) -> f64 {
     NORMAL_PER_MEDIAN_DEVIATION * median(distances)
 }
 
-/// Viterbi's algorithm: the `moves + 1` states with the lowest sum of `cost(move, from, to)`.
+/// Returns the `moves + 1` states with the lowest sum of `cost(move, from, to)`, by Viterbi's
+/// algorithm.
 fn cheapest_path(
     moves: usize,
     states: usize,

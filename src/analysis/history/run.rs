@@ -19,7 +19,8 @@ use super::machines::digest;
 
 const CAPACITY_WORKLOAD: &str = "capacity";
 
-/// Lines of earlier releases lack some or all of the fields after `entry`.
+/// One line of a history file. Lines of earlier releases lack some or all of the fields after
+/// `entry`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Run {
     #[serde(flatten)]
@@ -28,22 +29,24 @@ pub(crate) struct Run {
     pub(super) machine_facts: Facts,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cluster: Option<Cluster>,
-    /// The fewest repeats behind an interval.
+    /// The smallest number of repeats among the cells that have a confidence interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<usize>,
-    /// The settings behind the cells' digests. They name a difference, and match runs across an upgrade.
+    /// The settings from which the cells' digests were computed. They are used to explain a
+    /// mismatch, and to match runs across an upgrade.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) workload_settings: BTreeMap<String, String>,
-    /// The share of the CPU time that was stolen from each of the entry's cells, in their order.
+    /// The CPU steal in percent during each of the entry's cells, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) steal_percents: Vec<Option<f64>>,
     /// The load that was sent to each of the entry's cells, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) sent_loads: Vec<SentLoad>,
-    /// As [`upgrade::reread_settings`].
+    /// The settings that an earlier release may have derived differently; see
+    /// [`upgrade::reread_settings`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reread_settings: Option<Vec<String>>,
-    /// Whether the user accepted the changes of its figures.
+    /// Whether the user accepted this run's values as a new baseline.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) accepted: bool,
 }
@@ -79,7 +82,8 @@ impl Run {
         })
     }
 
-    /// The runs of several workloads as one run of `workload`; cell names say where they came from.
+    /// Merges the runs of several workloads into one run of `workload`, and prefixes each cell's
+    /// name with its original workload. Returns `None` if `runs` is empty.
     pub(crate) fn joined(workload: &str, runs: Vec<Run>) -> Option<Run> {
         let mut joined = runs.first()?.clone();
         joined.repeats = runs.iter().filter_map(|run| run.repeats).min();
@@ -102,7 +106,9 @@ impl Run {
         Some(joined)
     }
 
-    /// Replaces the figures of a search's stored run, whose load differs from search to search.
+    /// Replaces the cells of a capacity search's stored run with one cell that holds the capacity.
+    /// The stored run's own metrics are not comparable, because its load differs from search to
+    /// search.
     pub(crate) fn with_capacity(mut self, capacity: &CapacityFigure) -> Run {
         let figure = Figure {
             name: Metric::Rate.name(),
@@ -123,7 +129,8 @@ impl Run {
         Run { workload_settings: publishable(capacity.settings.clone()), ..self }
     }
 
-    /// Whether `earlier` is the same job under a release that read its files differently.
+    /// Returns whether `earlier` is the same job, run by a release that derived different settings
+    /// from the same input files.
     pub(super) fn continues(&self, earlier: &Run) -> bool {
         let methods = [earlier, self].map(|run| run.entry.cells.first()?.method.clone());
         let is_reread =
@@ -146,7 +153,8 @@ impl Run {
     ) -> Option<Excuse> {
         let is_reread = before.settings != cell.settings && self.continues(earlier);
         let mut loads = [earlier.load(before), self.load(cell)];
-        // The release that recorded such a line went by the marks alone.
+        // A line without the sent load comes from a release that decided by the method's marks
+        // alone, so the same is done here.
         if !self.records_sent_load() {
             loads = loads.map(|load| Load { sent: SentLoad::default(), ..load });
         }
@@ -179,7 +187,7 @@ impl Run {
         *self.steal_percents.get(self.entry.cells.iter().position(|it| it.name == cell)?)?
     }
 
-    /// The machine and, if it is external, the cluster.
+    /// Describes the machine and, if the cluster is external, the cluster.
     pub(super) fn place(&self) -> String {
         match self.cluster.as_ref().filter(|cluster| cluster.is_external()) {
             Some(cluster) => format!("{}, driving {cluster}", self.entry.machine_name),
@@ -195,7 +203,8 @@ fn workload_settings(result: &RunResult) -> BTreeMap<String, String> {
     publishable(settings)
 }
 
-/// A history is often published, so paths, URLs and lists of properties are stored as digests.
+/// Replaces paths, URLs and lists of properties in `settings` with digests, because a history is
+/// often published.
 fn publishable(mut settings: BTreeMap<String, String>) -> BTreeMap<String, String> {
     for (key, value) in &mut settings {
         if value.contains(['/', '=']) {
@@ -205,7 +214,7 @@ fn publishable(mut settings: BTreeMap<String, String>) -> BTreeMap<String, Strin
     settings
 }
 
-/// An unknown cluster matches any.
+/// Returns whether two runs measured the same cluster. An unknown cluster matches any.
 pub(super) fn is_same_cluster(one: Option<&Cluster>, other: Option<&Cluster>) -> bool {
     one.zip(other).is_none_or(|(one, other)| one.is_same(other))
 }

@@ -1,5 +1,5 @@
 //! Tests intervals and verdicts on seeded synthetic runs with a known truth, autocorrelated
-//! samples, and levels that vary between runs.
+//! samples, and means that vary between runs.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -12,15 +12,16 @@ use crate::analysis::compare::verdict::{Verdict, probability, verdict};
 
 const TRIALS: usize = 300;
 const SAMPLES: usize = 300;
-/// The standard deviation of the logarithm of a run's level, as observed between real runs.
+/// The standard deviation of the logarithm of a run's typical latency, as observed between real
+/// runs.
 const RUN_NOISE: f64 = 0.08;
 
 fn normal(random: &mut ChaCha8Rng) -> f64 {
     StandardNormal.sample(random)
 }
 
-/// One run around `level`: a first-order autoregression of 0.95, so that neighbours are alike and
-/// 300 samples are worth about eight.
+/// Generates one run's latencies around `level_log`. They follow a first-order autoregression with
+/// coefficient 0.95, so 300 samples are worth about eight independent ones.
 fn run(level_log: f64, random: &mut ChaCha8Rng) -> Vec<u64> {
     let mut state = normal(random);
     let sample = |_| {
@@ -58,7 +59,7 @@ fn covers(estimate: &Estimate, truth: f64) -> bool {
     low <= truth && truth <= high
 }
 
-/// Share of [`TRIALS`] for which `holds`.
+/// Returns the fraction of [`TRIALS`] trials for which `holds` is true.
 fn share(seed: u64, holds: impl FnMut(&mut ChaCha8Rng, u64) -> bool) -> f64 {
     share_of(TRIALS, seed, holds)
 }
@@ -100,7 +101,8 @@ fn paired_intervals_cover_it_too_and_are_narrower_where_a_mood_is_shared() {
     assert!(together < apart, "pairing takes the shared mood out: {together} against {apart}");
 }
 
-/// spec/measurement.md M17 and M22: no more than one in twenty of equal sides is called different.
+/// Two equal sides are called different in at most one comparison in twenty (spec/measurement.md
+/// M17 and M22).
 #[test]
 fn equal_sides_are_rarely_called_different() {
     for pairwise in [false, true] {

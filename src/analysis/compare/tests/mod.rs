@@ -9,7 +9,7 @@ use crate::analysis::compare::blocks::{Block, Counts};
 use crate::analysis::compare::interval::Estimate;
 use crate::analysis::compare::verdict::{Correction, Verdict, verdict};
 
-/// Plain values as a block.
+/// Builds a block from individual values.
 fn block(values: &[u64]) -> Block {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();

@@ -7,8 +7,8 @@ use crate::analysis::results::schema::{Cell, Check, Event, Failover, Floor, RunR
 use crate::analysis::results::sweeps::{Probe, Saturation, Sweep};
 use crate::analysis::results::traffic::Flow;
 
-/// A cell whose followers fetch, and a twin whose followers read objects and which is `slower`
-/// times as slow.
+/// Builds a result with a direct-fetch cell and a remote WAL cell whose latencies are `slower`
+/// times as high.
 fn twins(acks: &str, slower: f64) -> RunResult {
     let mut result = result(&STEADY);
     result.cells.truncate(1);
@@ -20,7 +20,8 @@ fn twins(acks: &str, slower: f64) -> RunResult {
     result
 }
 
-/// Whether the target that says `words` is met; `None` if there is none.
+/// Returns whether the target whose description contains `words` is met, or `None` if there is no
+/// such target.
 fn is_met(result: &RunResult, words: &str) -> Option<bool> {
     let bars = bars(result, 1);
     let found: Vec<&Bar> = bars.iter().filter(|bar| bar.expected.contains(words)).collect();
@@ -143,7 +144,7 @@ fn followers_that_read_objects_keep_up_with_a_good_part_of_the_load() {
         knee_absent_reason: None,
     };
     let mut result = twins("all", 1.0);
-    // The same share of a different saturation is a different rate.
+    // The same percentage of a different saturation rate is a different rate.
     result.cells[1].factors.rate_per_s = Some(700);
     // 620 is above 0.6 x 1,000, but direct fetch may sustain up to 1,100.
     for (rate_per_s, expected) in [(700, true), (620, false), (500, false)] {

@@ -20,7 +20,8 @@ use crate::runtime::measure::histogram::{LatencyHistogram, PERCENTILES};
 
 pub(super) const LIMITS: Limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
 
-/// A stored result, its cells' repeats replaced: each with 2000 samples spread around a level.
+/// Loads a stored result and gives its cells one repeat for each of `levels`, with 2000 samples
+/// spread around that value.
 pub(super) fn result(levels: &[f64]) -> RunResult {
     let mut result = folder::load(Path::new("fixtures/results/v1/paced.json")).unwrap();
     result.cells.truncate(2);
@@ -251,7 +252,7 @@ fn decided(base: &[f64], new: &[f64]) -> Decision {
     gate::judge(report, LIMITS).decision
 }
 
-/// 2000 samples a repeat: five support a verdict on p99.
+/// Each repeat has 2000 samples, so five repeats support a verdict on p99.
 #[test]
 fn a_gate_passes_fails_or_says_it_cannot_tell() {
     assert_eq!(decided(&STEADY, &STEADY), Decision::Pass);
@@ -340,7 +341,8 @@ fn pooled_percentiles_are_those_of_all_samples() {
     );
 }
 
-/// One cell under the gate and its twin, repeat by repeat at these levels.
+/// Builds a result with a `kip966` cell and a `legacy` cell, whose repeats have their latencies
+/// around `gated` and `legacy`.
 fn twins(gated: &[f64], legacy: &[f64]) -> RunResult {
     let mut result = result(gated);
     result.cells.truncate(1);
@@ -403,7 +405,7 @@ fn systems_stand_side_by_side_with_the_ratio_of_their_figures() {
                 name: name.to_owned(),
                 process: json!({ "repeat_cpu_seconds": used }),
             };
-            // The driver's CPU time must not be counted.
+            // The load generator's CPU time must not be counted.
             repeat.nodes = vec![node("broker-1", cpu_seconds), node("driver", 100.0)];
         }
     }

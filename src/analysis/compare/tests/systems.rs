@@ -6,7 +6,7 @@ use super::reports::{STEADY, result, set_levels};
 use crate::analysis::compare::systems;
 use crate::analysis::results::schema::{Cell, RunResult};
 
-/// ackmark's cell and Kafka's, which is seven times slower.
+/// Builds a result with an ackmark cell and a Kafka cell that is seven times slower.
 fn both(repeats: usize) -> RunResult {
     let mut both = result(&STEADY[..repeats]);
     both.cells.truncate(1);

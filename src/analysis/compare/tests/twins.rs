@@ -1,4 +1,4 @@
-//! Which cells and clusters of two results belong together.
+//! Tests how the cells and the clusters of two results are matched.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,5 @@
-//! What a change of the load excuses against a stored baseline.
+//! Tests how much of a slowdown against a stored baseline is excused when an upgrade changed the
+//! load.
 
 use serde_json::json;
 
