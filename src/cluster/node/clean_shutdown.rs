@@ -38,10 +38,10 @@ pub enum LastStopError {
     Storage(#[from] StorageError),
 }
 
-/// How the last process left a data directory.
+/// The state in which the previous broker process left a data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LastStop {
-    /// Its broker epoch, if its stop was clean.
+    /// The broker epoch of the previous process, if it shut down cleanly.
     pub previous_epoch: Option<BrokerEpoch>,
     /// Replicas whose files changed after the shutdown.
     pub damaged: Vec<TopicPartition>,
@@ -94,7 +94,7 @@ pub fn write_marker(log_dir: &Path, epoch: BrokerEpoch, logs: &[VouchedLog]) -> 
     File::open(log_dir)?.sync_all()
 }
 
-/// Refuses the marker at `path` if a newer release wrote it.
+/// Returns an error if the marker at `path` has a format version that this release does not know.
 pub(super) fn check_version(path: &Path) -> io::Result<()> {
     let version = fs::read(path).ok().and_then(|bytes| json_version(&bytes));
     Ok(version.map_or(Ok(()), |version| FORMAT.check(version))?)
@@ -113,7 +113,8 @@ pub fn take_marker(log_dir: &Path) -> Result<LastStop, LastStopError> {
     Ok(last_stop)
 }
 
-/// The check of [`take_marker`]. A process that opens no log leaves the marker for the next one.
+/// Checks every log against the marker, as [`take_marker`] does, but does not delete the marker. A
+/// process that never opens a log can thus leave the marker for the next process.
 pub(super) fn read_marker(log_dir: &Path) -> Result<LastStop, LastStopError> {
     let path = log_dir.join(FILE_NAME);
     check_version(&path)?;
@@ -181,7 +182,7 @@ fn partition_of(log_dir: &Path, name: &str) -> Option<TopicPartition> {
     Some(TopicPartition { topic: storage::topic_of(&log_dir.join(name))?, partition })
 }
 
-/// The broker epoch of a version 0 marker in a directory of release 1722c1f.
+/// Returns the broker epoch in a version 0 marker, if `log_dir` was written by release 1722c1f.
 fn legacy_epoch(log_dir: &Path, bytes: &[u8]) -> Option<BrokerEpoch> {
     if !log_dir.join(LEGACY_ID_FILE).exists() || json_version(bytes) != Some(0) {
         return None;
@@ -190,8 +191,8 @@ fn legacy_epoch(log_dir: &Path, bytes: &[u8]) -> Option<BrokerEpoch> {
     marker["brokerEpoch"].as_i64().map(BrokerEpoch)
 }
 
-/// Rebuilds the list that a version 0 marker lacks, from the logs' own `clean-shutdown` files. A log
-/// without one is left out, and so counts as damaged.
+/// Rebuilds the list of cleanly closed logs, which a version 0 marker lacks, from each log's
+/// `clean-shutdown` file. A log without that file is left out, and so counts as damaged.
 fn closed_logs(log_dir: &Path, directories: &[String]) -> Result<Vec<VouchedLog>, StorageError> {
     let mut logs = Vec::new();
     for name in directories {
@@ -211,7 +212,7 @@ fn closed_logs(log_dir: &Path, directories: &[String]) -> Result<Vec<VouchedLog>
     Ok(logs)
 }
 
-/// Names of the directories that hold a log.
+/// Returns the sorted names of the subdirectories of `log_dir` that hold a log.
 fn log_directories(log_dir: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(log_dir)? {

@@ -24,18 +24,18 @@ use crate::runtime::measure::atomic_file;
 const LOCK_FILE: &str = ".lock";
 const META_FILE: &str = "meta.properties";
 const DIRECTORY_ID: &str = "directory.id";
-/// Where brokers of release 1722c1f kept the directory's id, as a hyphenated UUID.
+/// The file in which brokers of release 1722c1f kept the directory's id, as a hyphenated UUID.
 pub(super) const LEGACY_ID_FILE: &str = "directory.id";
 const FORMAT: Format = Format { name: "data directory", newest: 1 };
 
 /// The node that claims a directory.
 #[derive(Clone, Copy, Debug)]
 pub struct Owner<'a> {
-    /// `broker` or `controller`.
+    /// The node's role: `broker` or `controller`.
     pub role: &'static str,
-    /// The node.
+    /// The node's id.
     pub node: BrokerId,
-    /// Its cluster.
+    /// The id of the node's cluster.
     pub cluster_id: &'a str,
 }
 
@@ -86,7 +86,7 @@ pub enum DataDirectoryError {
         path: PathBuf,
         /// A directory with a log.
         log: PathBuf,
-        /// What this node would write.
+        /// The lines that this node would write to `meta.properties`, separated by commas.
         lines: String,
     },
 }
@@ -185,7 +185,8 @@ fn adopt(
     Ok(DirectoryId(id.into_bytes()))
 }
 
-/// The id in [`LEGACY_ID_FILE`]. It has to be kept: the metadata log assigns replicas to it.
+/// Returns the directory id in [`LEGACY_ID_FILE`], if there is one. The migration must keep this
+/// id, because the metadata log assigns replicas to it.
 fn legacy_id(data_dir: &Path, owner: Owner<'_>) -> Result<Option<Uuid>, DataDirectoryError> {
     let path = data_dir.join(LEGACY_ID_FILE);
     let text = match fs::read_to_string(&path) {
@@ -205,7 +206,7 @@ fn legacy_id(data_dir: &Path, owner: Owner<'_>) -> Result<Option<Uuid>, DataDire
     at(&path, Uuid::parse_str(text).map(Some).map_err(invalid))
 }
 
-/// Only nodes of `role` create `path`.
+/// Returns an error unless `owner` has `role`, which is the only role that creates `path`.
 fn require_role(path: &Path, role: &str, owner: Owner<'_>) -> Result<(), DataDirectoryError> {
     if owner.role == role {
         return Ok(());

@@ -6,12 +6,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::runtime::measure::utc::date_and_clock;
 
-/// A normal change of state.
+/// Logs a normal change of state.
 pub(super) fn info(message: impl fmt::Display) {
     write("INFO", &message);
 }
 
-/// A fault that the node survives, or its repair.
+/// Logs a fault that the node survives, or the repair of such a fault.
 pub(super) fn warn(message: impl fmt::Display) {
     write("WARN", &message);
 }
@@ -19,10 +19,11 @@ pub(super) fn warn(message: impl fmt::Display) {
 fn write(level: &str, message: &dyn fmt::Display) {
     let line = line(SystemTime::now(), level, message);
     if cfg!(test) {
-        // Only the macro is captured by the test harness.
+        // The test harness captures only what the print macros write.
         eprint!("{line}");
     } else {
-        // One write, so that lines do not interleave. The macro would panic on a closed pipe.
+        // A single write keeps lines from interleaving. `eprint!` is avoided because it panics on a
+        // closed pipe.
         let _ = io::stderr().write_all(line.as_bytes());
     }
 }

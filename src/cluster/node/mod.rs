@@ -26,7 +26,7 @@ fn announce(address: SocketAddr, metrics: Option<SocketAddr>) -> io::Result<()> 
     out.flush()
 }
 
-/// The `version` field of a JSON file, whatever its other fields are.
+/// Returns the `version` field of a JSON file, ignoring all other fields.
 fn json_version(bytes: &[u8]) -> Option<u64> {
     #[derive(serde::Deserialize)]
     struct Versioned {
@@ -35,8 +35,9 @@ fn json_version(bytes: &[u8]) -> Option<u64> {
     serde_json::from_slice::<Versioned>(bytes).ok().map(|file| file.version)
 }
 
-/// Passes each line of standard input to `obey`, on a new thread. With `stops_with_it`, the end of
-/// input stops the process as SIGTERM does, since the parent has exited or closed it on purpose.
+/// Passes each line of standard input to `obey`, on a new thread. If `stops_with_it` is set, the
+/// end of input raises SIGTERM, because it means that the parent has exited or has closed the pipe
+/// on purpose.
 ///
 /// # Errors
 /// The thread could not be started.

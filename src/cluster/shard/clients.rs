@@ -20,7 +20,8 @@ use crate::kafka::wire::{
 };
 use crate::runtime::engine::{ConnectionId, Io};
 
-/// A client with more unread response bytes than this is not read from.
+/// The most response bytes that may be waiting to be sent to a client. Above this, the shard stops
+/// reading the client's requests.
 pub(super) const UNSENT_BYTES_MAX: usize = 8 << 20;
 
 /// What is needed to respond to a request. Responding consumes it.
@@ -34,7 +35,7 @@ pub(super) struct RequestContext {
     pub(super) received: MonotonicTime,
 }
 
-/// A frame, and when it arrived.
+/// The frame of a request that is held back, and the time at which it arrived.
 type HeldRequest = (Bytes, MonotonicTime);
 
 struct Client {
@@ -42,19 +43,20 @@ struct Client {
     responses: ResponseQueue,
     encoder: FrameEncoder,
     peer: Peer,
-    /// Of its requests in flight.
+    /// The memory charged for the client's requests in flight.
     cost: Cost,
     held: VecDeque<HeldRequest>,
-    /// When it connected, or was last seen to be active.
+    /// When the client connected or was last seen to be active.
     last_active: MonotonicTime,
-    /// If responses were unsent at the last idle check: how many bytes the socket had taken, and
-    /// since when that is known.
+    /// Set if responses were still unsent at the last idle check: the number of bytes that the
+    /// socket had accepted, and when that number was first seen.
     stalled: Option<(usize, MonotonicTime)>,
     is_paused: bool,
 }
 
 impl Client {
-    /// Whether it has too much in flight or too many responses unread.
+    /// Returns whether the client has too many requests or bytes in flight, or too many response
+    /// bytes unsent.
     fn is_at_limit<P: ShardEnv>(&self, cx: &Context<'_, P>) -> bool {
         self.responses.in_flight() >= cx.shard.config.in_flight_requests_max
             || self.cost.is_at_limit(self.responses.queued_bytes(), &cx.shard.config)
@@ -71,7 +73,8 @@ impl Client {
             || self.is_at_limit(cx)
     }
 
-    /// While responses are unsent, only reading them counts as activity.
+    /// Returns the time since which the client has been idle. While responses are unsent, only
+    /// reading them counts as activity.
     fn idle_since(&mut self, now: MonotonicTime, unsent_bytes: usize) -> MonotonicTime {
         let taken = self.responses.sent_bytes().saturating_sub(unsent_bytes);
         if self.stalled.take_if(|(before, _)| *before != taken).is_some() {
@@ -90,15 +93,15 @@ pub(super) struct Clients {
     slots: Slots<Client>,
     by_connection: IdMap<ConnectionId, Slot>,
     paused: Vec<Slot>,
-    /// One of those has a held request that may start.
+    /// Whether a paused client has a held request that may start now.
     has_ready: bool,
-    /// Earliest time at which a connection can be idle.
+    /// The earliest time at which any connection can reach the idle timeout.
     idle_check: Option<MonotonicTime>,
 }
 
 impl Clients {
-    /// Adds a connection, or closes it if the shard has its share of the broker's limit: it would
-    /// take a file descriptor that replicas may need.
+    /// Adds a connection, or closes it if this shard already has its part of the broker's
+    /// connection limit. Another connection would take a file descriptor that replicas may need.
     pub(super) fn accept<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -133,7 +136,8 @@ impl Clients {
         self.by_connection.contains_key(&connection)
     }
 
-    /// Returns whether it was a client. Its requests run on, and their responses are dropped.
+    /// Forgets `connection`, and returns whether it belonged to a client. The client's requests in
+    /// flight continue, but their responses are dropped.
     pub(super) fn remove(&mut self, connection: ConnectionId) -> bool {
         self.by_connection.remove(&connection).and_then(|slot| self.slots.remove(slot)).is_some()
     }
@@ -143,7 +147,8 @@ impl Clients {
         io.close(connection);
     }
 
-    /// Counts a request of `frame_bytes` and reserves its turn.
+    /// Charges a request of `frame_bytes` bytes to the client, and reserves its place in the
+    /// response order. Returns `None` if the client is gone.
     pub(super) fn begin_request<P: ShardEnv>(
         &mut self,
         cx: &Context<'_, P>,
@@ -189,7 +194,8 @@ impl Clients {
         }
     }
 
-    /// Sends a fetch stream's response, which waits for no turn. Returns its size.
+    /// Sends a response of a fetch stream at once, outside the response order. Returns its size in
+    /// bytes.
     pub(super) fn send_streamed(
         &mut self,
         io: &mut dyn Io,
@@ -210,7 +216,7 @@ impl Clients {
         bytes as u64
     }
 
-    /// Responds with any message. Allocates.
+    /// Encodes and sends a response of any API. Unlike `respond_with`, this allocates.
     pub(super) fn respond(
         &mut self,
         io: &mut dyn Io,
@@ -241,7 +247,8 @@ impl Clients {
         client.responses.complete(request.turn, pieces, send);
     }
 
-    /// Stops reading from a client that is too far ahead.
+    /// Stops reading from the client if it has held requests or is at a limit, or if the shard's
+    /// `undurable_bytes` exceed their limit.
     pub(super) fn pause_if_needed<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -258,7 +265,8 @@ impl Clients {
         }
     }
 
-    /// Returns the frame if its request may start now, and otherwise keeps it.
+    /// Returns the frame if its request may start now. Otherwise holds the frame back and returns
+    /// `None`.
     pub(super) fn admit<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -278,7 +286,7 @@ impl Clients {
         self.paused.get(index).copied()
     }
 
-    /// A client's next held request, if it may start now.
+    /// Removes and returns the client's oldest held request, if the client is below its limits.
     pub(super) fn next_ready<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -288,7 +296,7 @@ impl Clients {
         Some((client.connection, client.held.pop_front()?))
     }
 
-    /// A client's next held request, whatever its limits.
+    /// Removes and returns the client's oldest held request, even if the client is at a limit.
     pub(super) fn next_held(&mut self, slot: Slot) -> Option<HeldRequest> {
         self.slots.get_mut(slot)?.held.pop_front()
     }

@@ -27,17 +27,20 @@ use crate::kafka::protocol::remote_wal::event::METADATA_TOPIC;
 use crate::kafka::types::{BrokerId, ErrorCode, PartitionId, TopicId};
 use crate::kafka::wire::RequestHead;
 
-/// "Not computed", in Kafka's authorized-operations fields.
+/// Kafka's value for an authorized-operations field that was not computed.
 pub(super) const OPERATIONS_UNKNOWN: i32 = i32::MIN;
-/// Without authorization everything is allowed: a bit for each ACL operation that the resource has.
+/// The authorized operations reported for a topic. This broker has no authorization, so the bit of
+/// every ACL operation that applies to the resource is set. The same holds for groups and the
+/// cluster below.
 pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
 pub(super) const GROUP_OPERATIONS: i32 = 0b1101_0100_1000;
 const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
-/// DescribeCluster's endpoint types.
+/// DescribeCluster's endpoint type for brokers. `CONTROLLERS` is the other type.
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 const UNSUPPORTED_ENDPOINT_TYPE: ErrorCode = ErrorCode::Other(115);
-/// First version of ApiVersions with features, and the first whose clients accept a range from level 0.
+/// The first version of ApiVersions that lists features. `LEVEL_ZERO_FROM` is the first whose
+/// clients accept a supported range that starts at level 0.
 const FEATURES_FROM: i16 = 3;
 const LEVEL_ZERO_FROM: i16 = 4;
 
@@ -55,7 +58,8 @@ pub(super) fn is_internal(topic: &str) -> bool {
 }
 
 impl Shard {
-    /// Unfenced brokers, and always this one: clients treat an empty list as fatal.
+    /// Returns the unfenced brokers. This broker is included even if it is fenced, because clients
+    /// treat an empty list as fatal.
     fn live_brokers(&self) -> Vec<&BrokerRegistration> {
         let own = self.config.node_id;
         self.metadata
@@ -76,7 +80,7 @@ impl Shard {
                 .with_node_id(broker.id.0.into())
                 .with_host(endpoint.host.clone().into())
                 .with_port(endpoint.port.into());
-            // Version 0 has no field for it.
+            // Version 0 has no rack field.
             let rack = broker.rack.clone().filter(|_| head.version >= 1);
             Some(described.with_rack(rack.map(Into::into)))
         });

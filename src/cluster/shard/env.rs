@@ -1,4 +1,5 @@
-//! A shard's environment besides its connections: logs, its process, and sinks for events.
+//! The traits through which a shard reaches everything except its connections: logs, other shards,
+//! the process, and sinks for events.
 
 use std::fmt;
 use std::io;
@@ -27,13 +28,14 @@ pub trait ShardEnv {
     /// The sink for ISR events.
     type Events: IsrEvents;
 
-    /// Hands a message to another shard of this broker. Dropped if that shard has ended.
+    /// Sends a message to another shard of this broker. The message is dropped if that shard has
+    /// ended.
     fn post(&mut self, to: ShardId, message: Message);
 
-    /// Opens (and recovers) the log of the replica of `name`'s partition `id`.
+    /// Opens the log of partition `id` of the topic `name`, recovering it if necessary.
     ///
     /// # Errors
-    /// What is stored cannot be trusted.
+    /// The stored log cannot be trusted.
     fn open_log(
         &mut self,
         id: TopicPartition,
@@ -56,24 +58,26 @@ pub trait ShardEnv {
     /// Deletes the log of `id`, if it is one of [`ShardEnv::stored_logs`] and has not been opened.
     ///
     /// # Errors
-    /// Its name may still be taken.
+    /// The deletion failed, so the log's directory name may still be taken.
     fn delete_stored_log(&mut self, _id: TopicPartition) -> Result<(), HostError> {
         Ok(())
     }
 
-    /// As [`ShardEnv::delete_stored_log`], but keeps the files under another name.
+    /// Does the same as [`ShardEnv::delete_stored_log`], but renames the log's directory instead of
+    /// deleting its files.
     ///
     /// # Errors
-    /// Its name may still be taken.
+    /// The rename failed, so the log's directory name may still be taken.
     fn set_stored_log_aside(&mut self, _id: TopicPartition) -> Result<(), HostError> {
         Ok(())
     }
 
-    /// The log of `id` is about to be opened for a reassignment, which the metadata log records
-    /// below `metadata_end`.
+    /// Notes that the log of `id` is about to be opened for a reassignment. The reassignment's
+    /// record lies below offset `metadata_end` of the metadata log.
     fn adding_replica(&mut self, _id: TopicPartition, _metadata_end: Offset) {}
 
-    /// The log that is opened next should have no batch of a leader epoch above `current`.
+    /// Announces the partition's `current` leader epoch before its log is opened. The log should
+    /// have no batch with a higher epoch.
     #[doc(hidden)]
     fn expect_epoch(&mut self, _current: LeaderEpoch) {}
 
@@ -82,15 +86,17 @@ pub trait ShardEnv {
         Offset::ZERO
     }
 
-    /// On shard 0: keeps a copy of `metadata`, which the broker is about to act on. `added` holds
-    /// the records since the last call, unless a snapshot has replaced them.
+    /// Stores a copy of `metadata`, which the broker is about to act on. `added` holds the records
+    /// since the last call, or is `None` if a snapshot has replaced them. Called only on shard 0.
     fn copy_metadata(&mut self, _metadata: &ClusterMetadata, _added: Option<&[(Offset, Record)]>) {}
 
-    /// On shard 0: stores that the logs are ahead of that copy.
+    /// Durably records that the logs are ahead of the stored copy of the metadata. Called only on
+    /// shard 0.
     fn set_metadata_outdated(&mut self) {}
 
-    /// On shard 0, before any shard lists its logs: sets those of all shards aside for good, except
-    /// the ones that it `keeps`. Those are marked as superseded.
+    /// Permanently sets aside the stored logs of all shards, except those for which `keeps` returns
+    /// true, which are marked as superseded instead. Called only on shard 0, before any shard lists
+    /// its logs.
     #[doc(hidden)]
     fn yield_logs(&mut self, _keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
         let what = "set the logs aside".to_owned();
@@ -103,23 +109,25 @@ pub trait ShardEnv {
         false
     }
 
-    /// Durably removes that mark.
+    /// Durably removes the superseded mark from the log of `id`.
     #[doc(hidden)]
     fn adopt_log(&mut self, _id: TopicPartition) -> Result<(), StorageError> {
         Ok(())
     }
 
-    /// On shard 0: whether the drive has stopped completing writes and syncs.
+    /// Returns whether the disk has stopped completing writes and syncs. Called only on shard 0.
     #[doc(hidden)]
     fn is_drive_hung(&self) -> bool {
         false
     }
 
-    /// On shard 0: the heartbeat that was just sent to a controller; `None` once that connection ends.
+    /// Records the heartbeat that was just sent, with the controller's address, so that it can be
+    /// repeated. `None` means that the connection has ended. Called only on shard 0.
     #[doc(hidden)]
     fn set_last_heartbeat(&mut self, _heartbeat: Option<(SocketAddr, Bytes)>) {}
 
-    /// [`Log::start_writes`], for an environment whose logs are committed together.
+    /// Calls [`Log::start_writes`]. An environment that commits its logs together overrides this
+    /// method.
     ///
     /// # Errors
     /// See [`Log`].
@@ -146,8 +154,8 @@ pub trait ShardEnv {
         Ok(())
     }
 
-    /// A replica is deleted, and a log of the same name may be opened from now on.
-    /// [`Log::delete`] follows once nothing is in flight.
+    /// Begins deleting a replica's log, after which a new log of the same name may be opened.
+    /// [`Log::delete`] follows once the old log has no operation in flight.
     ///
     /// # Errors
     /// See [`Log`].
@@ -160,8 +168,8 @@ pub trait ShardEnv {
         Ok(())
     }
 
-    /// Closes logs for good, so that the next start scans nothing. Returns the clean-shutdown
-    /// entry of each, in order.
+    /// Closes `logs` cleanly, so that the next start need not scan them. Returns each log's entry
+    /// for the clean shutdown marker, in the same order.
     fn close_logs(
         &mut self,
         logs: Vec<(TopicPartition, Self::Log)>,
@@ -177,11 +185,11 @@ pub trait ShardEnv {
     /// The address cannot be published.
     fn listening(&mut self, bound: SocketAddr) -> Result<(), HostError>;
 
-    /// Leaves the mark of a clean stop: every log of every shard is closed, and `logs` is vouched
-    /// for. Nothing is marked where a replica could not even be opened.
+    /// Writes the clean shutdown marker, which lists `logs`. Call it once every log of every shard
+    /// is closed. No marker is written if any replica's log could not be opened.
     ///
     /// # Errors
-    /// The directory then counts as not cleanly shut down.
+    /// The marker could not be written, so the directory counts as not cleanly shut down.
     fn mark_clean(&mut self, epoch: BrokerEpoch, logs: &[VouchedLog]) -> Result<(), HostError>;
 
     /// The broker's capacity for replicas and connections; `None` if unknown.
@@ -189,15 +197,16 @@ pub trait ShardEnv {
         None
     }
 
-    /// Connections that this process may have open, over all shards.
+    /// Returns the most client connections that this process may have open, over all shards.
     fn connections_max(&self) -> u64 {
         u64::MAX
     }
 
-    /// Gives the CPU to clients that just got a response, if they share it.
+    /// Yields the CPU, so that clients on the same CPU that have just been sent a response can run.
     fn let_clients_run(&mut self) {}
 
-    /// Where the broker's shards count the bytes they exchange.
+    /// Returns the counters of bytes exchanged with other processes, which all shards of the broker
+    /// share.
     fn traffic(&self) -> &Traffic;
 
     /// The process's storage counters and its events from `since` on, as JSON.
@@ -228,21 +237,24 @@ pub trait ShardEnv {
     #[doc(hidden)]
     fn misunderstood(&mut self, _what: fmt::Arguments<'_>) {}
 
-    /// A connection beyond the `most` that this shard may have was closed at once.
+    /// Reports that a new connection was closed at once, because this shard already has its limit
+    /// of `most` connections.
     fn refused(&mut self, _most: u64) {}
 }
 
 /// The outcome of opening a log.
 pub enum Opened<L> {
-    /// It is open.
+    /// The log is open.
     Log(L),
-    /// A limit is reached, which has been logged: this replica is not served, the others are.
+    /// A resource limit is reached, which has been logged. This replica is not served, but the
+    /// others are.
     NotServed,
 }
 
 /// The outcome of starting a read.
 pub enum LogRead<R> {
-    /// The batches were in memory; the offset after the last batch.
+    /// The batches were in memory and have been returned. The value is the offset after the last
+    /// one.
     Done(Offset),
     /// A disk read is under way: [`Log::finish_read`] takes its result.
     Started(R),
@@ -253,8 +265,10 @@ pub trait Log {
     /// A disk read under way.
     type DiskRead;
 
-    /// Before records are appended: a log may have no files until then. Returns whether it has them now; if
-    /// not, a limit is reached, which has been logged, and the log stays as it is.
+    /// Creates the log's files if it has none yet. Call it before appending records.
+    ///
+    /// Returns whether the log has files now. If not, a resource limit is reached, which has been
+    /// logged, and the log is unchanged.
     ///
     /// # Errors
     /// See the trait.
@@ -267,7 +281,8 @@ pub trait Log {
         true
     }
 
-    /// The log gets no more appends, and is to write the remaining ones as fast as it can.
+    /// Tells the log that it will get no more appends, and should write the pending ones as fast as
+    /// it can.
     fn begin_close(&mut self) {}
 
     /// The size of a disk read's buffer, if it is known. A large batch makes it exceed `bytes_max`.
@@ -275,7 +290,8 @@ pub trait Log {
         None
     }
 
-    /// Appends one batch, whole and valid; `stamp` writes base offset and leader epoch into it.
+    /// Appends one complete and validated batch. If `stamp` is set, `base_offset` and
+    /// `leader_epoch` are written into the stored batch.
     ///
     /// # Errors
     /// See the trait.
@@ -288,8 +304,8 @@ pub trait Log {
         stamp: bool,
     ) -> Result<(), StorageError>;
 
-    /// Appends the first batches of a follower's `records` if that saves copying them, and returns
-    /// their number. The caller appends the others.
+    /// Appends the leading batches of `records`, which a follower has fetched, if the log can keep
+    /// them without copying. Returns the number of batches appended; the caller appends the others.
     ///
     /// # Errors
     /// See the trait.
@@ -297,8 +313,9 @@ pub trait Log {
         Ok(0)
     }
 
-    /// Pushes whole batches of `[from, until)` to `out`: one at least if there is one, then no more
-    /// than `bytes_max`; or starts `operation`, which reads them from disk.
+    /// Reads the whole batches in `range`. If they are in memory, pushes them to `out`: at least
+    /// one if any exists, and further ones only up to `bytes_max`. Otherwise starts a disk read
+    /// with the id `operation`.
     ///
     /// # Errors
     /// See the trait.
@@ -310,7 +327,8 @@ pub trait Log {
         out: &mut Vec<Bytes>,
     ) -> Result<LogRead<Self::DiskRead>, StorageError>;
 
-    /// As [`Log::read`], for bytes that are only sent on: a piece may end within a batch.
+    /// Reads like [`Log::read`], for bytes that are only sent on and never parsed. A piece pushed
+    /// to `out` may therefore end within a batch.
     ///
     /// # Errors
     /// See the trait.
@@ -327,10 +345,12 @@ pub trait Log {
     /// Whether the records from offset `from` on are in memory.
     fn is_in_memory(&self, from: Offset) -> bool;
 
-    /// Pushes the batches of a finished disk read; returns the offset after the last.
+    /// Pushes the batches of a finished disk read to `out`, and returns the offset after the last
+    /// one.
     ///
     /// # Errors
-    /// Why the bytes are not what the log holds; it stays online.
+    /// The bytes that were read are not what the log should hold. This error does not take the log
+    /// offline.
     fn finish_read(
         &self,
         read: &Self::DiskRead,
@@ -348,7 +368,7 @@ pub trait Log {
         next_operation: &mut u64,
     ) -> Result<Option<Offset>, StorageError>;
 
-    /// An operation is done; returns the new durable offset if it moved.
+    /// Handles the completion of a write or sync. Returns the new durable offset if it advanced.
     ///
     /// # Errors
     /// See the trait.
@@ -358,12 +378,12 @@ pub trait Log {
         result: io::Result<()>,
     ) -> Result<Option<Offset>, StorageError>;
 
-    /// When [`Log::on_deadline`] is wanted.
+    /// Returns the time at which [`Log::on_deadline`] should next be called, if any.
     fn deadline(&self) -> Option<MonotonicTime> {
         None
     }
 
-    /// Starts what is due.
+    /// Starts the disk operations that were waiting for [`Log::deadline`].
     ///
     /// # Errors
     /// See the trait.
@@ -375,19 +395,20 @@ pub trait Log {
         Ok(())
     }
 
-    /// Ends the log at `to`, or before it if a batch spans `to`; returns where.
+    /// Truncates the log to the offset `to`, or to the start of the batch that spans `to`. Returns
+    /// the new log end offset.
     ///
     /// # Errors
     /// See the trait.
     fn truncate(&mut self, io: &mut dyn Io, to: Offset) -> Result<Offset, StorageError>;
 
-    /// Drops everything and begins at `at`.
+    /// Discards all records, and restarts the log empty at the offset `at`.
     ///
     /// # Errors
     /// See the trait.
     fn restart(&mut self, io: &mut dyn Io, at: Offset) -> Result<(), StorageError>;
 
-    /// Its segments, oldest first; the last is the active one.
+    /// Returns the log's segments, oldest first. The last is the active segment.
     fn segments(&self) -> Vec<SegmentSummary> {
         Vec::new()
     }
@@ -407,59 +428,60 @@ pub trait Log {
     /// Sets the topic's `segment.bytes`; `None` restores the broker's.
     fn set_segment_bytes(&mut self, _bytes: Option<u64>) {}
 
-    /// Sets the topic's `flush.messages` and `flush.ms` on a log that does not sync every write; `None`
-    /// restores the broker's. Returns whether the log follows them.
+    /// Sets the topic's `flush.messages` and `flush.ms` on a log that does not sync every write;
+    /// `None` restores the broker's values. Returns whether the log obeys the new setting.
     fn set_flush(&mut self, flush: Option<Flush>) -> bool {
         flush.is_none()
     }
 
-    /// Deletes the log; nothing is in flight.
+    /// Deletes the log. The caller ensures that no operation is in flight.
     ///
     /// # Errors
     /// See the trait.
     fn delete(self, io: &mut dyn Io) -> Result<(), StorageError>;
 
-    /// Its end offset, leader epochs and producer state.
+    /// Returns the log's end offset, leader epochs and producer state.
     fn contents(&self) -> &Contents;
-    /// First offset kept.
+    /// Returns the offset of the first record that the log retains.
     fn log_start_offset(&self) -> Offset;
-    /// The log start offset that the next process would find. `None` for a log that stores every
-    /// change before it returns.
+    /// Returns the log start offset that a restart would find on disk. Returns `None` for a log
+    /// that stores every change before it returns.
     fn stored_start_offset(&self) -> Option<Offset> {
         None
     }
-    /// Whether a crash could still undo a truncation or restart. When this or the stored start
-    /// changes, [`ShardEnv::commit`] names the log.
+    /// Returns whether a crash could still undo a truncation or a restart of the log. Whenever this
+    /// or the stored start offset changes, [`ShardEnv::commit`] pushes the log to its `ready` list.
     fn has_pending_cut(&self) -> bool {
         false
     }
-    /// First offset of the segment that still grows.
+    /// Returns the first offset of the active segment, to which records are appended.
     fn active_segment_start(&self) -> Offset {
         self.log_start_offset()
     }
-    /// Everything below is as safe as the durability mode makes it.
+    /// Returns the offset below which every record is as safe as the durability mode promises.
     fn durable_offset(&self) -> Offset;
-    /// An hour has passed: see [`crate::kafka::record::Producers::age`].
+    /// Ages the producer state by one hour. See [`crate::kafka::record::Producers::age`].
     fn age_producers(&mut self);
-    /// A log that began behind deleted records takes every unknown producer for a forgotten one.
-    /// Those with ids from `first_unissued` on are new instead.
+    /// Declares that producers with ids from `first_unissued` on are new. Without this bound, a log
+    /// whose earlier records were deleted assumes that every unknown producer is one whose state it
+    /// has forgotten.
     fn bound_forgotten_producers(&mut self, _first_unissued: ProducerId) {}
-    /// Bytes appended that are not durable yet.
+    /// Returns the number of appended bytes that are not durable yet.
     fn undurable_bytes(&self) -> usize;
-    /// Bytes of memory that recent batches take.
+    /// Returns the number of bytes of memory that the log's recent batches occupy.
     fn memory_bytes(&self) -> usize {
         0
     }
-    /// Gives memory back: the oldest batches there, if they are durable, are read from disk from now on.
-    /// Returns whether there were any.
+    /// Frees memory by evicting the oldest batches in memory, if they are durable. Later reads of
+    /// them go to disk. Returns whether any were evicted.
     fn forget_oldest(&mut self) -> bool {
         false
     }
-    /// Bytes of the batches kept.
+    /// Returns the total size in bytes of the batches that the log retains.
     fn stored_bytes(&self) -> u64;
-    /// Operations in flight.
+    /// Returns the number of disk operations in flight.
     fn in_flight(&self) -> usize;
-    /// Its name in log lines.
+    /// Returns the name by which log lines refer to this log.
     fn name(&self) -> String;
 }
 
@@ -468,8 +490,8 @@ pub trait Log {
 pub struct ReadRange {
     /// The first offset.
     pub from: Offset,
-    /// Exclusive end.
+    /// The offset at which the read ends, exclusive.
     pub until: Offset,
-    /// The size limit, which the first batch may exceed.
+    /// The size limit in bytes, which the first batch may exceed.
     pub bytes_max: usize,
 }

@@ -22,8 +22,9 @@ pub enum HostError {
     /// The controller refused the registration or a heartbeat with a non-retriable error.
     #[error("the controller refuses this broker: {0}")]
     Refused(ErrorCode),
-    /// The controller registered this running broker again. The new broker epoch would vouch for
-    /// replica state from the old one.
+    /// The controller gave this running broker a second registration. The broker must restart,
+    /// because state that its replicas built up under the old broker epoch would otherwise count
+    /// for the new one.
     #[error("broker epoch changed from {from} to {to} while running; restart the broker")]
     EpochChanged {
         /// The epoch of the first registration.

@@ -1,5 +1,5 @@
-//! What one request may ask for, and what it counts towards its connection's work in progress.
-//! docs/reference/kafka-api.md states these limits.
+//! Limits on what one request may ask for, and the memory that a request is charged against its
+//! connection's limits. docs/reference/kafka-api.md states these limits.
 
 use std::collections::BTreeSet;
 use std::ops::{AddAssign, SubAssign};
@@ -8,22 +8,31 @@ use super::fetch::bytes;
 use crate::config::node::BrokerConfig;
 use crate::kafka::wire::{Decoded, FetchParams, FlatFetch, Request};
 
-/// Records in a fetch response, apart from one batch: Kafka's default `fetch.max.bytes`.
+/// The most bytes of records in a fetch response, which the first batch may exceed. The value is
+/// the default of Kafka's `fetch.max.bytes`.
 const FETCH_BYTES_MAX: i32 = 55 << 20;
-/// A paused connection does not show that its client has gone, so every fetch has to end by itself.
+/// The longest that a fetch may wait, in milliseconds. The broker does not notice when the client
+/// of a paused connection disconnects, so every fetch must end by itself.
 const FETCH_WAIT_MS_MAX: i32 = 600_000;
-/// Entries of a request that may repeat an earlier one. Each repeats its share of the response.
+/// The most entries of a request that may repeat an earlier entry. Each repeat duplicates its part
+/// of the response, so a small request could otherwise demand a huge response.
 pub(super) const REPEATS_MAX: usize = 16;
-/// The lists of a request with more topics and partitions are freed instead of being reused.
+/// The most topics and partitions that a request may have for its lists to be reused. The lists of
+/// a larger request are freed.
 pub(super) const REUSED_ENTRIES_MAX: usize = 1 << 14;
 
-/// A connection's requests in flight, unless `undurable_bytes_max` is larger.
+/// The total size in bytes of a connection's requests in flight at which its next request waits.
+/// `undurable_bytes_max` applies instead if it is larger.
 const IN_FLIGHT_REQUEST_BYTES_MAX: usize = 256 << 20;
-/// Their responses. One fetch stays below this, so a follower can acknowledge while it is parked.
+/// The expected size in bytes of a connection's pending responses at which its next request waits.
+/// One fetch stays below this limit, so a follower can send an acknowledgement while its fetch is
+/// parked.
 const IN_FLIGHT_RESPONSE_BYTES_MAX: usize = 64 << 20;
-/// What a topic or partition takes in memory until its request completes.
+/// The memory, in bytes, charged for each topic and partition of a request until the request
+/// completes.
 const ENTRY_BYTES: usize = 256;
-/// Counted for a response whose size does not follow from its request.
+/// The size in bytes charged for a response whose size cannot be derived from its request. Four
+/// such requests reach the connection's limit.
 const UNKNOWN_RESPONSE_BYTES: usize = IN_FLIGHT_RESPONSE_BYTES_MAX / 4;
 
 /// Lowers the size and the wait that a fetch asks for to the broker's limits.
@@ -47,7 +56,8 @@ impl Cost {
                 fetch.topics.entries() * ENTRY_BYTES + record_bytes(fetch, config)
             }
             Decoded::Other(other) => match **other {
-                // Clients pipeline these. An entry takes at least eight bytes on the wire.
+                // Clients pipeline these requests, so they are charged by size instead of the flat
+                // amount. An entry takes at least eight bytes on the wire.
                 Request::OffsetCommit(_) | Request::Heartbeat(_) => request_bytes * ENTRY_BYTES / 8,
                 _ => UNKNOWN_RESPONSE_BYTES,
             },
@@ -55,8 +65,9 @@ impl Cost {
         Cost { request_bytes, response_bytes }
     }
 
-    /// Whether a connection with this in flight has to wait. `queued_bytes` are its complete
-    /// responses that wait for an earlier one.
+    /// Returns whether a connection with this cost in flight must wait before it starts another
+    /// request. `queued_bytes` is the size of its finished responses that wait behind an earlier
+    /// one.
     pub(super) fn is_at_limit(self, queued_bytes: usize, config: &BrokerConfig) -> bool {
         self.response_bytes + queued_bytes >= IN_FLIGHT_RESPONSE_BYTES_MAX
             || self.request_bytes >= IN_FLIGHT_REQUEST_BYTES_MAX.max(config.undurable_bytes_max)
@@ -77,8 +88,9 @@ impl SubAssign for Cost {
     }
 }
 
-/// Whether a fetch reads records outside a session. A session has one budget for all its requests
-/// and one read per partition, and a follower's acknowledgement reads nothing.
+/// Returns whether a fetch reads records outside a fetch session, and must therefore be charged for
+/// them. A session has one budget for all its requests and one read per partition, and a follower's
+/// pure acknowledgement reads nothing.
 fn has_own_reads(fetch: &FlatFetch) -> bool {
     let mut partitions = fetch.topics.partitions().iter();
     fetch.params.session_epoch <= 0

@@ -12,7 +12,7 @@ use super::state::Shard;
 use crate::kafka::types::TopicPartition;
 use crate::kafka::wire::Response;
 
-/// First version with `usable_bytes`.
+/// The first version of DescribeLogDirs whose response has `usable_bytes`.
 const USABLE_BYTES_FROM: i16 = 4;
 /// Kafka's value for an unknown size.
 const UNKNOWN_BYTES: i64 = -1;
@@ -21,7 +21,8 @@ const UNKNOWN_BYTES: i64 = -1;
 pub(super) struct LogDirsResponse(DescribeLogDirsResponse);
 
 impl LogDirsResponse {
-    /// Replicas that this broker does not have (yet) are left out, as in Kafka.
+    /// Returns the finished response. Replicas that this broker does not have (yet) are left out,
+    /// as in Kafka.
     pub(super) fn into_response(mut self) -> Response {
         for topic in self.0.results.iter_mut().flat_map(|directory| &mut directory.topics) {
             topic.partitions.retain(|partition| partition.partition_size != UNKNOWN_BYTES);
@@ -37,7 +38,8 @@ impl LogDirsResponse {
     }
 }
 
-/// One part per requested replica of this broker. `free_bytes` is the data directory's free space.
+/// Splits a DescribeLogDirs request into one part for each requested replica of this broker.
+/// `free_bytes` is the data directory's free space.
 pub(super) fn split(
     shard: &Shard,
     version: i16,

@@ -12,7 +12,8 @@ use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::{ErrorCode, Offset, PartitionId, TopicPartition};
 use crate::kafka::wire::{ReplicaLogInfo, ReplicaLogInfoRequest, ReplicaLogInfoResponse, Response};
 
-/// Replicas per response, as in KIP-966. `has_more_data` tells the client to request the rest.
+/// The most replicas in one response, as in KIP-966. `has_more_data` tells the client to request
+/// the remaining ones.
 const REPLICAS_MAX: usize = 1000;
 
 /// A response that is filled in as the shards' results arrive.
@@ -28,7 +29,7 @@ impl LogInfoResponse {
     }
 }
 
-/// One part per requested replica.
+/// Splits a GetReplicaLogInfo request into one part for each requested replica.
 pub(super) fn split(shard: &Shard, request: ReplicaLogInfoRequest) -> SplitRequest {
     let mut requested: Vec<TopicPartition> = match request.topics {
         None => own_replicas(shard),
@@ -86,7 +87,8 @@ fn error_entry(partition: PartitionId, error: ErrorCode) -> ReplicaLogInfo {
     }
 }
 
-/// Applies [`SupersededLog::ranked_epoch`] to the entry of such a log.
+/// Replaces the last written leader epoch in `info`, the entry of a superseded log, by
+/// [`SupersededLog::ranked_epoch`].
 pub(super) fn rank_superseded(shard: &Shard, id: TopicPartition, info: &mut ReplicaLogInfo) {
     if let Some(partition) = shard.metadata.partition(id)
         && let Some(written) = &mut info.last_written_leader_epoch

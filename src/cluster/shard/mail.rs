@@ -9,7 +9,8 @@ use crate::kafka::wire::Response;
 use crate::runtime::engine::Io;
 
 impl<P: ShardEnv> Host<P> {
-    /// Delivers local messages until none is left, then posts the others.
+    /// Delivers the messages for this shard until none is left, and then posts those for other
+    /// shards.
     #[inline]
     pub(super) fn deliver_messages(&mut self, io: &mut dyn Io) {
         if !self.shard.local_mail.is_empty() || !self.shard.remote_mail.is_empty() {
@@ -46,7 +47,8 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// Kept apart, so that the code of the request path is dense.
+    /// Delivers any message other than a partition's response. This function is not inlined, to
+    /// keep the machine code of the request path compact.
     #[inline(never)]
     fn deliver_other(&mut self, io: &mut dyn Io, message: Message) {
         match message {
@@ -140,7 +142,8 @@ impl<P: ShardEnv> Host<P> {
         match part.sender {
             Sender::Client => self.requests.forwarded(cx, &mut self.clients, part, response),
             Sender::Coordinator => self.requests.offsets_topic.created(cx, response.as_ref()),
-            // Its next attempt checks the metadata.
+            // The remote WAL needs no response: its next attempt checks the metadata for the
+            // outcome.
             Sender::Store => {}
             Sender::Produce | Sender::FullFetch | Sender::FetchSession => {
                 cx.shard.fail_invariant("the controller responded to a produce or fetch");
@@ -148,7 +151,8 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// Shard 0 first hands over the broker's leaderships (controlled shutdown), then stops the others.
+    /// Begins the shutdown. Shard 0 first hands over the broker's leaderships (controlled
+    /// shutdown), and then stops the other shards.
     fn stop(&mut self, io: &mut dyn Io) {
         match &mut self.link {
             Some(link) => link.begin_shutdown(cx!(self, io)),

@@ -1,8 +1,9 @@
-//! The bytes of a broker's copy of the metadata. It shows the next process what was acted on, and
-//! controllers can be rebuilt from it.
+//! The file format of a broker's copy of the cluster metadata. The copy tells a restarted broker
+//! which metadata it had acted on, and the controllers can be rebuilt from it.
 //!
-//! Two lines hold the version and the end offset of a snapshot. The snapshot follows as record
-//! batches, and then what the broker has fetched since. A torn tail is ignored.
+//! The first two lines hold the format version and the end offset of a snapshot. The snapshot
+//! follows as record batches, and then the records that the broker has fetched since. A torn write
+//! at the end is ignored.
 
 use bytes::Bytes;
 
@@ -17,18 +18,20 @@ pub(crate) use crate::cluster::storage::{
 
 const VERSION_LINE: &str = "0\n";
 
-/// The timelines of the copy that a broker's probe reports.
+/// Returns the timelines of a broker's copy of the metadata, which its probe fetch carries as
+/// numbers in the list of forgotten partitions.
 pub(crate) fn lineage_words(probe: &wire::FetchRequest) -> Vec<i32> {
     probe.forgotten.iter().flat_map(|topic| &topic.partitions).map(|word| word.0).collect()
 }
 
-/// The beginning of a file.
+/// Encodes the beginning of a file: the two header lines and a snapshot of `metadata`.
 pub(crate) fn encode_snapshot(metadata: &ClusterMetadata) -> Vec<u8> {
     let header = format!("{VERSION_LINE}{}\n", metadata.end_offset());
     [header.into_bytes(), encode(&metadata.to_records())].concat()
 }
 
-/// Consecutive records share a batch, so a crash cannot split a decision of the controller.
+/// Encodes `records` as batches. Records with consecutive offsets share a batch, so that a crash
+/// cannot split one decision of the controller.
 pub(crate) fn encode(records: &[(Offset, Record)]) -> Vec<u8> {
     let (mut bytes, mut builder) = (Vec::new(), BatchBuilder::default());
     for run in records.chunk_by(|(offset, _), (next, _)| offset.plus(1) == *next) {
@@ -42,7 +45,7 @@ pub(crate) fn encode(records: &[(Offset, Record)]) -> Vec<u8> {
     bytes
 }
 
-/// `None` unless the file has this version and a whole snapshot.
+/// Decodes a file. Returns `None` unless it has this format version and a complete snapshot.
 pub(crate) fn decode(file: &[u8]) -> Option<ClusterMetadata> {
     let mut parts = file.strip_prefix(VERSION_LINE.as_bytes())?.splitn(2, |byte| *byte == b'\n');
     let snapshot_end = Offset(str::from_utf8(parts.next()?).ok()?.parse().ok()?);

@@ -93,11 +93,13 @@ use crate::kafka::types::{ClockId, MonotonicTime, TopicPartition};
 use crate::kafka::wire::RequestDecoder;
 use crate::runtime::engine::{CloseReason, ConnectionId, Event, Io, OperationId};
 
-/// How soon another batch of events begins if the end of one has left work behind.
+/// The delay before the shard wakes itself for another batch of events, if work was left over at
+/// the end of the previous batch.
 const LEFTOVER_DELAY: Duration = Duration::from_micros(100);
 
-/// The largest response that is read from a leader or controller. `request_bytes_max` must not apply:
-/// a follower that refuses a response would ask for the same one again.
+/// The size in bytes of the largest response that is read from a leader or a controller. The
+/// smaller `request_bytes_max` must not apply, because a follower that refused a response would
+/// request the same one again.
 const PEER_RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// Borrows the [`Context`] from a host.
@@ -118,20 +120,22 @@ pub struct Host<P: ShardEnv> {
     fetches: Fetches,
     requests: Requests,
     replicas: Replicas<P::Log>,
-    /// Set if followers replicate through an object store.
+    /// The remote WAL. `None` unless followers replicate through an object store.
     remote_wal: Option<RemoteWal<P::Log>>,
     roles: Roles,
     following: Following,
     groups: Groups,
-    /// Set on shard 0.
+    /// The connection to the controllers. Only shard 0 has one.
     link: Option<ControllerLink>,
     stopping: Stopping,
-    /// The clock has been read since the last [`Host::on_batch_end`].
+    /// Whether a batch of events is in progress: the clock has been read since the last
+    /// [`Host::on_batch_end`].
     is_in_batch: bool,
 }
 
 impl<P: ShardEnv> Host<P> {
-    /// A shard of the broker `config` describes. Shard 0 has the link to the controllers.
+    /// Creates shard `id` of the broker that `config` describes. Only shard 0 is given a `link` to
+    /// the controllers.
     pub fn new(
         id: ShardId,
         config: Arc<BrokerConfig>,
@@ -158,22 +162,22 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// The shard's environment.
+    /// Returns the shard's environment.
     pub fn place(&self) -> &P {
         &self.env
     }
 
-    /// The shard's environment.
+    /// Returns the shard's environment for modification.
     pub fn place_mut(&mut self) -> &mut P {
         &mut self.env
     }
 
-    /// The cluster as this shard knows it.
+    /// Returns this shard's copy of the cluster metadata.
     pub fn metadata(&self) -> &ClusterMetadata {
         &self.shard.metadata
     }
 
-    /// The machines and logs of this shard's replicas.
+    /// Returns the partition, the state machine and the log of each of this shard's replicas.
     pub fn replicas(&self) -> impl Iterator<Item = (TopicPartition, &Partition, &P::Log)> {
         self.replicas.live().map(|replica| (replica.id, &replica.machine, &replica.log))
     }
@@ -183,7 +187,8 @@ impl<P: ShardEnv> Host<P> {
         self.replicas.tally()
     }
 
-    /// Ends the shard as a kill does. Returns its environment and its logs, unclosed.
+    /// Ends the shard abruptly, as if its process were killed. Returns its environment and its
+    /// logs, which are not closed.
     pub fn dismantle(self) -> (P, Vec<(TopicPartition, P::Log)>) {
         (self.env, self.replicas.into_logs().collect())
     }
@@ -193,10 +198,10 @@ impl<P: ShardEnv> Host<P> {
         self.shard.failure.as_ref()
     }
 
-    /// Drops the shard.
+    /// Consumes the shard and returns whether it ended without error.
     ///
     /// # Errors
-    /// [`Host::failure`].
+    /// The error that [`Host::failure`] returns.
     pub fn into_result(self) -> Result<(), HostError> {
         self.shard.failure.map_or(Ok(()), Err)
     }
@@ -260,7 +265,8 @@ impl<P: ShardEnv> Host<P> {
         self.deliver_messages(io);
     }
 
-    /// Handles a frame, wherever it was received into.
+    /// Handles a frame that arrived on `connection` at `received`. The frame may be in the engine's
+    /// read buffer or already in the logs' memory.
     pub(crate) fn on_frame(
         &mut self,
         io: &mut dyn Io,
@@ -277,12 +283,14 @@ impl<P: ShardEnv> Host<P> {
         self.deliver_messages(io);
     }
 
-    /// After every batch of events: starts what the batch made possible.
+    /// Does the work that is deferred to the end of each batch of events: responds to fetches,
+    /// starts the writes, sends follower fetches and resumes paused clients.
     pub fn on_batch_end(&mut self, io: &mut dyn Io) {
         self.on_batch_end_with(io, |_| {});
     }
 
-    /// [`Host::on_batch_end`]; `before_close` sees a stopping shard while it still has its replicas.
+    /// Does the same as [`Host::on_batch_end`]. If the shard is stopping, also calls `before_close`
+    /// while the shard still has its replicas.
     pub(crate) fn on_batch_end_with(&mut self, io: &mut dyn Io, before_close: impl FnOnce(&Self)) {
         if self.stopping.has_closed() {
             return;
@@ -292,7 +300,8 @@ impl<P: ShardEnv> Host<P> {
         self.resume_waiting(io);
         self.start_held_requests(io);
         self.fetches.sessions.unblock_streams(io);
-        // Followers write while the leader does.
+        // Send the new records to the followers before starting the local writes, so that their
+        // writes overlap with the leader's.
         if self.serve_fetches(io, Priority::BeforeWrites) {
             io.submit_now();
         }
@@ -311,8 +320,8 @@ impl<P: ShardEnv> Host<P> {
         self.send_mail();
     }
 
-    /// Sends the fetch responses that are ready, with the deferred reads of this priority. Returns
-    /// whether there were such reads.
+    /// Performs the deferred reads that have `priority`, and sends the fetch responses that are
+    /// ready. Returns whether there were any such reads.
     fn serve_fetches(&mut self, io: &mut dyn Io, priority: Priority) -> bool {
         let has_reads = self.replicas.has_deferred(priority);
         if has_reads {
@@ -327,9 +336,11 @@ impl<P: ShardEnv> Host<P> {
         has_reads
     }
 
-    /// Serves followers that waited for a write, then the fetches that no producer waits for. Before
-    /// these, producers that just got a response run: on a shared CPU, their wake-up alone does not
-    /// preempt this shard.
+    /// Serves the followers that waited for a write, and then the fetches that no producer waits
+    /// for.
+    ///
+    /// Before that second group, the shard yields the CPU if a producer has just been sent a
+    /// response, because on a shared CPU the producer's wake-up alone does not preempt this shard.
     fn serve_after_writes(&mut self, io: &mut dyn Io) {
         self.serve_fetches(io, Priority::BeforeWrites);
         let has_responded_to_producer = self.produces.take_has_responded();
@@ -342,7 +353,7 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// When [`Event::Deadline`] is wanted.
+    /// Returns the time at which the shard next needs an [`Event::Deadline`], if any.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         if self.stopping.has_closed() {
             return None;

@@ -28,7 +28,8 @@ use crate::kafka::types::{
 };
 use crate::kafka::wire::Response;
 
-/// Special timestamps of ListOffsets.
+/// The special ListOffsets timestamp that asks for the latest offset. The two below ask for the
+/// earliest offset and for the record with the newest timestamp.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const NEWEST: i64 = -3;
@@ -41,7 +42,7 @@ const LEADER_EPOCH_FROM: i16 = 4;
 
 /// A response that is filled in as the shards' results arrive.
 pub(super) enum OffsetsResponse {
-    /// `has_epochs`: whether the version has the leader epoch field.
+    /// A ListOffsets response. `has_epochs` says whether its version has the leader epoch field.
     List {
         response: ListOffsetsResponse,
         has_epochs: bool,
@@ -89,7 +90,7 @@ impl OffsetsResponse {
     }
 }
 
-/// The parts of a ListOffsets request.
+/// Splits a ListOffsets request into one part for each partition that must be asked.
 pub(super) fn split_list(
     metadata: &ClusterMetadata,
     version: i16,
@@ -138,7 +139,8 @@ pub(super) fn split_list(
     SplitRequest::new(PartialResponse::Offsets(partial), parts)
 }
 
-/// `None` if no log can have such an offset.
+/// Converts a ListOffsets `timestamp` to a request to the partition. Returns `None` for the latest
+/// tiered offset, which no log has.
 fn list_request(
     id: TopicPartition,
     timestamp: i64,
@@ -156,7 +158,8 @@ fn list_request(
     }))
 }
 
-/// The partition, if it exists and the request's current leader epoch matches (KIP-320).
+/// Returns the partition, or an error if it does not exist or the request's current leader epoch
+/// does not match (KIP-320).
 fn locate(
     metadata: &ClusterMetadata,
     topic: Option<TopicId>,
@@ -172,7 +175,7 @@ fn locate(
     }
 }
 
-/// The parts of an OffsetForLeaderEpoch request.
+/// Splits an OffsetForLeaderEpoch request into one part for each partition that must be asked.
 pub(super) fn split_epoch_ends(
     metadata: &ClusterMetadata,
     request: &OffsetForLeaderEpochRequest,
@@ -207,7 +210,7 @@ pub(super) fn split_epoch_ends(
     SplitRequest::new(PartialResponse::Offsets(partial), parts)
 }
 
-/// The parts of a DeleteRecords request.
+/// Splits a DeleteRecords request into one part for each partition.
 pub(super) fn split_delete(
     metadata: &ClusterMetadata,
     request: &DeleteRecordsRequest,

@@ -1,4 +1,5 @@
-//! Produce: hands each batch to its partition, and responds once all partitions have.
+//! Handles Produce: passes each batch to its partition, and responds to the client once every
+//! partition has responded.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -16,8 +17,9 @@ use crate::kafka::wire::{ByTopic, FlatProduce, ProducePartitionResponse};
 /// First version of Produce that may carry zstd.
 const ZSTD_VERSION_MIN: i16 = 7;
 
-/// The produce requests in flight: a slab whose entries keep their lists. A request's ticket is its
-/// index, which is free again once each of its parts has had its one response.
+/// The produce requests in flight, in a slab whose entries keep their lists for reuse. A request's
+/// ticket is its index in the slab. The index becomes free once every partition of the request has
+/// responded.
 #[derive(Default)]
 pub(super) struct Produces {
     entries: Vec<PendingProduce>,
@@ -27,10 +29,10 @@ pub(super) struct Produces {
 
 #[derive(Default)]
 struct PendingProduce {
-    /// `None` in a free entry.
+    /// The request to respond to, or `None` if this entry of the slab is free.
     request: Option<RequestContext>,
     acks: Option<Acks>,
-    /// Partitions that have not responded.
+    /// The number of partitions that have not responded yet.
     waiting: usize,
     /// The topic names, copied so that the frame's read buffer can be reused.
     names: String,
@@ -38,7 +40,7 @@ struct PendingProduce {
 }
 
 struct Topic {
-    /// In [`PendingProduce::names`].
+    /// The range of the topic's name in [`PendingProduce::names`].
     name: Range<usize>,
     id: Option<TopicId>,
 }
@@ -160,7 +162,8 @@ impl PendingProduce {
         self.response.push_topic(Topic { name: start..self.names.len(), id });
     }
 
-    /// Refines the errors and sets the last stage timestamp.
+    /// Corrects unknown-topic errors with `Shard::refine_error`, and sets the `answered` timestamp
+    /// of each traced batch.
     fn finish_response<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         let mut now = None;
         for (topic, partitions) in self.response.iter_mut() {
@@ -176,7 +179,8 @@ impl PendingProduce {
     }
 }
 
-/// The checks of a batch that do not need its partition.
+/// Performs the checks of a batch that do not need its partition's state. Returns the validated
+/// `acks` and topic id.
 fn check(
     version: i16,
     acks: Option<Acks>,
@@ -195,7 +199,8 @@ fn check(
     Ok((acks, topic))
 }
 
-/// The compression type is in the low bits of the attributes, at a fixed position in the header.
+/// Returns whether the first batch in `records` is compressed with zstd. The compression type is in
+/// the low three bits of the header's attributes.
 fn is_zstd(records: &[u8]) -> bool {
     const ATTRIBUTES_AT: usize = 22;
     const ZSTD: u8 = 4;

@@ -1,8 +1,9 @@
-//! InitProducerId: ids for idempotent producers, unique in the cluster: each shard hands out blocks
-//! that the controller gives it. An id is of its first epoch; a producer that was fenced gets
-//! another.
+//! InitProducerId: gives idempotent producers ids that are unique in the cluster. Each shard hands
+//! out ids from a block that the controller has allocated to it. Every id has producer epoch 0, so
+//! a producer that was fenced gets a new id.
 //!
-//! Two producers that come while a shard has no id bring a block each; the later one is kept.
+//! If two producers arrive while a shard has no ids left, each causes a block to be requested, and
+//! only the later block is kept.
 
 use std::ops::Range;
 
@@ -12,10 +13,10 @@ use super::state::Shard;
 use crate::kafka::types::{BrokerEpoch, ErrorCode};
 use crate::kafka::wire::{Request, Response};
 
-/// Version of AllocateProducerIds.
+/// The version of AllocateProducerIds that is sent to the controller.
 pub(super) const ALLOCATE_VERSION: i16 = 0;
 
-/// The unused rest of this shard's block of producer ids.
+/// The unused remainder of this shard's block of producer ids.
 #[derive(Debug, Default)]
 pub(super) struct ProducerIds {
     block: Range<i64>,
@@ -26,15 +27,15 @@ impl ProducerIds {
         self.block.start = self.block.start.max(id);
     }
 
-    /// An answer with the next id, if there is one.
+    /// Returns an InitProducerId response with the next id, or `None` if the block is used up.
     pub(super) fn next(&mut self) -> Option<Response> {
         let id = self.block.next()?;
         let answer = InitProducerIdResponse::default().with_producer_id(id.into());
         Some(Response::InitProducerId(answer.with_producer_epoch(0)))
     }
 
-    /// Takes the controller's response to [`request`], `None` if it was unreachable. Returns the
-    /// response for the waiting producer.
+    /// Handles the controller's response to [`request`], which is `None` if the controller was
+    /// unreachable. Returns the response for the waiting producer.
     pub(super) fn allocated(&mut self, response: Option<&Response>) -> Response {
         if let Some(Response::AllocateProducerIds(block)) = response
             && block.error_code == ErrorCode::None.code()

@@ -71,7 +71,8 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// A producer with `acks=0` may disconnect as soon as it has sent its last batch.
+    /// Starts the held Produce requests of a connection that has closed. They must not be dropped,
+    /// because a producer with `acks=0` may disconnect as soon as it has sent its last batch.
     pub(super) fn start_held_produces(&mut self, io: &mut dyn Io, connection: ConnectionId) {
         let Some(slot) = self.clients.slot(connection) else { return };
         while let Some((frame, received)) = self.clients.next_held(slot) {
@@ -196,7 +197,8 @@ fn describe_cluster<P: ShardEnv>(
 
 fn api_versions(shard: &Shard, head: &RequestHead, request: &Request) -> Response {
     let mut response = wire::api_versions_response(Listener::Broker, head, request);
-    // Clients use every API that is listed.
+    // Clients use any API that is listed, so ConsumerGroupHeartbeat is listed only if it is
+    // enabled.
     let optional = ApiKey::ConsumerGroupHeartbeat.code();
     response.api_keys.retain(|api| shard.config.group.reconcile || api.api_key != optional);
     Response::ApiVersions(shard.with_features(head.version, response))

@@ -13,11 +13,13 @@ pub(super) struct Turn(u64);
 #[derive(Debug, Default)]
 pub(super) struct ResponseQueue {
     first: u64,
-    /// Head and payload of the responses that wait for an earlier one.
+    /// One entry per request, oldest first: `None` while it is in progress, or the head and payload
+    /// of a finished response that waits for an earlier one.
     entries: VecDeque<Option<(Bytes, Vec<Bytes>)>>,
-    /// The size of those responses.
+    /// The total size in bytes of the finished responses in `entries`.
     queued_bytes: usize,
-    /// Of all responses that were passed on, with their length prefixes.
+    /// The total size in bytes of all responses passed to the engine, including their length
+    /// prefixes.
     sent_bytes: usize,
 }
 

@@ -26,7 +26,7 @@ pub(super) struct ResponseIndex {
     pub(super) partition: usize,
 }
 
-/// A response that some partitions are still missing from.
+/// A response that still lacks the results of some partitions.
 pub(super) enum PartialResponse {
     Offsets(OffsetsResponse),
     LogInfo(LogInfoResponse),
@@ -56,7 +56,8 @@ struct Pending {
 
 enum State {
     Gathering(Gathering),
-    /// With the response to send if the controller cannot be reached.
+    /// The request was forwarded to the controller. The value is the response to send if the
+    /// controller cannot be reached.
     Forwarded(Option<Response>),
     /// An InitProducerId that waits for a block of ids from the controller.
     AllocatingProducerIds,
@@ -65,7 +66,7 @@ enum State {
 struct Gathering {
     partial: PartialResponse,
     parts: Vec<PendingPart>,
-    /// Parts without a response.
+    /// The number of parts that have no response yet.
     waiting: usize,
 }
 
@@ -78,7 +79,7 @@ struct PendingPart {
 /// The pending requests, and the state that some requests need.
 #[derive(Default)]
 pub(super) struct Requests {
-    /// By ticket.
+    /// The pending requests, by ticket.
     pending: BTreeMap<u64, Pending>,
     last_ticket: u64,
     producer_ids: ProducerIds,
@@ -204,7 +205,8 @@ impl Requests {
         }
     }
 
-    /// A client has disconnected, so the groups that it was joining need not wait for it.
+    /// Tells each group that the closed `connection` was joining that it need not wait for that
+    /// member.
     pub(super) fn abandon(&self, shard: &mut Shard, connection: ConnectionId) {
         for (&ticket, pending) in &self.pending {
             if let State::Gathering(gathering) = &pending.state

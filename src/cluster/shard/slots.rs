@@ -1,4 +1,5 @@
-//! Generational slab: a stale key returns `None`.
+//! A generational slab. Each key includes a generation, so looking up the key of a removed entry
+//! returns `None` even if its index was reused.
 
 /// The key of one entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -8,13 +9,14 @@ pub(super) struct Slot {
 }
 
 impl Slot {
-    /// Small, and reused after the entry is removed.
+    /// Returns the entry's index in the slab. Indexes stay small, because they are reused after
+    /// removal.
     pub(super) fn index(self) -> u32 {
         self.index
     }
 }
 
-/// Entries with their generations.
+/// A slab of values, each stored with the generation of its index.
 pub(super) struct Slots<T> {
     entries: Vec<(u32, Option<T>)>,
     free: Vec<u32>,
@@ -75,7 +77,7 @@ impl<T> Slots<T> {
         self.entries.iter_mut().filter_map(|(_, value)| value.as_mut())
     }
 
-    /// The entries, by index.
+    /// Consumes the slab and returns its values in index order.
     pub(super) fn into_values(self) -> impl Iterator<Item = T> {
         self.entries.into_iter().filter_map(|(_, value)| value)
     }

@@ -39,8 +39,11 @@ impl<P: ShardEnv> Context<'_, P> {
     }
 }
 
-/// Spreads a topic's partitions over the shards, from a shard that depends on its name. Not on its id: a
-/// recreated topic has the same directories, so the shard that deletes them must be the one to make them.
+/// Returns the shard that owns a partition. A topic's partitions are spread over the shards,
+/// starting from a shard chosen by a hash of the topic's name.
+///
+/// The name is hashed rather than the id because a recreated topic has the same directories, so the
+/// shard that deletes them must be the one that creates them again.
 pub(crate) fn shard_of(topic: &str, partition: PartitionId, config: &BrokerConfig) -> ShardId {
     let (shards, brokers) = (config.shards, config.storage.stripe_brokers);
     let first = topic.bytes().fold(0, |hash, byte| (hash * 257 + usize::from(byte)) % shards);
@@ -53,23 +56,26 @@ pub struct Shard {
     pub(super) id: ShardId,
     pub(super) config: Arc<BrokerConfig>,
     pub(super) clock: ClockId,
-    /// The latest reading of the clock, from this batch of events. Good for timeouts; a stage
-    /// timestamp needs [`Context::read_clock`].
+    /// The latest reading of the clock in this batch of events. It is precise enough for timeouts,
+    /// but a stage timestamp needs [`Context::read_clock`].
     pub(super) now: MonotonicTime,
-    /// Sent in requests to leaders and the controller.
+    /// The client id that this broker sends in requests to leaders and to the controller.
     pub(super) client_id: String,
     pub(super) metadata: ClusterMetadata,
     pub(super) deleted_topics: DeletedTopics,
     /// This broker's epoch; `None` until it is registered.
     pub(super) epoch: Option<BrokerEpoch>,
     pub(super) failure: Option<HostError>,
-    /// The logs are about to close, and take no more records.
+    /// Whether the logs are about to close, and so accept no more records.
     pub(super) is_stopping: bool,
-    /// See `roles::halting`.
+    /// Whether the broker has halted: it ignores new metadata and serves nothing. See
+    /// `roles::halting`.
     pub(super) is_halted: bool,
-    /// On shard 0: the epoch of the last clean stop, if there is no copy of the metadata to check.
+    /// The broker epoch of the last clean shutdown, if there is no stored copy of the metadata to
+    /// check the controllers against. Set only on shard 0.
     pub(super) unverified_stop: Option<BrokerEpoch>,
-    /// On shard 0: the stored logs belong to metadata that a rebuild has superseded.
+    /// Whether the stored logs belong to metadata that a rebuild of the controllers has superseded.
+    /// Set only on shard 0.
     pub(super) yields_logs: bool,
     pub(super) damaged: DamagedLogs,
     pub(super) unwritable: UnwritableLogs,
@@ -112,12 +118,13 @@ impl Shard {
         }
     }
 
-    /// Whether it holds the connection to the controllers.
+    /// Returns whether this is shard 0, which holds the connection to the controllers.
     pub(super) fn is_first(&self) -> bool {
         self.id == ShardId::FIRST
     }
 
-    /// The shard that owns a partition. An unknown topic is left to this shard.
+    /// Returns the shard that owns a partition. A partition of an unknown topic is assigned to this
+    /// shard.
     pub(super) fn owner_of(&self, id: TopicPartition) -> ShardId {
         if self.config.shards == 1 {
             return ShardId::FIRST;
@@ -159,11 +166,13 @@ impl Shard {
         (0..=u8::MAX).take(self.config.shards).map(ShardId)
     }
 
-    /// A shard without a replica reports an unknown topic. If the partition exists on other brokers,
-    /// the client has to look for its leader instead.
+    /// Corrects the unknown-topic error that a shard reports when it has no replica of `id`. If the
+    /// partition exists on other brokers, the error becomes NOT_LEADER_OR_FOLLOWER, so that the
+    /// client looks for the leader.
     ///
-    /// A fetch can be refused just before this broker learns that it leads the new topic. That error
-    /// stays: after NOT_LEADER_OR_FOLLOWER a follower would wait for its whole backoff.
+    /// A fetch can be refused just before this broker learns that it leads a new topic. That error
+    /// is left as it is, because after NOT_LEADER_OR_FOLLOWER a follower would wait for its whole
+    /// backoff.
     pub(super) fn refine_error(&self, error: &mut ErrorCode, id: TopicPartition) {
         if matches!(error, ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)
             && let Some(topic) = self.metadata.topic(id.topic)
@@ -183,7 +192,8 @@ impl Shard {
         self.post(ShardId::FIRST, Message::ToController(ToController::Propose(id, notice)));
     }
 
-    /// Ends the broker in a state that only a bug can cause.
+    /// Stops the broker because it has reached a state that only a bug can cause. `observation`
+    /// describes that state.
     #[cold]
     pub(super) fn fail_invariant(&mut self, observation: &'static str) {
         let what = "internal error; please report it".to_owned();
@@ -196,7 +206,8 @@ impl Shard {
         self.failure.get_or_insert(error);
     }
 
-    /// This broker's epoch, from registration on.
+    /// Records the broker epoch that the controller has assigned. Fails the shard if it already has
+    /// a different one.
     pub(super) fn registered(&mut self, epoch: BrokerEpoch) {
         match self.epoch {
             Some(from) if from != epoch => self.fail(HostError::EpochChanged { from, to: epoch }),
@@ -205,7 +216,8 @@ impl Shard {
         }
     }
 
-    /// Where clients and followers reach a broker, if its address can be used as it is.
+    /// Returns the address at which clients and followers reach `broker`. Returns `None` if the
+    /// broker is unknown or its host is not an IP address.
     pub(super) fn address_of(&self, broker: BrokerId) -> Option<SocketAddr> {
         let endpoint = self.metadata.broker(broker)?.endpoints.first()?;
         Some(SocketAddr::new(endpoint.host.parse().ok()?, endpoint.port))
@@ -238,7 +250,8 @@ mod tests {
         }
     }
 
-    /// After a new registration, its requests under the old epoch would count for another process.
+    /// A running broker must stop if it is given a new epoch, because its requests under the old
+    /// epoch would count for another process.
     #[test]
     fn a_broker_does_not_outlive_its_epoch() {
         let text = "node_id = 1\ncluster_id = \"c\"\nlisten = \"127.0.0.1:9092\"\n\

@@ -14,7 +14,8 @@ pub(super) struct Stopping {
     state: State,
     /// The closed logs, for the marker. Shard 0 also collects those of the other shards.
     closed_logs: Vec<VouchedLog>,
-    /// Other shards that have closed their logs, which may happen before this one does.
+    /// The number of other shards that have closed their logs. They may do so before this shard
+    /// does.
     stopped_others: usize,
 }
 
@@ -30,8 +31,8 @@ enum State {
 }
 
 impl Stopping {
-    /// Shard 0 begins when the controller approves the shutdown, and tells the others. All logs are
-    /// closed before the marker is written.
+    /// Starts draining this shard. Shard 0 gets here once the controller has approved the shutdown,
+    /// and tells the other shards to stop too.
     pub(super) fn begin(&mut self, shard: &mut Shard) {
         if self.state == State::Running {
             if shard.is_first() {
@@ -84,7 +85,8 @@ impl Stopping {
         }
     }
 
-    /// On shard 0: another shard has closed its logs.
+    /// Records, on shard 0, that another shard has closed its `logs`, and writes the marker if that
+    /// was the last shard.
     pub(super) fn other_stopped<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -101,7 +103,7 @@ impl Stopping {
             return;
         }
         self.state = State::Finished;
-        // A halted broker has not opened all its logs.
+        // A halted broker has not opened all its logs, so it writes no marker.
         if let Some(epoch) = cx.shard.epoch.filter(|_| !cx.shard.is_halted)
             && let Err(error) = cx.env.mark_clean(epoch, &self.closed_logs)
         {

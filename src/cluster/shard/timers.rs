@@ -3,10 +3,12 @@
 use super::slots::Slot;
 use crate::kafka::types::MonotonicTime;
 
-/// At most one timer per slot. Its owner must cancel it when the slot is removed.
+/// A queue with at most one timer per slot. The slot's owner must cancel the timer when it removes
+/// the slot.
 ///
-/// Timers only move earlier. Most deadlines are postponed by every request, so it is cheaper to let
-/// the timer fire and set it again. That allocates nothing once every slot has had a timer.
+/// Setting a timer can only move it earlier. Most deadlines are postponed by every request, so it
+/// is cheaper to let the timer fire early and then set it again. Nothing is allocated once every
+/// slot has had a timer.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     /// A binary heap with the earliest timer first.

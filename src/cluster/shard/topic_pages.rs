@@ -73,7 +73,8 @@ impl Shard {
     }
 }
 
-/// The response has no top-level error, so it goes on each requested topic, or on the cursor's.
+/// Builds the response to a refused request. The response has no top-level error field, so `error`
+/// goes on each requested topic, or on the cursor's topic if none was requested.
 fn refused_page(
     topics: Vec<String>,
     cursor: Option<&RequestCursor>,

@@ -1,5 +1,6 @@
-//! Stage timestamps of the batches in flight, for produce responses, and the steps of the high
-//! watermark, for consumers. Batches are traced only if their request wants it.
+//! Records when each batch in flight passes each stage of replication, for produce responses, and
+//! when the high watermark advances, for consumers. A batch is traced only if its request asks for
+//! timestamps.
 
 use std::collections::VecDeque;
 
@@ -8,7 +9,8 @@ use crate::kafka::types::{
     BrokerId, BrokerStamps, ClockId, FollowerStamps, HighWatermarkStep, MonotonicTime, Offset,
 };
 
-/// High-watermark steps remembered per partition; a consumer that lags further misses older ones.
+/// The most advances of the high watermark that are remembered per partition. A consumer that lags
+/// further gets no timestamps for the older ones.
 const STEPS_MAX: usize = 4096;
 
 struct Batch {
@@ -17,31 +19,37 @@ struct Batch {
     stamps: BrokerStamps,
 }
 
-/// Fetch responses with records remembered per follower. A stream has one in flight for each batch of
-/// events within a round trip and a sync.
+/// The most unacknowledged fetch responses that are remembered per follower. The limit is high
+/// because a fetch stream sends one response per batch of events, and each stays in flight for a
+/// round trip and a sync.
 const SERVED_MAX: usize = 16_384;
 
 struct Follower {
     id: BrokerId,
-    /// Exclusive end and time of the responses not acknowledged yet, in order of both.
+    /// The end offset (exclusive) and the send time of each response that is not yet acknowledged.
+    /// Both increase along the queue.
     served: VecDeque<(Offset, MonotonicTime)>,
-    /// What it has acknowledged.
+    /// The offset below which the follower has acknowledged all records.
     acknowledged: Offset,
-    /// The transfer time that it reported last, with any offset between the two clocks.
+    /// The time from the leader's send to the follower's receipt, in nanoseconds, as of the last
+    /// acknowledgement. It includes any offset between the two hosts' clocks.
     transfer_ns: Option<i128>,
 }
 
 /// A follower's timestamps for what it has appended, until they are sent to its leader.
 #[derive(Default)]
 pub(super) struct FollowerTrace {
-    /// By log end after the append.
+    /// The timestamps of each appended response that is not yet durable, with the log end offset
+    /// after it.
     appended: VecDeque<(Offset, FollowerStamps)>,
-    /// Of the oldest response that has become durable since the last acknowledgement.
+    /// The timestamps of the oldest response that has become durable since the last
+    /// acknowledgement.
     durable: Option<FollowerStamps>,
 }
 
 impl FollowerTrace {
-    /// Batches up to `end` are in the log's memory.
+    /// Records the timestamps of a fetch response whose batches, up to `end`, are now in the log's
+    /// memory.
     pub(super) fn appended(&mut self, end: Offset, stamps: FollowerStamps) {
         if self.appended.len() == SERVED_MAX {
             self.appended.pop_front();
@@ -49,7 +57,7 @@ impl FollowerTrace {
         self.appended.push_back((end, stamps));
     }
 
-    /// The log is durable up to `offset`.
+    /// Records that the log became durable up to `offset` at the time `at`.
     pub(super) fn durable(&mut self, offset: Offset, at: MonotonicTime) {
         while self.appended.front().is_some_and(|&(end, _)| end <= offset) {
             let next = self.appended.pop_front().map(|(_, stamps)| stamps);
@@ -57,12 +65,12 @@ impl FollowerTrace {
         }
     }
 
-    /// The timestamps for the acknowledgement that is sent now.
+    /// Removes and returns the timestamps to send with the next acknowledgement.
     pub(super) fn take(&mut self) -> Option<FollowerStamps> {
         self.durable.take()
     }
 
-    /// The log was truncated, or another role begins.
+    /// Forgets all timestamps. Called when the log is truncated or the replica's role changes.
     pub(super) fn clear(&mut self) {
         *self = FollowerTrace::default();
     }
@@ -71,7 +79,8 @@ impl FollowerTrace {
 /// A leader's timestamps for one partition.
 pub(super) struct Trace {
     clock: ClockId,
-    /// In offset order, so each stage has been reached by a prefix.
+    /// The traced batches in offset order, so the batches that have reached any given stage form a
+    /// prefix.
     batches: VecDeque<Batch>,
     followers: Vec<Follower>,
     steps: VecDeque<HighWatermarkStep>,
@@ -82,7 +91,7 @@ impl Trace {
         Trace { clock, batches: VecDeque::new(), followers: Vec::new(), steps: VecDeque::new() }
     }
 
-    /// A traced batch is in the log's memory.
+    /// Starts tracing a batch that has just been appended to the log's memory.
     pub(super) fn appended(
         &mut self,
         request: RequestId,
@@ -109,12 +118,13 @@ impl Trace {
         self.batches.push_back(Batch { request, end_offset, stamps });
     }
 
-    /// The leader's log is durable up to `offset`.
+    /// Records that the leader's log became durable up to `offset` at the time `at`.
     pub(super) fn durable(&mut self, offset: Offset, at: MonotonicTime) {
         self.stamp_up_to(offset, at, |stamps| &mut stamps.durable);
     }
 
-    /// Records up to `until` were handed to the socket of follower `id`.
+    /// Records that the records up to `until` were handed to the socket of follower `id` at the
+    /// time `at`.
     pub(super) fn served(&mut self, id: BrokerId, until: Offset, at: MonotonicTime) {
         let known = self.followers.iter().position(|follower| follower.id == id);
         let index = known.unwrap_or_else(|| {
@@ -127,7 +137,8 @@ impl Trace {
             self.followers.len() - 1
         });
         let served = &mut self.followers[index].served;
-        // What is served again after a truncation counts from now.
+        // Records that are served again after a truncation replace their earlier entries, so they
+        // are timed from now.
         while served.back().is_some_and(|&(end, _)| end >= until) {
             served.pop_back();
         }
@@ -137,12 +148,14 @@ impl Trace {
         served.push_back((until, at));
     }
 
-    /// Follower `id` acknowledged everything below `offset`. The last follower to acknowledge a
-    /// batch, each for the first time, before it is committed is the one its stamps describe.
+    /// Records that follower `id` has acknowledged everything below `offset`. A batch's timestamps
+    /// end up describing the last follower that acknowledged it before it was committed.
     ///
-    /// `theirs` are of the oldest response that is acknowledged. Later ones are taken to arrive no
-    /// earlier than that one, after the shorter of the last two transfer times: a pause of the
-    /// follower delays them all until the same moment, whereas a slow sync delays no arrival.
+    /// `theirs` holds the follower's timestamps for the oldest of the acknowledged responses. The
+    /// arrival of each later response is estimated as its send time plus the shorter of the last
+    /// two transfer times, but no earlier than the oldest one's arrival. This fits both cases: a
+    /// paused follower receives all responses at the same moment, whereas a slow sync delays no
+    /// arrival.
     pub(super) fn acknowledged(
         &mut self,
         id: BrokerId,
@@ -182,7 +195,7 @@ impl Trace {
         }
     }
 
-    /// The high watermark moved.
+    /// Records that the high watermark advanced to `high_watermark` at the time `at`.
     pub(super) fn committed(&mut self, high_watermark: Offset, at: MonotonicTime) {
         if self.steps.len() == STEPS_MAX {
             self.steps.pop_front();
@@ -207,19 +220,19 @@ impl Trace {
         self.batches.remove(index).map(|batch| batch.stamps)
     }
 
-    /// The remembered steps that passed offsets in `(after, until]`.
+    /// Returns the remembered advances of the high watermark to an offset in `(after, until]`.
     pub(super) fn steps(
         &self,
         after: Offset,
         until: Offset,
     ) -> impl Iterator<Item = HighWatermarkStep> {
-        // Most consumers are at the end.
+        // Search from the newest step, because most consumers read at the end of the log.
         let newer = self.steps.iter().rev().take_while(|step| step.high_watermark > after).count();
         let newer = self.steps.range(self.steps.len() - newer..).copied();
         newer.take_while(move |step| step.high_watermark <= until)
     }
 
-    /// Leadership ended: nothing in flight gets timestamps.
+    /// Forgets all state when leadership ends, so the batches in flight get no timestamps.
     pub(super) fn clear(&mut self) {
         self.batches.clear();
         self.followers.clear();
@@ -251,13 +264,14 @@ mod tests {
         FollowerStamps { clock: CLOCK, received, appended, durable }
     }
 
-    /// The leader's timestamps: served, acknowledged.
+    /// Returns the leader's two timestamps for `request`: when it served the follower, and when the
+    /// follower acknowledged.
     fn leaders(trace: &mut Trace, request: u64) -> (u64, u64) {
         let stamps = trace.take(RequestId(request), None).expect("it was appended");
         (stamps.follower_served.0, stamps.follower_acknowledged.0)
     }
 
-    /// With the next response sent before the last one is acknowledged.
+    /// Each response is sent before the previous one is acknowledged.
     #[test]
     fn a_batch_is_traced_to_the_response_that_carried_it() {
         let mut trace = Trace::new(CLOCK);

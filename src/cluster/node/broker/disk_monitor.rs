@@ -1,4 +1,5 @@
-//! Reads the counters of a broker's devices, applies the rule for hung disks, and words its verdict.
+//! Detects a hung disk: passes the completion counters of a broker's devices to `DiskWatch`, and
+//! formats the log line for a hang.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,12 +21,14 @@ pub(super) struct DiskMonitor {
     data: Option<CompletionCounters>,
     journal: Option<CompletionCounters>,
     faults: Option<Arc<DiskFaults>>,
-    /// The requests that an emulated slow disk has completed: one for each reading.
+    /// The completion counter of an emulated slow disk. Each read increments it, so that a slow
+    /// disk always shows progress.
     emulated_completions: u64,
 }
 
 impl DiskMonitor {
-    /// Finds the devices now, because a path cannot be resolved on a hung disk.
+    /// Creates a monitor. The devices are looked up here, because a path cannot be resolved once
+    /// its disk hangs.
     pub(super) fn new(
         config: &BrokerConfig,
         activity: Arc<DiskActivity>,
@@ -43,13 +46,15 @@ impl DiskMonitor {
         DiskMonitor { watch, lag_limit, activity, data, journal, faults, emulated_completions: 0 }
     }
 
-    /// See [`DiskWatch::observe`].
+    /// Reads the devices' counters and returns the kind of hang, if the disk is hung. See
+    /// [`DiskWatch::observe`].
     pub(super) fn observe(&mut self, pause: Duration) -> Option<Hang> {
         let devices = self.completions();
         self.watch.observe(&self.activity, devices, pause)
     }
 
-    /// Reads the counters. Under an injected fault the real ones do not describe the emulated disk.
+    /// Returns the devices' completion counters. While a hang or a sync delay is injected, the
+    /// counters are emulated too, because the real devices do not show the fault.
     fn completions(&mut self) -> DeviceCompletions {
         match &self.faults {
             Some(faults) if faults.is_hung() => DeviceCompletions::default(),

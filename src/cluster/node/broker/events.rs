@@ -16,7 +16,7 @@ use crate::cluster::shard::IsrEvents;
 use crate::runtime::measure::isr::IsrEvent;
 use crate::runtime::measure::threads;
 
-/// The channel's capacity, enough for all partitions of a broker to change at once.
+/// The channel's capacity in events, chosen so that all partitions of a broker can change at once.
 const EVENTS_MAX: usize = 4096;
 
 pub(super) struct EventSink {
@@ -25,7 +25,7 @@ pub(super) struct EventSink {
 }
 
 impl EventSink {
-    /// A sink that discards all events.
+    /// Returns a sink that discards all events.
     pub(super) fn discarding() -> EventSink {
         EventSink { sender: None, lost: 0 }
     }

@@ -17,7 +17,7 @@ use crate::cluster::storage::{DiskFault, DiskFaults};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Switches {
     pub(super) disk: Arc<DiskFaults>,
-    /// None without an object store.
+    /// The object store's faults, or `None` if the broker has no object store.
     pub(super) buckets: Option<Arc<BucketFaults>>,
 }
 
@@ -32,7 +32,8 @@ pub(super) fn handle_command(line: String, switches: &Switches) {
     let _ = writeln!(out, "{answer}").and_then(|()| out.flush());
 }
 
-/// Returns `None` for an unknown or inapplicable command.
+/// Applies the command in `line`. Returns `None` if the command is unknown, or is a bucket command
+/// and the broker has no object store.
 fn apply_command(line: &str, switches: &Switches) -> Option<()> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let micros = |text: &str| text.parse().ok().map(Duration::from_micros);

@@ -21,10 +21,11 @@ use crate::runtime::measure::exporter;
 use crate::runtime::measure::storage::{self, StorageCounters};
 use crate::runtime::measure::traffic::Traffic;
 
-/// How often a shard publishes: the resolution of the stall time.
+/// The time between two updates of a shard's gauges. High watermark stalls are sampled at each
+/// update, so this is also the resolution of the stall time.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// One shard's figures.
+/// The values that one shard has last published.
 #[derive(Debug, Default)]
 pub(super) struct Gauges {
     replicas: AtomicU64,
@@ -38,7 +39,7 @@ pub(super) struct Gauges {
     stall_us: AtomicU64,
 }
 
-/// When a shard publishes next, and where.
+/// Updates one shard's gauges periodically, and tracks when the next update is due.
 #[derive(Debug)]
 pub(super) struct Publisher {
     gauges: Arc<Gauges>,
@@ -89,7 +90,8 @@ pub(super) struct Exchanged {
 }
 
 impl Exchanged {
-    /// An unknown zone gets an empty label, which Prometheus treats as absent.
+    /// Returns the bytes exchanged, labelled by purpose, direction, zone and peer zone. An unknown
+    /// zone gets an empty label, which Prometheus treats as absent.
     fn family(&self) -> Family<[(&'static str, String); 4], Counter> {
         let family = Family::default();
         let named = |zone: &Option<String>| zone.clone().unwrap_or_default();
@@ -190,7 +192,7 @@ fn register_storage(registry: &mut Registry) {
     }
 }
 
-/// The storage counters for a DescribeCluster response.
+/// Returns the storage counters as JSON, for a DescribeCluster response.
 pub(super) fn storage_report(config: &BrokerConfig, since: MonotonicTime) -> Option<Vec<u8>> {
     let mode = config.log.durability;
     let (layout, preparation) =

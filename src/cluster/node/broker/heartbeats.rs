@@ -1,9 +1,11 @@
-//! Keeps a broker's session alive while its drive is slow, and lets it expire while the drive is hung.
+//! Keeps a broker's session with the controller alive while its disk is slow, and lets the session
+//! expire while the disk is hung.
 //!
-//! Kafka sends heartbeats from a thread of their own, so a wait for write-back delays its records
-//! but does not get it fenced. Here a thread repeats the last heartbeat while a write blocks the event
-//! loop that sends them. It also watches the drive. While that is hung, neither sends a heartbeat, so
-//! the broker is fenced and gives up its partitions.
+//! Kafka sends heartbeats from a dedicated thread, so a wait for write-back delays a broker's
+//! records but does not get it fenced. Here the event loop sends the heartbeats, so a separate
+//! thread repeats the last one while a write blocks the loop. That thread also monitors the disk.
+//! While the disk is hung, neither the thread nor the event loop sends a heartbeat, so the broker
+//! is fenced and loses its partitions.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -45,7 +47,8 @@ impl HeartbeatRepeater {
         }
     }
 
-    /// Starts the thread, which ends once the result is dropped.
+    /// Starts the thread that repeats heartbeats. The thread ends once the returned `Arc` and its
+    /// clones are dropped.
     pub(super) fn start(self, mut monitor: DiskMonitor) -> io::Result<Arc<HeartbeatRepeater>> {
         let repeater = Arc::new(self);
         let shared = Arc::downgrade(&repeater);
@@ -54,7 +57,7 @@ impl HeartbeatRepeater {
                 let hang = monitor.observe(repeater.interval);
                 repeater.set_drive_hung(hang.map(|hang| monitor.describe(hang)));
                 if let Some(heartbeat) = repeater.overdue(clock::now()).filter(|_| hang.is_none()) {
-                    // The event loop deals with a controller that has failed.
+                    // Errors are ignored, because the event loop handles a failed controller.
                     let _ = heartbeat.send();
                 }
                 thread::sleep(repeater.interval);
@@ -75,7 +78,8 @@ impl HeartbeatRepeater {
         self.is_drive_hung.load(Ordering::Relaxed)
     }
 
-    /// The state changes before it is logged, since the log may be on the hung drive.
+    /// Records whether the disk is hung (`reason` is `Some`), and logs any change. The flag is set
+    /// first, because the log may be on the hung disk.
     fn set_drive_hung(&self, reason: Option<String>) {
         match (self.is_drive_hung.swap(reason.is_some(), Ordering::Relaxed), reason) {
             (false, Some(reason)) => {
@@ -100,7 +104,8 @@ impl HeartbeatRepeater {
 }
 
 impl Heartbeat {
-    /// Waits for the response to begin, since a closed connection may cancel its request.
+    /// Sends the heartbeat on a new connection. Waits for the first bytes of the response, because
+    /// closing the connection earlier may cancel the request.
     fn send(&self) -> io::Result<()> {
         let mut stream = TcpStream::connect_timeout(&self.controller, CONTROLLER_SILENCE_MAX)?;
         stream.set_read_timeout(Some(CONTROLLER_SILENCE_MAX))?;

@@ -12,9 +12,11 @@ use crate::runtime::engine::Waker;
 #[derive(Clone)]
 pub(super) struct Mailbox {
     sender: Sender<Message>,
-    /// Set once the shard's engine runs. Earlier messages are read when it starts.
+    /// The waker of the receiving shard, set once its engine runs. Messages sent before that are
+    /// read when the shard starts.
     waker: Arc<OnceLock<Waker>>,
-    /// Only for a [`Mailbox::batching`] handle: messages were sent since the last flush.
+    /// Whether messages were sent since the last flush. `None` unless this is a
+    /// [`Mailbox::batching`] handle.
     needs_wake: Option<Arc<AtomicBool>>,
 }
 
@@ -24,7 +26,8 @@ impl Mailbox {
         (Mailbox { sender, waker: Arc::new(OnceLock::new()), needs_wake: None }, receiver)
     }
 
-    /// A handle for one other shard: it and its clones wake the receiver only in [`Mailbox::flush`].
+    /// Returns a handle for one sending shard. The handle and its clones wake the receiver only in
+    /// [`Mailbox::flush`], instead of after every message.
     pub(super) fn batching(&self) -> Mailbox {
         Mailbox { needs_wake: Some(Arc::default()), ..self.clone() }
     }

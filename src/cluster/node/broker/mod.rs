@@ -1,9 +1,10 @@
-//! A broker's process: shards that share nothing, one thread each, and their start and stop. What a
-//! shard does is in [`crate::cluster::shard`].
+//! The broker process: starts and stops the shards, which share no state and run on one thread
+//! each. A shard's request handling is in [`crate::cluster::shard`].
 //!
-//! Reading order: `shard` (the event loop), `process` (the host's environment), `mailbox` (messages
-//! between shards), `events` and `gauges` (ISR events and metrics), `fault_control` and `slow_disk`
-//! (injected faults), `heartbeats` (while a write blocks), `disk_monitor` (whether the disk is hung).
+//! Reading order: `shard` (the event loop), `process` (a shard's access to disks and other shards),
+//! `mailbox` (messages between shards), `events` and `gauges` (ISR events and metrics),
+//! `fault_control` and `slow_disk` (injected faults), `heartbeats` (heartbeats while a write blocks
+//! the event loop), `disk_monitor` (detection of a hung disk).
 
 pub(crate) mod bench;
 mod disk_monitor;
@@ -55,11 +56,12 @@ use crate::runtime::engine::{self, EngineError, Limits, LoopOptions};
 use crate::runtime::measure::traffic::Traffic;
 use crate::runtime::measure::{clock, threads};
 
-/// The timeout for controller requests, as Kafka's `controller.quorum.request.timeout.ms`. It
-/// exceeds the metadata log's long poll.
+/// The timeout for requests to the controller, like Kafka's `controller.quorum.request.timeout.ms`.
+/// The value exceeds the long poll of a metadata fetch, so an idle fetch does not time out.
 const CONTROLLER_SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// Memory that a broker touches at its start, over all shards. More is taken as it is needed.
+/// The most log memory, in bytes over all shards, that a broker allocates and touches at startup.
+/// Any further memory is allocated on demand.
 const POOL_BYTES_MAX: usize = 2 << 30;
 
 /// Why a broker failed.
@@ -74,7 +76,7 @@ pub enum BrokerError {
         #[source]
         source: io::Error,
     },
-    /// The data directory is not this broker's.
+    /// The data directory could not be claimed for this broker.
     #[error(transparent)]
     NotOwned(#[from] DataDirectoryError),
     /// The listen address cannot be bound.
@@ -114,8 +116,8 @@ pub enum BrokerError {
     },
 }
 
-/// Runs a broker until SIGTERM or SIGINT asks it to stop, or the end of standard input if
-/// `stops_with_input`. Prints one JSON line with its address once it listens.
+/// Runs a broker until it receives SIGTERM or SIGINT or, if `stops_with_input` is set, until
+/// standard input ends. Prints one JSON line with the broker's address once it listens.
 pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerError> {
     storage::validate(&config.log)?;
     storage::check_versions(&config.data_dir, config.storage.journal_directory.as_deref())?;
@@ -179,7 +181,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         ));
     }
     let storages = open_storage(&config, &preparer)?;
-    // The pools have their huge pages; any later one would be cleared on an event loop.
+    // The memory pools already have their huge pages. The kernel would zero any later huge page on
+    // an event loop's thread, and so stall it.
     crate::runtime::measure::pages::avoid_huge_pages();
     for (index, (inbox, storage)) in inboxes.into_iter().zip(storages).enumerate() {
         let id = ShardId(index as u8);
@@ -216,7 +219,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             shard.peers = peers;
             shard.publisher = publisher;
             shard.slow_disk = disk_faults.map(SlowDisk::new);
-            // The other end is gone only when another shard has already failed the process.
+            // The receiver is gone only if another shard has already failed, which ends the
+            // process.
             let _ = ended.send(run_shard(shard, &config, cpu));
         };
         threads::start(&format!("shard {index}"), run)
@@ -229,7 +233,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     Ok(())
 }
 
-/// Replays the journals of the last start, and gives each shard its storage.
+/// Replays the journals that the previous process left, and returns each shard's storage.
 fn open_storage(
     config: &BrokerConfig,
     preparer: &Preparer,
@@ -247,8 +251,8 @@ fn open_storage(
     Ok(storages)
 }
 
-/// Checks this zone's bucket in the background and logs any error. Followers work without it
-/// meanwhile.
+/// Checks this zone's bucket on a background thread and logs any error. Followers can replicate
+/// without the bucket in the meantime.
 fn check_bucket(buckets: &Buckets) -> io::Result<()> {
     let (place, zone) = (buckets.place.clone(), buckets.zone.clone());
     let check = move || {
@@ -311,7 +315,7 @@ fn watch_signals(controller_shard: Mailbox) -> Result<(), BrokerError> {
     threads::start("signals", watch).map(drop).map_err(system)
 }
 
-/// The CPU of each shard, if shards are pinned.
+/// Returns the CPU to pin each shard to, or an empty list if shards are not pinned.
 fn cpus(config: &BrokerConfig) -> Result<Vec<usize>, BrokerError> {
     if !config.pin {
         return Ok(Vec::new());

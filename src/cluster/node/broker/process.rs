@@ -31,16 +31,17 @@ use crate::runtime::engine::{FramePlacer, Io};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::traffic::Traffic;
 
-/// The most protocol errors that a shard logs.
+/// The most protocol errors that a shard logs. The limit keeps a faulty client from flooding the
+/// log.
 const PROTOCOL_ERRORS_LOGGED_MAX: u32 = 10;
 
-/// Where a shard is in its life. No acknowledgement depends on its recovery or its clean shutdown,
-/// so these may take any time without the disk counting as hung.
+/// The stage of a shard's lifecycle. No acknowledgement waits for recovery or for a clean shutdown,
+/// so those two stages may take any time without the disk counting as hung.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// The shard has neither recovered a log nor written to one.
     Starting,
-    /// The batch of events in which the shard opens the logs that it found on its disk.
+    /// The shard is handling the batch of events in which it opens the logs that it found on disk.
     Recovering,
     Serving,
     Closing,
@@ -57,9 +58,10 @@ pub(super) struct Process {
     traffic: Arc<Traffic>,
     /// The object store and the callback for its responses.
     store: Option<(Service, Reply)>,
-    /// Set on shard 0.
+    /// The thread that repeats heartbeats. Only shard 0 has one.
     pub(super) heartbeats: Option<Arc<HeartbeatRepeater>>,
-    /// Waits while the event loop is inside one step, in which any call may block on the disk.
+    /// Tells the disk monitor that the event loop is inside a step (one event or one log
+    /// operation), during which any call may block on the disk.
     loop_waiter: Waiter,
     phase: Phase,
     has_refused: bool,
@@ -68,8 +70,8 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// Has large record sets received into the logs' memory, unless a journal or the remote WAL
-    /// needs each batch in one piece.
+    /// Returns a placer that lets the engine receive large record sets directly into the logs'
+    /// memory. Returns `None` if a journal or the remote WAL needs each batch to be contiguous.
     pub(super) fn frame_placer(&self) -> Option<FramePlacer> {
         let layout = self.config.storage.layout.under(self.config.log.durability);
         if layout == LogLayout::Journal || self.config.replication.has_store() {
@@ -160,7 +162,8 @@ impl ShardEnv for Process {
         io: &mut dyn Io,
     ) -> Result<Opened<Log>, StorageError> {
         self.begin_step();
-        // Creating a log is no recovery, so the disk monitor keeps watching the event loop.
+        // Only recovering an existing log suspends the disk monitor's watch on the event loop.
+        // Creating a new log does not.
         if self.phase == Phase::Starting && self.storage.has_log_to_recover(id, name) {
             self.phase = Phase::Recovering;
             self.loop_waiter.end();
@@ -203,7 +206,8 @@ impl ShardEnv for Process {
         &mut self,
         is_own: &dyn Fn(&str, TopicPartition) -> bool,
     ) -> Result<Vec<TopicPartition>, HostError> {
-        // Shard 0 gets here before any shard changes a log, and a halted broker does not.
+        // The marker is removed here because shard 0 makes this call before any shard changes a
+        // log. A broker that halts earlier keeps its marker.
         clean_shutdown::remove_marker(&self.config.data_dir)
             .map_err(|source| self.directory_error(source))?;
         self.storage.stored_logs(is_own)

@@ -21,9 +21,9 @@ pub(super) struct Shard {
     inbox: Receiver<Message>,
     /// The batching handles through which the host posts to other shards.
     pub(super) peers: Vec<Mailbox>,
-    /// Set if metrics are served.
+    /// Publishes the shard's gauges. `None` unless the broker serves metrics.
     pub(super) publisher: Option<Publisher>,
-    /// Set if disk delays can be injected.
+    /// Delays write completions. `None` unless fault injection is enabled.
     pub(super) slow_disk: Option<SlowDisk>,
     stalls: StallDetector<'static>,
 }
@@ -41,7 +41,7 @@ impl Shard {
         }
     }
 
-    /// How the shard ended.
+    /// Returns the error that stopped the shard, if any.
     pub(super) fn into_result(self) -> Result<(), HostError> {
         self.host.into_result()
     }
@@ -96,7 +96,8 @@ impl App for Shard {
                 while let Some(late) = self.slow_disk.as_mut().and_then(|slow| slow.due(now)) {
                     self.write_done(io, late);
                 }
-                // On the inline route, the sync of `flush.ms` blocks here.
+                // If logs are written inline, on this thread, the periodic sync for `flush.ms`
+                // blocks in this call.
                 self.set_writing(true);
                 self.host.on_event(io, Event::Deadline);
                 self.set_writing(false);
@@ -130,7 +131,8 @@ impl App for Shard {
         self.host.place_mut().begin_step();
         self.host.on_batch_end(io);
         self.peers.iter().for_each(Mailbox::flush);
-        // Submitting a write can block. In the engine's waiting call that would look like sleep.
+        // Submitting a write can block, so it is submitted here. Inside the engine's wait for
+        // events, the blocked time would be mistaken for idle time.
         io.submit_now();
         self.set_writing(false);
         self.host.place_mut().end_steps();

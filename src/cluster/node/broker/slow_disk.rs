@@ -1,4 +1,4 @@
-//! Emulates slow syncs and a hung drive by delaying write completions.
+//! Emulates slow syncs and a hung disk by delaying write completions.
 
 use std::collections::VecDeque;
 use std::io;

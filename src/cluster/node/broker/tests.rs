@@ -55,7 +55,7 @@ struct Sockets {
     sent: Vec<(ConnectionId, Bytes)>,
     files: Vec<OwnedFd>,
     now: MonotonicTime,
-    /// The closed connections; `None` if the test expects none.
+    /// The connections that were closed, or `None` if the test expects none to be closed.
     closed: Option<Vec<ConnectionId>>,
 }
 
@@ -65,7 +65,7 @@ impl Sockets {
         found.map(|(index, _)| ConnectionId(index as u64)).collect()
     }
 
-    /// The only connection to `address`.
+    /// Returns the connection to `address`, and asserts that there is exactly one.
     fn only(&self, address: &str) -> ConnectionId {
         let opened = self.opened_to(address);
         assert_eq!(opened.len(), 1, "connections to {address}");
@@ -184,7 +184,7 @@ impl Broker {
         broker
     }
 
-    /// As `start`; the controller has given it its epoch.
+    /// Starts a broker and answers its registration with `OWN_EPOCH`.
     fn registered(data_dir: &Path, shards: usize) -> Broker {
         let mut broker = Broker::start(data_dir, shards);
         let answer = BrokerRegistrationResponse::default().with_broker_epoch(OWN_EPOCH.0);
@@ -283,8 +283,8 @@ fn partition_led_by(leader: BrokerId, id: TopicPartition) -> Record {
     Record::Partition(id, partition)
 }
 
-/// Without the epoch, a fetch from before a restart could count for the new process (KAFKA-15221),
-/// since `-1` skips every check.
+/// A follower's fetch must carry its broker epoch. Otherwise a fetch from before a restart could
+/// count for the new process (KAFKA-15221), since an epoch of `-1` skips every check.
 #[test]
 fn a_followers_fetch_names_its_broker_epoch_and_where_it_stands() {
     let dir = tempfile::tempdir().unwrap();
@@ -432,7 +432,8 @@ fn only_the_first_recovery_of_stored_logs_may_take_any_time() {
     }
 }
 
-/// TCP alone would take minutes to detect a lost network.
+/// The broker closes the connection to a controller that does not answer, because TCP alone would
+/// take minutes to detect a lost network.
 #[test]
 fn a_controller_that_stays_silent_is_given_up() {
     let dir = tempfile::tempdir().unwrap();
@@ -446,7 +447,8 @@ fn a_controller_that_stays_silent_is_given_up() {
     assert_eq!(broker.io.closed, Some(vec![ConnectionId(0)]));
 }
 
-/// One partition has an error to report, so the other must not delay the response.
+/// One partition of the fetch has an error to report, so the other partition must not delay the
+/// response.
 #[test]
 fn a_fetch_is_answered_once_one_of_its_partitions_has_news() {
     let dir = tempfile::tempdir().unwrap();

@@ -20,13 +20,17 @@ use crate::kafka::types::MonotonicTime;
 use crate::kafka::wire::{self, Listener, RequestHead, WireError};
 use crate::runtime::measure::clock;
 
-/// A client that sends no request for this long is disconnected: `connections.max.idle.ms`.
+/// The time without a request after which a client is disconnected. The value is the default of
+/// Kafka's `connections.max.idle.ms`.
 const IDLE_MAX: Duration = Duration::from_secs(600);
-/// A frame that began to arrive must end within this, and one that is sent must make progress.
+/// The time limit for receiving a frame once its first byte has arrived, and for sending each chunk
+/// of a frame.
 const FRAME_TIME_MAX: Duration = Duration::from_secs(30);
-/// The size of one read. A frame's buffer grows as data arrives, regardless of its declared length.
+/// The buffer space, in bytes, reserved for each read. A frame's buffer grows only as data arrives,
+/// regardless of the length that the frame declares.
 const READ_BYTES: usize = 64 << 10;
-/// The peer must take this much of a frame within [`FRAME_TIME_MAX`].
+/// The size in bytes of the chunks in which a frame is sent. The peer must accept each chunk within
+/// [`FRAME_TIME_MAX`].
 const WRITE_BYTES: usize = 1 << 20;
 
 /// A request queued for the controller's state machine.
@@ -34,7 +38,7 @@ const WRITE_BYTES: usize = 1 << 20;
 pub(super) struct QueuedRequest {
     pub(super) body: Request,
     pub(super) answer: oneshot::Sender<Response>,
-    /// When it was put into the queue.
+    /// When the request was put into the queue.
     pub(super) asked: MonotonicTime,
     /// When an ElectLeaders request times out.
     pub(super) deadline: Option<MonotonicTime>,
@@ -46,7 +50,8 @@ impl QueuedRequest {
     }
 }
 
-/// What every connection needs.
+/// The state that all connections share: the request queue, the metadata log's reader and the
+/// quorum.
 #[derive(Clone)]
 pub(super) struct Service {
     pub(super) queue: mpsc::Sender<QueuedRequest>,
@@ -70,7 +75,7 @@ pub(super) enum Closed {
     /// A Raft message came from another quorum or was addressed to another voter.
     #[error("a Raft message for another quorum or voter")]
     Voter,
-    /// A frame began and did not end in time.
+    /// A frame was not received or sent within the time limit.
     #[error("a frame that did not end within {} s", FRAME_TIME_MAX.as_secs())]
     FrameTimeout,
     /// The controller is stopping, or is inactive and the response has no error field to say so.
@@ -158,7 +163,8 @@ impl Service {
     }
 }
 
-/// The next frame without its length; `None` if the peer closed the connection between two frames.
+/// Reads the next frame and returns it without its length prefix. Returns `None` if the peer closed
+/// the connection between two frames.
 pub(super) async fn read_frame(
     stream: &mut TcpStream,
     buffer: &mut BytesMut,
@@ -193,8 +199,8 @@ async fn fill(stream: &mut TcpStream, buffer: &mut BytesMut, size: usize) -> Res
     Ok(())
 }
 
-/// Copies the pieces into one buffer to avoid small TCP segments. Metadata is small, so this is
-/// cheap.
+/// Sends `pieces` as one frame. They are copied into one buffer to avoid small TCP segments, which
+/// is cheap because metadata is small.
 pub(super) async fn write_frame(stream: &mut TcpStream, pieces: &[Bytes]) -> Result<(), Closed> {
     let size: usize = pieces.iter().map(Bytes::len).sum();
     let mut frame = BytesMut::with_capacity(4 + size);

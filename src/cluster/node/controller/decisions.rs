@@ -5,10 +5,12 @@ use crate::kafka::protocol::metadata::topic_config::{COMPAT, UNCLEAN_RECOVERY};
 use crate::kafka::protocol::metadata::{ClusterMetadata, ConfigResource, ELR_FEATURE, Record};
 use crate::kafka::types::Compat;
 
-/// Leader changes that one decision logs singly: a broker may lead thousands of partitions.
+/// The most leader changes that are logged individually for one decision. The others are only
+/// counted, because a broker may lead thousands of partitions.
 const LEADER_LINES_MAX: usize = 10;
 
-/// The lines for the records of one decision, which `metadata` already includes.
+/// Returns the log lines for the records of one decision. `metadata` must already include those
+/// records.
 pub(super) fn lines(metadata: &ClusterMetadata, records: &[Record]) -> Vec<String> {
     let (mut lines, mut leader_changes) = (Vec::new(), 0);
     for record in records {
@@ -44,7 +46,8 @@ pub(super) fn lines(metadata: &ClusterMetadata, records: &[Record]) -> Vec<Strin
     lines
 }
 
-/// Warnings for the records of one decision: unclean elections, and strategies without effect.
+/// Returns the warnings for the records of one decision: about unclean elections, and about unclean
+/// recovery strategies that have no effect.
 pub(super) fn warnings(controller: &Controller, records: &[Record]) -> Vec<String> {
     let metadata = controller.metadata();
     let (mut resources, mut affects_all, mut unclean) = (Vec::new(), false, Vec::new());

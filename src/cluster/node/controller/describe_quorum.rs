@@ -23,9 +23,10 @@ use crate::kafka::types::{BrokerId, ErrorCode, MonotonicTime, Offset};
 use crate::kafka::wire::{self, ApiKey, QUORUM_VOTER_CLIENT_ID, Request, RequestHead, Response};
 use crate::runtime::measure::{clock, delay};
 
-/// The version of forwarded requests.
+/// The DescribeQuorum version in which a voter forwards a request to the active controller.
 const VERSION: i16 = 2;
-/// First versions with timestamps, and with addresses and messages.
+/// The first DescribeQuorum version that has fetch timestamps. `NODES_FROM` is the first that has
+/// node addresses and error messages.
 const TIMESTAMPS_FROM: i16 = 1;
 const NODES_FROM: i16 = 2;
 const TIMEOUT: Duration = Duration::from_secs(5);

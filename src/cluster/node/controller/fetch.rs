@@ -24,9 +24,9 @@ use crate::kafka::wire::{
     FetchTopicResponse,
 };
 
-/// Caps the wait that a fetch may request.
+/// The longest that a fetch waits for records, even if it requests a longer wait.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// The response size limit, which a single batch may exceed.
+/// The most bytes of records in one response. A single batch that is larger is still returned.
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
 
 /// What connections need to answer fetches.

@@ -19,7 +19,7 @@ use crate::kafka::protocol::metadata::{ClusterMetadata, Record};
 
 type Stages = Family<[(&'static str, &'static str); 1], Histogram, fn() -> Histogram>;
 
-/// A histogram with buckets that double from 16 us.
+/// Returns a latency histogram in seconds, whose 18 buckets double from 16 us.
 fn latency() -> Histogram {
     Histogram::new(exponential_buckets(16e-6, 2.0, 18))
 }
@@ -27,11 +27,12 @@ fn latency() -> Histogram {
 /// A stage of handling an AlterPartition request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// From the queue to the decision.
+    /// The time from entering the queue to the controller's decision.
     Queue,
-    /// From the decision to the commit: linger, sync, other voters.
+    /// The time from the decision to its commit, which covers the linger, the sync and replication
+    /// to the other voters.
     Commit,
-    /// From the queue to the commit.
+    /// The time from entering the queue to the commit.
     Total,
 }
 
@@ -55,9 +56,9 @@ pub(super) struct Metrics {
     alter_partition: Stages,
     isr_shrinks: Cell<u64>,
     isr_expands: Cell<u64>,
-    /// The unclean recoveries in progress, while this voter is active.
+    /// The number of unclean recoveries in progress, valid while this voter is active.
     recoveries: Cell<usize>,
-    /// Known once this voter has been active.
+    /// The controller's settings, set when this voter first becomes active.
     settings: OnceCell<Settings>,
 }
 
@@ -92,32 +93,33 @@ pub(super) struct Now<'a> {
 }
 
 impl Metrics {
-    /// This voter becomes the active controller.
+    /// Records that this voter has become the active controller, with `settings`.
     pub(super) fn activated(&self, settings: &Settings) {
         self.settings.get_or_init(|| settings.clone());
     }
 
-    /// A request was taken from the queue.
+    /// Records how long a request waited in the queue.
     pub(super) fn taken(&self, waited: Duration) {
         self.event_queue_time.observe(waited.as_secs_f64());
     }
 
-    /// A proposal was committed.
+    /// Records how long a proposal took to be committed.
     pub(super) fn committed(&self, took: Duration) {
         self.metadata_commit.observe(took.as_secs_f64());
     }
 
-    /// An AlterPartition passed a stage.
+    /// Records how long an AlterPartition request spent in `stage`.
     pub(super) fn alter_partition(&self, stage: Stage, took: Duration) {
         self.alter_partition.get_or_create(&stage.label()).observe(took.as_secs_f64());
     }
 
-    /// Partitions under recovery.
+    /// Sets the number of partitions under unclean recovery.
     pub(super) fn recovering(&self, count: usize) {
         self.recoveries.set(count);
     }
 
-    /// A committed record is about to be applied to `metadata`.
+    /// Counts an ISR shrink or expansion in a committed `record`. Call it before the record is
+    /// applied to `metadata`.
     pub(super) fn applying(&self, metadata: &ClusterMetadata, record: &Record) {
         let Record::PartitionChange(change) = record else { return };
         let Some(isr) = &change.isr else { return };

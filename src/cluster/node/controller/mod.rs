@@ -54,12 +54,13 @@ pub use crate::deprecated::{Workbench, WorkbenchError};
 use crate::kafka::types::Offset;
 use crate::runtime::measure::exporter;
 
-/// Requests queued for the machine; each connection has at most one.
+/// The capacity of the state machine's request queue. Each connection has at most one request in
+/// it.
 const QUEUE_LENGTH: usize = 1024;
-/// Wait after a failed accept: file descriptors may have run out.
+/// The pause after a failed `accept`, which avoids a busy loop when file descriptors have run out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// How long Raft may take to end.
+/// The longest that a stopping controller waits for Raft to shut down.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a controller failed.
@@ -85,16 +86,16 @@ pub enum ControllerError {
         /// The underlying I/O error.
         source: io::Error,
     },
-    /// The data directory is not this controller's.
+    /// The data directory could not be claimed for this controller.
     #[error(transparent)]
     NotOwned(#[from] DataDirectoryError),
-    /// The metadata log cannot be used, or not replicated.
+    /// The metadata log cannot be used or cannot be replicated.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
 }
 
-/// Runs a controller until SIGTERM or SIGINT, or the end of standard input if `stops_with_input`.
-/// Once it accepts connections it writes one line of JSON,
+/// Runs a controller until it receives SIGTERM or SIGINT or, if `stops_with_input` is set, until
+/// standard input ends. Once the controller accepts connections, it writes one line of JSON,
 /// `{"listening":"address:port"}`, to standard output.
 ///
 /// # Errors
@@ -109,7 +110,8 @@ pub fn run(config: ControllerConfig, stops_with_input: bool) -> Result<(), Contr
     })
 }
 
-/// The quorum as the controller at `address` sees it. `timeout` applies to each step.
+/// Returns the quorum's state as the controller at `address` sees it. `timeout` applies to each
+/// network operation separately.
 ///
 /// # Errors
 /// The address is unreachable, or is not a controller of this cluster and release.
@@ -141,7 +143,7 @@ fn stop_signal() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Where a controller listens.
+/// The addresses on which a controller serves requests and metrics.
 #[derive(Clone, Copy, Debug)]
 struct Listening {
     address: SocketAddr,
@@ -245,7 +247,8 @@ async fn accept(listener: TcpListener, service: Rc<Service>) {
     }
 }
 
-/// The wall clock, for timestamps in the log and in responses. No protocol rule depends on it.
+/// Returns the wall-clock time in milliseconds since the Unix epoch, for timestamps in the log and
+/// in responses. No protocol rule depends on it.
 fn wall_clock_ms() -> i64 {
     let now = std::time::SystemTime::now();
     let since_epoch = now.duration_since(std::time::SystemTime::UNIX_EPOCH).unwrap_or_default();

@@ -1,7 +1,9 @@
-//! Begins a metadata log with a broker's copy, which the operator has put into the data directory.
+//! Rebuilds a lost metadata log from a broker's copy of the metadata, which the operator has put
+//! into the controller's data directory.
 //!
 //! Nothing is written or served before the copy has passed its [`CopyCheck`]. Until then the
-//! controller reads the first request of each connection and closes it, so brokers try all voters.
+//! controller reads the first request of each connection and closes it, so that brokers try every
+//! voter.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,7 +27,7 @@ use crate::kafka::wire::{self, Listener, Request};
 use crate::runtime::measure::clock;
 
 const MANUAL: &str = "see docs/reference/operations.md, Restoring the controllers";
-/// How often the verdict is asked for while nothing arrives.
+/// How often the copy check is re-evaluated while no request arrives.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Rebuild<'a> {
@@ -35,7 +37,7 @@ pub(super) struct Rebuild<'a> {
 }
 
 impl<'a> Rebuild<'a> {
-    /// `None` unless the data directory holds a copy.
+    /// Loads the copy of the metadata in the data directory. Returns `None` if there is no copy.
     pub(super) fn find(config: &'a ControllerConfig) -> Result<Option<Self>, MetadataLogError> {
         let mut paths = [FILE, OUTDATED_FILE].into_iter().map(|name| config.data_dir.join(name));
         let Some(path) = paths.find(|path| path.exists()) else { return Ok(None) };
@@ -50,7 +52,8 @@ impl<'a> Rebuild<'a> {
         Ok(Some(Rebuild { config, path, metadata }))
     }
 
-    /// Turns the file into a snapshot and removes it. All voters make the same snapshot of it.
+    /// Checks the copy against the brokers (unless it is marked as outdated), turns it into a
+    /// snapshot, and deletes the copy. Every voter derives the same snapshot from the same copy.
     pub(super) async fn run(mut self, listener: &TcpListener) -> Result<(), MetadataLogError> {
         if self.path.ends_with(OUTDATED_FILE) {
             self.metadata.distrust();
@@ -81,7 +84,8 @@ impl<'a> Rebuild<'a> {
                         check.hear(clock::now(), broker, mark, &words);
                     }
                 } else if self.config.voters.len() > 1 && check.better().is_none() {
-                    // Another voter has accepted the copy, and brokers stay with the active one.
+                    // A Raft message shows that another voter has accepted the copy. Brokers stay
+                    // with the active controller, so they may never report to this one.
                     return Ok(());
                 }
             }
@@ -131,14 +135,17 @@ impl<'a> Rebuild<'a> {
         None
     }
 
-    /// What a broker of this cluster has acted on. One without a copy registers at once.
+    /// Extracts from a request the broker's id and the position in the metadata log that the broker
+    /// has acted on. A broker without a copy of the metadata registers at once, so a registration
+    /// counts as an empty position. Returns `None` for other requests and other clusters.
     fn report(&self, frame: Bytes) -> Option<(BrokerId, MetadataMark, Vec<i32>)> {
         let cluster_id = self.config.cluster_id.as_str();
         match wire::parse_request(Listener::Controller, frame).ok()?.1 {
             Request::BrokerRegistration(request) if request.cluster_id.as_str() == cluster_id => {
                 Some((BrokerId(request.broker_id.0), Lineage::EMPTY.mark(), Vec::new()))
             }
-            // A broker's long poll names only its last timeline, and perhaps an earlier offset.
+            // Only a fetch that does not wait (a probe) is used. A broker's long poll names only
+            // its last timeline, and may name an earlier offset.
             Request::Fetch(probe)
                 if probe.max_wait_ms == 0 && probe.cluster_id.as_ref()?.as_str() == cluster_id =>
             {

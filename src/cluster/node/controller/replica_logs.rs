@@ -14,9 +14,9 @@ use crate::kafka::protocol::metadata::Endpoint;
 use crate::kafka::types::{BrokerId, TopicPartition};
 use crate::runtime::measure::delay;
 
-/// After this timeout, the state machine retries the request.
+/// The timeout of a GetReplicaLogInfo request, after which the state machine retries it.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// The response size limit. A thousand partitions take about 40 KiB.
+/// The largest response accepted, in bytes. A thousand partitions take about 40 KiB.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// A request for the log ends of one broker's replicas.
@@ -39,7 +39,8 @@ pub(super) async fn query(question: LogInfoQuery, queue: mpsc::Sender<QueuedRequ
     let _ = queue.send(QueuedRequest::new(Request::ReplicaLogs(logs), done)).await;
 }
 
-/// Returns `None` if the broker disconnects or sends an invalid response.
+/// Sends the request and returns the broker's answer. Returns `None` if the broker disconnects or
+/// sends an invalid response.
 async fn exchange(question: &LogInfoQuery) -> io::Result<Option<ReplicaLogsAnswer>> {
     let Endpoint { host, port, .. } = &question.endpoint;
     let mut stream = TcpStream::connect((host.as_str(), *port)).await?;

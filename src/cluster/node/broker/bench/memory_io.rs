@@ -1,4 +1,5 @@
-//! An [`Io`] without a kernel: frames go to a list, writes are dropped, and time is set by hand.
+//! An [`Io`] that makes no system calls: sent frames are collected in a list, writes are discarded,
+//! and the benchmark sets the time.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,11 +15,12 @@ pub(super) struct MemoryIo {
     pub(super) now: MonotonicTime,
     /// The events for the shard's next batch.
     pub(super) events: Vec<Event>,
-    /// What the shard has sent.
+    /// The frames that the shard has sent.
     pub(super) frames: Vec<(ConnectionId, BytesMut)>,
     /// Connections that the shard has requested and that are not established yet.
     pub(super) connecting: Vec<ConnectionId>,
-    /// Both ends of a connection share its id, so each broker counts from a number of its own.
+    /// The last connection or file id that was handed out. Both ends of a connection share its id,
+    /// so each broker starts from a different number.
     last_id: u64,
     buffer: BytesMut,
     waker: Waker,

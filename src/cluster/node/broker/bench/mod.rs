@@ -1,5 +1,6 @@
-//! A leader and two followers on one thread and simulated I/O, whose instructions callgrind can
-//! count. Shards and logs are the real ones; the engine and the kernel are left out.
+//! A benchmark that runs a leader and two followers on one thread with simulated I/O, so that
+//! callgrind can count their instructions. It uses the real shards and logs, but no engine and no
+//! kernel I/O.
 
 mod memory_io;
 pub(crate) mod shards;
@@ -28,16 +29,18 @@ use crate::kafka::wire::{self, ProducePartition, ProduceRequest, ProduceResults,
 use crate::runtime::engine::{App, ConnectionId, Event};
 use crate::runtime::measure::clock;
 
-/// The first broker leads the first partition.
+/// The ids of the three brokers. The first one leads the first partition.
 const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 const EPOCH: BrokerEpoch = BrokerEpoch(1);
 const TOPIC: &str = "bench";
 const PRODUCER: ConnectionId = ConnectionId(0);
 const PRODUCE_VERSION: i16 = 12;
 const VALUE_BYTES: usize = 1024;
-/// Ids of broker `n`'s connections begin at `n` times this.
+/// The number of connection ids reserved for each broker. Broker `n` numbers its connections from
+/// `n * IDS_PER_BROKER`.
 const IDS_PER_BROKER: u64 = 1000;
-/// The logs' memory. The warm-up fills it, so that memory is recycled as in a long run.
+/// Each broker's log memory, in bytes. It is small enough for the warm-up to fill, so that memory
+/// is recycled as in a long run.
 const MEMORY_BYTES: usize = 4 << 20;
 const WARM_UP_REQUESTS: u64 = 5000;
 /// Simulated time between two requests.
@@ -58,7 +61,7 @@ struct Cluster {
     now: MonotonicTime,
     request: Vec<u8>,
     response: Option<BytesMut>,
-    /// Scratch lists.
+    /// Buffers that `run_batch` reuses to avoid allocating.
     events: Vec<Event>,
     frames: Vec<(ConnectionId, BytesMut)>,
 }
@@ -90,7 +93,8 @@ pub(crate) fn run(directory: &Path, requests: u64) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `scripts/bench_request.py` gives callgrind this function's name.
+/// Sends the requests whose instructions are counted. `scripts/bench_request.py` passes this
+/// function's name to callgrind, so it must not be renamed or inlined.
 #[inline(never)]
 fn counted_requests(cluster: &mut Cluster, requests: u64) -> Result<(), Failure> {
     (0..requests).try_for_each(|_| cluster.produce())
@@ -152,7 +156,8 @@ impl Cluster {
         }
     }
 
-    /// One iteration of a broker's event loop, and the delivery of what it sent.
+    /// Runs one iteration of the event loop of the broker at `index`, and delivers the frames that
+    /// it sent.
     fn run_batch(&mut self, index: usize) {
         let (Broker { shard, io, deadline }, now) = (&mut self.brokers[index], self.now);
         io.now = now;
@@ -180,7 +185,8 @@ fn address_of(id: BrokerId) -> SocketAddr {
     ([127, 0, 0, id.0 as u8], 9092).into()
 }
 
-/// The brokers, and a topic whose leaders are placed on them round robin.
+/// Returns the metadata that registers the brokers and creates a topic, whose leaders are assigned
+/// round robin.
 fn metadata(partitions: usize) -> Message {
     let register = |id: BrokerId| {
         Record::RegisterBroker(RegisterBroker {

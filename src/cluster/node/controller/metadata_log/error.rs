@@ -14,7 +14,7 @@ pub enum MetadataLogError {
     /// A file system operation failed.
     #[error("{}: {op}: {source}", path.display())]
     Io {
-        /// The operation.
+        /// The operation that failed.
         op: &'static str,
         /// The file or directory.
         path: PathBuf,
@@ -31,37 +31,37 @@ pub enum MetadataLogError {
     /// write, so truncating could drop committed records.
     #[error("{}: batch at byte {position} is damaged, and not by an interrupted write: {source}", path.display())]
     Damaged {
-        /// The file.
+        /// The segment or snapshot file that holds the batch.
         path: PathBuf,
-        /// Where the batch begins.
+        /// The byte position of the batch in the file.
         position: u64,
-        /// What is wrong with it.
+        /// What is wrong with the batch.
         source: BatchError,
     },
     /// A valid batch has an unexpected base offset.
     #[error("{}: batch at byte {position} begins at offset {found}, expected {expected}", path.display())]
     Gap {
-        /// The file.
+        /// The segment file that holds the batch.
         path: PathBuf,
-        /// Where the batch begins.
+        /// The byte position of the batch in the file.
         position: u64,
-        /// Its base offset.
+        /// The batch's base offset.
         found: Offset,
-        /// End offset of the batch before it.
+        /// The end offset of the preceding batch.
         expected: Offset,
     },
-    /// A file of the log is missing, or the snapshot that it continues.
+    /// A segment file is missing, or the snapshot that precedes the first segment is.
     #[error("{}: begins with entry {found}, expected {expected}: a file is missing", path.display())]
     Missing {
         /// The file after the gap.
         path: PathBuf,
-        /// Index of its first entry.
+        /// The index of the file's first entry.
         found: u64,
-        /// Index after the last entry before it.
+        /// The index that should follow the preceding segment or snapshot.
         expected: u64,
     },
-    /// The log of a single voter is empty although it has voted, which it does only after its first
-    /// entry is durable.
+    /// The log of a lone voter is empty although the voter has stored a vote. A lone voter votes
+    /// only after its first entry is durable, so the log must have been lost.
     #[error(
         "{}: the metadata log is empty, but its controller has led before: the file was emptied or \
          lost; restore it, or begin a new cluster in empty data directories",
@@ -74,17 +74,17 @@ pub enum MetadataLogError {
     /// A valid batch contains a record that cannot be decoded.
     #[error("{}: record at offset {offset}: {source}", path.display())]
     Record {
-        /// The file.
+        /// The file or directory from which the record was read.
         path: PathBuf,
         /// The record's offset.
         offset: Offset,
-        /// What is wrong with it.
+        /// Why the record cannot be decoded.
         source: MetadataRecordError,
     },
     /// A control record, a snapshot header or the vote cannot be decoded.
     #[error("{}: {what} cannot be decoded", path.display())]
     Foreign {
-        /// The file.
+        /// The file or entry that cannot be decoded.
         path: PathBuf,
         /// The part that is invalid.
         what: &'static str,
@@ -92,9 +92,9 @@ pub enum MetadataLogError {
     /// A record is inconsistent with the preceding metadata.
     #[error("{}: {source}", path.display())]
     Misfit {
-        /// The file.
+        /// The file or directory from which the record was read.
         path: PathBuf,
-        /// Which record, and why.
+        /// The record that could not be applied, and the reason.
         source: ApplyError,
     },
     /// Another voter sent an entry that does not continue this log.
@@ -102,13 +102,13 @@ pub enum MetadataLogError {
         "entry {index} begins at offset {found} under epoch {epoch}, the log ends at {expected}"
     )]
     Entry {
-        /// Its index.
+        /// The entry's index.
         index: u64,
-        /// Its base offset.
+        /// The entry's base offset.
         found: Offset,
-        /// The epoch of its batch.
+        /// The leader epoch of the entry's batch.
         epoch: i32,
-        /// End of the log.
+        /// The end offset of this voter's log.
         expected: Offset,
     },
 }

@@ -1,5 +1,5 @@
-//! The metadata log of one voter: Raft entries, each one Kafka v2 record batch, in memory and in
-//! files under Kafka's name for the directory, so that Kafka's own tools can dump them.
+//! The metadata log of one voter, kept in memory and in files. Each Raft entry is one Kafka v2
+//! record batch, and the directory has Kafka's name, so that Kafka's own tools can dump the files.
 //!
 //! The log has two numberings. An *index* counts Raft entries and names the files; an *offset*
 //! counts metadata records and is what brokers see. Control batches, such as membership changes,
@@ -25,7 +25,7 @@ pub(super) use self::segment::{at, sync_directory};
 use crate::kafka::record::{BatchError, parse_batch};
 use crate::kafka::types::{LeaderEpoch, Offset};
 
-/// Directory as Kafka names it.
+/// The name of the metadata log's directory, which is the same as in Kafka.
 pub(in crate::cluster::node) const DIRECTORY: &str = "__cluster_metadata-0";
 /// The most bytes of entries returned at once, which a single entry may exceed.
 const READ_BYTES_MAX: usize = 1 << 20;
@@ -33,18 +33,18 @@ const READ_BYTES_MAX: usize = 1 << 20;
 /// Identifies an entry uniquely, since no two leaders share an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EntryId {
-    /// Its term.
+    /// The Raft term in which the entry was written.
     pub epoch: LeaderEpoch,
     /// The entry's index in the log.
     pub index: u64,
 }
 
-/// What a snapshot covers.
+/// The point in the log up to which a snapshot reaches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotPoint {
-    /// The last entry in it.
+    /// The last entry that the snapshot includes.
     pub last: EntryId,
-    /// Offset after the last record in it.
+    /// The offset after the last record that the snapshot includes.
     pub end_offset: Offset,
 }
 
@@ -62,25 +62,27 @@ pub struct Recovery {
 pub struct LogEntry {
     /// The entry's term and index.
     pub id: EntryId,
-    /// Offset of its first record; of the record after it, for a control batch.
+    /// The offset of the entry's first record. A control batch uses no offset, so it has the offset
+    /// of the next record.
     pub base_offset: Offset,
-    /// Offset after its last record.
+    /// The offset after the entry's last record.
     pub end_offset: Offset,
-    /// Whether it is a control batch.
+    /// Whether the entry is a control batch.
     pub is_control: bool,
-    /// The batch.
+    /// The encoded record batch.
     pub batch: Bytes,
-    /// Where it begins in its file.
+    /// The byte position of the entry in its segment file.
     position: u64,
 }
 
-/// The open log.
-/// Invariants: `entries` is without gaps in index and offset and follows `start`; the last segment
-/// takes the next entry; all but the last `unflushed.len()` bytes are synced.
+/// An open metadata log.
+///
+/// Invariants: `entries` begins right after `start` and has no gaps in index or offset; the next
+/// entry goes into the last segment; and everything except the bytes in `unflushed` is synced.
 #[derive(Debug)]
 pub struct MetadataLog {
     directory: PathBuf,
-    /// Held for as long as the log is open.
+    /// The lock on the directory, held for as long as the log is open.
     _lock: File,
     segments: Vec<Segment>,
     entries: VecDeque<LogEntry>,
@@ -88,7 +90,7 @@ pub struct MetadataLog {
     start: Option<SnapshotPoint>,
     unflushed: BytesMut,
     unflushed_entries: u64,
-    /// Bytes of the last segment, unflushed ones included.
+    /// The size of the last segment in bytes, including those not yet flushed.
     segment_bytes: u64,
 }
 
@@ -105,11 +107,11 @@ pub fn directory(data_dir: &Path) -> Result<PathBuf, MetadataLogError> {
 }
 
 impl MetadataLog {
-    /// Opens or creates the log in `directory`, which continues `snapshot`. An interrupted write at
-    /// the end is cut off.
+    /// Opens or creates the log in `directory`, whose entries follow `snapshot`. A torn write at
+    /// the end of the log is truncated.
     ///
     /// # Errors
-    /// [`MetadataLogError`], every one of them fatal.
+    /// [`MetadataLogError`]. All of these errors are fatal.
     pub fn open(
         directory: &Path,
         snapshot: Option<SnapshotPoint>,
@@ -131,7 +133,7 @@ impl MetadataLog {
         Ok((log, recovery))
     }
 
-    /// Offset of the next record.
+    /// Returns the offset that the next record will get.
     pub fn end_offset(&self) -> Offset {
         let start = self.start.map_or(Offset::ZERO, |start| start.end_offset);
         self.entries.back().map_or(start, |entry| entry.end_offset)
@@ -152,20 +154,20 @@ impl MetadataLog {
         self.start.map(|start| start.last)
     }
 
-    /// Index of the next entry.
+    /// Returns the index that the next entry will get.
     pub fn next_index(&self) -> u64 {
         self.last().map_or(0, |last| last.index + 1)
     }
 
-    /// Index after the last entry that is durable.
+    /// Returns the index after the last durable entry.
     pub fn durable_end(&self) -> u64 {
         self.next_index() - self.unflushed_entries
     }
 
-    /// Adds an entry, which is not durable before [`MetadataLog::flush`].
+    /// Appends an entry, which becomes durable with the next [`MetadataLog::flush`].
     ///
     /// # Errors
-    /// [`MetadataLogError::Entry`]: it does not continue this log.
+    /// [`MetadataLogError::Entry`]: the entry's index or base offset does not follow the end of this log.
     pub fn push(&mut self, index: u64, batch: Bytes) -> Result<(), MetadataLogError> {
         let damaged = |source: BatchError| self.damaged(source);
         let header = parse_batch(&batch).map_err(damaged)?;
@@ -180,10 +182,10 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Writes and syncs what was pushed, all at once.
+    /// Writes all entries pushed since the last flush with one write, and syncs them.
     ///
     /// # Errors
-    /// [`MetadataLogError::Io`]: what reached the disk is unknown, the process must end.
+    /// [`MetadataLogError::Io`]: what reached the disk is unknown, so the process must end.
     pub fn flush(&mut self) -> Result<(), MetadataLogError> {
         if self.unflushed.is_empty() {
             return Ok(());
@@ -228,7 +230,7 @@ impl MetadataLog {
         bytes.freeze()
     }
 
-    /// Cuts off the entry `from` and all after it.
+    /// Removes the entry with index `from` and all later entries.
     ///
     /// # Errors
     /// [`MetadataLogError::Io`].
@@ -312,7 +314,7 @@ impl MetadataLog {
         self.entries.front().map_or(self.next_index(), |entry| entry.id.index)
     }
 
-    /// The file that takes the next entry.
+    /// Returns the path of the segment file to which the next entry is appended.
     pub fn active_path(&self) -> &Path {
         &self.active().path
     }

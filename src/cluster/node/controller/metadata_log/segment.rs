@@ -1,4 +1,5 @@
-//! One file of the metadata log: whole batches in a row, named by the index of its first entry.
+//! One segment file of the metadata log: a sequence of whole batches, named after the index of its
+//! first entry.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -16,11 +17,11 @@ const EXTENSION: &str = "log";
 pub(super) struct Segment {
     pub(super) path: PathBuf,
     file: File,
-    /// Index of the first entry it holds or will hold.
+    /// The index of the first entry that the segment holds, or will hold if it is still empty.
     pub(super) first_index: u64,
 }
 
-/// A batch as found in a file.
+/// A batch read from a segment, with its byte position in the file.
 pub(super) struct Found {
     pub(super) header: BatchHeader,
     pub(super) position: u64,
@@ -86,7 +87,7 @@ impl Segment {
         self.io("sync", self.file.sync_all())
     }
 
-    /// The caller syncs the directory.
+    /// Deletes the file. The caller must sync the directory afterwards.
     pub(super) fn remove(self) -> Result<(), MetadataLogError> {
         at(&self.path, "remove", fs::remove_file(&self.path))
     }
@@ -105,7 +106,7 @@ pub(in crate::cluster::node::controller) fn at<T>(
     result.map_err(|source| MetadataLogError::Io { op, path: path.to_owned(), source })
 }
 
-/// Makes the creation, removal and renaming of files in it survive a power loss.
+/// Syncs `directory`, so that files created, removed or renamed in it survive a power loss.
 pub(in crate::cluster::node::controller) fn sync_directory(
     directory: &Path,
 ) -> Result<(), MetadataLogError> {
@@ -119,9 +120,12 @@ fn whole_batch(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(header)
 }
 
-/// Whether a valid batch starts anywhere in `bytes`. None can follow a torn write of one batch. A
-/// torn write of several may keep a later batch, but that looks like corruption of committed
-/// records, so it is not truncated either.
+/// Returns whether a valid batch starts anywhere in `bytes`, in which case the damage before it
+/// must not be truncated as a torn write.
+///
+/// No valid batch can follow a torn write of one batch. A torn write of several batches may leave a
+/// later one intact, but that cannot be told apart from corruption of committed records, so it is
+/// not truncated either.
 fn holds_whole_batch(bytes: &[u8]) -> bool {
     (0..bytes.len()).any(|at| whole_batch(&bytes[at..]).is_ok())
 }

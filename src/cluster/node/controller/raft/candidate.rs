@@ -1,4 +1,4 @@
-//! Breaks split votes.
+//! Retries Raft elections that ended in a split vote.
 
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ pub(super) async fn retry_split_elections(quorum: Quorum, election_timeout: Dura
         let stood = role.wait_for(|role| role.state == ServerState::Candidate).await;
         // An error means that Raft has stopped.
         let Ok(term) = stood.map(|role| role.vote.leader_id.term) else { return };
-        // Long enough for the votes to come back, and over before openraft's own timer.
+        // The pause is long enough for the votes to come back, and ends before openraft's own timer
+        // fires.
         let pause = election_timeout.mul_f64(rand::rng().random_range(0.5..1.0));
         let is_decided = |role: &RaftServerMetrics<NodeId, Node>| {
             role.state != ServerState::Candidate || role.vote.leader_id.term != term
@@ -95,8 +96,8 @@ mod tests {
             tokio::task::spawn_local(decline(listener));
             let (_dir, quorum) = candidate(address).await;
             let at_rest = async {
-                // Without the backoff it would retry at least once a second. Allow for late
-                // rejections on a busy machine.
+                // A candidate that did not back off would retry at least once a second. Three
+                // seconds allow for late rejections on a busy machine.
                 let long = Duration::from_secs(3);
                 while tokio::time::timeout(long, later_term(&quorum)).await.is_ok() {}
             };

@@ -14,18 +14,21 @@ use crate::cluster::node::controller::metadata_log::{EntryId, LogEntry, Metadata
 use crate::kafka::record::{BatchBuilder, parse_batch, records, stamp};
 use crate::kafka::types::{LeaderEpoch, Offset};
 
-/// Control record types, in Kafka's key format (version, type) and far above Kafka's own.
+/// The control record type of a blank Raft entry. This type and the two below are stored in Kafka's
+/// key format (version, type), and are far above the numbers that Kafka uses.
 const BLANK: i16 = 1000;
 const MEMBERSHIP: i16 = 1001;
 pub(super) const SNAPSHOT_HEADER: i16 = 1002;
 
-/// One batch of metadata records, stamped with the offset and epoch it was decided at.
+/// One batch of metadata records, stamped with the log end offset and the epoch at which the
+/// controller built it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::cluster::node::controller) struct MetadataBatch(
     pub(in crate::cluster::node::controller) Bytes,
 );
 
-/// The batch that stands for `entry` in a log that ends at `end`.
+/// Converts `entry` to the batch to append to a log that ends at `end`. A metadata batch that was
+/// built for another offset or epoch becomes a blank entry.
 pub(super) fn to_batch(entry: Entry, end: Offset) -> Bytes {
     let epoch = epoch(entry.log_id.leader_id.term);
     match entry.payload {
@@ -38,7 +41,8 @@ pub(super) fn to_batch(entry: Entry, end: Offset) -> Bytes {
     }
 }
 
-/// The entry that a batch stands for; `None` if it is a control batch of a kind we do not write.
+/// Converts a stored batch back to a Raft entry. Returns `None` for a control batch that cannot be
+/// decoded or has an unknown type.
 pub(super) fn from_log(found: &LogEntry) -> Option<Entry> {
     let payload = if found.is_control {
         match control_record(&found.batch)? {
@@ -64,7 +68,7 @@ pub(super) fn decode_entry(found: &LogEntry) -> Result<Entry, MetadataLogError> 
     from_log(found).ok_or_else(foreign)
 }
 
-/// A control batch with one record; it takes no offset.
+/// Builds a control batch with one record of type `kind`. The batch uses no offset.
 pub(super) fn control_batch(kind: i16, value: &[u8], at: Offset, epoch: LeaderEpoch) -> Bytes {
     let mut builder = BatchBuilder::default();
     builder.start(0);
@@ -75,14 +79,14 @@ pub(super) fn control_batch(kind: i16, value: &[u8], at: Offset, epoch: LeaderEp
     Bytes::from(batch)
 }
 
-/// Type and value of a control batch's record.
+/// Returns the type and the value of a control batch's record.
 pub(super) fn control_record(batch: &Bytes) -> Option<(i16, Bytes)> {
     let record = records(batch).ok()?.next()?.ok()?;
     let [0, 0, high, low] = record.key? else { return None };
     Some((i16::from_be_bytes([*high, *low]), batch.slice_ref(record.value?)))
 }
 
-/// Terms count elections and stay far below 2^31.
+/// Converts a Raft term to a leader epoch. Terms count elections, so they stay far below 2^31.
 pub(super) fn epoch(term: u64) -> LeaderEpoch {
     LeaderEpoch(i32::try_from(term).unwrap_or(i32::MAX))
 }

@@ -77,7 +77,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok((state.last, state.membership.clone()))
     }
 
-    /// Syncs the log before applying, for the reason given in `store`.
+    /// Applies committed entries. The log is synced first, because a leader reports its entries as
+    /// stored before they are durable (see `store`).
     async fn apply<I>(&mut self, entries: I) -> Stored<Vec<()>>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,

@@ -14,7 +14,7 @@ use super::{NodeId, TypeConfig};
 
 /// The API key of all Raft messages, far above Kafka's own.
 const API_KEY: i16 = 30_966;
-/// Increase this whenever a message in this file changes.
+/// The version of the Raft messages. Increase it whenever a message in this file changes.
 const VERSION: i16 = 0;
 
 /// A request with its intended recipient, so that a voter on a reused port can reject it.
@@ -36,7 +36,8 @@ pub(super) enum Call {
 }
 
 impl Call {
-    /// The voter that sent it, if a voter did.
+    /// Returns the voter that sent the call, or `None` for a `View` query, which any client may
+    /// send.
     pub(super) fn caller(&self) -> Option<NodeId> {
         match self {
             Call::Append(AppendEntriesRequest { vote, .. })
@@ -68,7 +69,7 @@ pub(super) fn encode_call(envelope: &Envelope) -> Result<Bytes, postcard::Error>
     Ok(frame.freeze())
 }
 
-/// Returns `None` for a malformed frame or another version.
+/// Decodes a Raft request. Returns `None` for a malformed frame or another message version.
 pub(super) fn parse_call(frame: &[u8]) -> Option<Envelope> {
     let body = frame.strip_prefix(&API_KEY.to_be_bytes())?.strip_prefix(&VERSION.to_be_bytes())?;
     postcard::from_bytes(body).ok()

@@ -37,7 +37,8 @@ pub(super) use self::voter::{Applied, Voter};
 use std::io::Cursor;
 
 openraft::declare_raft_types!(
-    /// Entries are metadata batches and have no result: callers wait for an offset instead.
+    /// The types that openraft is instantiated with. An entry is a metadata batch, and applying it
+    /// has no result, because callers wait for an offset instead.
     pub(super) TypeConfig:
         D = MetadataBatch,
         R = (),

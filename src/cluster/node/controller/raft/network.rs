@@ -36,9 +36,11 @@ type Called<T, E = openraft::error::Infallible> =
 pub(super) struct Network {
     pub(super) voter: Rc<Voter>,
     pub(super) cluster: u32,
-    /// Taken from the configuration rather than the log, because a voter's address may change.
+    /// Each voter's address. The addresses come from the configuration rather than the log, because
+    /// they may change.
     pub(super) addresses: Rc<BTreeMap<NodeId, SocketAddr>>,
-    /// How long a voter may go without hearing from the leader: half a heartbeat.
+    /// Half of the heartbeat interval. Within this time after a voter accepted an append, a request
+    /// that would only advance its commit index is not sent.
     pub(super) quiet_for: Duration,
 }
 

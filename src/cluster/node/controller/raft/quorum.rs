@@ -28,21 +28,23 @@ use crate::kafka::types::cold::ColdCollect;
 use crate::kafka::types::{BrokerId, LeaderEpoch};
 use crate::runtime::measure::{clock, delay};
 
-/// The snapshot chunk size, well below the request size limit.
+/// The size in bytes of the chunks in which a snapshot is sent to a voter, well below the request
+/// size limit.
 const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;
-/// Longest wait for a voter to take a chunk of a snapshot; the last one is written and synced.
+/// The timeout in milliseconds for a voter to accept one chunk of a snapshot. It is long because
+/// the voter writes and syncs the whole snapshot before it accepts the last chunk.
 const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 30_000;
-/// How often the leader yields before its blocking sync, so that entries are sent to followers
-/// first.
+/// The number of times that the leader's flush task yields to other tasks before its blocking sync,
+/// so that new entries are sent to the followers first.
 const TURNS_BEFORE_FLUSH: usize = 3;
 
-/// Why a voter cannot take part.
+/// Why a voter cannot take part in the quorum.
 #[derive(Debug, thiserror::Error)]
 pub enum QuorumError {
     /// The metadata log cannot be used.
     #[error(transparent)]
     Log(#[from] MetadataLogError),
-    /// openraft cannot start or go on.
+    /// openraft failed to start, or stopped with a fatal error.
     #[error("raft: {0}")]
     Raft(String),
 }
@@ -50,9 +52,9 @@ pub enum QuorumError {
 /// One voter's state, as the queried voter knows it.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct VoterView {
-    /// Its `node.id`.
+    /// The voter's `node.id`.
     pub node_id: i32,
-    /// Where it listens.
+    /// The address on which the voter listens.
     pub address: SocketAddr,
     /// The voter's known log end offset; `None` unless the queried voter is the leader.
     pub log_end: Option<i64>,
@@ -61,18 +63,19 @@ pub struct VoterView {
     pub heard_ms_ago: Option<u64>,
 }
 
-/// The quorum as one voter sees it; DescribeQuorum's contents.
+/// The quorum's state as one voter sees it. DescribeQuorum responses are built from this.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct QuorumView {
-    /// The queried voter.
+    /// The node id of the queried voter.
     pub node_id: i32,
-    /// The active controller, if it knows one.
+    /// The node id of the active controller, if the queried voter knows one.
     pub leader: Option<i32>,
-    /// Its term: the leader epoch of the metadata log.
+    /// The queried voter's current Raft term, which is the leader epoch of the metadata log.
     pub term: i32,
-    /// Offset after its last record.
+    /// The log end offset of the queried voter.
     pub log_end: i64,
-    /// Offset after the last committed record it applied; the high watermark if it leads.
+    /// The offset after the last committed record that the queried voter has applied. On the
+    /// leader, this is the high watermark.
     pub committed: i64,
     /// The first offset that has not been purged from the log.
     pub log_start: i64,
@@ -101,8 +104,8 @@ pub(in crate::cluster::node::controller) struct Quorum {
     pub(in crate::cluster::node::controller) voter: Rc<Voter>,
     addresses: Rc<BTreeMap<NodeId, SocketAddr>>,
     cluster: u32,
-    /// openraft's leader lease: after hearing from a leader, a voter rejects other candidates for
-    /// this long.
+    /// openraft's leader lease: the time after hearing from a leader during which a voter rejects
+    /// other candidates.
     lease: Duration,
 }
 
@@ -113,7 +116,7 @@ pub(in crate::cluster::node::controller) struct Watch {
 }
 
 impl Watch {
-    /// Waits for committed records, another role, or a failure.
+    /// Waits until more records are committed, this voter's role changes, or the voter fails.
     pub(in crate::cluster::node::controller) async fn changed(&mut self) {
         // A closed channel means that Raft has stopped, which `Quorum::check` reports.
         tokio::select! {
@@ -202,9 +205,11 @@ impl Quorum {
         Watch { applied: self.voter.applied.subscribe(), role: self.raft.server_metrics() }
     }
 
-    /// The term that this voter leads, while its lease is valid. A majority accepted an append
-    /// within the lease and will not vote for another until it expires, so no later leader can
-    /// exist.
+    /// Returns the term that this voter leads, or `None` if it does not lead or its lease has
+    /// expired.
+    ///
+    /// The lease holds while a majority has accepted an append within the lease time. Those voters
+    /// will not vote for another candidate until it expires, so no later leader can exist.
     pub(in crate::cluster::node::controller) fn leads(&self) -> Option<LeaderEpoch> {
         let role = self.raft.server_metrics();
         let role = role.borrow();
@@ -218,7 +223,7 @@ impl Quorum {
         self.addresses.len() == 1
     }
 
-    /// The leader known here, and its term.
+    /// Returns the leader that this voter knows, if any, and the current term.
     pub(in crate::cluster::node::controller) fn leader(&self) -> (Option<BrokerId>, LeaderEpoch) {
         let role = self.raft.server_metrics();
         let role = role.borrow();
@@ -231,7 +236,8 @@ impl Quorum {
         leader.and_then(|leader| self.addresses.get(&leader).copied())
     }
 
-    /// The committed metadata, or `None` while any entry or queued proposal is not yet applied.
+    /// Returns the committed metadata, or `None` while any entry or queued proposal has not been
+    /// applied yet.
     pub(in crate::cluster::node::controller) async fn settled(&self) -> Option<ClusterMetadata> {
         // This call is queued behind all earlier proposals, so it acts as a barrier.
         self.raft.with_raft_state(|_| ()).await.ok()?;
@@ -247,8 +253,10 @@ impl Quorum {
         let _ = self.raft.client_write_ff(MetadataBatch(batch)).await;
     }
 
+    /// Checks that this voter is still running.
+    ///
     /// # Errors
-    /// Returns the error that stopped this voter, if any.
+    /// The error that stopped this voter.
     pub(in crate::cluster::node::controller) fn check(&self) -> Result<(), QuorumError> {
         if let Some(error) = self.voter.take_failure() {
             return Err(error.into());
@@ -359,7 +367,8 @@ impl Quorum {
 }
 
 impl Voter {
-    /// Prefers the underlying storage error to Raft's description of it.
+    /// Returns the error to report when Raft has stopped: the recorded storage error if there is
+    /// one, and otherwise `error`, which is Raft's description.
     fn reason(&self, error: impl std::fmt::Display) -> QuorumError {
         match self.take_failure() {
             Some(error) => error.into(),
@@ -387,7 +396,8 @@ fn raft_config(config: &ControllerConfig, timing: Timing) -> Result<Config, Quor
         install_snapshot_timeout: SNAPSHOT_CHUNK_TIMEOUT_MS,
         snapshot_max_chunk_size: SNAPSHOT_CHUNK_BYTES,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_interval_entries),
-        // Brokers and voters that lag by fewer entries need no snapshot.
+        // Keep these entries after a snapshot, so that brokers and voters that lag by fewer can
+        // catch up without the snapshot.
         max_in_snapshot_log_to_keep: config.snapshot_interval_entries / 2,
         replication_lag_threshold: 2 * config.snapshot_interval_entries,
         ..timing.config()

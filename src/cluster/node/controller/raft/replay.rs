@@ -15,10 +15,11 @@ use crate::kafka::types::Offset;
 use crate::kafka::wire::decode_metadata_record;
 use crate::runtime::measure::threads;
 
-/// Records are passed to the applying thread in chunks of this size, so that their memory is
-/// reused.
+/// The number of records in each chunk that the decoding thread passes to the applying thread.
+/// Small chunks let the allocator reuse their memory.
 const CHUNK_RECORDS: usize = 256;
-/// The most chunks in flight before the faster thread waits.
+/// The capacity of the channels between the threads, in chunks or batches. A thread that gets
+/// further ahead waits.
 const CHUNKS: usize = 16;
 
 /// Rebuilds the metadata from a snapshot's batches. A second thread decodes while this one applies,
@@ -39,7 +40,8 @@ pub(super) fn restore(
     Ok(metadata)
 }
 
-/// As [`restore`] from `file`, which fills `bytes`: a batch is decoded while the next one is read.
+/// Rebuilds the metadata like [`restore`], while it reads `file` into `bytes`. Each batch is
+/// decoded while the next one is being read.
 pub(super) fn restore_while_reading(
     file: &File,
     bytes: &mut [u8],
@@ -131,7 +133,8 @@ fn misfit(path: &Path, source: ApplyError) -> MetadataLogError {
     MetadataLogError::Misfit { path: path.to_owned(), source }
 }
 
-/// `start` is the file position of `bytes`, for error messages.
+/// Decodes the records in `bytes`, skipping control batches, and passes each to `take`. `start` is
+/// the file position of `bytes`, for error messages.
 fn for_each(
     bytes: &Bytes,
     start: u64,

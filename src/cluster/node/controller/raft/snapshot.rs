@@ -1,6 +1,7 @@
-//! Snapshots: a control batch that says what is covered, then the state's records in ordinary
-//! batches, in a file named as Kafka names it. What follows the header is a metadata log that a
-//! broker can read.
+//! Snapshots of the cluster metadata. A snapshot file begins with a control batch (the header),
+//! which names the last entry covered, and continues with the metadata's records in ordinary
+//! batches. A broker can read the part after the header like a metadata log. File names follow
+//! Kafka's.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -23,7 +24,7 @@ use crate::kafka::wire::encode_metadata_record;
 use crate::runtime::measure::atomic_file;
 
 pub(super) const EXTENSION: &str = "checkpoint";
-/// A batch is closed once it is this large.
+/// The size in bytes at which a snapshot's batch is closed and the next one begins.
 const BATCH_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,7 +42,7 @@ pub(super) struct Snapshot {
     pub(super) end_offset: Offset,
     /// The whole file.
     pub(super) bytes: Bytes,
-    /// Where the records begin.
+    /// The position in `bytes` at which the header ends and the records begin.
     records_at: usize,
 }
 
@@ -63,7 +64,8 @@ impl Snapshot {
         Snapshot { last, membership, end_offset, bytes: bytes.freeze(), records_at }
     }
 
-    /// Reads what [`Snapshot::of`] made; `path` is named in errors.
+    /// Parses the header of a snapshot that [`Snapshot::of`] encoded. `path` is used only in
+    /// errors.
     pub(super) fn parse(bytes: Bytes, path: &Path) -> Result<Snapshot, MetadataLogError> {
         let what = "the snapshot's header";
         let foreign = || MetadataLogError::Foreign { path: path.to_owned(), what };
@@ -82,7 +84,8 @@ impl Snapshot {
         restore(std::iter::once(self.records()), path)
     }
 
-    /// The records, as batches with rising offsets below the end offset.
+    /// Returns the snapshot's records as batches. Their offsets increase, may have gaps, and lie
+    /// below the end offset.
     pub(super) fn records(&self) -> Bytes {
         self.bytes.slice(self.records_at..)
     }
@@ -109,7 +112,7 @@ impl Snapshot {
     }
 }
 
-/// The latest snapshot in `directory`, and the state in it.
+/// Loads the latest snapshot in `directory`, if there is one, and rebuilds the metadata from it.
 pub(super) fn load(
     directory: &Path,
 ) -> Result<Option<(Snapshot, ClusterMetadata)>, MetadataLogError> {
@@ -175,7 +178,8 @@ pub fn seed_snapshot(
     Ok(directory.join(snapshot.file_stem()).with_extension(EXTENSION))
 }
 
-/// What a stopped voter's snapshot holds and covers.
+/// Returns the metadata in a stopped voter's snapshot, and the point in the log up to which the
+/// snapshot reaches.
 #[cfg(test)]
 pub(in crate::cluster::node::controller) fn load_snapshot(
     directory: &Path,

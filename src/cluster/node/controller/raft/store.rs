@@ -1,9 +1,9 @@
-//! The log and the vote as Raft stores them.
+//! Implements openraft's storage for the log and the vote.
 //!
 //! A follower syncs entries before it acknowledges them. The leader reports them as stored at once,
-//! so that replication and its own sync overlap. To stay safe, it syncs before it applies an entry
-//! and before it announces the entry's commit. A restarted leader must be re-elected (see `vote`),
-//! so an entry that it sent and then lost cannot be confused with its replacement.
+//! so that replication and its own sync overlap. To stay safe, the leader syncs before it applies
+//! an entry and before it announces the entry's commit. A restarted leader must be re-elected (see
+//! `vote`), so an entry that it sent and then lost cannot be confused with its replacement.
 
 use std::fmt::Debug;
 use std::ops::{Bound, Range, RangeBounds};

@@ -1,8 +1,9 @@
 //! The leader's heartbeats and the followers' election timer.
 //!
-//! openraft's own timers do not fit one election timeout. Its followers wait for the leader's lease
-//! and then for the timeout, and its heartbeat interval is also the timeout of an append, which a
-//! distant voter or a slow sync exceeds. So it gets long intervals, and these tasks act before it.
+//! openraft's own timers cannot be configured to match a single election timeout. Its followers
+//! wait for the leader's lease and then for the election timeout as well. Its heartbeat interval
+//! doubles as the timeout of an append, which a distant voter or a slow sync would exceed. openraft
+//! is therefore given long intervals, and the tasks here fire before its timers do.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -14,7 +15,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::Raft;
 
 const HEARTBEATS_PER_TIMEOUT: u32 = 10;
-/// The silence after which a follower starts an election, in election timeouts.
+/// The time without word from the leader after which a follower starts an election, in election
+/// timeouts. Each wait is drawn at random from this range.
 const SILENCE: Range<f64> = 1.0..1.5;
 
 /// The intervals that derive from the election timeout.
@@ -29,7 +31,8 @@ impl Timing {
         Timing { timeout_ms: election_timeout.as_millis().clamp(3, u32::MAX.into()) as u64 }
     }
 
-    /// After hearing from a leader, a voter rejects other candidates for this long.
+    /// Returns the leader lease: the time after hearing from a leader during which a voter rejects
+    /// other candidates.
     pub(super) fn lease(self) -> Duration {
         Duration::from_millis(self.timeout_ms)
     }
@@ -38,7 +41,8 @@ impl Timing {
         self.lease() / HEARTBEATS_PER_TIMEOUT
     }
 
-    /// openraft uses these as the timeout of an append, the timeout of a vote, and the lease.
+    /// Returns openraft's timing settings, all of which are about one election timeout. openraft
+    /// uses the three values as the timeout of an append, the timeout of a vote, and the lease.
     pub(super) fn config(self) -> Config {
         Config {
             heartbeat_interval: self.timeout_ms - 2,
@@ -50,7 +54,8 @@ impl Timing {
     }
 }
 
-/// Runs until Raft stops. openraft ignores the trigger on a voter that does not lead.
+/// Triggers a heartbeat at every heartbeat interval until Raft stops. openraft ignores the trigger
+/// on a voter that does not lead.
 pub(super) async fn send_heartbeats(raft: Raft, timing: Timing) {
     while raft.trigger().heartbeat().await.is_ok() {
         sleep(timing.heartbeat_interval()).await;
@@ -66,7 +71,8 @@ pub(super) async fn watch_leader(raft: Raft, timing: Timing) {
             let silence = timing.lease().mul_f64(rand::rng().random_range(SILENCE));
             sleep_until(heard + (silence - timing.heartbeat_interval())).await;
         }
-        // This wait is separate, so that a voter that was itself stalled first reads its sockets.
+        // The last part of the wait is a separate sleep, so that a voter that was itself stalled
+        // reads its sockets before it declares the leader silent.
         sleep(timing.heartbeat_interval()).await;
         let is_silent = heard.is_some() && last_heard(&raft).await == heard;
         if is_silent && raft.trigger().elect().await.is_err() {

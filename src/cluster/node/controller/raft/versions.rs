@@ -13,10 +13,10 @@ use crate::kafka::record::{batches, check_crc, records};
 use crate::kafka::types::Format;
 use crate::kafka::wire::{MetadataRecordError, decode_metadata_record};
 
-/// The version is the first field of the record's key.
+/// The format of control records, whose version is the first field of the record's key.
 const CONTROL_RECORD: Format = Format { name: "metadata control record", newest: 0 };
-/// Covers a snapshot's header. Its records are checked when it is loaded, which also precedes any
-/// write.
+/// The number of bytes read from the start of a snapshot, enough for its header. The records are
+/// checked when the snapshot is loaded, which also precedes any write.
 const SNAPSHOT_PREFIX_BYTES: u64 = 4096;
 
 /// Checks the vote, the snapshots and the log segments in `data_dir`.
@@ -36,7 +36,7 @@ pub(in crate::cluster::node::controller) fn check_versions(
     Ok(())
 }
 
-/// Empty if the file is unreadable.
+/// Returns up to `bytes_max` bytes from the start of the file, or none if the file is unreadable.
 fn read(path: &Path, bytes_max: u64) -> Bytes {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(bytes_max).read_to_end(&mut bytes));

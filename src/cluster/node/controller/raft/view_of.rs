@@ -1,4 +1,5 @@
-//! Queries one voter's own state. DescribeQuorum shows only the leader's.
+//! Queries one voter for its own view of the quorum. DescribeQuorum cannot do that, because it
+//! always returns the leader's view.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -8,7 +9,8 @@ use super::message::{Call, Envelope, Reply, encode_call, parse_reply};
 use super::quorum::QuorumView;
 use crate::kafka::types::crc;
 
-/// The quorum according to the voter at `address`. `timeout` applies to each step.
+/// Returns the quorum's state as the voter at `address` sees it. `timeout` applies to the connect
+/// and to each read and write.
 pub(in crate::cluster::node::controller) fn view_of(
     address: SocketAddr,
     cluster_id: &str,

@@ -15,11 +15,11 @@ use crate::runtime::measure::atomic_file;
 pub(super) const FILE_NAME: &str = "quorum-state";
 const FORMAT: Format = Format { name: "quorum state", newest: 1 };
 
-/// For whom this voter voted in which term.
+/// The contents of the vote file: the candidate that this voter last voted for, and the term.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Stored {
-    /// Absent in version 0, which has the same fields otherwise.
+    /// The file's format version. Version 0 lacks this field and is otherwise the same.
     #[serde(default)]
     version: u32,
     leader_epoch: u64,
@@ -59,9 +59,9 @@ impl VoteFile {
         Ok(VoteFile { directory: directory.to_owned(), stored })
     }
 
-    /// The stored vote, always as uncommitted, so that a restarted leader must be re-elected. It
-    /// may have lost entries that it sent before syncing them, and must not write different ones in
-    /// the same term.
+    /// Returns the stored vote, always as uncommitted, so that a restarted leader must be
+    /// re-elected. Such a leader may have lost entries that it sent before syncing them, and must
+    /// not write different ones in the same term.
     pub(super) fn read(&self) -> Option<Vote> {
         self.stored
     }

@@ -19,21 +19,21 @@ use crate::cluster::node::controller::metrics::Metrics;
 use crate::kafka::protocol::metadata::{ClusterMetadata, MetadataMark};
 use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset};
 
-/// How far committed entries are applied here.
+/// The position up to which this voter has applied committed entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::node::controller) struct Applied {
     /// The term of the last applied entry.
     pub(in crate::cluster::node::controller) epoch: LeaderEpoch,
-    /// Offset after the last record.
+    /// The offset after the last applied record.
     pub(in crate::cluster::node::controller) end_offset: Offset,
 }
 
 /// The last append that another voter accepted from this one.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LastAck {
-    /// The send time, which is a safe lower bound for when it was accepted.
+    /// When the append was sent, which is a safe lower bound for when it was accepted.
     pub(super) sent: MonotonicTime,
-    /// This voter's term then.
+    /// The term in which this voter sent the append.
     pub(super) term: u64,
 }
 
@@ -103,7 +103,8 @@ impl Voter {
         Ok((voter, recovery))
     }
 
-    /// Fails if a single voter's log was lost: it could neither be elected nor recover its entries.
+    /// Returns an error if this voter has stored a vote but has no log. A lone voter in that state
+    /// could neither be elected nor recover its entries.
     pub(super) fn check_not_emptied(&self) -> Result<(), MetadataLogError> {
         let log = self.log.borrow();
         if self.vote.borrow().read().is_some() && log.last().is_none() {
@@ -121,7 +122,7 @@ impl Voter {
         self.state.borrow().metadata.diverging_epoch(mark, words)
     }
 
-    /// Makes everything pushed durable.
+    /// Writes and syncs all entries that were pushed to the log.
     pub(super) fn flush(&self) -> Result<(), MetadataLogError> {
         self.log.borrow_mut().flush()
     }
@@ -135,7 +136,8 @@ impl Voter {
         }
     }
 
-    /// Remembers the first failure: the process ends with it.
+    /// Records `error` unless an earlier failure is recorded. The process exits with the first
+    /// failure.
     pub(super) fn fail(&self, error: MetadataLogError) {
         self.failure.borrow_mut().get_or_insert(error);
         // Wake the tasks that wait for commits, so that they see the failure.

@@ -30,7 +30,8 @@ use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset};
 use crate::kafka::wire::encode_metadata_batch;
 use crate::runtime::measure::clock;
 
-/// Tokio's timers fire up to this late, so the end of an injected delay is slept on the thread.
+/// How late a Tokio timer may fire. To keep an injected `commit.delay` exact, this last part of the
+/// delay is a blocking sleep of the thread.
 const TIMER_SLACK: Duration = Duration::from_millis(2);
 
 pub(super) struct Shell {
@@ -53,7 +54,8 @@ struct Machine {
     controller: Controller,
     /// Records that have not been proposed yet.
     pending: Vec<Record>,
-    /// Offset of the first pending record, or of the next one.
+    /// The offset of the first record in `pending`, which is the end offset of all that was
+    /// proposed before.
     proposed_end: Offset,
     /// When `pending` must be proposed.
     flush_at: Option<Instant>,
@@ -61,7 +63,8 @@ struct Machine {
     waiting: BTreeMap<RequestId, Waiting>,
     /// The end offset and proposal time of each uncommitted batch, in order.
     proposals: VecDeque<(Offset, MonotonicTime)>,
-    /// Batches held back by `commit.delay`, and until when, in order.
+    /// The batches held back by `commit.delay`, in order, each with the time at which to propose
+    /// it.
     held: VecDeque<(Instant, Bytes)>,
     linger: Duration,
     voter: Rc<Voter>,
@@ -70,7 +73,8 @@ struct Machine {
 
 /// A request that awaits its response.
 struct Waiting {
-    /// When an AlterPartition was queued, and decided.
+    /// When the request was queued and when it was decided. Set only for AlterPartition, whose
+    /// stages are exported as metrics.
     timed: Option<(MonotonicTime, MonotonicTime)>,
     answer: oneshot::Sender<Response>,
     /// The response to send if this voter stops being active.
@@ -113,7 +117,7 @@ impl Shell {
         }
     }
 
-    /// Serves until `stop`.
+    /// Serves requests until `stop` completes.
     ///
     /// # Errors
     /// The metadata log cannot be used any more.
@@ -167,7 +171,8 @@ impl Shell {
         due.unwrap_or(now + self.role_check)
     }
 
-    /// Starts or stops the machine.
+    /// Stops the state machine if this voter no longer leads its term, and starts one if this voter
+    /// leads and has applied its whole log.
     async fn follow_role(&mut self) {
         let leads = self.quorum.leads();
         if self.machine.as_ref().is_some_and(|machine| leads != Some(machine.epoch)) {
@@ -244,8 +249,8 @@ impl Shell {
     async fn tick(&mut self, asked: &mut mpsc::Receiver<QueuedRequest>) {
         let is_due = |machine: &Machine| clock::now() >= machine.controller.deadline();
         if self.machine.as_ref().is_some_and(is_due) {
-            // Heartbeats that arrived while a sync held this thread count before any session is
-            // found to have expired.
+            // Handle the heartbeats that arrived while a sync blocked this thread, before the tick
+            // expires any broker's session.
             tokio::task::yield_now().await;
             self.drain(asked);
             if let Some(machine) = &mut self.machine {

@@ -24,7 +24,8 @@ fn register(machine: &mut Machine) -> oneshot::Receiver<Response> {
     answered
 }
 
-/// A deposed controller may see its successor's records at the offsets of its own proposals.
+/// A deposed controller may see its successor's records at the offsets of its own proposals. Those
+/// records must not complete its pending requests.
 #[test]
 fn records_of_another_leader_answer_nobody() {
     let dir = tempfile::tempdir().unwrap();

@@ -36,14 +36,15 @@ pub(super) fn create_topic(
     Request::CreateTopics(CreateTopicsRequest::default().with_topics(vec![topic]))
 }
 
-/// Error code and message of the only topic.
+/// Returns the error code and message of the only topic in a CreateTopics response.
 pub(super) fn created(response: Response) -> (ErrorCode, Option<String>) {
     let Response::CreateTopics(answer) = response else { panic!("{response:?}") };
     let message = answer.topics[0].error_message.as_ref().map(ToString::to_string);
     (ErrorCode::from_code(answer.topics[0].error_code), message)
 }
 
-/// Leader 1 proposes these members, each with its epoch.
+/// Builds an AlterPartition request in which broker 1, the leader, proposes the ISR in `epochs`:
+/// pairs of broker id and broker epoch.
 pub(super) fn alter_partition(
     topic: TopicId,
     partition_epoch: i32,
@@ -204,14 +205,16 @@ fn a_silent_broker_is_fenced() {
     let applied = client.metadata().last_offset().unwrap().0;
     assert_eq!(client.heartbeat(1, epoch, applied), (true, false));
     let mut metadata = client.metadata();
-    // Each fetch waits for the next record; the read timeout of the socket ends a hopeless wait.
+    // Each fetch waits for the next record. If none ever comes, the socket's read timeout fails the
+    // test.
     while metadata.broker(BrokerId(1)).is_none_or(|broker| !broker.fenced) {
         client.follow(&mut metadata, 15_000);
     }
     process.stop();
 }
 
-/// The injected delay is a lower bound of every commit; batches do not queue behind each other's.
+/// Every commit takes at least the injected delay, but the delays of concurrent batches overlap
+/// instead of adding up.
 #[test]
 fn an_injected_delay_holds_every_commit() {
     let dir = tempfile::tempdir().unwrap();

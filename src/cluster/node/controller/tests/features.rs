@@ -1,4 +1,4 @@
-//! UpdateFeatures over a socket, in the versions that Kafka's tools speak.
+//! Tests of UpdateFeatures over a socket, in the versions that Kafka's tools use.
 
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};

@@ -11,7 +11,7 @@ fn framed(body: &[u8]) -> Vec<u8> {
     [&(body.len() as i32).to_be_bytes(), body].concat()
 }
 
-/// Header of a request: key, version, correlation id, client id "c".
+/// Encodes a request header: API key, version, correlation id 7 and client id "c".
 fn head(key: i16, version: i16) -> Vec<u8> {
     [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 7, 0, 1, b'c']].concat()
 }

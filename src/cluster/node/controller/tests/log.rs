@@ -25,7 +25,7 @@ fn file(dir: &Path, first_index: u64) -> PathBuf {
     dir.join(format!("{first_index:020}.log"))
 }
 
-/// A log of three entries with 1, 2 and 1 records; gives the file's bytes.
+/// Writes a log of three entries with 1, 2 and 1 records, and returns the file's bytes.
 fn three_entries(dir: &Path) -> Vec<u8> {
     let (mut log, _) = open(dir).unwrap();
     for (index, (at, count)) in [(0, 1), (1, 2), (3, 1)].into_iter().enumerate() {
@@ -108,7 +108,8 @@ fn a_last_batch_with_a_wrong_byte_is_cut_off() {
     let dir = tempfile::tempdir().unwrap();
     let bytes = three_entries(dir.path());
     let start = ends(&bytes)[1];
-    // From the batch length on: base offset and leader epoch are outside the checksum.
+    // Damage each byte of the last batch except its base offset and leader epoch, which the
+    // checksum does not cover.
     for at in (start + 8..start + 12).chain(start + 16..bytes.len()) {
         let mut damaged = bytes.clone();
         damaged[at] ^= 0x40;
@@ -123,7 +124,7 @@ fn damage_before_the_end_is_not_taken_for_an_interrupted_write() {
     let dir = tempfile::tempdir().unwrap();
     let bytes = three_entries(dir.path());
     let ends = ends(&bytes);
-    // All that the checksums cover of the first two batches.
+    // Every byte of the first two batches, except their base offsets and leader epochs.
     let covered = (8..12).chain(16..ends[0]);
     let covered = covered.chain(ends[0] + 8..ends[0] + 12).chain(ends[0] + 16..ends[1]);
     for at in covered {
@@ -215,7 +216,8 @@ fn a_snapshot_beyond_the_log_takes_its_place() {
     );
 }
 
-/// A crash between the file that follows a snapshot and the removal of those before it.
+/// Simulates a crash after the segment that follows a snapshot was created, but before the older
+/// segments were removed.
 #[test]
 fn files_that_a_snapshot_covers_are_removed_at_the_next_start() {
     for (last, end) in [(7, 20), (1, 3)] {

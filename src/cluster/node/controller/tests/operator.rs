@@ -1,4 +1,4 @@
-//! What operators and leaders ask of a running controller.
+//! Test helpers that send operators' and partition leaders' requests to a running controller.
 
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::create_topics_request::{
@@ -34,7 +34,7 @@ pub(super) struct Proposal {
     pub(super) broker_epoch: i64,
     pub(super) leader_epoch: i32,
     pub(super) partition_epoch: i32,
-    /// Members with their epochs.
+    /// The proposed ISR, as pairs of broker id and broker epoch.
     pub(super) isr: Vec<(i32, i64)>,
     pub(super) recovering: bool,
 }
@@ -83,7 +83,8 @@ impl Client {
         ErrorCode::from_code(of_partition.unwrap_or(answer.error_code))
     }
 
-    /// A heartbeat of a broker that has applied everything.
+    /// Sends the heartbeat of a broker that has applied the whole metadata log, and returns the
+    /// response's error code.
     pub(super) fn beat(
         &mut self,
         broker: i32,
@@ -124,7 +125,7 @@ impl Client {
         }
     }
 
-    /// Sets a topic's value, or the cluster's.
+    /// Sets the config `key` of `topic`, or the cluster's default if `topic` is `None`.
     pub(super) fn set(&mut self, topic: Option<&str>, key: &str, value: &str) -> ErrorCode {
         let config =
             AlterableConfig::default().with_name(string(key)).with_value(Some(string(value)));
@@ -153,7 +154,7 @@ impl Client {
         (ErrorCode::from_code(answer.error_code), message)
     }
 
-    /// The only partition, as committed.
+    /// Returns the committed state of the topic's only partition.
     pub(super) fn partition(&mut self, topic: TopicId) -> PartitionRegistration {
         let id = TopicPartition { topic, partition: PartitionId(0) };
         self.metadata().partition(id).unwrap().clone()

@@ -134,7 +134,8 @@ impl Client {
         self.receive(version, &request)
     }
 
-    /// Registers with an incarnation id made of `incarnation`, and gives the broker epoch.
+    /// Registers `broker` with an incarnation id derived from `incarnation`, and returns its broker
+    /// epoch.
     pub(super) fn register(&mut self, broker: i32, incarnation: u8) -> Result<i64, ErrorCode> {
         self.register_as(registration(broker, incarnation))
     }
@@ -205,14 +206,14 @@ impl Client {
     }
 }
 
-/// Where the broker listens, in `registration`.
+/// Returns the listener list of a registration for a broker on local port `port`.
 pub(super) fn listener(port: u16) -> Vec<Listener> {
     let string = StrBytes::from_static_str;
     let listener = Listener::default().with_name(string("PLAINTEXT"));
     vec![listener.with_host(string("127.0.0.1")).with_port(port)]
 }
 
-/// A first registration, from a port where nobody listens.
+/// Builds a broker's first registration, which names a port on which nothing listens.
 pub(super) fn registration(broker: i32, incarnation: u8) -> BrokerRegistrationRequest {
     let string = StrBytes::from_static_str;
     let feature = |name, max| {

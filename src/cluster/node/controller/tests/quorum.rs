@@ -1,4 +1,5 @@
-//! Three voters: who leads, what survives, who may commit.
+//! Tests of a quorum of three voters: leader elections, what survives a crash, and which voter may
+//! commit.
 
 use std::io::Write;
 use std::path::Path;
@@ -13,9 +14,9 @@ use crate::kafka::types::{
 };
 use crate::kafka::wire::Response;
 
-/// Where a voter keeps its vote.
+/// The name of the file in which a voter stores its vote.
 const VOTE: &str = "quorum-state";
-/// Entries between snapshots that no test here reaches.
+/// A snapshot interval, in entries, that no test in this file reaches.
 const NO_SNAPSHOT: u64 = 100_000;
 
 fn partition_epoch(client: &mut Client, topic: TopicId) -> i32 {
@@ -23,7 +24,8 @@ fn partition_epoch(client: &mut Client, topic: TopicId) -> i32 {
     client.metadata().partition(id).unwrap().partition_epoch.0
 }
 
-/// The ISR has two members after an odd number of changes.
+/// Builds an AlterPartition request that shrinks the ISR to two brokers if the partition epoch is
+/// even, and expands it to three if it is odd.
 fn change(topic: TopicId, epoch: i32, brokers: &[(i32, i64)]) -> crate::kafka::wire::Request {
     alter_partition(topic, epoch, &brokers[..if epoch % 2 == 0 { 2 } else { 3 }])
 }

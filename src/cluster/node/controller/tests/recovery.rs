@@ -1,4 +1,5 @@
-//! Unclean recovery with a real controller and brokers that only know where their logs end.
+//! Tests of unclean recovery with a real controller and stub brokers, which only report where their
+//! logs end.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -129,7 +130,8 @@ fn unfence_all(client: &mut Client, brokers: &[Broker], epochs: &[i64]) {
     }
 }
 
-/// Follows the metadata log until there is a leader; the socket's read timeout ends a hopeless wait.
+/// Follows the metadata log until the partition has a leader. If it never gets one, the socket's
+/// read timeout fails the test.
 fn await_leader(client: &mut Client, topic: TopicId) -> PartitionRegistration {
     let id = TopicPartition { topic, partition: PartitionId(0) };
     let mut metadata = client.metadata();

@@ -1,4 +1,5 @@
-//! Snapshots: taken, restarted from, sent to a voter that was away, read by brokers.
+//! Tests of snapshots: taking one, restarting from it, sending it to a voter that was down, and
+//! serving it to brokers.
 
 use std::fs;
 
@@ -44,7 +45,7 @@ fn a_lone_voter_purges_its_log_and_restarts_from_the_snapshot() {
     let mut client = process.connect();
     assert_eq!(client.metadata(), before);
     assert!(log_start(&process) > 0);
-    // The new timeline and its time precede the registration.
+    // Three records are added: the new timeline, its start time, and then the registration.
     client.register(brokers + 1, 1).unwrap();
     assert_eq!(client.metadata().end_offset(), before.end_offset().plus(3));
     process.crash();
@@ -73,7 +74,8 @@ fn a_voter_that_was_away_gets_the_snapshot() {
     }
 }
 
-/// A snapshot is decoded while it is read, batch by batch; errors still name the place in the file.
+/// A snapshot is decoded batch by batch while it is read, but an error must still name the byte
+/// position in the file.
 #[test]
 fn damage_is_found_where_it_is() {
     let dir = tempfile::tempdir().unwrap();

@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) struct Trio {
     dir: tempfile::TempDir,
     addresses: [SocketAddr; 3],
-    /// From each voter to each other one.
+    /// One link for each ordered pair of voters, keyed by `(from, to)`.
     links: Vec<((usize, usize), Link)>,
     voters: [Option<Process>; 3],
     snapshot_interval_entries: u64,
@@ -28,8 +28,8 @@ pub(super) struct Trio {
 
 impl Trio {
     pub(super) fn start(snapshot_interval_entries: u64) -> Trio {
-        // Connections on this host start from 127.0.0.1: none takes a port here while a voter is
-        // down.
+        // Outgoing connections on this host use 127.0.0.1 as their source, so none can take a
+        // voter's port on this address while the voter is down.
         let held = [(); 3].map(|()| TcpListener::bind("127.0.0.100:0").unwrap());
         let addresses = held.map(|listener| listener.local_addr().unwrap());
         let pairs = (0..3).flat_map(|from| (0..3).map(move |to| (from, to)));
@@ -51,7 +51,8 @@ impl Trio {
             node_id: id(voter),
             listen: self.addresses[voter],
             voters: (0..3).map(|to| (id(to), address(to))).collect(),
-            // A busy machine holds a leader up for longer than a second.
+            // A busy test machine can stall a leader for more than a second, which would trigger an
+            // election.
             election_timeout: Duration::from_secs(3),
             snapshot_interval_entries: self.snapshot_interval_entries,
             ..config(&self.data_dir(voter))
@@ -68,7 +69,8 @@ impl Trio {
         self.voters[voter].take().unwrap().crash();
     }
 
-    /// Cuts the links between one voter and the others, or mends them.
+    /// Cuts the links between `voter` and the others if `isolated` is set, and restores them
+    /// otherwise.
     pub(super) fn isolate(&self, voter: usize, isolated: bool) {
         let own = self.links.iter().filter(|((from, to), _)| *from == voter || *to == voter);
         own.for_each(|(_, link)| link.set_cut(isolated));
@@ -82,7 +84,7 @@ impl Trio {
         view_of(self.addresses[voter], CLUSTER, TIMEOUT).unwrap()
     }
 
-    /// The active controller, other than `except`; waits for one.
+    /// Waits until a voter other than `except` is the active controller, and returns its index.
     pub(super) fn active_but(&self, except: Option<usize>) -> usize {
         let candidates: Vec<usize> =
             (0..3).filter(|&v| Some(v) != except && self.voters[v].is_some()).collect();
@@ -102,7 +104,7 @@ impl Trio {
         self.active_but(None)
     }
 
-    /// Waits until every voter has applied all there is.
+    /// Waits until every voter has applied the active controller's whole log.
     pub(super) fn settle(&self) {
         wait("equal ends", || {
             let end = self.view(self.active()).log_end;
@@ -124,7 +126,7 @@ fn id(voter: usize) -> BrokerId {
     BrokerId(100 + voter as i32)
 }
 
-/// Snapshot and log of a stopped voter.
+/// Rebuilds the metadata from the snapshot and the log of a stopped voter.
 pub(super) fn stored(data_dir: &Path) -> ClusterMetadata {
     let directory = metadata_log::directory(data_dir).unwrap();
     let (mut metadata, point) =

@@ -1,5 +1,6 @@
-//! Runs the conformance vectors against a real controller, where requests can reach their initial
-//! state. Epochs are compared by their increase, since the real initial values differ.
+//! Runs the conformance vectors against a real controller, for those vectors whose initial state
+//! can be set up by requests. Epochs are compared by their increase, since the real initial values
+//! differ.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +14,10 @@ use crate::kafka::types::{BrokerId, Compat, ErrorCode, TopicId};
 
 const SHARED: &str = include_str!("../../../../../fixtures/vectors/kip966.json");
 const OWN: &str = include_str!("../../../../../fixtures/vectors/kip966-own.json");
-/// If fewer vectors run, setting up their initial state has broken.
+/// The fewest vectors that must run. A lower count means that the setup of their initial state has
+/// broken.
 const RUN_MIN: usize = 40;
-/// Added to an epoch that a scenario wants to be wrong.
+/// The amount added to an epoch when a scenario calls for a wrong epoch.
 const WRONG: i64 = 1_000_000;
 
 #[test]
@@ -48,7 +50,8 @@ struct Cluster {
     start: PartitionRegistration,
 }
 
-/// `None` if the scenario cannot be played by requests.
+/// Runs one vector and returns whether it held. Returns `None` if the scenario cannot be played by
+/// requests.
 fn scenario(vector: &Value, compat: Compat) -> Option<Result<(), String>> {
     let (given, event) = (&vector["given"], &vector["event"]);
     let steps = match event["type"].as_str() {
@@ -58,7 +61,8 @@ fn scenario(vector: &Value, compat: Compat) -> Option<Result<(), String>> {
     if !is_reachable(given) || !steps.iter().all(|step| is_playable(given, step)) {
         return None;
     }
-    // Only an expired session fences a broker in controlled shutdown: too long to wait for.
+    // Skip a scenario that fences a broker in controlled shutdown: only an expired session does
+    // that, and expiry takes too long.
     let leaves_and_is_fenced = steps.iter().any(|step| {
         let leaves =
             |other: &Value| other["type"] == "controlled_shutdown" && other["b"] == step["b"];
@@ -112,8 +116,9 @@ fn is_playable(given: &Value, step: &Value) -> bool {
     }
 }
 
-/// Only members of ISR and ELR are live when the topic is created, so that they are its first ISR;
-/// then the leader reports the ELR's members gone.
+/// Sets up the scenario's initial state. Only the members of the ISR and the ELR are live when the
+/// topic is created, so they form its first ISR. The leader then removes the ELR's members from the
+/// ISR.
 fn bring_about(mut client: Client, given: &Value) -> Option<Cluster> {
     let (replicas, isr, elr) = (ids(&given["replicas"]), ids(&given["isr"]), ids(&given["elr"]));
     let mut epochs = BTreeMap::new();

@@ -1,9 +1,9 @@
-//! Three brokers with any number of shards under one load, on simulated I/O, for
-//! `scripts/bench_shards.py`.
+//! A benchmark of three brokers with any number of shards under a fixed load, on simulated I/O.
+//! `scripts/bench_shards.py` runs it.
 //!
-//! The cluster runs in rounds. In each, every shard that has events runs one iteration of its event
-//! loop, as if it had a core of its own, and what it sends over the network arrives in the next.
-//! The counts therefore depend neither on the machine's CPUs nor on valgrind's speed.
+//! The cluster runs in rounds. In each round, every shard that has events runs one iteration of its
+//! event loop, as if it had a core of its own. What a shard sends over the network arrives in the
+//! next round. The counts therefore depend neither on the machine's CPUs nor on valgrind's speed.
 
 mod producer;
 mod shard_thread;
@@ -29,12 +29,15 @@ use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::runtime::engine::ConnectionId;
 use crate::runtime::engine::stepped::{Arrival, Step};
 
-/// The partitions that each broker leads: one for each shard of the largest broker.
+/// The number of partitions that each broker leads: one for each shard, at the largest shard count
+/// that is benchmarked.
 const LED_PARTITIONS: usize = 16;
 const PARTITIONS: usize = LED_PARTITIONS * BROKERS.len();
-/// The requests in flight to each broker: Kafka's five for each of sixteen connections.
+/// The number of requests in flight to each broker: Kafka's default of five per connection, times
+/// sixteen connections.
 const IN_FLIGHT: usize = 80;
-/// The batches that a log keeps in memory, so that no follower needs a read from the disk.
+/// The number of batches that each log keeps in memory, enough that no follower's fetch needs a
+/// read from disk.
 const KEPT_BATCHES: usize = 8;
 /// The smallest `memory_bytes` that a broker accepts.
 const LOG_MEMORY_BYTES_MIN: usize = 1 << 20;
@@ -46,13 +49,14 @@ pub(crate) struct Case {
     /// Producer connections to each broker.
     pub(crate) connections: usize,
     pub(crate) batch_kib: usize,
-    /// The counted batches of each partition, on average. As many precede them as a warm-up.
+    /// The average number of measured batches per partition. The same number is sent beforehand as
+    /// a warm-up.
     pub(crate) partition_batches: usize,
     /// Whether the brokers replicate as under `preset=fast`.
     pub(crate) is_fast: bool,
 }
 
-/// What the brokers did for the counted batches.
+/// The work that the brokers did for the measured batches.
 #[derive(Debug, Serialize)]
 pub(crate) struct Counts {
     brokers: usize,
@@ -61,7 +65,7 @@ pub(crate) struct Counts {
     /// The batches that were acknowledged.
     batches: usize,
     batch_bytes: usize,
-    /// Ordered by broker, then by shard.
+    /// Each shard's counts, ordered by broker and then by shard.
     shards: Vec<ShardCounts>,
 }
 
@@ -101,7 +105,7 @@ pub(crate) fn run(directory: &Path, case: Case) -> Result<Counts, Failure> {
         accepted: Default::default(),
         random: ChaCha8Rng::seed_from_u64(1),
     };
-    // The followers connect first.
+    // Let the followers connect to their leaders before the producers do.
     cluster.run_until_idle(false)?;
     let requests = Requests::new(case.batch_kib);
     for broker in 0..BROKERS.len() {
@@ -135,7 +139,8 @@ impl Case {
             data_dir: directory.join(format!("broker-{node_id}")),
             shards: self.shards,
             log: LogConfig { memory_bytes, ..config.log },
-            // A broker has the same memory with any number of shards. Half is for frames in flight.
+            // The limit is per shard, so it is divided to keep a broker's total independent of the
+            // shard count. Half of the memory is for frames in flight.
             memory_bytes_max: 2 * PARTITIONS * memory_bytes / self.shards,
             ..config
         }
@@ -143,7 +148,8 @@ impl Case {
 }
 
 impl Cluster {
-    /// Sends `partition_batches` for each partition. Returns how many were acknowledged.
+    /// Sends an average of `partition_batches` batches to each partition. Returns the number that
+    /// were acknowledged.
     fn produce(&mut self, partition_batches: usize, is_counted: bool) -> Result<usize, Failure> {
         for producer in &mut self.producers {
             producer.begin(partition_batches * LED_PARTITIONS);
@@ -175,7 +181,7 @@ impl Cluster {
         }
     }
 
-    /// Returns whether any shard had events.
+    /// Runs one round of the cluster. Returns whether any shard had events.
     fn run_round(&mut self, is_counted: bool) -> Result<bool, Failure> {
         self.now = self.now.plus(INTERVAL);
         for (&connection, &(opener, shard)) in &self.connections {
@@ -194,8 +200,8 @@ impl Cluster {
                 sent.extend(departures.sent.into_iter().map(|bytes| (index, bytes)));
             }
         }
-        // Real shards race to connect. In their own order, each follower would happen to reach the
-        // shard that leads its partitions.
+        // Real shards race to connect, so the order is shuffled. In index order, each follower
+        // would happen to be accepted by the shard that leads its partitions.
         connects.shuffle(&mut self.random);
         for (from, (connection, address)) in connects {
             self.accept(connection, End::Shard(from), broker_at(address)?);

@@ -1,4 +1,5 @@
-//! The load: producer connections that keep a fixed number of requests of one batch in flight.
+//! The benchmark's load: producer connections that keep a fixed number of requests in flight, each
+//! with one batch.
 
 use bytes::Bytes;
 
@@ -11,10 +12,10 @@ use crate::kafka::wire::{self, ProduceResults};
 use crate::runtime::engine::framing::FrameReader;
 use crate::runtime::measure::clock;
 
-/// A value of this size makes a record of about 1 KiB.
+/// The size of a record's value in bytes, chosen so that the encoded record takes about 1 KiB.
 const VALUE_BYTES: usize = 1014;
 
-/// One request for each partition, with its length prefix.
+/// One encoded Produce request for each partition, including its length prefix.
 pub(super) struct Requests {
     frames: Vec<Bytes>,
     pub(super) batch_bytes: usize,
@@ -35,7 +36,7 @@ impl Requests {
         Requests { frames: (0..PARTITIONS).map(frame).collect(), batch_bytes: batch.len() }
     }
 
-    /// The requests for the partitions that the broker with this index leads.
+    /// Returns the requests for the partitions that the broker with index `broker` leads.
     pub(super) fn to_leader(&self, broker: usize) -> Vec<Bytes> {
         self.frames.iter().skip(broker).step_by(BROKERS.len()).cloned().collect()
     }
@@ -58,7 +59,8 @@ impl Producer {
         Producer { requests, stripe, responses, quota: 0, sent: 0, acknowledged: 0 }
     }
 
-    /// Begins to send its part of the batches that its broker is to get.
+    /// Resets the counters and sets this connection's quota: its part of the `broker_batches`
+    /// batches that its broker is to receive.
     pub(super) fn begin(&mut self, broker_batches: usize) {
         (self.quota, self.sent, self.acknowledged) = (self.stripe.part_of(broker_batches), 0, 0);
     }

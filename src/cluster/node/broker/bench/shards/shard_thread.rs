@@ -1,5 +1,6 @@
-//! A broker's shard on a thread that runs one iteration when it is told to. As in a real broker, each
-//! shard has a thread of its own, so it has its own allocator heap and valgrind counts it separately.
+//! Runs a broker's shard on its own thread, one event loop iteration at a time. As in a real
+//! broker, a thread per shard gives each shard its own allocator heap, and lets valgrind count each
+//! shard separately.
 
 use std::io;
 use std::sync::{Arc, mpsc};
@@ -20,10 +21,10 @@ use crate::runtime::engine::Io;
 use crate::runtime::engine::stepped::{Departures, LoopCounts, Step, SteppedLoop};
 use crate::runtime::measure::threads;
 
-/// What one shard did for the counted batches.
+/// The work that one shard did for the measured batches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct ShardCounts {
-    /// The messages that it received from other shards.
+    /// The number of messages that the shard received from other shards.
     pub(super) messages: u64,
     #[serde(flatten)]
     pub(super) event_loop: LoopCounts,
@@ -32,11 +33,11 @@ pub(super) struct ShardCounts {
 type Outcome = io::Result<(Option<Departures>, LoopCounts)>;
 
 pub(super) struct ShardThread {
-    /// `None` tells the thread to end.
+    /// Sends each step to the thread. `None` tells the thread to end.
     steps: mpsc::Sender<Option<Step>>,
     outcomes: mpsc::Receiver<Outcome>,
     thread: Option<JoinHandle<()>>,
-    /// A second handle to the shard's channel, which is only asked for its length.
+    /// A second receiver of the shard's channel, used only to read the channel's length.
     inbox: Receiver<Message>,
     counts: ShardCounts,
 }
@@ -74,7 +75,7 @@ pub(super) fn start_broker(config: BrokerConfig) -> Result<Vec<ShardThread>, Fai
 }
 
 impl ShardThread {
-    /// Returns once `start` has run on the new thread.
+    /// Spawns the thread, and returns once `start` has built the shard on it.
     fn start(
         inbox: Receiver<Message>,
         start: impl FnOnce() -> io::Result<(Shard, SteppedLoop)> + Send + 'static,
@@ -124,7 +125,7 @@ impl ShardThread {
 impl Drop for ShardThread {
     /// Waits until the shard has dropped its logs, so that their directory can be removed.
     fn drop(&mut self) {
-        // A thread that has ended already has reported why.
+        // Sending fails only if the thread has already ended, and then it has reported why.
         let _ = self.steps.send(None);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();

@@ -30,7 +30,8 @@ fn each_counted_batch_is_written_three_times_and_passes_five_sockets() {
 fn only_several_shards_exchange_messages() {
     assert_eq!(per_batch(&counts(CASE), |shard| shard.messages), 0.0);
     let counts = counts(Case { shards: 4, connections: 1, ..CASE });
-    // Three batches in four belong to another shard than the connection's, and need a response.
+    // Three batches in four belong to a shard other than the connection's, and each of those costs
+    // two messages: the batch and its response.
     assert!(per_batch(&counts, |shard| shard.messages) >= 1.5);
     for ShardCounts { event_loop, .. } in counts.shards {
         assert!((1..=event_loop.iterations).contains(&event_loop.wake_ups), "{event_loop:?}");
