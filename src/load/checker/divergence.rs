@@ -7,20 +7,20 @@ use crate::kafka::types::Offset;
 /// One batch of a replica's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// Offset of its first record.
+    /// The offset of the batch's first record.
     pub base_offset: Offset,
-    /// The offset after its last record.
+    /// The offset after the batch's last record.
     pub end_offset: Offset,
     /// The batch as it is stored.
     pub bytes: Bytes,
 }
 
-/// The first difference below the high watermark.
+/// The first difference between a partition's replicas below the high watermark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Divergence {
-    /// Where the batches that differ begin.
+    /// The offset at which the differing batches begin.
     pub offset: Offset,
-    /// The index of the replica that differs from the first one.
+    /// The index of the replica that differs from the first replica.
     pub replica: usize,
 }
 
@@ -36,7 +36,7 @@ pub fn first_divergence<E>(
     first_divergence_from(replicas, Offset::ZERO, high_watermark)
 }
 
-/// As [`first_divergence`], for replicas that are read from `start` on.
+/// Works like [`first_divergence`] for replicas whose iterators begin at the offset `start`.
 pub(crate) fn first_divergence_from<E>(
     replicas: &mut [impl Iterator<Item = Result<Batch, E>>],
     start: Offset,

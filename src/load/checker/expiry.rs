@@ -1,6 +1,6 @@
-//! Tells expired records from lost ones.
+//! Distinguishes records that retention deleted from records that were lost.
 //!
-//! Records that retention deleted cannot be read back, but their offsets are known from fetches and
+//! Deleted records cannot be read back, but their offsets are known from fetches and
 //! acknowledgements. That evidence stands in for the deleted part of the log, so a record whose
 //! offset was reused still counts as lost.
 
@@ -10,15 +10,16 @@ use super::numbers::Numbers;
 use super::replica::Replica;
 use crate::kafka::types::Offset;
 
-/// Puts back into `replica` what it held below `log_start`, as far as `history` shows it. Returns how
-/// many acknowledged records are among that.
+/// Adds the records that retention deleted below `log_start` to `replica`, at the offsets at which
+/// `history` has them. Returns how many of the added records were acknowledged.
 pub(crate) fn restore(replica: &mut Replica, history: &PartitionHistory, log_start: Offset) -> u64 {
     let stored_from = replica.found.iter().next().map_or(log_start, |first| first.offset);
     let position = |offset: Offset| u64::try_from(offset.0).unwrap_or(0);
     let mut known = Numbers::default();
     known.insert(position(stored_from.min(log_start))..u64::MAX);
 
-    // Fetches take precedence over acknowledgements, and later evidence over earlier.
+    // Where two observations name the same offset, a fetch takes precedence over an
+    // acknowledgement, and a later observation over an earlier one.
     let evidence: Vec<&Extent> = history.acknowledged.iter().chain(history.seen.iter()).collect();
     let mut parts = Vec::new();
     for extent in evidence.into_iter().rev() {

@@ -11,12 +11,12 @@ pub struct Extent {
     pub offset: Offset,
     /// The number of the first record.
     pub number: u64,
-    /// The count of records, at least 1.
+    /// The number of records in the extent, at least 1.
     pub records: u64,
 }
 
 impl Extent {
-    /// The range of its record numbers.
+    /// Returns the range of the extent's record numbers.
     pub fn numbers(&self) -> Range<u64> {
         self.number..self.number + self.records
     }
@@ -26,13 +26,15 @@ impl Extent {
         self.offset.plus(number as i64 - self.number as i64)
     }
 
-    /// Equal for extents that would put the same record at the same offset.
+    /// Returns the offset minus the record number. Two extents with the same difference would put
+    /// the same record at the same offset.
     fn slope(&self) -> i64 {
         self.offset.0.wrapping_sub(self.number as i64)
     }
 }
 
-/// Extents in the order they were added; one that continues the last is merged with it.
+/// A list of extents in the order in which they were added. An extent that continues the previous
+/// one is merged with it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extents {
     extents: Vec<Extent>,
@@ -59,17 +61,17 @@ impl Extents {
         self.extents.iter()
     }
 
-    /// The count of extents.
+    /// Returns the number of extents.
     pub fn len(&self) -> usize {
         self.extents.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no extents.
     pub fn is_empty(&self) -> bool {
         self.extents.is_empty()
     }
 
-    /// The count of records, including duplicates.
+    /// Returns the number of records in all extents, including duplicates.
     pub fn records(&self) -> u64 {
         self.extents.iter().map(|extent| extent.records).sum()
     }
@@ -91,7 +93,8 @@ pub struct Index {
 }
 
 impl Index {
-    /// The records of `extent` that the index has at the same offsets.
+    /// Returns the numbers of those records of `extent` that the index has at the same offsets as
+    /// `extent`.
     pub fn at_the_same_offsets(&self, extent: &Extent) -> super::numbers::Numbers {
         let wanted = extent.numbers();
         let first = wanted.start.saturating_sub(self.longest);

@@ -1,4 +1,4 @@
-//! What clients observed during a run: sends, acknowledgements and fetches.
+//! Records what the clients observed during a run: sends, acknowledgements and fetches.
 
 use crate::kafka::types::{Offset, PartitionId};
 
@@ -15,13 +15,14 @@ pub struct History {
 /// What clients observed in one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionHistory {
-    /// Exactly the records with a lower number were sent.
+    /// The number after that of the last record sent. Every record with a lower number was sent,
+    /// and no other.
     pub sent_end: u64,
     /// Records that a non-idempotent producer retried, and that may thus be in the log twice.
     pub resent: Numbers,
-    /// Acknowledged records, at the offsets in their responses.
+    /// The acknowledged records, at the offsets that the Produce responses gave.
     pub acknowledged: Extents,
-    /// Received by the consumer, in the order of its fetches.
+    /// The records that the consumer received, in the order of its fetches.
     pub seen: Extents,
     /// The high watermarks in the consumer's fetch responses.
     pub high_watermark: HighWatermarks,
@@ -32,12 +33,14 @@ pub struct PartitionHistory {
 pub struct HighWatermarks {
     last: Option<(u64, Offset)>,
     highest: Option<Offset>,
-    /// Decreases within one connection, and thus within one broker process.
+    /// The number of times that the high watermark decreased within one connection, and thus within
+    /// one broker process.
     pub steps_back: u64,
-    /// The high watermark before and after the first such decrease.
+    /// The high watermark before and after the first decrease within one connection.
     pub first_step_back: Option<(Offset, Offset)>,
-    /// Connections whose first high watermark was below an earlier one. A new leader may lag behind
-    /// its predecessor in this way.
+    /// The number of connections whose first high watermark was below one that an earlier
+    /// connection had received. This happens when a new leader's high watermark lags behind its
+    /// predecessor's.
     pub lower_at_next_leader: u64,
 }
 
@@ -83,7 +86,7 @@ impl History {
         }
     }
 
-    /// A batch was acknowledged at `offset`.
+    /// Records that a batch of `records` records was acknowledged with the base offset `offset`.
     pub fn acknowledged(
         &mut self,
         partition: PartitionId,
@@ -96,7 +99,8 @@ impl History {
         history.acknowledged.push(offset, number, u64::from(records));
     }
 
-    /// A batch was received by the consumer.
+    /// Records that the consumer received a batch of `records` records with the base offset
+    /// `offset`.
     pub fn seen(
         &mut self,
         partition: PartitionId,
@@ -109,7 +113,7 @@ impl History {
         history.seen.push(offset, number, u64::from(records));
     }
 
-    /// The history of `partition`, if it exists.
+    /// Returns the history of `partition`, or `None` if there is no such partition.
     pub fn of(&mut self, partition: PartitionId) -> Option<&mut PartitionHistory> {
         self.partitions.get_mut(usize::try_from(partition.0).ok()?)
     }

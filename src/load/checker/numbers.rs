@@ -13,7 +13,7 @@ pub struct Numbers {
 }
 
 impl Numbers {
-    /// Adds all of `range`.
+    /// Adds every number in `range` to the set.
     pub fn insert(&mut self, range: Range<u64>) {
         if range.is_empty() {
             return;
@@ -28,12 +28,12 @@ impl Numbers {
         self.ranges.insert(start, end);
     }
 
-    /// The size of the set.
+    /// Returns how many numbers are in the set.
     pub fn count(&self) -> u64 {
         self.ranges.iter().map(|(start, end)| end - start).sum()
     }
 
-    /// The parts of `range` that are in the set, in order.
+    /// Returns the parts of `range` that are in the set, in order.
     pub fn within(&self, range: Range<u64>) -> Vec<Range<u64>> {
         let before = self.ranges.range(..range.start).next_back();
         let ranges = before.into_iter().chain(self.ranges.range(range.start..range.end));
@@ -41,7 +41,7 @@ impl Numbers {
         cut.filter(|part| !part.is_empty()).collect()
     }
 
-    /// The parts of `range` that are not in the set, in order.
+    /// Returns the parts of `range` that are not in the set, in order.
     pub fn missing(&self, range: Range<u64>) -> Vec<Range<u64>> {
         let mut gaps = Vec::new();
         let mut from = range.start;
@@ -55,7 +55,7 @@ impl Numbers {
     }
 }
 
-/// The sum of the lengths of `ranges`.
+/// Returns the sum of the lengths of `ranges`.
 pub fn total(ranges: &[Range<u64>]) -> u64 {
     ranges.iter().map(|range| range.end - range.start).sum()
 }

@@ -1,28 +1,28 @@
-//! What one replica of one partition holds.
+//! Summarises the records that were read from the log of one replica of one partition.
 
 use crate::kafka::types::Offset;
 
 use super::extents::Extents;
 
-/// A replica's log, as it was read. Records are added in the order of the log.
+/// The contents of a replica's log. Records are added in offset order as the log is read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
-    /// Records of this cell and partition.
+    /// The intact records that this cell sent to this partition, with their offsets.
     pub found: Extents,
-    /// Records whose bytes are not those that were sent, or in a batch with a wrong CRC.
+    /// The records whose bytes differ from those that were sent, or whose batch has a wrong CRC.
     pub damaged: Tally,
-    /// Records nobody sent.
+    /// The records that no producer of this cell sent to this partition.
     pub phantom: Tally,
-    /// Where the log ends.
+    /// The offset after the last record that was read.
     pub end: Offset,
 }
 
 /// A count of records, with their lowest offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// The count of records.
+    /// The number of records counted.
     pub records: u64,
-    /// The lowest offset at which one was found or expected.
+    /// The lowest offset at which a counted record was found or expected.
     pub first: Option<Offset>,
 }
 
@@ -41,7 +41,7 @@ impl Tally {
 pub enum Found {
     /// An intact record of this cell and partition.
     Record {
-        /// Its number within the partition.
+        /// The record's number within its partition.
         number: u64,
     },
     /// A record that does not belong to this cell and partition.
@@ -62,7 +62,8 @@ impl Default for Replica {
 }
 
 impl Replica {
-    /// A record was read at `offset`; records below `sent_end` were sent.
+    /// Adds the record that was read at `offset`. A record whose number is `sent_end` or higher was
+    /// never sent, and counts as a phantom.
     pub fn found(&mut self, offset: Offset, found: Found, sent_end: u64) {
         self.end = offset.plus(1);
         match found {

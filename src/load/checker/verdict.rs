@@ -9,21 +9,24 @@ use super::history::{History, PartitionHistory};
 use super::numbers::{Numbers, total};
 use super::replica::{Replica, Tally};
 
-/// The guarantees that depend on a cell's mode. An anomaly that they allow is only counted. Every
-/// mode forbids damaged and phantom records, divergence below the high watermark, duplicates
+/// The guarantees that depend on a cell's mode. An anomaly that they allow is counted, but is not a
+/// violation.
+///
+/// Every mode forbids damaged and phantom records, divergence below the high watermark, duplicates
 /// without a retry, and a decrease of one broker's high watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Promise {
-    /// Acknowledged records stay at their acknowledged offsets.
+    /// Whether acknowledged records must stay at their acknowledged offsets.
     pub acknowledged: bool,
-    /// What a consumer has seen stays as it was.
+    /// Whether records that a consumer has received must stay at the offsets at which it received
+    /// them.
     pub visible: bool,
-    /// Acknowledged records that were sent once keep their order. This does not hold if a partition
-    /// may switch between several connections to its leader.
+    /// Whether acknowledged records that were sent only once must keep their order. Order is not
+    /// guaranteed if a partition may switch between several connections to its leader.
     pub order: bool,
 }
 
-/// The replicas of one partition, as they were read.
+/// The logs of all replicas of one partition, as they were read back.
 #[derive(Clone, Debug)]
 pub struct Replicas {
     /// The high watermark after all replicas had caught up.
@@ -34,51 +37,53 @@ pub struct Replicas {
     pub divergence: Option<(Offset, BrokerId)>,
 }
 
-/// What was found, over all partitions. Counts are of records unless they say otherwise.
+/// The checker's findings, summed over all partitions. Each count is a number of records unless its
+/// comment says otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
     /// Records that were acknowledged.
     pub acknowledged: u64,
-    /// Acknowledged and not in the log.
+    /// Acknowledged records that are not in the log.
     pub lost: u64,
-    /// Records found at another offset than the acknowledged one.
+    /// Acknowledged records that are in the log at a different offset than the acknowledged one.
     pub moved: u64,
-    /// More than once in the log, sent once.
+    /// Extra copies in the log of records that were sent only once.
     pub duplicated: u64,
-    /// More than once in the log, and sent more than once.
+    /// Extra copies in the log of records that a non-idempotent producer retried.
     pub duplicated_by_retries: u64,
-    /// Acknowledged, sent once, and behind a record that was sent later.
+    /// Acknowledged records that were sent only once, and follow a record that was sent later.
     pub reordered: u64,
     /// Retried or unacknowledged records that follow a record sent later.
     pub reordered_by_retries: u64,
-    /// Seen by a consumer at an offset that holds another record now, or none.
+    /// Records that a consumer received at an offset that now holds another record, or none.
     pub visible_lost: u64,
     /// How often a broker reported a lower high watermark than before.
     pub high_watermark_steps_back: u64,
     /// How often a new leader reported a lower high watermark than an earlier leader.
     pub high_watermark_lower_at_next_leader: u64,
-    /// In a log and never sent.
+    /// Records that are in a replica's log although they were never sent.
     pub phantom: u64,
     /// Records whose stored bytes differ from those sent.
     pub damaged: u64,
-    /// Partitions whose replicas differ below the high watermark.
+    /// The number of partitions whose replicas differ below the high watermark.
     pub divergent_partitions: u64,
-    /// Sent, outcome unknown, and in the log.
+    /// Records that were sent but not acknowledged, and are in the log.
     pub unknown_kept: u64,
-    /// Sent, outcome unknown, and not in the log.
+    /// Records that were sent but not acknowledged, and are not in the log.
     pub unknown_lost: u64,
-    /// One sentence for each promise that was broken, with partition and offsets.
+    /// One sentence for each violated guarantee, which names the partition and the offsets.
     pub violations: Vec<String>,
 }
 
 impl Verdict {
-    /// Whether every promise was kept.
+    /// Returns whether no guarantee was violated.
     pub fn is_sound(&self) -> bool {
         self.violations.is_empty()
     }
 }
 
-/// Compares `history` with the logs. `replicas` is indexed by partition.
+/// Compares `history` with the logs, and returns the anomalies found. `replicas` is indexed by
+/// partition.
 pub fn judge(history: &History, replicas: &[Replicas], promise: Promise) -> Verdict {
     let mut verdict = Verdict::default();
     for (index, (seen, held)) in history.partitions.iter().zip(replicas).enumerate() {
@@ -254,7 +259,7 @@ impl Judge<'_> {
     }
 }
 
-/// The part of `log` below the high watermark.
+/// Returns the part of `log` below the high watermark.
 fn committed(log: &Extents, high_watermark: Offset) -> Extents {
     let mut below = Extents::default();
     for extent in log.iter() {

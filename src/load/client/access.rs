@@ -14,7 +14,8 @@ pub struct Access {
 }
 
 impl Access {
-    /// The settings for the broker that advertises `address`, with its host as the TLS server name.
+    /// Returns these settings with the host of `address`, a broker's advertised address, as the TLS
+    /// server name.
     pub(crate) fn for_broker(&self, address: &str) -> Access {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let tls = self.tls.as_ref().map(|tls| tls.for_host(host.trim_matches(['[', ']'])));

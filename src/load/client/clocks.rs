@@ -1,4 +1,4 @@
-//! Measures the offsets of the brokers' clocks from this host's.
+//! Measures the offset between each broker's clock and this host's clock.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,16 +16,19 @@ use crate::runtime::measure::clock;
 use crate::runtime::measure::clocks::{ClockHistory, Clocks, Sighting};
 use crate::runtime::measure::threads::Periodic;
 
-/// How often a remote clock is read, initially and at each renewal. The fastest round trip is used.
+/// The number of times that a remote clock is read for its first offset. The reading with the
+/// fastest round trip is used. Each later update takes `RENEWAL_READINGS` readings.
 const FIRST_READINGS: usize = 32;
 const RENEWAL_READINGS: usize = 3;
-/// A drift of 100 ppm is 20 us in this time.
+/// The pause between two updates of a clock's offset. Clocks that drift by 100 ppm move 20 us apart
+/// in this time.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(200);
-/// A slower response says nothing useful about a clock.
+/// The timeout of a request that updates a clock's offset. A slower response would be too imprecise
+/// to use.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The clock offset and minimum round trip of every live broker. Returns `None` if a broker is down
-/// or does not report its clock, as with Apache Kafka. `timeout` applies to each request.
+/// Returns the clock offset and the minimum round trip of every live broker, or `None` if a broker
+/// is down or does not report its clock, as with Apache Kafka. `timeout` applies to each request.
 pub fn clocks(
     access: &Access,
     bootstrap: SocketAddr,
@@ -35,7 +38,7 @@ pub fn clocks(
     Some(all.into_iter().map(|(broker, _, sighting)| (broker, sighting)).collect())
 }
 
-/// As [`clocks`], but also returns each broker's address.
+/// Works like [`clocks`], but also returns each broker's address.
 fn read_all(
     access: &Access,
     bootstrap: SocketAddr,
@@ -47,19 +50,22 @@ fn read_all(
     })
 }
 
-/// Renews the offsets of the brokers' clocks while a cell runs, with a thread per remote clock.
+/// Keeps the offsets of the brokers' clocks up to date while a cell runs, with one thread for each
+/// remote clock.
 pub(crate) struct DriftTracker {
-    /// Empty if a broker does not report its clock.
+    /// Each broker's clock offset at the start. The list is empty if any broker does not report its
+    /// clock.
     pub(crate) first: Vec<(BrokerId, Sighting)>,
     pub(crate) clocks: Clocks,
     history: ClockHistory,
-    /// When the tracking of each remote clock began, on that clock.
+    /// The time at which the tracking of each remote clock began, as that clock showed it.
     starts: Vec<(ClockId, MonotonicTime)>,
     threads: Periodic,
 }
 
 impl DriftTracker {
-    /// Adds every offset that it puts in force to `history`.
+    /// Measures the brokers' clock offsets, and starts the threads that update them. Every offset
+    /// that is adopted is added to `history`.
     pub(crate) fn start(
         access: &Access,
         bootstrap: SocketAddr,
@@ -89,7 +95,8 @@ impl DriftTracker {
         Ok(DriftTracker { first, clocks, history: history.clone(), starts, threads })
     }
 
-    /// For each broker on another host, the offsets that were in force, in order.
+    /// Stops the threads. Returns, for each broker on another host, the clock offsets that were
+    /// used, oldest first.
     pub(crate) fn finish(self) -> Vec<(BrokerId, Vec<Sighting>)> {
         let DriftTracker { first, history, starts, threads, .. } = self;
         drop(threads);
@@ -112,7 +119,8 @@ struct Renewal {
 }
 
 impl Renewal {
-    /// The last offset stays in force while the broker is down.
+    /// Reads the remote clock again, and adopts the new offset if it supersedes the current one.
+    /// While the broker is down, the last offset remains in use.
     fn run(&mut self) {
         let connect = || Client::bootstrap(&self.access, &self.address, RENEWAL_TIMEOUT).ok();
         let Some(mut client) = self.client.take().or_else(connect) else { return };
@@ -128,7 +136,8 @@ impl Renewal {
     }
 }
 
-/// One reading is enough to recognise this host's own clock.
+/// Reads the broker's clock `readings` times, and returns the reading with the fastest round trip.
+/// If the broker uses this host's own clock, it is read only once.
 fn fastest(client: &mut Client, readings: usize) -> Option<Sighting> {
     let mut best = read_clock(client)?;
     let readings = if best.clock == clock::clock_id() { 1 } else { readings };

@@ -1,5 +1,6 @@
 //! One-off blocking requests for a cluster's brokers, leaders and offsets, each on its own
-//! connection. Under faults a missing response is expected, so it is no error.
+//! connection. A broker that does not respond is expected while faults are injected, so these
+//! functions return `None` instead of an error.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -23,19 +24,19 @@ const DESCRIBE_CLUSTER_VERSION: i16 = 2;
 const LIST_OFFSETS_VERSION: i16 = 7;
 const FIND_COORDINATOR_VERSION: i16 = 4;
 const OFFSET_FETCH_VERSION: i16 = 8;
-/// Large enough for any response about one topic.
+/// The size limit of a response, in bytes, which is enough for any response about one topic.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// A cluster as one broker sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Description {
-    /// Brokers that are not fenced, by id.
+    /// The ids of the brokers that are not fenced, in ascending order.
     pub brokers: Vec<BrokerId>,
     /// The topic's partitions, by index.
     pub partitions: Vec<PartitionDescription>,
 }
 
-/// One partition.
+/// The leader, the replicas and the ISR of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionDescription {
     /// The leader, if there is one.
@@ -46,8 +47,8 @@ pub struct PartitionDescription {
     pub isr: Vec<BrokerId>,
 }
 
-/// The brokers and the partitions of `topic`, according to the broker at `address`. Returns `None`
-/// if it does not respond within `timeout`.
+/// Returns the brokers and the partitions of `topic` according to the broker at `address`, or
+/// `None` if that broker does not respond within `timeout`.
 pub fn describe(
     address: SocketAddr,
     topic: Option<&str>,
@@ -74,8 +75,8 @@ pub fn describe(
     Some(Description { brokers, partitions: partitions.iter().map(partition).collect() })
 }
 
-/// The unfenced brokers according to the broker at `address`. Returns `None` if it does not respond
-/// within `timeout`.
+/// Returns the unfenced brokers according to the broker at `address`, or `None` if that broker does
+/// not respond within `timeout`.
 pub fn unfenced(address: SocketAddr, timeout: Duration) -> Option<Vec<BrokerId>> {
     let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
     let cluster = connect(address, timeout)?.request_in(DESCRIBE_CLUSTER_VERSION, request).ok()?;
@@ -83,8 +84,8 @@ pub fn unfenced(address: SocketAddr, timeout: Duration) -> Option<Vec<BrokerId>>
     Some(unfenced.map(|broker| BrokerId(broker.broker_id.0)).collect())
 }
 
-/// The high watermark of a partition, from its leader at `address`. Returns `None` on an error or
-/// timeout.
+/// Returns the high watermark of a partition from its leader at `address`, or `None` on an error or
+/// a timeout.
 pub fn latest_offset(
     address: SocketAddr,
     topic: &str,
@@ -99,8 +100,8 @@ pub fn latest_offset(
     is_ok.then_some(Offset(partition.offset))
 }
 
-/// The coordinator of `group` according to the broker at `address`. Returns `None` if there is none
-/// or the request fails.
+/// Returns the coordinator of `group` according to the broker at `address`, or `None` if there is
+/// none or the request fails.
 pub fn coordinator(address: SocketAddr, group: &str, timeout: Duration) -> Option<BrokerId> {
     let keys = vec![StrBytes::from_string(group.to_owned())];
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
@@ -110,8 +111,8 @@ pub fn coordinator(address: SocketAddr, group: &str, timeout: Duration) -> Optio
     is_ok.then_some(BrokerId(found.node_id.0))
 }
 
-/// The offsets that `group` has committed in `topic`, from its coordinator at `address`. Returns
-/// `None` on an error or timeout.
+/// Returns the offsets that `group` has committed in `topic` from its coordinator at `address`, or
+/// `None` on an error or a timeout.
 pub fn committed_offsets(
     address: SocketAddr,
     group: &str,

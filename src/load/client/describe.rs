@@ -20,28 +20,28 @@ use crate::kafka::wire::config_numbers::{SET_FOR_CLUSTER, SET_FOR_TOPIC};
 
 const DESCRIBE_TOPICS_VERSION: i16 = 0;
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
-/// The first version that can list fenced brokers.
+/// The first version of DescribeCluster that can list fenced brokers.
 const DESCRIBE_CLUSTER_VERSION: i16 = 2;
 
-/// One topic.
+/// The description of one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Topic {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// Its id, as Kafka shows it.
+    /// The topic's id, in the text form that Kafka's tools print.
     pub id: String,
-    /// Values set for the topic itself.
+    /// The settings that are overridden for this topic, without inherited defaults.
     pub configs: BTreeMap<String, String>,
     /// The partitions in index order.
     pub partitions: Vec<Partition>,
 }
 
-/// One partition.
+/// The description of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Partition {
-    /// Its index.
+    /// The partition's index.
     pub partition: i32,
-    /// `None` if the partition is offline.
+    /// The leader's broker id, or `None` if the partition is offline.
     pub leader: Option<i32>,
     /// The leader's epoch.
     pub leader_epoch: i32,
@@ -53,20 +53,20 @@ pub struct Partition {
     pub elr: Vec<i32>,
     /// The last known eligible leader replicas, for when the ELR is empty.
     pub last_known_elr: Vec<i32>,
-    /// Replicas that cannot serve.
+    /// The replicas that are offline.
     pub offline_replicas: Vec<i32>,
 }
 
 /// One broker, fenced or not.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Broker {
-    /// Its node id.
+    /// The broker's node id.
     pub id: i32,
     /// The advertised host.
     pub host: String,
     /// The advertised port.
     pub port: i32,
-    /// Its rack, if it named one.
+    /// The broker's rack, if it has one.
     pub rack: Option<String>,
     /// Whether the broker is fenced, and so may neither lead nor join an ISR.
     pub fenced: bool,
@@ -102,7 +102,8 @@ impl Client {
         }
     }
 
-    /// As [`Client::topics`], each with the values set for it.
+    /// Works like [`Client::topics`], and also reads the settings that are overridden for each
+    /// topic.
     pub fn topics_with_configs(&mut self, names: &[String]) -> Result<Vec<Topic>, ClientError> {
         let mut topics = self.topics(names)?;
         for topic in &mut topics {
@@ -111,7 +112,8 @@ impl Client {
         Ok(topics)
     }
 
-    /// Values set for a topic, or for the cluster.
+    /// Returns the settings that are set explicitly for a topic or for the cluster, without
+    /// inherited defaults.
     pub fn configs(&mut self, whose: Whose<'_>) -> Result<BTreeMap<String, String>, ClientError> {
         let (resource_type, name) = whose.resource();
         let resource = DescribeConfigsResource::default()
@@ -139,7 +141,7 @@ impl Client {
         Ok(values)
     }
 
-    /// All registered brokers.
+    /// Returns all registered brokers, including fenced ones.
     pub fn brokers(&mut self) -> Result<Vec<Broker>, ClientError> {
         let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
         let response = self.request(DESCRIBE_CLUSTER_VERSION, request)?;

@@ -1,4 +1,4 @@
-//! One request to every broker of a cluster.
+//! Sends one request to every broker of a cluster.
 
 use std::net::SocketAddr;
 use std::time::Duration;

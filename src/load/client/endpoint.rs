@@ -1,4 +1,5 @@
-//! One broker as the cluster advertises it, and the requests that are about that broker alone.
+//! A broker's advertised address, and the requests that concern a single broker: its round trip,
+//! its log offsets and its log directories.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,10 +16,10 @@ use super::blocking::{Client, ClientError, accepted};
 use crate::kafka::types::ErrorCode;
 use crate::kafka::wire::ApiKey;
 
-/// The first version that reports free space (Kafka 3.3).
+/// The first version of DescribeLogDirs that reports free space (Kafka 3.3).
 const DESCRIBE_LOG_DIRS_VERSION: i16 = 4;
 const LIST_OFFSETS_VERSION: i16 = 5;
-/// A broker that was just stopped leaves the metadata within this time.
+/// The time to allow for a broker that was just stopped to disappear from the cluster's metadata.
 pub(crate) const METADATA_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
@@ -29,14 +30,15 @@ pub(crate) struct Endpoint {
     pub(crate) rack: Option<String>,
 }
 
-/// The timestamps for which ListOffsets gives a client the log start offset and the high watermark.
+/// The special ListOffsets timestamps that ask for the log start offset (`Earliest`) and for the
+/// high watermark (`Latest`).
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum LogEdge {
     Earliest = -2,
     Latest = -1,
 }
 
-/// A log directory, with the sizes of its volume.
+/// A broker's log directory, with the total and the free size of its volume.
 #[derive(Clone, Debug)]
 pub(crate) struct LogDir {
     pub(crate) path: String,
@@ -54,7 +56,7 @@ impl Endpoint {
         Endpoint { id: broker.node_id.0, address, rack }
     }
 
-    /// Connects, and waits for a first response.
+    /// Connects to the broker, and waits until it has answered an ApiVersions request.
     pub(crate) fn connect(
         &self,
         access: &Access,
@@ -66,7 +68,7 @@ impl Endpoint {
         Ok(client)
     }
 
-    /// Adds the broker's id, and what to check, to an error of [`Endpoint::connect`].
+    /// Adds the broker's id, and advice on what to check, to an error of [`Endpoint::connect`].
     pub(crate) fn explain(&self, error: ClientError) -> ClientError {
         let source = match error {
             ClientError::Connect { source, .. } | ClientError::Broken { source, .. } => {
@@ -83,7 +85,8 @@ impl Endpoint {
 }
 
 impl Client {
-    /// Times a request that needs no permission, no disk and no other broker.
+    /// Returns the round trip of an ApiVersions request, which needs no permission, no disk and no
+    /// other broker.
     pub(crate) fn round_trip(&mut self) -> Result<Duration, ClientError> {
         let sent = Instant::now();
         self.request_in(0, ApiVersionsRequest::default())?;
@@ -96,7 +99,8 @@ impl Client {
         self.receive(ApiKey::ApiVersions).map(drop)
     }
 
-    /// The offset at `edge` of each of these `partitions`, or its error. Only a leader gives one.
+    /// Returns the offset at `edge`, or an error code, for each of `partitions`. Only a partition's
+    /// leader returns its offset.
     pub(crate) fn offsets(
         &mut self,
         topic: &str,
@@ -120,7 +124,7 @@ impl Client {
         Ok(listed.collect())
     }
 
-    /// The log directories that are online and report their free space.
+    /// Returns the broker's log directories that are online and report their free space.
     pub(crate) fn log_dirs(&mut self) -> Result<Vec<LogDir>, ClientError> {
         let newest = DESCRIBE_LOG_DIRS_VERSION;
         if self.version(ApiKey::DescribeLogDirs, newest)? != Some(newest) {

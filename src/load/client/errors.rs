@@ -1,5 +1,6 @@
-//! What a client does at each error code, as Kafka's Java client does, and what its user is told.
-//! A code without a row is given up at, and shown by its name.
+//! Maps each Kafka error code to the client's reaction, which follows Kafka's Java client, and to
+//! advice for the user. A code that is not in the table is not retried, and is reported by its name
+//! alone.
 
 use std::time::Duration;
 
@@ -7,27 +8,31 @@ use kafka_protocol::error::ResponseError;
 
 use crate::kafka::types::ErrorCode;
 
-/// Java's `retry.backoff.ms`.
+/// The pause before a retry, which is the default of the Java client's `retry.backoff.ms`.
 pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// A request is given up once quotas have delayed it for this long. The value is a convention.
+/// The total time for which quotas may delay a request before the client gives up. The value is a
+/// convention.
 pub(crate) const THROTTLE_WAIT_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reaction {
-    /// Sends it again after the backoff.
+    /// The client sends the request again after the backoff.
     Retry,
-    /// Asks who leads or coordinates, and sends it there after the backoff.
+    /// The client looks up the leader or the coordinator again, and sends the request there after
+    /// the backoff.
     RefreshMetadata,
-    /// Sends it again after the response's `throttle_time_ms`.
+    /// The client sends the request again after the response's `throttle_time_ms`.
     AwaitQuota,
-    /// Fetches all partitions in a new session, at once.
+    /// The client immediately fetches all partitions in a new fetch session.
     NewSession,
-    /// Kafka does not call it retriable, but an idempotent producer sends the batch again in order.
+    /// An idempotent producer sends the batch again in sequence order, although Kafka does not
+    /// classify the error as retriable.
     Resend,
     GiveUp,
 }
 
-/// Errors, the reaction to them, and what the user can do if they last.
+/// Groups of errors, each with the client's reaction and with advice for the user in case the error
+/// persists.
 const TABLE: &[(&[ResponseError], Reaction, &str)] = {
     use Reaction::*;
     use ResponseError::*;
@@ -153,7 +158,8 @@ fn row(code: ErrorCode) -> Option<(Reaction, &'static str)> {
     Some((*reaction, advice))
 }
 
-/// A success is not repeated either.
+/// Returns the client's reaction to `code`. A code that is not in the table, including success,
+/// yields `GiveUp`: the request is not sent again.
 pub(crate) fn reaction(code: ErrorCode) -> Reaction {
     row(code).map_or(Reaction::GiveUp, |(reaction, _)| reaction)
 }
@@ -173,7 +179,7 @@ pub(crate) fn advice(code: ErrorCode) -> Option<&'static str> {
     row(code).map(|(_, advice)| advice)
 }
 
-/// As [`advice`], for an error that a result stores by its name.
+/// Works like [`advice`] for an error that a result stores by its name.
 pub(crate) fn advice_by_name(name: &str) -> Option<&'static str> {
     let errors = TABLE.iter().flat_map(|(errors, ..)| *errors);
     advice(
@@ -183,7 +189,8 @@ pub(crate) fn advice_by_name(name: &str) -> Option<&'static str> {
     )
 }
 
-/// The wait that a response asks for with [`Reaction::AwaitQuota`].
+/// Returns how long to wait for [`Reaction::AwaitQuota`]: the response's `throttle_time_ms`, but at
+/// least the retry backoff.
 pub(crate) fn throttle(throttle_time_ms: i32) -> Duration {
     Duration::from_millis(throttle_time_ms.try_into().unwrap_or(0)).max(RETRY_BACKOFF)
 }

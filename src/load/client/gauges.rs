@@ -1,4 +1,5 @@
-//! What a load shows to the threads that watch its cluster, and the flag by which they end it.
+//! The counters that a running load shares with the threads that monitor the cluster, and the flag
+//! with which those threads stop the load.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,7 +14,8 @@ use super::retention_room::RetentionRoom;
 use crate::kafka::types::striping::Stripe;
 use crate::kafka::types::{BrokerId, MonotonicTime, Offset};
 
-/// A client counts as throttled for this long after a delay, in which its next response arrives.
+/// The time for which a client still counts as throttled after a quota's delay has ended, so that
+/// its next response can arrive.
 const THROTTLE_GRACE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -21,20 +23,23 @@ pub(crate) struct LoadGauges {
     pub(crate) topic: OnceLock<String>,
     pub(crate) produce_throttle: ThrottleGauge,
     pub(crate) fetch_throttle: ThrottleGauge,
-    /// The measured records that are due and not acknowledged.
+    /// The number of measured records whose send time has passed and that are not yet acknowledged.
     pub(crate) waiting_records: AtomicU64,
-    /// The records of other producers that the consumers have met.
+    /// The number of other producers' records that the consumers have read and skipped.
     pub(crate) skipped_records: AtomicU64,
     partitions: Vec<PartitionGauges>,
-    /// The partitions that the consumers read. Other shares of the load read the rest.
+    /// The partitions that this process's consumers read. The other shares of the load (`--share`)
+    /// read the remaining partitions.
     pub(crate) read_partitions: Stripe,
-    /// Whether the load ends once its consumers find that others use the topic.
+    /// Whether the load must stop as soon as its consumers find that others use the topic.
     pub(crate) is_exclusive: bool,
-    /// Set if the topic has a `retention.bytes`, and the load may go on beside other records.
+    /// The bytes that each partition can still take under `retention.bytes`. This is present if the
+    /// topic has that limit and the load may continue beside other producers' records.
     pub(crate) room: Option<Arc<RetentionRoom>>,
-    /// The partition in which the first record arrived that is not ackmark's.
+    /// The partition in which the consumers first found a record that ackmark did not write.
     foreign_partition: OnceLock<i32>,
-    /// Whether a batch arrived that another run had marked as written among other records.
+    /// Whether the consumers have read a batch that another ackmark run had marked as written to a
+    /// topic with other producers' records.
     has_met_mark: AtomicBool,
     /// The id that the topic had when the load first looked it up.
     topic_id: OnceLock<Uuid>,
@@ -50,27 +55,30 @@ struct PartitionGauges {
     acknowledged_start: AtomicI64,
     acknowledged_end: AtomicI64,
     consumed_end: AtomicI64,
-    /// These two include the warm-up, and the second includes the records of other shares.
+    /// The number of records acknowledged in the partition. Both this count and `consumed_records`
+    /// include the warm-up, and `consumed_records` also includes the records of other shares.
     acknowledged_records: AtomicU64,
     consumed_records: AtomicU64,
 }
 
-/// What one partition of a fetch response held.
+/// The counts of what a fetch response held for one partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Intake {
-    /// The records of all of ackmark's loads, the reader's own among them.
+    /// The number of records that any ackmark load wrote, including the consumer's own cell.
     pub(crate) load_records: u64,
-    /// The records and the bytes of the batches that the reader's cell did not write.
+    /// The number of records in the batches that the consumer's cell did not write. `skipped_bytes`
+    /// is the size of those batches.
     pub(crate) skipped_records: u64,
     pub(crate) skipped_bytes: u64,
-    /// The part of those bytes that applications wrote.
+    /// The part of `skipped_bytes` that applications other than ackmark wrote.
     pub(crate) foreign_bytes: u64,
-    /// Whether one of those batches was marked as written among other records.
+    /// Whether an ackmark run had marked one of the skipped batches as written to a topic with
+    /// other producers' records.
     pub(crate) has_mark: bool,
 }
 
 impl Intake {
-    /// Counts a batch that the reader's cell did not write.
+    /// Counts a batch that the consumer's cell did not write.
     pub(crate) fn skip(&mut self, author: Author, records: u64, bytes: u64) {
         self.skipped_records += records;
         self.skipped_bytes += bytes;
@@ -136,7 +144,8 @@ impl LoadGauges {
         }
     }
 
-    /// The partitions whose latest acknowledgement came from `leader`, each with its end offset.
+    /// Returns the partitions whose latest acknowledgement came from `leader`, each with the offset
+    /// after its last acknowledged record.
     pub(crate) fn acknowledged_by(&self, leader: i32) -> Vec<(i32, i64)> {
         let led = (0..).zip(&self.partitions).filter(|(_, it)| it.leader.load(Relaxed) == leader);
         let ends = led.map(|(index, it)| (index, it.acknowledged_end.load(Relaxed)));
@@ -151,7 +160,8 @@ impl LoadGauges {
         self.partitions.iter().map(|it| it.consumed_end.load(Relaxed)).collect()
     }
 
-    /// The number of records that were acknowledged in `partition`, and the offsets that span them.
+    /// Returns the number of records that were acknowledged in `partition`, and the range of
+    /// offsets that contains them.
     pub(crate) fn acknowledged_in(&self, partition: usize) -> (u64, Range<i64>) {
         let gauges = &self.partitions[partition];
         let end = gauges.acknowledged_end.load(Relaxed);
@@ -159,18 +169,20 @@ impl LoadGauges {
         (gauges.acknowledged_records.load(Relaxed), start..end)
     }
 
-    /// The number of ackmark's records that were read from `partition`, and the offset behind them.
+    /// Returns the number of ackmark's records that were read from `partition`, and the offset up
+    /// to which the partition was read.
     pub(crate) fn consumed_in(&self, partition: usize) -> (u64, i64) {
         let gauges = &self.partitions[partition];
         (gauges.consumed_records.load(Relaxed), gauges.consumed_end.load(Relaxed))
     }
 
-    /// The fraction of the partitions that the consumers read.
+    /// Returns the fraction of the partitions that this process's consumers read.
     pub(crate) fn read_fraction(&self) -> f64 {
         self.read_partitions.part_of(self.partitions.len()) as f64 / self.partitions.len() as f64
     }
 
-    /// How far the consumers are behind the acknowledgements in the partitions that they read.
+    /// Returns the consumers' lag behind the acknowledged offsets, in records, summed over the
+    /// partitions that they read.
     pub(crate) fn unread_records(&self) -> i64 {
         let unread = |it: &PartitionGauges| {
             (it.acknowledged_end.load(Relaxed) - it.consumed_end.load(Relaxed)).max(0)
@@ -179,7 +191,9 @@ impl LoadGauges {
         self.partitions.iter().skip(index).step_by(count).map(unread).sum()
     }
 
-    /// Takes what the consumers have read from `partition`.
+    /// Counts what a consumer has fetched from `partition`. If the fetch shows that others use the
+    /// topic, an exclusive load is stopped, and any other load is held to its retention room from
+    /// now on.
     pub(crate) fn fetched(&self, partition: usize, intake: Intake) {
         if let Some(gauges) = self.partitions.get(partition) {
             gauges.consumed_records.fetch_add(intake.load_records, Relaxed);
@@ -189,7 +203,8 @@ impl LoadGauges {
         }
         self.skipped_records.fetch_add(intake.skipped_records, Relaxed);
         if let Some(room) = &self.room {
-            // The other shares of a load have their own parts of the room.
+            // Each share of a load has its own part of the retention room, so the bytes of other
+            // shares are not counted against this part.
             let is_share = self.read_partitions.count > 1;
             room.count(
                 partition,
@@ -218,8 +233,8 @@ impl LoadGauges {
         self.has_met_mark.load(Relaxed)
     }
 
-    /// Counts a batch that is about to be sent. If its partition has no room for it, ends the load and
-    /// returns false.
+    /// Counts a batch that is about to be sent against its partition's retention room. Returns
+    /// whether the batch fits, and stops the load if it does not.
     #[inline]
     pub(crate) fn admit(&self, partition: usize, bytes: u64, uncompressed_bytes: u64) -> bool {
         let room = self.room.as_ref();
@@ -235,8 +250,9 @@ impl LoadGauges {
         self.room.as_ref().is_some_and(|room| room.full_partition().is_some())
     }
 
-    /// Takes the topic's id from a Metadata response, and ends the load if another topic has the name by
-    /// now. A cluster without topic ids gives the nil id.
+    /// Checks the topic id from a Metadata response, and stops the load if the topic has been
+    /// replaced by another of the same name. The nil id, which a cluster without topic ids returns,
+    /// is ignored.
     pub(crate) fn found_topic(&self, id: Uuid) {
         if !id.is_nil() && *self.topic_id.get_or_init(|| id) != id {
             self.is_topic_replaced.store(true, Relaxed);
@@ -253,7 +269,7 @@ impl LoadGauges {
         self.is_topic_missing.store(true, Relaxed);
     }
 
-    /// Returns whether that has happened since the last call.
+    /// Returns whether a broker has reported the topic as unknown since the last call.
     pub(crate) fn take_topic_missing(&self) -> bool {
         self.is_topic_missing.swap(false, Relaxed)
     }
@@ -262,13 +278,15 @@ impl LoadGauges {
         self.is_asked_to_stop.store(true, Relaxed);
     }
 
-    /// The running load calls this, and ends if it returns true.
+    /// Returns whether the load has been asked to stop, and records that it saw the request. The
+    /// running load polls this.
     pub(crate) fn take_stop(&self) -> bool {
         self.has_stopped.fetch_or(self.is_asked_to_stop.load(Relaxed), Relaxed);
         self.has_stopped()
     }
 
-    /// False if the load had ended by itself when it was asked to.
+    /// Returns whether the load stopped on request. This is false if the load had already finished
+    /// when it was asked to stop.
     pub(crate) fn has_stopped(&self) -> bool {
         self.has_stopped.load(Relaxed)
     }

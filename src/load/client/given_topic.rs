@@ -1,4 +1,5 @@
-//! Reads a topic that someone else has created: its shape, its settings and whose records it holds.
+//! Inspects an existing topic that ackmark did not create: its partitions and replicas, its
+//! settings, and who wrote its records.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,34 +26,40 @@ use crate::kafka::wire::{
     ProduceRequest, ProduceTopic, TopicRef, millis,
 };
 
-/// A quota can mute a connection for longer than its window of eleven seconds.
+/// The timeout of a request. It is long because a quota can mute a connection for longer than the
+/// quota window of eleven seconds.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// A leader that moves and a segment that expires are retried for this long.
+/// The time for which a request is retried after a transient error, such as a leader change or the
+/// expiry of a segment.
 const RETRY_TIME: Duration = Duration::from_secs(5);
-/// What an earlier load left unread is looked at for this long.
+/// The time limit for scanning the records that an earlier load's consumers did not read.
 const CATCH_UP_TIME: Duration = Duration::from_secs(5);
-/// The oldest batch may have to come from tiered storage.
+/// The longest time that a broker may wait before it answers a fetch, which allows the oldest batch
+/// to come from tiered storage.
 const FETCH_WAIT: Duration = Duration::from_secs(5);
-/// Most batches fit. A broker sends a larger one only as the first of a response.
+/// The bytes to fetch from a partition when only one batch is wanted. Most batches fit, and a
+/// broker sends a larger one only as the first batch of a response.
 const ONE_BATCH_BYTES: i32 = 32 << 10;
 const FETCH_BYTES_MAX: i32 = 1 << 20;
-/// These are the last versions that identify a topic by its name.
+/// The last version of Fetch that identifies a topic by its name. The same holds for
+/// `PRODUCE_VERSION`.
 const FETCH_VERSION: i16 = 12;
 const PRODUCE_VERSION: i16 = 12;
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 const DESCRIBE_LOG_DIRS_VERSION: i16 = 4;
 
-/// The offsets to look at, by partition.
+/// The range of offsets to scan in each partition, by partition index.
 type Spans = BTreeMap<i32, Range<i64>>;
 
-/// Tells who wrote a batch.
+/// A function that determines from a batch's bytes who wrote it.
 type AuthorOf = fn(&[u8]) -> Author;
 
-/// Who wrote a batch.
+/// The kind of producer that wrote a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Author {
     Ackmark,
-    /// A run of ackmark that found other records in the topic, or could not have seen them.
+    /// An ackmark run that found other producers' records in the topic, or was unable to look for
+    /// them.
     AckmarkAmongOthers,
     Application,
 }
@@ -62,11 +69,13 @@ pub(crate) struct TopicFacts {
     pub(crate) name: String,
     pub(crate) rights: Rights,
     pub(crate) is_internal: bool,
-    /// They are in the order of their indexes. There are none if the topic is absent or hidden.
+    /// The partitions in index order. The list is empty if the topic does not exist or the user may
+    /// not describe it.
     pub(crate) partitions: Vec<PartitionFacts>,
-    /// They include the defaults, and are empty if they are hidden.
+    /// All of the topic's settings, including defaults. The map is empty if the cluster does not
+    /// reveal them.
     pub(crate) settings: BTreeMap<String, String>,
-    /// The settings that are the topic's own.
+    /// The settings that are overridden for this topic.
     pub(crate) overrides: BTreeMap<String, String>,
 }
 
@@ -75,7 +84,7 @@ pub(crate) struct PartitionFacts {
     pub(crate) leader: i32,
     pub(crate) replicas: Vec<BrokerId>,
     pub(crate) in_sync: usize,
-    /// `None` if it has no leader that responds.
+    /// The state of the leader's log, or `None` if the partition has no leader that responds.
     pub(crate) log: Option<LogFacts>,
 }
 
@@ -83,12 +92,14 @@ pub(crate) struct PartitionFacts {
 pub(crate) struct LogFacts {
     pub(crate) start: i64,
     pub(crate) end: i64,
-    /// `None` if the broker hides it.
+    /// The size of the log in bytes, or `None` if the broker does not report it.
     pub(crate) bytes: Option<u64>,
-    /// The offset and the author of a batch which shows that others use the topic: the log's oldest, its
-    /// newest, or one that was left unread.
+    /// The offset and the author of a batch which shows that others use the topic. Only the log's
+    /// oldest batch, its newest batch, and the batches that an earlier load left unread are
+    /// checked.
     pub(crate) foreign_batch: Option<(i64, Author)>,
-    /// Whether the time ran out before all that was left unread had been looked at.
+    /// Whether the time limit passed before all records that an earlier load left unread had been
+    /// checked.
     pub(crate) has_unseen_records: bool,
 }
 
@@ -112,7 +123,8 @@ impl TopicFacts {
         }
     }
 
-    /// `None` if the setting is hidden.
+    /// Returns the topic setting `key` as an integer, or `None` if the setting is unknown or not an
+    /// integer.
     pub(crate) fn number(&self, key: &str) -> Option<i64> {
         self.settings.get(key)?.trim().parse().ok()
     }
@@ -126,13 +138,14 @@ impl TopicFacts {
     }
 }
 
-/// The requests about one topic. None of them creates it.
+/// Sends the requests that inspect or write to one existing topic. None of them creates the topic.
 pub(crate) struct TopicClient<'a> {
     pub(crate) access: &'a Access,
     pub(crate) servers: String,
     pub(crate) found: &'a Inspection,
     pub(crate) name: &'a str,
-    /// How far an earlier load has read each partition; empty if the rest does not matter.
+    /// The offset up to which an earlier load read each partition. The records after it are checked
+    /// for other producers' batches. An empty list skips that check.
     pub(crate) read_ends: Vec<i64>,
 }
 
@@ -140,7 +153,8 @@ impl TopicClient<'_> {
     pub(crate) fn read(&self, author_of: AuthorOf) -> Result<TopicFacts, ClientError> {
         let with = |rights| retried(|| self.read_once(rights, author_of));
         match with(self.found.rights) {
-            // Not every cluster reports a login's rights.
+            // Not every cluster reports the user's permissions, so try again on the assumption that
+            // Read is missing.
             Err(ClientError::Refused { error, .. }) if errors::is_unauthorized(error) => {
                 with(self.found.rights.without(Operation::Read))
             }
@@ -177,7 +191,7 @@ impl TopicClient<'_> {
         })
     }
 
-    /// The facts that are in the metadata.
+    /// Returns the facts about the topic that a Metadata response contains.
     pub(crate) fn describe(&self, rights: Rights) -> Result<TopicFacts, ClientError> {
         let mut client = self.bootstrap()?;
         let topic = client.metadata(Some(vec![self.topic_name()]))?.topics.pop();
@@ -230,13 +244,15 @@ impl TopicClient<'_> {
             });
         let configs = match described {
             Err(ClientError::Refused { error, .. }) if !errors::is_retriable(error) => Vec::new(),
-            // A service that hides them may close the connection.
+            // A service that does not reveal topic settings may close the connection instead of
+            // returning an error.
             Err(ClientError::Broken { .. }) if !facts.rights.are_known() => Vec::new(),
             described => described?,
         };
         for config in configs {
             let Some(value) = config.value else { continue };
-            // A reassignment sets its throttles for a while.
+            // Replication throttles are left out of the overrides, since a reassignment sets them
+            // only temporarily.
             if config.config_source == SET_FOR_TOPIC && !config.name.ends_with("throttled.replicas")
             {
                 facts.overrides.insert(config.name.to_string(), value.to_string());
@@ -246,7 +262,7 @@ impl TopicClient<'_> {
         Ok(())
     }
 
-    /// The logs that `broker` leads, by partition.
+    /// Returns the state of the log of each partition that `broker` leads, by partition index.
     fn read_logs(
         &self,
         broker: &LiveBroker,
@@ -275,7 +291,8 @@ impl TopicClient<'_> {
         if facts.rights.lacks(Operation::Read) {
             return Ok(logs);
         }
-        // This shows whether the topic can be read, even if it is empty.
+        // A fetch at the end of the log shows whether the user may read the topic, even if the
+        // topic is empty.
         let end = logs[&first].end;
         self.fetch(client, &BTreeMap::from([(first, end..end)]), Duration::ZERO)?;
         let mut oldest = Spans::new();
@@ -303,9 +320,12 @@ impl TopicClient<'_> {
         Ok(logs)
     }
 
-    /// Returns the partition, the offset and the author of a batch which shows that others use the topic.
-    /// An application's batch tells the user more than a mark, so it is preferred. What `time` did not
-    /// suffice for is left in `pending`.
+    /// Scans the offsets in `pending` for a batch which shows that others use the topic, and
+    /// returns its partition, offset and author.
+    ///
+    /// An application's batch is preferred to a batch that another ackmark run marked, because it
+    /// tells the user more. The offsets that could not be scanned within `time` remain in
+    /// `pending`.
     fn find_foreign(
         &self,
         client: &mut Client,
@@ -335,12 +355,13 @@ impl TopicClient<'_> {
             if *pending != before {
                 progressed = Instant::now();
             } else if !responses.is_empty() {
-                // The first batch of a response is whole, so this one has an older format.
+                // A broker always sends the first batch of a response whole. If it could not be
+                // parsed, it has an older message format, which ackmark does not write.
                 return Ok(Some((first, before[&first].start, Author::Application)));
             } else if progressed.elapsed() > TIMEOUT {
                 return Err(self.refused(first, ErrorCode::RequestTimedOut));
             } else {
-                // A response that a quota throttles is empty.
+                // The response was empty, which happens when a quota throttles the fetch.
                 thread::sleep(RETRY_BACKOFF);
             }
         }
@@ -402,8 +423,8 @@ impl TopicClient<'_> {
     }
 }
 
-/// Moves the start of `span` up to the first batch which shows that others use the topic, and returns
-/// its author.
+/// Advances the start of `span` to the first batch which shows that others use the topic, and
+/// returns that batch's author. Returns `None` if `chunks` has no such batch within `span`.
 fn first_foreign(chunks: &[Bytes], span: &mut Range<i64>, author_of: AuthorOf) -> Option<Author> {
     for chunk in chunks {
         for (header, range) in record::batches(chunk).map_while(Result::ok) {

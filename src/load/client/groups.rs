@@ -24,20 +24,21 @@ const LIST_VERSION: i16 = 4;
 const DESCRIBE_VERSION: i16 = 5;
 const DELETE_VERSION: i16 = 2;
 const OFFSET_FETCH_VERSION: i16 = 7;
-/// The backoff and the number of attempts while the coordinator is not available.
+/// The pause between attempts to find a group's coordinator while it is not available. `TRIES`
+/// attempts take about ten seconds.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const TRIES: usize = 100;
 
 /// A group as ListGroups reports it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ListedGroup {
-    /// Its name.
+    /// The group's id.
     pub group: String,
-    /// Kafka's name of the state.
+    /// The group's state as Kafka names it, such as `Stable` or `Empty`.
     pub state: String,
-    /// The kind of group, for example `consumer`; empty if it never had members.
+    /// The kind of group, for example `consumer`. It is empty if the group never had members.
     pub protocol_type: String,
-    /// The broker that coordinates it.
+    /// The id of the broker that coordinates the group.
     pub coordinator: i32,
 }
 
@@ -49,16 +50,16 @@ pub struct Group {
     pub listed: ListedGroup,
     /// The assignment protocol, if the group is stable.
     pub protocol: String,
-    /// Its members.
+    /// The group's members.
     pub members: Vec<Member>,
-    /// The next offset to process, by topic and partition.
+    /// The committed offsets, by topic and partition. Each is the next offset to process.
     pub offsets: BTreeMap<String, BTreeMap<i32, i64>>,
 }
 
-/// One member.
+/// One member of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Member {
-    /// Its id.
+    /// The member's id.
     pub member: String,
     /// The `group.instance.id` of a static member.
     pub instance: Option<String>,
@@ -68,7 +69,8 @@ pub struct Member {
     pub assigned: Option<BTreeMap<String, Vec<i32>>>,
 }
 
-/// Connections to the brokers of a cluster, by id.
+/// The addresses of a cluster's brokers by id, through which group requests reach their
+/// coordinators.
 pub struct Brokers {
     first: Client,
     addresses: BTreeMap<i32, String>,
@@ -92,7 +94,7 @@ impl Brokers {
         Ok(Brokers { first: client, addresses })
     }
 
-    /// Every group of the cluster, by name.
+    /// Returns every group of the cluster, sorted by name.
     ///
     /// # Errors
     /// [`ClientError`] if any broker fails, since the list could then be incomplete.
@@ -114,7 +116,7 @@ impl Brokers {
         Ok(groups)
     }
 
-    /// One group, with its members and offsets.
+    /// Returns the group `name` with its members and committed offsets.
     ///
     /// # Errors
     /// [`ClientError`], also if the group does not exist.
@@ -191,7 +193,8 @@ fn group_id(name: &str) -> GroupId {
 }
 
 fn member(group: &DescribedGroup, member: &DescribedGroupMember) -> Member {
-    // Every assignor of Kafka's consumer writes its assignments in the same way.
+    // All assignors of Kafka's consumer encode assignments alike, so an unknown one is decoded like
+    // the range assignor.
     let protocol = EmbeddedProtocol::from_name(&group.protocol_data)
         .or_else(|| (&*group.protocol_type == "consumer").then_some(EmbeddedProtocol::KafkaRange));
     let assignment = match member.member_assignment.is_empty() {

@@ -1,11 +1,12 @@
-//! Parses a whole HTTP/1.1 response, as leniently as identity providers need.
+//! Parses a complete HTTP/1.1 response from an OAuth token endpoint. Malformed headers are skipped
+//! instead of being rejected.
 
 use httparse::{EMPTY_HEADER, ParserConfig, Status};
 
 pub(super) struct Response {
     pub(super) code: u16,
     pub(super) reason: String,
-    /// It is empty if its chunks are malformed or truncated.
+    /// The response's body, which is empty if its chunked encoding is malformed or truncated.
     pub(super) body: Vec<u8>,
 }
 

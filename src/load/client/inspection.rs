@@ -1,7 +1,8 @@
-//! Reads a cluster's health, defaults and free space, and changes nothing in it.
+//! Reads a cluster's health, default settings and free disk space without changing anything.
 //!
-//! Only the list of brokers is required. Any other request may be denied or unknown, and a service
-//! may close the connection on it, so no later request depends on that connection.
+//! Only the list of brokers is required. Any other request may be denied or unsupported, and a
+//! managed service may then close the connection, so later requests do not depend on that
+//! connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -25,37 +26,38 @@ use crate::runtime::measure::threads;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
-/// The shortest of so many round trips counts.
+/// The number of round trips that are timed to each broker. The shortest is reported.
 const ROUND_TRIPS: usize = 3;
 
 #[derive(Debug)]
 pub(crate) struct Inspection {
     pub(crate) bootstrap: SocketAddr,
-    /// The brokers that responded, by id. There is at least one.
+    /// The brokers that responded, in the order of their ids. There is at least one.
     pub(crate) brokers: Vec<LiveBroker>,
     /// The brokers that the cluster lists as live but that did not respond.
     pub(crate) unreachable: Vec<(i32, ClientError)>,
     /// The brokers that are registered or hold replicas, but are not live.
     pub(crate) fenced: Vec<i32>,
-    /// `None` if the cluster did not list its topics.
+    /// A summary of the cluster's topics, or `None` if the cluster did not list them.
     pub(crate) topics: Option<Topics>,
     pub(crate) defaults: Defaults,
-    /// `None` if the cluster does not show them to this user.
+    /// The cluster's client quotas, or `None` if this user may not describe them.
     pub(crate) quotas: Option<Quotas>,
-    /// Why the run's topics cannot be deleted, if that is known.
+    /// The reason why the run could not delete its topics, or `None` if no obstacle is known.
     pub(crate) undeletable: Option<&'static str>,
-    /// What the login may do with the run's topics.
+    /// The user's permissions on the run's topics.
     pub(crate) rights: Rights,
-    /// The brokers of which nothing shows that their advertised address leads to them.
+    /// The brokers whose advertised address could not be confirmed to lead to that broker.
     pub(crate) unconfirmed: Vec<i32>,
 }
 
-/// The topic that an inspection is for.
+/// The topic that the run will write to, for which an inspection checks permissions and settings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RunTopic<'a> {
-    /// A name like those that the run will create. It is only validated.
+    /// A name like those of the topics that the run will create. The inspection validates its
+    /// creation, but does not create it.
     New(&'a str),
-    /// No request to create or delete a topic is sent.
+    /// The name of an existing topic. The inspection sends no request to create or delete a topic.
     Given(&'a str),
 }
 
@@ -64,8 +66,8 @@ pub(crate) struct LiveBroker {
     pub(crate) endpoint: Endpoint,
     pub(crate) host: IpAddr,
     pub(crate) round_trip: Duration,
-    /// Two readings of each log directory that takes new partitions, or why there are none. Every
-    /// broker's first reading precedes all second ones.
+    /// Two successive readings of each log directory that accepts new partitions, or the reason why
+    /// there are none. All brokers are read once before any is read a second time.
     pub(crate) log_dirs: Result<Vec<[LogDir; 2]>, String>,
 }
 
@@ -76,11 +78,13 @@ pub(crate) struct Topics {
     pub(crate) under_replicated_partitions: usize,
     pub(crate) listing_time: Duration,
     replicas: BTreeSet<i32>,
-    /// Every leader leads a partition of one of these.
+    /// A few topics that are chosen so that every broker that leads any partition leads a partition
+    /// of one of them.
     of_all_leaders: Vec<TopicName>,
 }
 
-/// What a new topic gets unless it says otherwise; `None` where the cluster does not tell.
+/// The cluster's defaults for a new topic, and its limits on connections. A field is `None` if the
+/// cluster does not reveal the setting.
 #[derive(Debug, Default)]
 pub(crate) struct Defaults {
     pub(crate) replication_factor: Option<u32>,
@@ -90,7 +94,8 @@ pub(crate) struct Defaults {
     pub(crate) retention_check_ms: Option<u64>,
     pub(crate) delete_delay_ms: Option<u64>,
     pub(crate) deletes_topics: Option<bool>,
-    /// Whether the brokers limit the connections from each address.
+    /// Whether the brokers limit the number of connections from each IP address
+    /// (`max.connections.per.ip`).
     pub(crate) limits_addresses: Option<bool>,
     /// A broker's `max.connections`.
     pub(crate) connections_max: Option<u32>,
@@ -146,7 +151,8 @@ impl Inspection {
             .ok()
             .and_then(|mut client| client.client_quotas())
             .map(Quotas);
-        // Before Kafka 4 only their replicas show that further brokers exist.
+        // Before Kafka 4, a fenced broker is not listed, and shows only in the replica lists of
+        // partitions.
         let registered =
             first.endpoint.connect(access, TIMEOUT).and_then(|mut client| client.brokers());
         let fenced = registered.iter().flatten().filter(|broker| broker.fenced);
@@ -209,13 +215,14 @@ impl Inspection {
         })
     }
 
-    /// The round trip to the farthest broker.
+    /// Returns the longest of the brokers' round trips.
     pub(crate) fn round_trip(&self) -> Duration {
         self.brokers.iter().map(|broker| broker.round_trip).max().unwrap_or_default()
     }
 }
 
-/// A cordoned directory gets no new partition (KIP-1066). The setting may name it by a relative path.
+/// Returns whether `cordoned.log.dirs` in `settings` names the log directory `path`, which then
+/// gets no new partitions (KIP-1066). The setting may name the directory by a relative path.
 fn is_cordoned(path: &str, settings: &[(String, String)]) -> bool {
     let lists = settings.iter().filter(|(key, _)| key == "cordoned.log.dirs");
     let mut names = lists.flat_map(|(_, list)| list.split(',')).map(str::trim);
@@ -226,7 +233,8 @@ fn is_cordoned(path: &str, settings: &[(String, String)]) -> bool {
     names.any(|name| name == "*" || is_it(name))
 }
 
-/// Whether a broker with `settings` limits the connections from each address; `None` if it shows none.
+/// Returns whether a broker with `settings` limits the connections from each IP address, or `None`
+/// if `settings` is empty.
 fn limits_addresses(settings: &[(String, String)]) -> Option<bool> {
     let is_limit = |(key, value): &(String, String)| match key.as_str() {
         "max.connections.per.ip" => value.parse().is_ok_and(|count: i32| count < i32::MAX),
@@ -236,7 +244,8 @@ fn limits_addresses(settings: &[(String, String)]) -> Option<bool> {
     (!settings.is_empty()).then(|| settings.iter().any(is_limit))
 }
 
-/// `topic` does not exist, so asking about it changes nothing.
+/// Returns the reason why this user cannot delete topics, if there is one. The check may try to
+/// delete `topic`, which changes nothing because that topic does not exist.
 fn undeletable(
     access: &Access,
     broker: &Endpoint,
@@ -262,7 +271,8 @@ fn paired(first: Vec<LogDir>, second: &[LogDir]) -> Vec<[LogDir; 2]> {
     first.into_iter().filter_map(pair).collect()
 }
 
-/// Gives each item a thread, so that distant or silent brokers are waited for only once.
+/// Calls `ask` for each of `items` on a thread of its own, and returns the results in order. The
+/// waits for distant or unresponsive brokers thus overlap.
 pub(crate) fn in_parallel<T: Send, R: Send>(
     items: Vec<T>,
     ask: impl Fn(T) -> R + Sync,
@@ -294,7 +304,8 @@ impl Topics {
     }
 }
 
-/// The settings that a new `topic` would get. Unlike a broker's, they need no permission on the cluster.
+/// Returns the settings that a new `topic` would get, from a CreateTopics request that only
+/// validates. Unlike reading a broker's settings, this needs no permission on the cluster.
 fn validated_settings(bootstrap: (SocketAddr, &Access), topic: &str) -> Vec<(String, String)> {
     let mut values = Vec::new();
     let validated = validate_once(bootstrap, &[creatable(topic, (1, -1), &[])], TIMEOUT);
@@ -309,11 +320,12 @@ fn validated_settings(bootstrap: (SocketAddr, &Access), topic: &str) -> Vec<(Str
 }
 
 impl Defaults {
-    /// A broker's value may differ from the controller's. The higher one counts.
+    /// Extracts the defaults from the settings in `values`. If a number occurs more than once,
+    /// because the broker's value differs from the controller's, the higher one is used.
     fn of(values: &[(String, String)]) -> Defaults {
         let mut by_key: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (key, value) in values {
-            // A broker's key is the topic's with this prefix.
+            // A broker's setting has the name of the topic's setting with the prefix `log.`.
             by_key.entry(key.trim_start_matches("log.")).or_default().push(value);
         }
         let highest =
@@ -337,7 +349,7 @@ impl Defaults {
     }
 }
 
-/// The settings of `broker`, and those that are set for all brokers.
+/// Returns the settings of `broker`, followed by those that are set for all brokers.
 fn broker_settings(
     access: &Access,
     broker: &Endpoint,

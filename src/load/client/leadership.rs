@@ -18,9 +18,10 @@ use crate::kafka::types::{BrokerId, ErrorCode, Offset, PartitionId, TopicId, Top
 use crate::runtime::measure::clock;
 use crate::runtime::measure::failover::{Decision, Ruling, Successor};
 
-/// The fetch's maximum wait, which bounds how long a stop request goes unnoticed.
+/// The maximum wait of a fetch of the metadata log, which bounds how long a stop request goes
+/// unnoticed.
 const FETCH_WAIT: Duration = Duration::from_millis(100);
-/// Must exceed [`FETCH_WAIT`].
+/// The timeout of a request to a controller. It must exceed [`FETCH_WAIT`].
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between attempts to find the active controller.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
@@ -28,7 +29,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 /// An event from the metadata log.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Heard {
-    /// A decision, with the new leader's address if it elects one.
+    /// A decision of the controller, with the new leader's address if the decision elects one.
     Decision(Decision, Option<SocketAddr>),
     /// A note that a record of an unknown type was skipped.
     Note(String),
@@ -62,7 +63,7 @@ pub fn watch(
     Ok(())
 }
 
-/// Why a controller is not followed any more.
+/// The reason why reading the log from one controller ended.
 #[derive(Debug, thiserror::Error)]
 enum Ended {
     #[error(transparent)]
@@ -186,7 +187,7 @@ struct Partition {
 }
 
 impl Partition {
-    /// The address of the leader that `ruling` elects.
+    /// Returns the address of the leader that `ruling` elects, if it elects one.
     fn address_of(&self, ruling: Ruling) -> Option<SocketAddr> {
         match ruling {
             Ruling::Leader { broker, .. } => self.brokers.get(&broker).copied(),

@@ -11,26 +11,29 @@ use crate::kafka::types::MonotonicTime;
 use crate::runtime::engine::tls::Tls;
 use crate::runtime::engine::{ConnectionId, Io};
 
-/// Pause before a lost connection is tried again: long enough not to burn the CPU that a restarting
-/// broker needs, short against any outage worth reporting.
+/// The pause before a lost connection is reopened. It is long enough to leave the CPU to a
+/// restarting broker, and short compared with any outage worth reporting.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Java's `reconnect.backoff.max.ms`, and the random factors that keep its clients from returning together.
+/// The longest pause before reconnecting, which is the default of the Java client's
+/// `reconnect.backoff.max.ms`. Each pause is multiplied by a random factor from `JAVA_JITTER`, so
+/// that clients do not all reconnect at once.
 const JAVA_PAUSE_MAX: Duration = Duration::from_secs(1);
 const JAVA_JITTER: Range<f64> = 0.8..1.2;
 
 /// Opens and closes connections, on an engine or a simulated network. Outcomes arrive later as
 /// events.
 pub trait Dial<C> {
-    /// Starts to connect.
+    /// Starts to connect to `address`, and returns the new connection's handle.
     fn dial(&mut self, address: SocketAddr) -> C;
 
-    /// Starts to connect with `tls`, which has the server's name. A simulated network ignores it.
+    /// Starts to connect with the TLS settings `tls`, which include the server name. A simulated
+    /// network ignores `tls`.
     fn dial_encrypted(&mut self, address: SocketAddr, _tls: &Tls) -> C {
         self.dial(address)
     }
 
-    /// Closes a connection, up or not.
+    /// Closes a connection, whether or not it is established.
     fn hang_up(&mut self, connection: C);
 }
 
@@ -61,21 +64,23 @@ enum State<C> {
 pub struct Link<C = ConnectionId> {
     address: SocketAddr,
     dialled: SocketAddr,
-    /// Set on all links of an event loop or on none: the engine keeps the last one it was given.
+    /// The TLS settings. All links of an event loop must have them or none, because the engine
+    /// keeps using the last settings that it was given.
     tls: AssertUnwindSafe<Option<Tls>>,
     state: State<C>,
     next_correlation_id: i32,
-    /// Set if the pause doubles with each connection that ends without a response.
+    /// The next pause before reconnecting, if the link backs off exponentially. The pause doubles
+    /// with each connection that ends without a response.
     growing_pause: Option<Duration>,
 }
 
 impl<C: Copy + PartialEq> Link<C> {
-    /// Starts to connect.
+    /// Creates a link, and starts to connect to `address`.
     pub fn open(dial: &mut (impl Dial<C> + ?Sized), address: SocketAddr) -> Link<C> {
         Link::open_with(dial, address, None)
     }
 
-    /// Starts to connect, with `tls` if there is one.
+    /// Creates a link, and starts to connect to `address`, over TLS if `tls` is present.
     pub(crate) fn open_with(
         dial: &mut (impl Dial<C> + ?Sized),
         address: SocketAddr,
@@ -95,12 +100,14 @@ impl<C: Copy + PartialEq> Link<C> {
         link
     }
 
-    /// Has it back off as Kafka's Java client does, which spares a cluster that is in use.
+    /// Makes the link back off exponentially as Kafka's Java client does, which spares a cluster
+    /// that is in use.
     pub(crate) fn back_off_as_java(&mut self) {
         self.growing_pause = Some(RECONNECT_PAUSE);
     }
 
-    /// Only a response resets the backoff: a broker at its limit accepts connections and closes them.
+    /// Resets the backoff after a response. A successful connect does not reset it, because a
+    /// broker at its connection limit accepts connections and then closes them.
     pub(crate) fn on_response(&mut self) {
         if let Some(growing) = &mut self.growing_pause {
             *growing = RECONNECT_PAUSE;
@@ -112,22 +119,22 @@ impl<C: Copy + PartialEq> Link<C> {
         *self.tls = tls;
     }
 
-    /// The address that the link connects to.
+    /// Returns the address to which the link connects next.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The address of the latest connection, which a redirection does not change.
+    /// Returns the address of the latest connection, even if the link has been redirected since.
     pub(crate) fn dialled(&self) -> SocketAddr {
         self.dialled
     }
 
-    /// Whether `connection` is this link's present one.
+    /// Returns whether `connection` is this link's current connection.
     pub fn owns(&self, connection: C) -> bool {
         self.connection() == Some(connection)
     }
 
-    /// The connection, established or not.
+    /// Returns the current connection, even if it is still being established.
     pub(crate) fn connection(&self) -> Option<C> {
         match self.state {
             State::Connecting(connection) | State::Up(connection) => Some(connection),
@@ -135,7 +142,7 @@ impl<C: Copy + PartialEq> Link<C> {
         }
     }
 
-    /// The connection, if it can carry requests now.
+    /// Returns the connection if it is established and can carry requests.
     pub fn up(&self) -> Option<C> {
         match self.state {
             State::Up(connection) => Some(connection),
@@ -150,7 +157,7 @@ impl<C: Copy + PartialEq> Link<C> {
         }
     }
 
-    /// The next reopening goes to `address` instead.
+    /// Sets the address for the next reconnection. The current connection stays open.
     pub fn redirect(&mut self, address: SocketAddr) {
         self.address = address;
     }
@@ -183,7 +190,7 @@ impl<C: Copy + PartialEq> Link<C> {
         self.on_closed(now);
     }
 
-    /// Reopens if the pause is over.
+    /// Starts to reconnect if the link is down and its backoff has ended.
     pub fn reopen_if_due(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
         if self.reopen_at().is_some_and(|at| at <= now) {
             self.dialled = self.address;
@@ -194,7 +201,8 @@ impl<C: Copy + PartialEq> Link<C> {
         }
     }
 
-    /// When [`Link::reopen_if_due`] has something to do.
+    /// Returns the time at which the link is due to reconnect through [`Link::reopen_if_due`], or
+    /// `None` if it is not down.
     pub fn reopen_at(&self) -> Option<MonotonicTime> {
         match self.state {
             State::Down { retry_at } => Some(retry_at),
@@ -202,7 +210,7 @@ impl<C: Copy + PartialEq> Link<C> {
         }
     }
 
-    /// A correlation id that no unanswered request of this link has.
+    /// Returns a correlation id that no unanswered request of this link has.
     pub fn correlation_id(&mut self) -> i32 {
         let id = self.next_correlation_id;
         self.next_correlation_id = id.wrapping_add(1) & i32::MAX;
@@ -214,7 +222,7 @@ impl<C: Copy + PartialEq> Link<C> {
 mod tests {
     use super::*;
 
-    /// Connections are numbered in the order in which they are asked for.
+    /// A fake network that numbers connections in the order in which they are opened.
     #[derive(Default)]
     struct Network {
         dialled: Vec<u16>,

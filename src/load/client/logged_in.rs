@@ -1,10 +1,12 @@
-//! SASL for an engine app, invisible to the app: a connection is reported as up once it has logged
-//! in, and re-authenticates before its session expires (KIP-368).
+//! Adds SASL authentication to the connections of an event loop's application, without its
+//! involvement. A connection is reported as established only after it has logged in, and
+//! re-authenticates before its session expires (KIP-368).
 //!
 //! As in Kafka's Java client, the first request after the renewal time triggers re-authentication,
 //! and requests are held until it completes. That wait is part of their latency.
 //!
-//! A failed login closes its connection. The app gets the reason as a `PermissionDenied` error.
+//! A failed login closes its connection. The application gets the reason as a `PermissionDenied`
+//! error.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,7 +24,8 @@ use crate::runtime::engine::{
 };
 
 const CLIENT_ID: &str = "ackmark";
-/// Separates SASL responses from responses to requests that were already in flight.
+/// The correlation id of SASL requests, which distinguishes their responses from the responses to
+/// requests that were already in flight.
 const CORRELATION_ID: i32 = i32::MAX;
 
 /// Wraps an app so that all its connections authenticate.
@@ -61,7 +64,7 @@ impl Session {
         }
     }
 
-    /// Returns whether the response completed the connection's first login.
+    /// Handles a SASL response, and returns whether it completed the connection's first login.
     fn on_response(&mut self, io: &mut dyn Io, connection: ConnectionId, frame: Bytes) -> bool {
         let response = wire::parse_response(self.talk.api(), self.talk.question().0, frame);
         match response.map(|(_, response)| self.talk.answered(response)) {
@@ -147,7 +150,8 @@ impl<A: App> App for LoggedIn<A> {
     }
 }
 
-/// The engine as the app sees it: requests are held while their connection re-authenticates.
+/// The engine's interface as the wrapped application sees it. Requests are held back while their
+/// connection re-authenticates.
 struct SessionIo<'a> {
     io: &'a mut dyn Io,
     sessions: &'a mut BTreeMap<ConnectionId, Session>,

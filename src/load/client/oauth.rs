@@ -1,4 +1,4 @@
-//! Tokens for SASL/OAUTHBEARER (RFC 7628, KIP-255, KIP-768).
+//! Obtains and renews tokens for SASL/OAUTHBEARER (RFC 7628, KIP-255, KIP-768).
 //!
 //! A thread replaces each token before it expires, so an event loop never waits for one.
 
@@ -20,42 +20,44 @@ use super::sasl::{Login, Mechanism};
 use crate::runtime::engine::tls::Tls;
 use crate::runtime::measure::{clock, threads};
 
-/// HTTP statuses after which the request is repeated.
+/// The HTTP statuses after which a token request is retried.
 const TRANSIENT: [u16; 6] = [408, 429, 500, 502, 503, 504];
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
-/// Assumed for a token that states no expiry.
+/// The lifetime, in seconds, that is assumed for a token that states no expiry.
 const LIFETIME_S: u64 = 600;
-/// Begins the user of a [`Login`] that stands for an entry of [`MESSAGES`]. No SASL user name has it.
+/// The first character of a [`Login`]'s user name if the login uses OAUTHBEARER. The remainder is
+/// an index into [`MESSAGES`]. No real SASL user name contains this character.
 const MARKER: char = '\0';
 
-/// The client's first message for each login of this process, with its current token. They are kept
-/// here because the released [`Login`] and [`Mechanism`] cannot grow.
+/// The first SASL message of each OAUTHBEARER login of this process, with its current token. The
+/// messages are kept here because [`Login`] and [`Mechanism`] are released types that cannot gain a
+/// field or a variant.
 static MESSAGES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Where tokens come from. Not `Debug`: it holds secrets.
+/// The source of tokens. The type does not implement `Debug`, because it holds secrets.
 pub(crate) enum Source {
     /// An unsigned JWT with these claims, which brokers accept for development.
     Unsecured { claims: BTreeMap<String, Value>, lifetime_s: u64 },
     /// A file that holds the token.
     File(PathBuf),
-    /// OAuth's client credentials grant.
+    /// A token endpoint, which is asked with OAuth's client credentials grant.
     Endpoint(Box<Endpoint>),
 }
 
 #[derive(Clone)]
 pub(crate) struct Endpoint {
-    /// `host[:port]`.
+    /// The endpoint's address as `host` or `host:port`.
     pub(crate) authority: String,
     pub(crate) path: String,
     pub(crate) tls: Option<Tls>,
-    /// `id:secret`.
+    /// The client's credentials as `id:secret`.
     pub(crate) credentials: String,
     /// The request's form fields besides the grant type.
     pub(crate) parameters: Vec<(&'static str, String)>,
     pub(crate) timing: Timing,
 }
 
-/// A timeout of zero means none.
+/// The timeouts and the retry backoff of token requests. A timeout of zero means no timeout.
 #[derive(Clone, Copy)]
 pub(crate) struct Timing {
     pub(crate) connect_timeout: Duration,
@@ -65,7 +67,8 @@ pub(crate) struct Timing {
     pub(crate) backoff_total: Duration,
 }
 
-/// Gets a first token, and keeps it current for as long as the process runs.
+/// Obtains a first token, starts a thread that renews it for as long as the process runs, and
+/// returns a login that uses it.
 pub(crate) fn log_in(source: Source, extensions: &[(String, String)]) -> Result<Login, String> {
     let extensions: String =
         extensions.iter().flat_map(|(k, v)| [k.as_str(), "=", v, "\x01"]).collect();
@@ -80,7 +83,8 @@ pub(crate) fn log_in(source: Source, extensions: &[(String, String)]) -> Result<
         loop {
             lifetime_s = (lifetime_s / 2).max(1);
             thread::sleep(Duration::from_secs(lifetime_s));
-            // After a failure the old token stays; the broker reports it once it has expired.
+            // If the renewal fails, the old token stays in use, and the broker rejects it once it
+            // has expired.
             if let Ok((token, renewed_s)) = source.token() {
                 messages()[slot] = message(&token);
                 lifetime_s = renewed_s;
@@ -92,7 +96,7 @@ pub(crate) fn log_in(source: Source, extensions: &[(String, String)]) -> Result<
     Ok(Login { mechanism: Mechanism::Plain, user, password: Arc::from("") })
 }
 
-/// The first SASL message, if `login` was made by [`log_in`].
+/// Returns the first SASL message with the current token, if `login` was made by [`log_in`].
 pub(super) fn message_of(login: &Login) -> Option<String> {
     let slot: usize = login.user.strip_prefix(MARKER)?.parse().ok()?;
     messages().get(slot).cloned()
@@ -103,7 +107,7 @@ fn messages() -> MutexGuard<'static, Vec<String>> {
 }
 
 impl Source {
-    /// A token, and the seconds until it expires.
+    /// Returns a token and the number of seconds until it expires.
     fn token(&self) -> Result<(String, u64), String> {
         let now_s = clock::wall_ms().unsigned_abs() / 1_000;
         let (token, stated_s) = match self {
@@ -129,14 +133,14 @@ impl Source {
     }
 }
 
-/// The `exp` claim, if the token is a JWT.
+/// Returns the token's `exp` claim, in Unix seconds, if the token is a JWT.
 fn expiry_s(token: &str) -> Option<u64> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     Some(serde_json::from_slice::<Value>(&claims).ok()?["exp"].as_f64()? as u64)
 }
 
 impl Endpoint {
-    /// A token, and its `expires_in`.
+    /// Requests a token, and returns it with the response's `expires_in`, in seconds.
     fn token(&self) -> Result<(String, Option<u64>), String> {
         let response = self.post_with_retries()?;
         let Response { code, reason, body } =
@@ -200,7 +204,8 @@ impl Endpoint {
     }
 }
 
-/// Whether the endpoint was busy, or closed the connection without a response.
+/// Returns whether `response` is worth a retry: the endpoint was busy, or closed the connection
+/// without responding.
 fn is_transient(response: &[u8]) -> bool {
     response.is_empty() || Response::parse(response).is_some_and(|it| TRANSIENT.contains(&it.code))
 }
@@ -209,7 +214,8 @@ fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<Vec
     stream.write_all(request.as_bytes())?;
     let mut response = Vec::new();
     match stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response) {
-        // Many servers close without TLS's close_notify. A truncated body fails as JSON.
+        // Many servers close without TLS's close_notify, so an error after some data is ignored. A
+        // truncated body then fails to parse as JSON.
         Err(error) if response.is_empty() => Err(error),
         _ => Ok(response),
     }

@@ -20,15 +20,15 @@ const TOPIC: &str = "__cluster_metadata";
 /// The quorum as its leader, the active controller, sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Quorum {
-    /// The active controller.
+    /// The node id of the active controller.
     pub leader: i32,
     /// The leader's epoch, which is the Raft term.
     pub leader_epoch: i32,
-    /// Offset after the last committed record.
+    /// The offset after the last committed record.
     pub high_watermark: i64,
-    /// Offset after the leader's last record.
+    /// The offset after the leader's last record.
     pub log_end_offset: i64,
-    /// Records that the slowest voter lacks.
+    /// The number of records by which the slowest voter is behind the leader.
     pub max_follower_lag: i64,
     /// All voters, including the leader.
     pub voters: Vec<Member>,
@@ -39,17 +39,19 @@ pub struct Quorum {
 /// A voter or an observer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Member {
-    /// Its node id.
+    /// The member's node id.
     pub id: i32,
-    /// `host:port`; `None` for observers.
+    /// The member's address as `host:port`, or `None` for an observer.
     pub address: Option<String>,
-    /// `None` for a voter that has not responded to this leader yet.
+    /// The member's log end offset, or `None` for a voter that has not responded to this leader
+    /// yet.
     pub log_end_offset: Option<i64>,
-    /// How many records it is behind the leader.
+    /// The number of records by which the member is behind the leader.
     pub lag: Option<i64>,
-    /// The Unix time of its last fetch. For the leader, this is the current time.
+    /// The time of the member's last fetch, in Unix milliseconds. For the leader, this is the
+    /// current time.
     pub last_fetch_timestamp_ms: Option<i64>,
-    /// The Unix time at which it was last caught up.
+    /// The time at which the member was last caught up with the leader, in Unix milliseconds.
     pub last_caught_up_timestamp_ms: Option<i64>,
 }
 
@@ -109,7 +111,7 @@ fn known(value: i64) -> Option<i64> {
 /// Describes the quorum only if the controller at `address` leads it. The request is not forwarded.
 ///
 /// # Errors
-/// As [`Client::quorum`]: `Refused` says that it does not lead.
+/// As for [`Client::quorum`]. `Refused` means that this controller is not the leader.
 pub fn led_by(address: SocketAddr, timeout: Duration) -> Result<Quorum, ClientError> {
     Client::connect(&address.to_string(), timeout)?.named(QUORUM_VOTER_CLIENT_ID).quorum()
 }

@@ -1,4 +1,4 @@
-//! Which of a cluster's quotas apply to one user and client id.
+//! Determines which of a cluster's client quotas apply to one user and client id.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::kafka::wire::client_quotas::QuotaEntry;
 pub(crate) const PRODUCE_BYTES: &str = "producer_byte_rate";
 pub(crate) const FETCH_BYTES: &str = "consumer_byte_rate";
 pub(crate) const REQUEST_TIME: &str = "request_percentage";
-/// The client id of the load, unless the user gives the producers another.
+/// The load generator's client id, unless the user configures another one for the producers.
 pub(crate) const DRIVER_CLIENT_ID: &str = "ackmark-driver";
 
 #[derive(Clone, Debug, Default)]
@@ -18,12 +18,13 @@ pub(crate) struct Quotas(pub(crate) Vec<QuotaEntry>);
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Quota {
     pub(crate) value: f64,
-    /// Whether all clients of the user count against it, whatever their client id.
+    /// Whether all clients of the user share this quota, whatever their client id.
     pub(crate) is_shared_by_user: bool,
 }
 
 impl Access {
-    /// `None` if the brokers derive the user from a token or a certificate.
+    /// Returns the user name by which the brokers know this client, or `None` if they derive it
+    /// from a token or a certificate.
     pub(crate) fn user(&self) -> Option<&str> {
         match (&self.login, &self.tls) {
             (Some(login), _) if oauth::message_of(login).is_none() => Some(&login.user),
@@ -33,7 +34,8 @@ impl Access {
     }
 }
 
-/// How an entry names a user or a client id. Kafka prefers them in this order, the user's first.
+/// How a quota entry matches a user or a client id. Kafka prefers entries in the order of these
+/// variants, and compares the user's match before the client id's.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Match {
     Named,
@@ -42,7 +44,8 @@ enum Match {
 }
 
 impl Quotas {
-    /// The quotas in force, by their key. An unknown `user` gets the defaults.
+    /// Returns the quotas that apply to `user` and `client_id`, by quota name. If `user` is `None`,
+    /// entries that name a user do not apply, but the defaults do.
     pub(crate) fn of(&self, user: Option<&str>, client_id: &str) -> BTreeMap<String, Quota> {
         let mut ranked = BTreeMap::new();
         for entry in self.0.iter().filter(|entry| !entry.entity.contains_key("ip")) {

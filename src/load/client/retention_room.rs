@@ -12,11 +12,13 @@ pub(crate) struct RetentionRoom {
     /// The topic's `retention.bytes`.
     pub(crate) retention_bytes: u64,
     partitions: Vec<PartitionRoom>,
-    /// Set if the brokers may store a batch with less compression than it was sent with.
+    /// Whether a batch counts with its uncompressed size, because the brokers may store it with
+    /// less compression than it was sent with.
     counts_uncompressed: bool,
-    /// Until the topic is known to hold other records, bytes are counted but never refused.
+    /// Whether a batch that does not fit is refused. Until the topic is known to hold other
+    /// producers' records, bytes are only counted.
     is_enforced: AtomicBool,
-    /// The first partition that was refused a batch.
+    /// The first partition that had no room for a batch.
     full_partition: OnceLock<i32>,
 }
 
@@ -27,7 +29,8 @@ struct PartitionRoom {
 }
 
 impl RetentionRoom {
-    /// `bytes_max` has what this process may add to each partition.
+    /// Creates the counters. `bytes_max` yields, for each partition, the number of bytes that this
+    /// process may add.
     pub(crate) fn new(
         retention_bytes: u64,
         bytes_max: impl Iterator<Item = u64>,
@@ -51,7 +54,7 @@ impl RetentionRoom {
         self.is_enforced.store(true, Relaxed);
     }
 
-    /// Counts a batch that is about to be sent, or sent again. Returns false if it must not be.
+    /// Counts a batch that is about to be sent or retried, and returns whether it may be sent.
     #[inline]
     pub(crate) fn admit(&self, partition: usize, bytes: u64, uncompressed_bytes: u64) -> bool {
         let bytes = if self.counts_uncompressed { bytes.max(uncompressed_bytes) } else { bytes };
@@ -62,7 +65,8 @@ impl RetentionRoom {
         fits
     }
 
-    /// Counts `bytes` that someone adds to `partition`, and returns whether they fit.
+    /// Counts `bytes` that any producer adds to `partition`, and returns whether the partition is
+    /// still within its limit.
     #[inline]
     pub(super) fn count(&self, partition: usize, bytes: u64) -> bool {
         let room = self.partitions.get(partition);

@@ -1,4 +1,4 @@
-//! What a login may do with a topic, as the cluster reports it (KIP-430).
+//! Reads which operations the ACLs allow a user on a topic, as the cluster reports them (KIP-430).
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -9,7 +9,8 @@ use super::blocking::{Client, ClientError};
 
 const METADATA_VERSION: i16 = 12;
 
-/// Each has Kafka's code, which is its place in a bit field of authorized operations.
+/// An ACL operation. Each variant's value is Kafka's code for it, which is also its bit position in
+/// the field of authorized operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Read = 3,
@@ -19,7 +20,8 @@ pub(crate) enum Operation {
     DescribeConfigs = 10,
 }
 
-/// The default denies nothing, and stands for a cluster that does not tell.
+/// A user's permissions on a topic. The default denies nothing, and is used if the cluster does not
+/// report permissions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rights {
     denied: i32,
@@ -27,7 +29,8 @@ pub(crate) struct Rights {
 
 impl Rights {
     pub(crate) fn of(topic: &MetadataResponseTopic) -> Rights {
-        // Read, Write and Delete each imply Describe, so a login that lacks it has none of them.
+        // Read, Write and Delete each imply Describe, so a user who may not describe the topic has
+        // none of them.
         if topic.error_code == ResponseError::TopicAuthorizationFailed.code() {
             return Rights { denied: !0 };
         }
@@ -41,7 +44,8 @@ impl Rights {
         Rights { denied: self.denied | 1 << operation as i32 }
     }
 
-    /// Whether the cluster reported them. It never reports an operation with the sign's bit.
+    /// Returns whether the cluster reported the permissions. No operation uses the sign bit, so
+    /// that bit of `denied` is set exactly if they were reported.
     pub(super) fn are_known(self) -> bool {
         self.denied < 0
     }
@@ -52,7 +56,7 @@ impl Rights {
 }
 
 impl Client {
-    /// `topic` need not exist, and is not created.
+    /// Returns the user's permissions on `topic`, which need not exist and is not created.
     pub(super) fn rights(&mut self, topic: &str) -> Result<Rights, ClientError> {
         let named =
             MetadataRequestTopic::default().with_name(Some(TopicName(topic.to_owned().into())));

@@ -1,7 +1,8 @@
-//! Finds out whether an advertised address leads to the broker that advertises it.
+//! Checks whether each advertised address leads to the broker that advertises it.
 //!
-//! No response names its sender, and equal addresses prove nothing, since a proxy may route by TLS
-//! name or by request. But a broker names its cluster, lists offsets only for the partitions that it
+//! No Kafka response names the broker that sent it. Two brokers with the same address prove nothing
+//! either, since a proxy may route by TLS server name or by request. The check therefore relies on
+//! three facts: a broker reports its cluster's id, lists offsets only for the partitions that it
 //! leads, and describes only its own settings.
 
 use std::collections::BTreeMap;
@@ -20,21 +21,24 @@ use crate::kafka::wire::config_numbers::BROKER;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
-/// Brokers learn of a new leader at different times, so a wrong route must show in this many traces.
+/// The number of consecutive checks that must find an address misrouted before that is reported.
+/// One check is not enough, because brokers learn of a new leader at different times.
 const TRACES: usize = 4;
-/// One topic may be broken, so a broker is asked about this many.
+/// The largest number of topics whose offsets are requested from one leader. Several are tried
+/// because a single topic may be broken.
 const TOPICS_PER_LEADER: usize = 3;
 
-/// Where an address leads.
+/// What was found at a broker's advertised address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Route {
     Confirmed,
     Unknown,
     ToBroker(i32),
     ToCluster(String),
-    /// The broker there does not lead what the advertising one leads.
+    /// The broker at the address does not lead the partitions that the advertising broker leads.
     WithoutLeadership,
-    /// It does not even know those topics. Clusters from one container image may have the same id.
+    /// The broker at the address does not know the topics that the advertising broker leads. It may
+    /// belong to another cluster with the same id, as clusters from one container image can have.
     WithoutTopic,
 }
 
@@ -46,7 +50,7 @@ type Partition = (TopicName, i32);
 pub(crate) struct Expected {
     cluster_id: Option<String>,
     brokers: Vec<i32>,
-    /// For each leader, one partition of each of a few topics.
+    /// For each leader, one partition that it leads in each of up to `TOPICS_PER_LEADER` topics.
     led: BTreeMap<i32, Vec<Partition>>,
 }
 
@@ -128,8 +132,9 @@ impl Expected {
     }
 }
 
-/// Fails if an address leads elsewhere, and returns the brokers for which that cannot be told. The
-/// leaders of `topics` serve as evidence.
+/// Checks the advertised addresses of `brokers`, and returns the ids of those that could be neither
+/// confirmed nor disproved. Fails if an address leads to another broker or cluster. Brokers are
+/// identified by the partitions of `topics` that they lead.
 pub(super) fn check(
     access: &Access,
     bootstrap: &mut Client,
@@ -179,7 +184,8 @@ fn misrouted(broker: &Endpoint, reached: &str) -> ClientError {
     ClientError::Connect { address: format!("broker {} at {}", broker.id, broker.address), source }
 }
 
-/// Whoever answers at an address. The last two methods return the error code of the response.
+/// The broker that answers at an address. `list_offset` and `describe_broker` return the error code
+/// of the response.
 trait Peer {
     fn cluster_id(&mut self) -> Result<Option<String>, ClientError>;
     fn list_offset(&mut self, partition: &Partition) -> Result<ErrorCode, ClientError>;
@@ -211,7 +217,8 @@ impl Peer for Client {
 mod tests {
     use super::*;
 
-    /// It answers as all of `brokers`, of which each leads the partition with its own number.
+    /// A fake peer that answers for every broker in `brokers`. Each of them leads the partition
+    /// whose index is its id.
     struct Reached {
         cluster: &'static str,
         brokers: &'static [i32],
@@ -246,7 +253,8 @@ mod tests {
             ("a", &[1], false, &[1, 2], Route::ToBroker(1)),
             ("a", &[1], false, &[2], Route::WithoutLeadership),
             ("a", &[1], false, &[], Route::Unknown),
-            // These are a proxy that routes by request, and a service that describes no broker.
+            // The next cases are a proxy that routes by request, and a service that describes no
+            // broker.
             ("a", &[1, 2], false, &[1, 2], Route::Confirmed),
             ("a", &[1, 2], false, &[1], Route::Unknown),
             ("a", &[], true, &[], Route::Unknown),

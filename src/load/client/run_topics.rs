@@ -1,4 +1,4 @@
-//! The topics that one run creates on an external cluster, and their deletion.
+//! Tracks the topics that one run creates on an external cluster, and deletes them.
 //!
 //! A name is recorded before its topic is created, so an interrupt cannot lose one. Only recorded
 //! names are deleted; nothing is matched by prefix.
@@ -16,7 +16,8 @@ use crate::kafka::types::ErrorCode;
 use crate::kafka::wire::ApiKey;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Deleting is retried for this long, beside what quotas ask for. A broker restarts within it.
+/// The time for which a failed deletion is retried, not counting delays imposed by quotas. It is
+/// long enough for a broker to restart.
 const RETRY_TIME: Duration = Duration::from_secs(30);
 const BACKOFF: Duration = Duration::from_secs(1);
 const TOPICS_PER_REQUEST: usize = 100;
@@ -32,13 +33,13 @@ pub(crate) struct RunTopics {
 #[derive(Debug, Default)]
 pub(crate) struct Cleanup {
     pub(crate) deleted: usize,
-    /// Topics that may still exist, each with the reason.
+    /// The topics that may still exist, each with the reason why it was not deleted.
     pub(crate) left: BTreeMap<String, String>,
 }
 
-/// The side of a cluster that deleting needs, and the clock by which it waits.
+/// The cluster operation and the clock that deleting topics needs.
 pub(crate) trait TopicAdmin {
-    /// Returns one result for each of `names`.
+    /// Deletes the topics `names`, and returns one result for each.
     fn delete(&self, names: &[String]) -> Result<Vec<Deletion>, ClientError>;
     fn elapsed(&self) -> Duration;
     fn sleep(&self, time: Duration);
@@ -51,7 +52,8 @@ pub(crate) struct Deletion {
     pub(crate) throttle: Duration,
 }
 
-/// Sends one request through any of `servers`.
+/// Sends one DeleteTopics request through any of `servers`, and returns one result for each of
+/// `names`.
 pub(crate) fn request_deletion(
     access: &Access,
     servers: &str,
@@ -65,7 +67,8 @@ pub(crate) fn request_deletion(
         let result = response.responses.iter().find(|result| result.name.as_ref() == Some(&topic));
         let result = result.ok_or_else(|| client.unexpected(ApiKey::DeleteTopics))?;
         let mut error = ErrorCode::from_code(result.error_code);
-        // The topic may not exist, if its creation was refused too.
+        // If its creation was refused too, the topic does not exist and the refusal to delete it
+        // does not matter.
         if error != ErrorCode::None && !errors::is_retriable(error) {
             let unknown = ErrorCode::UnknownTopicOrPartition;
             let found = client.metadata(Some(vec![topic]))?.topics;
@@ -92,19 +95,19 @@ impl RunTopics {
         &self.prefix
     }
 
-    /// The name for requests that only validate a topic.
+    /// Returns the topic name for requests that only validate a topic's creation.
     pub(crate) fn validated_name(&self, run_id: &str) -> String {
         format!("{}asks-{run_id}", self.prefix)
     }
 
-    /// Records a topic that is about to be created; returns its name with the prefix.
+    /// Records a topic that is about to be created, and returns its name with the prefix.
     pub(crate) fn add(&self, name: &str) -> String {
         let name = format!("{}{name}", self.prefix);
         self.lock().insert(name.clone());
         name
     }
 
-    /// Drops a topic that the run did not create, or has deleted.
+    /// Removes from the list a topic that the run did not create after all, or has deleted.
     pub(crate) fn forget(&self, name: &str) {
         self.lock().remove(name);
     }
@@ -113,7 +116,8 @@ impl RunTopics {
         self.lock().iter().cloned().collect()
     }
 
-    /// Deletes the recorded topics. It retries transient errors, and tells `say` of a wait for a quota.
+    /// Deletes the recorded topics, and retries after transient errors. Calls `say` with a message
+    /// for the user when a quota imposes a wait.
     pub(crate) fn delete(&self, admin: &dyn TopicAdmin, say: &dyn Fn(&str)) -> Cleanup {
         let mut cleanup = Cleanup::default();
         let mut pending = self.names();
@@ -138,7 +142,8 @@ impl RunTopics {
         cleanup
     }
 
-    /// Leaves the names that need another attempt in `pending`, and returns the wait that a quota asks for.
+    /// Tries once to delete the topics in `pending`, and leaves there the names that need another
+    /// attempt. Returns the wait that a quota imposes.
     fn delete_once(
         &self,
         admin: &dyn TopicAdmin,
@@ -162,7 +167,8 @@ impl RunTopics {
                 }
             };
             for (name, Deletion { error, message, throttle }) in names.iter().zip(deletions) {
-                // After an interrupt its creation may still be in flight.
+                // An unknown topic counts as absent only from the second attempt on: after an
+                // interrupt, its creation may still be in flight.
                 let is_absent = error == ErrorCode::UnknownTopicOrPartition && !is_first;
                 if error == ErrorCode::None || is_absent {
                     self.forget(name);

@@ -26,7 +26,7 @@ pub enum Whose<'a> {
 }
 
 impl<'a> Whose<'a> {
-    /// Kafka's type and name of the resource.
+    /// Returns the resource's type and name, as Kafka's config requests encode them.
     pub(super) fn resource(self) -> (i8, &'a str) {
         match self {
             Whose::Topic(name) => (TOPIC, name),

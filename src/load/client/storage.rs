@@ -10,10 +10,11 @@ use crate::kafka::types::{BrokerId, ClockId, MonotonicTime};
 use crate::kafka::wire;
 use crate::runtime::measure::storage::StorageReport;
 
-/// Each broker's report, and the clock of its times.
+/// Each broker's storage report, with the id of the clock that its timestamps refer to.
 pub(crate) type StorageReports = BTreeMap<BrokerId, (ClockId, StorageReport)>;
 
-/// Reads each broker's report, with the events since `earlier`. Empty if a broker does not report.
+/// Returns each broker's storage report, with the events since its report in `earlier`, or without
+/// events if `earlier` is `None`. The map is empty if any broker does not report.
 pub(crate) fn storage_reports(
     access: &Access,
     bootstrap: SocketAddr,

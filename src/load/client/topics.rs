@@ -21,11 +21,11 @@ use crate::kafka::wire::{ApiKey, millis};
 
 const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 6;
-/// How long the controller may take to delete topics.
+/// The timeout that a DeleteTopics request gives the controller.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Client {
-    /// Deletes the topics; returns the cluster's result for each.
+    /// Deletes the topics `names`, and returns the cluster's response, which has a result for each.
     pub(crate) fn delete_topics(
         &mut self,
         names: &[String],
@@ -54,8 +54,11 @@ impl Client {
     }
 }
 
-/// The result of a validate-only CreateTopics request with one topic for each of `settings`, named
-/// after `name`. Retries for `patience` while the cluster has no controller.
+/// Checks whether the cluster accepts each of the topic settings in `settings`, and returns one
+/// error code for each.
+///
+/// Sends a validate-only CreateTopics request with one topic per setting, named after `name`.
+/// Retries for the time `patience` while the cluster has no controller.
 ///
 /// # Errors
 /// The last [`ClientError`].
@@ -73,7 +76,8 @@ pub fn would_be_created(
     Ok(results.iter().map(|result| ErrorCode::from_code(result.error_code)).collect())
 }
 
-/// The error code and the message of a validate-only CreateTopics request for `topic`.
+/// Sends a validate-only CreateTopics request for `topic`, and returns the error code and the
+/// message of the response.
 pub(crate) fn validate_topic(
     broker: (SocketAddr, &Access),
     topic: CreatableTopic,
@@ -81,13 +85,15 @@ pub(crate) fn validate_topic(
 ) -> Result<(ErrorCode, Option<String>), ClientError> {
     let result = validate(broker, &[topic], timeout)?.remove(0);
     match ErrorCode::from_code(result.error_code) {
-        // Kafka charges the quota last, so the topic has passed every other check.
+        // Kafka checks the controller mutation quota last, so a throttled topic has passed every
+        // other check.
         code if reaction(code) == Reaction::AwaitQuota => Ok((ErrorCode::None, None)),
         code => Ok((code, result.error_message.map(|text| text.to_string()))),
     }
 }
 
-/// Has the partitions of `topic` take the replica lists of `assignment` in turn, if there are any.
+/// Returns `topic` with explicit replica assignments: its partitions take the replica lists of
+/// `assignment` round-robin. An empty `assignment` leaves `topic` unchanged.
 pub(crate) fn assigned(topic: CreatableTopic, assignment: &[Vec<BrokerId>]) -> CreatableTopic {
     if assignment.is_empty() {
         return topic;
@@ -104,7 +110,8 @@ pub(crate) fn assigned(topic: CreatableTopic, assignment: &[Vec<BrokerId>]) -> C
         .with_assignments(assignments.collect())
 }
 
-/// `shape` is the number of partitions and the replication factor.
+/// Builds a topic for a CreateTopics request. `shape` is the number of partitions and the
+/// replication factor.
 pub(crate) fn creatable(
     name: &str,
     shape: (i32, i16),

@@ -19,7 +19,7 @@ pub struct BrokerTraffic {
     pub broker: BrokerId,
     /// The broker epoch. A change means that the counters were reset.
     pub epoch: Option<BrokerEpoch>,
-    /// Its zone.
+    /// The broker's zone, which it reports as its rack.
     pub zone: Option<String>,
     /// The traffic since the broker started, by peer and purpose.
     pub exchanges: Vec<Exchange>,
@@ -47,7 +47,7 @@ pub fn traffic(
 /// A broker's running settings and health, by key.
 pub(crate) type BrokerStatus = BTreeMap<String, String>;
 
-/// The status of every broker; empty if one of them gives none.
+/// Returns the status of every live broker. The map is empty if any broker does not report one.
 pub(crate) fn statuses(
     access: &Access,
     bootstrap: SocketAddr,

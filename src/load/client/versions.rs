@@ -5,7 +5,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::kafka::wire::{ApiKey, Request, VersionRange};
 
-/// The first version that carries the client's name.
+/// The first version of ApiVersions that carries the client's name.
 pub const API_VERSIONS_VERSION: i16 = 3;
 
 /// Builds an ApiVersions request.
@@ -18,7 +18,7 @@ pub fn request(client_name: &'static str) -> Request {
     )
 }
 
-/// The newest version of `api` within `usable` that `response` lists, if any.
+/// Returns the newest version of `api` within `usable` that `response` lists, if there is one.
 pub fn newest(response: &ApiVersionsResponse, api: ApiKey, usable: VersionRange) -> Option<i16> {
     let served = response.api_keys.iter().find(|served| served.api_key == api.code())?;
     let newest = usable.max.min(served.max_version);

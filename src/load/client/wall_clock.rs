@@ -1,4 +1,5 @@
-//! The active controller's wall clock, with which it stamps the metadata log.
+//! Converts the wall-clock timestamps that the active controller writes into the metadata log to
+//! this host's monotonic clock.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,15 +9,18 @@ use crate::kafka::types::MonotonicTime;
 use crate::kafka::wire::ApiKey;
 use crate::runtime::measure::clock;
 
-/// How often a clock is read. The fastest round trip is used.
+/// The number of times that the controller's clock is read for one update. The reading with the
+/// fastest round trip is used.
 const READINGS: usize = 3;
-/// A drift of 100 ppm is half a millisecond in this time.
+/// The age at which a reading of the controller's clock is renewed. Clocks that drift by 100 ppm
+/// move half a millisecond apart in this time.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Converts a controller's timestamps to this host's monotonic clock.
 pub(super) struct WallClock {
     is_local: bool,
-    /// What a remote clock showed, in milliseconds, and when.
+    /// The latest reading of a remote controller's clock: its time in Unix milliseconds, and this
+    /// host's monotonic time at that moment.
     reading: Option<(i64, MonotonicTime)>,
 }
 
@@ -25,7 +29,8 @@ impl WallClock {
         WallClock { is_local: controller.ip().is_loopback(), reading: None }
     }
 
-    /// Reads a remote clock on the first call, and renews the reading while the log `is_idle`.
+    /// Reads a remote controller's clock on the first call. Later calls renew a reading that is
+    /// older than `RENEWAL_INTERVAL`, but only if `is_idle` says that the log has no new records.
     pub(super) fn update(&mut self, client: &mut Client, is_idle: bool) -> Result<(), ClientError> {
         let is_old = |at| clock::now().since(at) >= RENEWAL_INTERVAL;
         if self.is_local || !self.reading.is_none_or(|(_, at)| is_idle && is_old(at)) {

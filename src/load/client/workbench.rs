@@ -21,9 +21,9 @@ const REGISTRATION_VERSION: i16 = 4;
 const HEARTBEAT_VERSION: i16 = 1;
 const CREATE_TOPICS_VERSION: i16 = 7;
 const ALTER_PARTITION_VERSION: i16 = 3;
-/// The brokers; the first leads everything.
+/// The ids of the impersonated brokers. The first one leads every partition.
 const BROKERS: [i32; 3] = [1, 2, 3];
-/// A controller that is silent for this long has failed.
+/// The time after which a controller that does not respond is considered to have failed.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why the controller could not be measured.
@@ -35,7 +35,7 @@ pub enum WorkbenchError {
     /// A response does not match its request.
     #[error("the controller sent an unexpected response to {0}")]
     Answer(&'static str),
-    /// The controller refused.
+    /// The controller returned an error code.
     #[error("{what}: {error}")]
     Refused {
         /// The request's API.
@@ -45,7 +45,8 @@ pub enum WorkbenchError {
     },
 }
 
-/// A topic led by one broker, all of whose partitions have an ISR of three or of two.
+/// A connection to a controller that acts as the leader of one topic, and changes its partitions'
+/// ISRs between three and two replicas.
 #[derive(Debug)]
 pub struct Workbench {
     client: Client,
@@ -59,7 +60,8 @@ impl Workbench {
     /// Registers and unfences three brokers, and creates a topic with `partitions` partitions.
     ///
     /// # Errors
-    /// [`WorkbenchError`], among them NOT_CONTROLLER if another one is active.
+    /// [`WorkbenchError`], including NOT_CONTROLLER if the controller at `address` is not the
+    /// active one.
     pub fn prepare(
         address: SocketAddr,
         cluster_id: &str,

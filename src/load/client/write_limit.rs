@@ -1,4 +1,5 @@
-//! A limit on the bytes that a run's producers send, which another thread moves as the run goes on.
+//! Stops a run when its producers have sent a set number of bytes. Another thread can adjust the
+//! limit while the run goes on.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -9,12 +10,12 @@ pub(crate) struct WriteLimit {
     sent_bytes: AtomicU64,
     sent_bytes_max: AtomicU64,
     is_reached: AtomicBool,
-    /// The run's stop flag, which reaching the limit sets.
+    /// The run's stop flag, which is set when the limit is reached.
     stop: Arc<AtomicBool>,
 }
 
 impl WriteLimit {
-    /// It allows any amount until it is set.
+    /// Creates a limit that allows any number of bytes until `set` is called.
     pub(crate) fn new(stop: Arc<AtomicBool>) -> WriteLimit {
         WriteLimit {
             sent_bytes: AtomicU64::new(0),
@@ -40,7 +41,8 @@ impl WriteLimit {
         self.sent_bytes.load(Relaxed)
     }
 
-    /// Once the limit was reached, raising it has no effect.
+    /// Returns whether the limit has ever been reached. Raising the limit afterwards does not
+    /// change that.
     pub(crate) fn is_reached(&self) -> bool {
         self.is_reached.load(Relaxed)
     }

@@ -8,8 +8,8 @@ use crate::load::driver::error::DriverError;
 /// The connect timeout for each of a broker's addresses.
 const ADDRESS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The first address of `host` that accepts connections. Blocks, so it is called only before the load
-/// or while a broker is down.
+/// Returns the first address of `host` that accepts connections. The call blocks, so it is made
+/// only before the load or while a broker is down.
 pub(super) fn resolve(host: &str, port: i32) -> Result<SocketAddr, DriverError> {
     let unusable = || {
         DriverError::Address(format!(

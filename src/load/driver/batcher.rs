@@ -1,7 +1,7 @@
 //! Encodes a partition's due records into batches.
 //!
-//! Hot path: nothing is allocated per record. Each batch needs its records' intended times and one
-//! buffer, which is reused once the previous batch has been dropped.
+//! Hot path: nothing is allocated per record. Each batch needs a list of its records' intended send
+//! times and one buffer, which is reused once the previous batch has been dropped.
 
 use bytes::Bytes;
 
@@ -22,13 +22,13 @@ pub struct Batcher {
     times: Vec<MonotonicTime>,
     /// The start of the load, to which all schedules are relative.
     began: MonotonicTime,
-    /// The wall clock at `began`. Record timestamps are not used for measuring, so one reading is
-    /// enough.
+    /// The wall-clock time at `began`, in Unix milliseconds. Record timestamps are not used for
+    /// measuring, so one reading is enough.
     began_wall_ms: i64,
 }
 
 impl Batcher {
-    /// A batcher for a load that begins at `began`.
+    /// Creates a batcher for a load that begins at `began`.
     pub fn new(payload: Payload, batch_bytes: usize, began: MonotonicTime) -> Batcher {
         Batcher {
             payload,
@@ -39,8 +39,8 @@ impl Batcher {
         }
     }
 
-    /// Encodes the next batch of `partition` if it has closed by `now`. An idempotent producer
-    /// passes its `sequence`.
+    /// Encodes the next batch of `partition` if the batch is full or has finished lingering by
+    /// `now`. An idempotent producer passes its `sequence`.
     pub fn next(
         &mut self,
         partition: PartitionId,
@@ -55,7 +55,7 @@ impl Batcher {
         self.drain(partition, load, sequence, now)
     }
 
-    /// As [`Batcher::next`], also if the batch is still lingering.
+    /// Works like [`Batcher::next`], but also takes a batch that is still lingering.
     pub(super) fn drain(
         &mut self,
         partition: PartitionId,

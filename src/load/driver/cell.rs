@@ -1,5 +1,5 @@
-//! One thread's part of a measured cell as an [`App`]: connects and takes the load through its
-//! phases.
+//! Runs one thread's part of a measured cell as an [`App`], which connects to the brokers and takes
+//! the load through its phases.
 //!
 //! Phases: describing → connecting → running (warm-up, then the measured part) → draining →
 //! finished. All connections are up before the load begins, so that every partition enters each
@@ -35,17 +35,19 @@ use crate::runtime::engine::{App, CloseReason, ConnectionId, Event, Io};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::evidence::LoadEvidence;
 
-/// How often a thread checks whether the others are ready or have finished.
+/// The interval at which a thread checks whether the other threads are ready or have finished.
 const POLL: Duration = Duration::from_millis(1);
 
-/// A thread leaves its set-up this long before a given start. From then on it sleeps until the start.
+/// The time before a scheduled start at which a thread leaves its set-up phase. It then sleeps
+/// until the start.
 const START_LEAD: Duration = Duration::from_millis(250);
 
-/// After its load, a share goes on reading until no record of any share has arrived for this long, or
-/// its drain ends. It is the most by which their clocks may differ.
+/// The time for which a share (`--share`) goes on reading after its load has ended and the last
+/// record of any share has arrived. It is the most by which the shares' clocks may differ. The
+/// drain timeout ends the reading in any case.
 const SHARE_READING_TAIL: Duration = Duration::from_millis(500);
 
-/// How often to check the stop flag, report progress and retry connections.
+/// The interval at which a thread checks the stop flag, reports progress and retries connections.
 pub(super) const TICK: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
@@ -72,9 +74,9 @@ pub(super) struct CellRun<'a> {
     stop: &'a AtomicBool,
     progress: &'a mut dyn FnMut(Progress<'_>),
     phase: Phase,
-    /// Set while this thread looks for leaders or connects.
+    /// The deadline of the set-up, while this thread looks for leaders or connects.
     setup_until: Option<MonotonicTime>,
-    /// Set while it waits for another thread.
+    /// The time of the next check on the other threads, while this thread waits for them.
     poll_at: Option<MonotonicTime>,
     tick_at: MonotonicTime,
     metadata: Option<MetadataClient>,
@@ -83,10 +85,11 @@ pub(super) struct CellRun<'a> {
     trackers: Trackers,
     fetched: Fetched,
     known_marks: KnownMarks,
-    /// When the consumer last got a record of this load or of another.
+    /// The time at which the consumer last received a record that any ackmark load wrote.
     load_read_at: MonotonicTime,
     recorder: Recorder,
-    /// They wait here until the load begins.
+    /// The batch bodies that were prepared in advance. They move to the encoders when the load
+    /// begins.
     bodies: Option<Bodies>,
     encoders: Option<Encoders>,
     times: Option<Times>,
@@ -103,7 +106,7 @@ enum End {
 }
 
 impl<'a> CellRun<'a> {
-    /// `spec` must have passed [`CellSpec::check`].
+    /// Creates the state of one thread. `spec` must have passed [`CellSpec::check`].
     pub(super) fn new(
         bootstrap: SocketAddr,
         spec: &'a CellSpec,
@@ -161,7 +164,8 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// Returns this thread's measurements and its evidence about the load.
+    /// Returns this thread's measurements, and its evidence about how the producers and consumers
+    /// behaved.
     pub(super) fn into_result(mut self) -> Result<Part, DriverError> {
         let (at, interrupted) = match self.end {
             Some(End::Measured { at, interrupted }) => (at, interrupted),
@@ -201,7 +205,8 @@ impl<'a> CellRun<'a> {
         if let Some(gauges) = &self.role.shared.gauges {
             match metadata.lacks_topic() {
                 false => gauges.found_topic(view.topic_id),
-                // A broker may learn of a new topic late.
+                // During set-up an unknown topic is not reported, since a broker may learn of a new
+                // topic late.
                 true if self.phase == Phase::Describing => {}
                 true => gauges.missed_topic(),
             }
@@ -432,8 +437,8 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// Advances the setup. Waiting for another thread has no timeout, since that thread's error is
-    /// more useful.
+    /// Advances the set-up. Waiting for another thread has no timeout, because that thread will
+    /// time out itself with a more useful error.
     fn set_up(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         if self.setup_deadline().is_some_and(|until| now >= until) {
             let error = self.setup_failure();
@@ -478,7 +483,8 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// The consumers read before a given start, so that a foreign record keeps the load from beginning.
+    /// Lets the consumers read while the thread waits for a scheduled start, so that another
+    /// producer's record can stop the load before it begins.
     fn read_while_waiting(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         let Some((fetchers, metadata)) = self.fetchers.as_mut().zip(self.metadata.as_mut()) else {
             return;
@@ -489,8 +495,9 @@ impl<'a> CellRun<'a> {
         fetchers.pump(io, |partition| self.trackers.local[partition].next_offset(), now);
     }
 
-    /// A failed TLS handshake or login ends the cell at once. Other failures are retried with new
-    /// metadata, since the broker may be restarting, and reported if set-up times out.
+    /// Handles a connection that closed during set-up. A failed TLS handshake or login ends the
+    /// cell at once. Other failures are retried with new metadata, since the broker may be
+    /// restarting, and are reported if the set-up times out.
     fn on_closed_in_setup(
         &mut self,
         connection: ConnectionId,

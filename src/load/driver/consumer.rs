@@ -18,6 +18,7 @@ use crate::load::driver::tracker::{Received, Tracker};
 use crate::runtime::engine::ConnectionId;
 
 /// Handles one partition of a fetch response: first the high watermark trace, then the batches.
+/// Returns the counts of ackmark's records and of skipped records.
 pub(super) fn take_in(
     recorder: &mut Recorder,
     tracker: &mut Tracker,
@@ -43,7 +44,8 @@ pub(super) fn take_in(
             }
             let batch = &chunk[range];
             let records = u64::from(header.record_count.unsigned_abs());
-            // Reading the mark of a compressed batch takes time, so it is done once at most.
+            // Reading the mark (the payload header of the first record) may need decompression, so
+            // it is done lazily and at most once.
             let reuses_bodies = tracker.labels.is_used();
             let found = LazyCell::new(|| match reuses_bodies {
                 true => known_marks.mark_of(batch),
@@ -65,7 +67,8 @@ pub(super) fn take_in(
             if found.is_some_and(mark::is_of_load) {
                 intake.load_records += records;
             }
-            // A duplicate has the cell's mark, but no label is left for it.
+            // A duplicate has this cell's mark, but its label has already been taken. It does not
+            // count as another producer's batch.
             if own_sequence().is_none() {
                 intake.skip(mark::author(*found), records, batch.len() as u64);
             }

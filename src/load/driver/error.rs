@@ -1,4 +1,5 @@
-//! Errors that prevent a cell from running. Failures of single records are part of its outcome.
+//! Errors that prevent a cell from running. Failures of single records are not errors: they are
+//! part of the cell's outcome.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -27,20 +28,20 @@ pub enum DriverError {
         address: SocketAddr,
         /// The API of the request that timed out.
         waiting_for: ApiKey,
-        /// How long the driver waited.
+        /// How long the load generator waited.
         waited: Duration,
     },
-    /// The cluster is too old or too new.
+    /// The broker supports no version of an API that the load generator can use.
     #[error("bootstrap {address}: serves no {api} of version {} to {}", usable.min, usable.max)]
     Version {
         /// The broker's address.
         address: SocketAddr,
-        /// The API the driver needs.
+        /// The API that the load generator needs.
         api: ApiKey,
-        /// The versions that the driver supports.
+        /// The versions that the load generator supports.
         usable: VersionRange,
     },
-    /// A cell needs a topic of its own, so that offsets begin at zero.
+    /// The topic already exists. A cell needs a new topic, so that offsets begin at zero.
     #[error("topic {0} exists already: a cell needs a new one")]
     TopicExists(String),
     /// The topic was not created, or cannot be used.
@@ -50,7 +51,8 @@ pub enum DriverError {
         topic: String,
         /// The error code in the response.
         code: ErrorCode,
-        /// Appended to the code: the broker's message led by `: `, the request that failed, or nothing.
+        /// The text that follows the error code: `: ` and the broker's message, or the request that
+        /// failed, or nothing.
         reason: String,
     },
     /// A partition had no leader or an incomplete ISR when setup timed out.
@@ -60,7 +62,7 @@ pub enum DriverError {
         topic: String,
         /// The first partition that was not ready.
         partition: PartitionId,
-        /// How long the driver waited.
+        /// How long the load generator waited.
         waited: Duration,
     },
     /// A leader does not accept connections.
@@ -68,17 +70,19 @@ pub enum DriverError {
     Unreachable {
         /// The topic.
         topic: String,
-        /// How long the driver waited.
+        /// How long the load generator waited.
         waited: Duration,
     },
     /// The TLS handshake failed.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// No longer returned: brokers behind one address are selected by TLS server name.
+    /// Several brokers share one address. This error is no longer returned, because such brokers
+    /// are now selected by TLS server name.
     #[doc(hidden)]
     #[error("several brokers share the address {0}")]
     OneAddress(SocketAddr),
-    /// A broker's address cannot be resolved or connected to; holds the address and the reason.
+    /// A broker's address cannot be resolved or connected to. The text names the address and the
+    /// reason.
     #[error("{0}")]
     Address(String),
     /// A response cannot be decoded.
@@ -100,11 +104,13 @@ pub enum DriverError {
     Stopped,
 }
 
-/// Begins the reason of a [`DriverError::TopicRefused`] for a topic that exists.
+/// The start of the reason of a [`DriverError::TopicRefused`] if the topic exists, and a request
+/// other than its creation was refused.
 const IN_RESPONSE: &str = " in the response to ";
 
 impl DriverError {
-    /// `peer` returned `code` to a request for the existing `topic`.
+    /// Returns the error for a request of type `api` on the existing `topic` that `peer` answered
+    /// with `code`.
     pub(super) fn refused(topic: &str, api: ApiKey, code: ErrorCode, peer: &str) -> DriverError {
         let hint = match is_unauthorized(code) {
             true => {
@@ -117,7 +123,8 @@ impl DriverError {
         DriverError::TopicRefused { topic: topic.to_owned(), code, reason }
     }
 
-    /// The topic whose creation failed, and which the run must therefore not delete.
+    /// Returns the topic's name if this error means that its creation failed. The run must not
+    /// delete such a topic.
     pub(crate) fn uncreated_topic(&self) -> Option<&str> {
         match self {
             DriverError::TopicExists(topic) => Some(topic),
@@ -129,7 +136,7 @@ impl DriverError {
     }
 }
 
-/// Whether Kafka's clients give up at `code` without a retry.
+/// Returns whether `code` is an error that Kafka's clients do not retry.
 pub(super) fn is_fatal(code: ErrorCode) -> bool {
     code != ErrorCode::None && !errors::is_retriable(code)
 }

@@ -1,4 +1,5 @@
-//! Evidence from fetch responses: how far the logs were committed, and why records could not be read.
+//! Collects evidence from fetch responses: how far the logs were committed, and why records could
+//! not be read.
 //!
 //! Hot path: only batch headers are read, except for the first batch.
 
@@ -13,18 +14,20 @@ use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
 use crate::runtime::measure::evidence::ConsumerEvidence;
 
-/// Limits the distinct causes kept, because their text comes from the broker.
+/// The most distinct causes of unreadable data that are kept. The number is limited because their
+/// text depends on what the broker sent.
 const PROBLEMS_MAX: usize = 4;
 
 pub(super) struct Fetched {
-    /// Where the cell's records begin, by partition.
+    /// The offset at which the cell's records begin in each partition.
     start_offsets: Vec<i64>,
-    /// Relative to `start_offsets`; `None` until a response reports one.
+    /// Each partition's high watermark minus its entry in `start_offsets`, or `None` until a
+    /// response reports one.
     high_watermarks: Vec<Option<u64>>,
     measured: Range<MonotonicTime>,
-    /// Advance of the high watermarks within `measured`.
+    /// The number of records by which the high watermarks advanced during the measured period.
     committed_in_time: u64,
-    /// The seed of the cell's records, if the topic may get others too.
+    /// The seed of the cell's records, if other producers may write to the topic too.
     own_seed: Option<u64>,
     evidence: ConsumerEvidence,
 }
@@ -73,7 +76,8 @@ impl Fetched {
         }
     }
 
-    /// Takes the records of others out of the rate at which the cell's were committed.
+    /// Subtracts `records` of other producers, fetched at `at`, from the count behind the cell's
+    /// commit rate.
     pub(super) fn skip(&mut self, records: u64, at: MonotonicTime) {
         if self.own_seed.is_some() && self.measured.contains(&at) {
             self.committed_in_time = self.committed_in_time.saturating_sub(records);
@@ -99,7 +103,7 @@ impl Fetched {
         }
     }
 
-    /// The evidence of a cell that ended at `end`.
+    /// Returns the consumer's evidence for a cell that ended at `end`.
     pub(super) fn evidence(&self, end: MonotonicTime) -> ConsumerEvidence {
         let elapsed = end.min(self.measured.end).since(self.measured.start);
         let known = self.high_watermarks.iter().flatten().copied();

@@ -26,7 +26,8 @@ use crate::load::driver::outcome::Failure;
 use crate::runtime::engine::{ConnectionId, Io};
 use crate::runtime::measure::evidence::{ConsumerEvidence, Throttle};
 
-/// How long the leader may park a fetch: Kafka's own default for consumers.
+/// The longest time for which the leader may hold a fetch, which is the default of the Kafka
+/// consumer's `fetch.max.wait.ms`.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 
 /// The backoff after a fetch error.
@@ -51,7 +52,7 @@ struct Fetcher {
     changed_partitions: Vec<usize>,
     /// Partitions whose log start offset must be requested before the next fetch.
     out_of_range: Vec<PartitionId>,
-    /// The next request begins a session, with all partitions.
+    /// Whether the next request must begin a new fetch session, and so list all partitions.
     needs_new_session: bool,
     pending: Option<PendingRequest>,
     send_at: MonotonicTime,
@@ -93,7 +94,7 @@ impl Fetchers {
         }
     }
 
-    /// Has the partitions of a leader take this number of connections in turn.
+    /// Spreads each leader's partitions round-robin over `count` connections.
     pub(super) fn with_connections(self, count: usize) -> Fetchers {
         Fetchers { connections_per_broker: count.max(1), ..self }
     }
@@ -150,19 +151,19 @@ impl Fetchers {
         self.fetchers.drain(..).for_each(|mut fetcher| fetcher.link.give_up(io, now));
     }
 
-    /// Whether every connection to a leader is up.
+    /// Returns whether every connection to a leader is up.
     pub fn are_up(&self) -> bool {
         self.fetchers
             .iter()
             .all(|fetcher| fetcher.link.up().is_some() || fetcher.partitions.is_empty())
     }
 
-    /// Returns and clears the flag that a failure suggests stale metadata.
+    /// Returns whether a failure since the last call suggests that the metadata is stale.
     pub fn take_is_stale(&mut self) -> bool {
         std::mem::take(&mut self.is_stale)
     }
 
-    /// The number of fetch errors so far.
+    /// Returns the number of fetch errors so far.
     pub fn error_count(&self) -> u64 {
         self.error_count
     }
@@ -242,7 +243,7 @@ impl Fetchers {
         }
     }
 
-    /// When [`Fetchers::pump`] has something to do.
+    /// Returns the time at which [`Fetchers::pump`] must next be called.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         let deadline = |fetcher: &Fetcher| match (fetcher.pending, fetcher.link.up()) {
             (Some(pending), _) => Some(pending.at.plus(self.response_timeout)),
@@ -253,8 +254,8 @@ impl Fetchers {
         self.fetchers.iter().filter_map(deadline).min()
     }
 
-    /// Decodes a response and returns its partitions that have no error. Returns none for a
-    /// malformed frame or another client's connection.
+    /// Decodes a response, and returns those of its partitions that have no error. The list is
+    /// empty if the frame is malformed or `connection` is not a fetcher's.
     pub fn on_frame(
         &mut self,
         io: &mut dyn Io,
@@ -322,12 +323,13 @@ impl Fetchers {
         std::mem::take(&mut self.resets)
     }
 
-    /// The broker at the other end of `connection`, if it is one of these.
+    /// Returns the broker at the other end of `connection`, if that is a fetcher's connection.
     pub fn broker_of(&self, connection: ConnectionId) -> Option<BrokerId> {
         self.position(connection).map(|index| self.fetchers[index].broker)
     }
 
-    /// The broker and the address that `connection` leads to, if it is one of these.
+    /// Returns the broker at the other end of `connection` and its address, if that is a fetcher's
+    /// connection.
     pub(super) fn peer_of(&self, connection: ConnectionId) -> Option<(BrokerId, SocketAddr)> {
         let fetcher = &self.fetchers[self.position(connection)?];
         Some((fetcher.broker, fetcher.link.address()))

@@ -68,7 +68,7 @@ mod tests {
     const SEED: u64 = 5;
     const VALUE_BYTES: usize = 64;
 
-    /// An inspector for partition 1 of two, which was sent three records.
+    /// Returns an inspector for partition 1 of two, which was sent three records.
     fn inspector() -> Inspector {
         Inspector {
             payload: Payload::new(SEED, VALUE_BYTES, 0.0),

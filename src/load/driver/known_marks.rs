@@ -1,8 +1,10 @@
-//! Remembers the marks of compressed bodies that a consumer has already read.
+//! Caches the marks (the payload header of a batch's first record) of the compressed batch bodies
+//! that a consumer has already read.
 //!
-//! A share's consumer mostly fetches the batches of other shares, for which it has no label. Reading
-//! such a mark decompresses a whole block, which is usually the whole batch. The other shares reuse
-//! their bodies as this one does, so each body needs to be decompressed only once.
+//! When a load is split with `--share`, a consumer mostly fetches the batches of other shares,
+//! which no local producer has announced with a label. Reading such a batch's mark decompresses a
+//! whole block, which is usually the whole batch. All shares send the same bodies repeatedly, so
+//! with this cache each body is decompressed only once.
 //!
 //! Hot path: only a new body allocates.
 
@@ -39,8 +41,8 @@ pub(super) struct KnownMarks {
 }
 
 impl KnownMarks {
-    /// Returns [`mark::of`] a whole `batch`. An application's batch is not remembered, because its
-    /// body will not come again.
+    /// Returns the mark of a complete `batch` as [`mark::of`] does, from the cache if possible. An
+    /// application's batch is not cached, because its body will not recur.
     pub(super) fn mark_of(&mut self, batch: &[u8]) -> Option<PayloadHeader> {
         let fingerprint = Fingerprint::of(batch);
         if let Some(&known) = self.by_body.get(&fingerprint) {
@@ -100,7 +102,8 @@ mod tests {
         let batch = batch_with(&marked_value(1, 5), 0, Compression::Zstd);
         let mut known = KnownMarks::default();
         known.mark_of(&batch).unwrap();
-        // Without its header the batch names no codec, so only the remembered mark can be returned.
+        // With its header zeroed, the batch names no codec, so the mark can only come from the
+        // cache.
         let mut unreadable = batch.to_vec();
         unreadable[..HEADER_BYTES].fill(0);
         assert!(mark::of(&unreadable).is_none());

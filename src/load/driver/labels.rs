@@ -1,9 +1,12 @@
-//! Recognises the batches of a cell that reuses compressed bodies, whose mark names only the body.
+//! Matches fetched batches to sent ones in a cell that sends the same compressed bodies repeatedly.
+//! The mark (payload header) inside such a batch identifies only the body, and not the batch.
 //!
-//! A producer announces a [`Label`] before it sends a batch. A consumer finds it by the checksum of the
-//! fetched body, and decompresses the mark only if a broker has recompressed that. One body may be under
-//! way to a partition more than once. The acknowledged offset then tells the batches apart or, if the
-//! fetch precedes the acknowledgement, whatever the broker has left of the header.
+//! Before a producer sends a batch, it passes a [`Label`] that describes the batch to the consumer.
+//! The consumer finds the label by the checksum of the fetched body, and decompresses the mark only
+//! if a broker has recompressed the body. Several batches with the same body may be on their way
+//! through one partition. They are told apart by the acknowledged offset or, if the fetch arrives
+//! before the acknowledgement, by the producer id, sequence and timestamp in the batch header, as
+//! far as the broker has preserved them.
 //!
 //! Hot path: nothing is done per record.
 
@@ -14,12 +17,13 @@ use crate::kafka::record::{BatchHeader, HEADER_BYTES};
 use crate::kafka::types::{Offset, crc};
 use crate::runtime::measure::dues::Dues;
 
-/// A consumer that is further behind in a partition forgets the oldest batches.
+/// The most labels that are kept for one partition. A consumer that falls further behind forgets
+/// the oldest batches.
 const AWAITED_MAX: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BodyId {
-    /// The sequence in its mark, which no other body of the cell has.
+    /// The sequence number in the body's mark, which no other body of the cell has.
     number: u64,
     checksum: u64,
 }
@@ -38,14 +42,14 @@ fn checksum(packed: &[u8]) -> u64 {
     (packed.len() as u64) << 32 | u64::from(crc::crc32c(packed))
 }
 
-/// A batch as it was sent.
+/// The description of a sent batch, by which the consumer recognises it.
 #[derive(Clone, Debug)]
 pub(super) struct Label {
     pub(super) first_sequence: u64,
     pub(super) dues: Dues,
     pub(super) body: BodyId,
     pub(super) timestamp_ms: i64,
-    /// The id and base sequence of an idempotent producer.
+    /// The producer id and the base sequence, if the producer is idempotent.
     pub(super) producer: Option<(i64, i32)>,
 }
 
@@ -55,26 +59,28 @@ enum Key {
     Number(u64),
 }
 
-/// The batches that a consumer has yet to receive from one partition.
+/// The labels of the batches that a consumer has yet to receive from one partition.
 #[derive(Debug, Default)]
 pub(super) struct Labels {
-    /// By first sequence, each with its end offset once it is acknowledged.
+    /// The labels by the sequence number of their batch's first record, each with the batch's end
+    /// offset once it is acknowledged.
     awaited: BTreeMap<u64, (Label, Option<Offset>)>,
     by_body: BTreeSet<(Key, u64)>,
     is_used: bool,
-    /// Whether batches come back with the base timestamp that they were sent with.
+    /// Whether fetched batches have the base timestamp with which they were sent.
     keeps_timestamps: bool,
 }
 
 impl Labels {
-    /// Whether the cell labels its batches, so that a mark does not identify one.
+    /// Returns whether the cell's producers send labels, in which case a mark alone does not
+    /// identify a batch.
     pub(super) fn is_used(&self) -> bool {
         self.is_used
     }
 
     pub(super) fn add(&mut self, label: Label) {
         self.is_used = true;
-        // The first half of a batch that was split takes its place.
+        // If a batch was split, its first half has the same first sequence and replaces its label.
         self.remove(label.first_sequence);
         if self.awaited.len() == AWAITED_MAX
             && let Some(&oldest) = self.awaited.keys().next()
@@ -97,13 +103,15 @@ impl Labels {
         self.by_body.retain(|(_, first_sequence)| self.awaited.contains_key(first_sequence));
     }
 
-    /// Takes the label of a fetched `batch`; `None` for a duplicate, or one without the cell's `seed`.
+    /// Removes and returns the label of a fetched `batch`. Returns `None` if the batch is a
+    /// duplicate, or does not have the cell's `seed`.
     pub(super) fn take(&mut self, header: &BatchHeader, batch: &[u8], seed: u64) -> Option<Label> {
         let body_number = || Some(mark::of(batch).filter(|mark| mark.seed == seed)?.sequence);
         self.take_by(header, batch, body_number)
     }
 
-    /// As [`Labels::take`]. `body_number` reads the sequence in the mark, if that is the cell's.
+    /// Works like [`Labels::take`]. `body_number` returns the sequence number in the batch's mark,
+    /// or `None` if the mark is not this cell's.
     pub(super) fn take_by(
         &mut self,
         header: &BatchHeader,
@@ -117,8 +125,8 @@ impl Labels {
         let by_bytes = self.best_match(Key::Checksum(checksum(&batch[HEADER_BYTES..])), header);
         let first_sequence = by_bytes.or_else(by_mark)?;
         let label = self.remove(first_sequence)?;
-        // A broker that sets both timestamps often does so in the millisecond of the send, so a match
-        // then proves nothing.
+        // A broker that overwrites both timestamps with its append time often does so in the
+        // millisecond of the send. Equal timestamps then do not prove that it preserves them.
         let may_be_rewritten =
             header.has_log_append_time() && header.base_timestamp_ms == header.max_timestamp_ms;
         let matches = label.timestamp_ms == header.base_timestamp_ms;
@@ -126,7 +134,9 @@ impl Labels {
         Some(label)
     }
 
-    /// Among equals the newest matches, since an older one without an acknowledgement may be lost.
+    /// Returns the first sequence of the label that best matches a fetched batch with the body
+    /// `key` and `header`. Of equally good labels the newest wins, since an older batch that was
+    /// not acknowledged may have been lost.
     fn best_match(&self, key: Key, header: &BatchHeader) -> Option<u64> {
         let mut best = None;
         for &(_, first_sequence) in self.by_body.range((key, 0)..=(key, u64::MAX)) {
@@ -136,7 +146,8 @@ impl Labels {
             }
             let has_producer = label.producer == Some((header.producer_id, header.base_sequence));
             let has_timestamp = label.timestamp_ms == header.base_timestamp_ms;
-            // A duplicate, or a batch that is read again after a truncation, has none of these signs.
+            // A duplicate, or a batch that is read again after a truncation, shows none of these
+            // signs and matches no label.
             let signs = [has_producer, has_timestamp, end.is_none()];
             if has_producer || has_timestamp || (end.is_none() && !self.keeps_timestamps) {
                 best = best.max(Some((signs, first_sequence)));
@@ -176,7 +187,8 @@ mod tests {
         builder.finish_compressed(&mut Compressor::new(codec, false), None)
     }
 
-    /// Five batches with one body, of which the second and the last are acknowledged.
+    /// Returns the labels of five batches with the same body, of which the second and the last are
+    /// acknowledged.
     fn awaited() -> Labels {
         let mut labels = Labels::default();
         for first_sequence in 1..=5 {

@@ -1,6 +1,7 @@
-//! Records when the driver noticed leader changes of the first partition, which faults target.
+//! Records when the load generator noticed leader changes of the first partition, which is the one
+//! that injected faults target.
 //!
-//! [`crate::runtime::measure::failover`] turns these marks into failover times.
+//! [`crate::runtime::measure::failover`] turns these timestamps into failover times.
 
 use crate::kafka::types::{BrokerId, MonotonicTime, Offset};
 use crate::runtime::measure::failover::{Mark, Marks};
@@ -33,7 +34,8 @@ impl LeaderWatch {
         }
     }
 
-    /// Records the high watermark of a fetch response from `leader`.
+    /// Handles the high watermark `told` in a fetch response from `leader`, and records the time if
+    /// it is the first advance since the connection changed.
     pub fn told(&mut self, connection: u64, leader: BrokerId, told: Offset, at: MonotonicTime) {
         if told <= self.high_watermark.unwrap_or(Offset::ZERO) {
             return;

@@ -1,12 +1,12 @@
-//! Which records a partition has to send, and when a batch of them closes.
+//! Determines which records a partition has to send, and when a batch of them closes.
 //!
-//! Implements the load mode and the batching rule (`batch.bytes`, `linger`), without knowing about
-//! connections. A batch that closes while the in-flight window is full keeps growing up to its size
-//! limit, and the wait counts as latency.
+//! This module implements the load mode and the batching rule (`batch.bytes`, `linger`), without
+//! knowing about connections. A batch that closes while the in-flight window is full keeps growing
+//! up to its size limit, and the wait counts as latency.
 //!
-//! A schedule is known in advance, so a batch's closing time is computed once, when the batch
-//! before it left: one timer per batch, whatever the rate. Records are not made before they are
-//! sent: a backlog is a position in the schedule, not memory.
+//! A schedule is known in advance, so a batch's closing time is computed once, when the previous
+//! batch is taken. That needs one timer per batch, whatever the rate. Records are generated only
+//! when they are sent, so a backlog is just a position in the schedule and takes no memory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,8 @@ use crate::load::driver::schedule::{Arrivals, Rate, Schedule, Share};
 /// How load is offered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoadMode {
-    /// Records are due on a fixed schedule; latency runs from the intended time.
+    /// Records are due on a fixed schedule, and latency is measured from each record's intended
+    /// send time.
     OpenLoop {
         /// The total rate over all partitions.
         rate: Rate,
@@ -28,15 +29,16 @@ pub enum LoadMode {
     /// slow response delays the load, so tails are understated (coordinated omission), and reports
     /// say so.
     ClosedLoop {
-        /// Batches in flight; at least 1. Takes the place of the in-flight limit.
+        /// The number of batches in flight, at least 1. It replaces the connections' in-flight
+        /// limit.
         in_flight: usize,
     },
-    /// Full batches as fast as every connection's in-flight limit allows.
+    /// Full batches are sent as fast as each connection's in-flight limit allows.
     MaxThroughput,
 }
 
 impl LoadMode {
-    /// The name in workloads and results.
+    /// Returns the mode's name as workload files and results spell it.
     pub fn name(self) -> &'static str {
         match self {
             LoadMode::OpenLoop { .. } => "open-loop",
@@ -46,35 +48,38 @@ impl LoadMode {
     }
 }
 
-/// A batch closes when it reaches either of these limits.
+/// The limits of a batch, which closes when it reaches either of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batching {
     /// The most records in a batch; at least 1.
     pub records_max: u64,
-    /// The longest time after the oldest record was due.
+    /// The longest time for which a batch stays open after its oldest record was due.
     pub linger: Duration,
 }
 
 /// One record to be put into a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Due {
-    /// The record's number within the cell: `partition + n * partitions`.
+    /// The record's number within the cell. A partition's record `n` has the number `partition +
+    /// n * partitions`.
     pub sequence: u64,
-    /// When it should have been sent, in nanoseconds after the load began.
+    /// The record's intended send time, in nanoseconds after the load began.
     pub intended_ns: u64,
 }
 
-/// One partition's records. All times are nanoseconds after the load began.
+/// The records that one partition has yet to send. All times are nanoseconds after the load began.
 #[derive(Clone, Debug)]
 pub struct PartitionLoad {
     share: Share,
     batching: Batching,
-    /// A batch is full at the first record that does not fit, not at the last that does.
+    /// Whether a batch closes only when a record arrives that does not fit, instead of at the last
+    /// record that fits.
     closes_on_overflow: bool,
     end_ns: u64,
     taken: u64,
     source: Source,
-    /// The partitioner's choices for this partition; `None` for round-robin.
+    /// The positions in the schedule that the partitioner assigned to this partition, or `None` for
+    /// round-robin.
     slots: Option<Arc<Slots>>,
 }
 
@@ -84,14 +89,16 @@ pub struct PartitionLoad {
 )]
 #[derive(Clone, Debug)]
 enum Source {
-    /// `closes_ns` is the closing time of the batch that begins at `next`; `None` at the end.
+    /// Records are due on a schedule. `closes_ns` is the closing time of the batch that begins at
+    /// `next`, or `None` once the load has ended.
     Scheduled { next: Schedule, closes_ns: Option<u64> },
     /// Records are due whenever the in-flight window has room.
     Immediate,
 }
 
 impl PartitionLoad {
-    /// Creates the load of `share`, which lasts for `end_ns`.
+    /// Creates the load of the partition that `share` names. The load lasts for `end_ns`
+    /// nanoseconds.
     pub fn new(
         mode: LoadMode,
         batching: Batching,
@@ -102,7 +109,8 @@ impl PartitionLoad {
         PartitionLoad::with_slots(mode, batching, share, seed, end_ns, None)
     }
 
-    /// As [`PartitionLoad::new`], with the records that a partitioner assigned to it.
+    /// Works like [`PartitionLoad::new`], but sends the records that a partitioner assigned to the
+    /// partition in `slots`.
     pub(super) fn with_slots(
         mode: LoadMode,
         batching: Batching,
@@ -126,15 +134,16 @@ impl PartitionLoad {
         load
     }
 
-    /// The same load with the rule of Kafka's producer, which cannot know that a batch is full before
-    /// the next record fails to fit.
+    /// Makes batches close as those of Kafka's producer do: a batch counts as full only when the
+    /// next record does not fit.
     pub(super) fn closing_on_overflow(mut self) -> PartitionLoad {
         self.closes_on_overflow = true;
         self.plan();
         self
     }
 
-    /// Whether a record is waiting at `now_ns`, in a closed or an open batch.
+    /// Returns whether any record is due and not yet taken at `now_ns`, even if its batch is still
+    /// open.
     pub(super) fn has_due(&self, now_ns: u64) -> bool {
         match &self.source {
             Source::Scheduled { next, closes_ns } => {
@@ -144,7 +153,7 @@ impl PartitionLoad {
         }
     }
 
-    /// When the next batch closes; `None` once all batches have been taken.
+    /// Returns the time at which the next batch closes, or `None` once all batches have been taken.
     #[inline]
     pub fn closes_ns(&self, now_ns: u64) -> Option<u64> {
         match &self.source {
@@ -153,15 +162,16 @@ impl PartitionLoad {
         }
     }
 
-    /// Calls `put` with each record of the batch that has closed, oldest first, and moves on to
-    /// the next batch. Nothing if none has closed by `now_ns`.
+    /// Calls `put` with each record of the batch that has closed, oldest first, and moves on to the
+    /// next batch. Does nothing if no batch has closed by `now_ns`.
     pub fn take_batch(&mut self, now_ns: u64, mut put: impl FnMut(Due)) {
         if self.closes_ns(now_ns).is_some_and(|closes_ns| closes_ns <= now_ns) {
             self.take_keyed_batch(now_ns, |due, _| put(due));
         }
     }
 
-    /// As [`PartitionLoad::take_batch`], with each record's key, and also if the batch is still open.
+    /// Works like [`PartitionLoad::take_batch`], but also passes each record's key, and also takes
+    /// a batch that is still open.
     pub(super) fn take_keyed_batch(
         &mut self,
         now_ns: u64,
@@ -190,7 +200,7 @@ impl PartitionLoad {
         self.plan();
     }
 
-    /// Moves the end to `end_ns`. A load that ended at 0 stays empty.
+    /// Moves the end of the load to `end_ns`. A load that was created with an end of 0 stays empty.
     pub(super) fn extend_to(&mut self, end_ns: u64) {
         if self.end_ns > 0 {
             self.end_ns = end_ns;
@@ -198,7 +208,8 @@ impl PartitionLoad {
         }
     }
 
-    /// Counts the records due from `from_ns` on that were never taken. This consumes the schedule.
+    /// Returns the number of records that were due at or after `from_ns` and were never taken. This
+    /// consumes the schedule.
     pub fn drain_untaken(&mut self, from_ns: u64) -> u64 {
         let Source::Scheduled { next, closes_ns } = &mut self.source else { return 0 };
         let mut untaken = 0;
@@ -210,7 +221,7 @@ impl PartitionLoad {
         untaken
     }
 
-    /// Looks up when the batch that begins with the next record closes.
+    /// Computes the closing time of the batch that begins with the next record.
     fn plan(&mut self) {
         let Source::Scheduled { next, closes_ns } = &mut self.source else { return };
         let oldest_ns = next.next_ns();
@@ -241,7 +252,7 @@ mod tests {
     const WHOLE: Share = Share { partition: 0, of: 1 };
     const MS: u64 = 1_000_000;
 
-    /// 1000 records per second: one each millisecond.
+    /// Returns an open-loop load of 1000 records per second, one each millisecond.
     fn open_loop() -> LoadMode {
         LoadMode::OpenLoop { rate: Rate::per_second(1_000.0).unwrap(), arrivals: Arrivals::Uniform }
     }

@@ -1,5 +1,5 @@
-//! Requests log start offsets, where an out-of-range consumer resumes. ackmark's brokers return the
-//! offset with the fetch error, but Kafka's need a ListOffsets request.
+//! Requests log start offsets, at which a consumer resumes after OFFSET_OUT_OF_RANGE. ackmark's
+//! brokers return the offset with the fetch error, but Kafka's need a ListOffsets request.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -10,7 +10,8 @@ use super::CLIENT_ID;
 use crate::kafka::types::{Offset, PartitionId};
 use crate::kafka::wire::{self, ApiKey, Request, Response};
 
-/// Every broker that supports the driver's oldest Fetch version supports this one.
+/// The version of ListOffsets, which every broker supports that supports the load generator's
+/// oldest Fetch version.
 const VERSION: i16 = 2;
 const EARLIEST: i64 = -2;
 
@@ -30,7 +31,8 @@ pub(super) fn request(
     wire::encode_request(correlation_id, CLIENT_ID, VERSION, &Request::ListOffsets(request)).ok()
 }
 
-/// Partitions with an error are left out: their next fetch fails again.
+/// Decodes a ListOffsets response into each partition's log start offset. A partition with an error
+/// is left out, and is asked about again when its next fetch fails.
 pub(super) fn response(frame: BytesMut) -> Vec<(PartitionId, Offset)> {
     let response = wire::parse_response(ApiKey::ListOffsets, VERSION, frame.freeze());
     let Ok((_, Response::ListOffsets(response))) = response else { return Vec::new() };

@@ -1,8 +1,8 @@
-//! Tells whose a batch is, by the [`payload`] header of its first record.
+//! Determines who wrote a batch from its mark, which is the [`payload`] header of its first record.
 //!
-//! A valid header marks a batch as ackmark's, and its seed names the cell. The upper half of the seed also
-//! says whether the run wrote among other records. Both survive a broker that recompresses the batch or
-//! sets its timestamps.
+//! A valid header identifies a batch as ackmark's, and its seed identifies the cell. The upper half
+//! of the seed also says whether the run wrote to a topic that held other producers' records. The
+//! mark survives a broker that recompresses the batch or overwrites its timestamps.
 
 use bytes::Bytes;
 
@@ -12,12 +12,13 @@ use crate::kafka::types::MonotonicTime;
 use crate::load::client::given_topic::Author;
 use crate::runtime::measure::clock;
 
-/// The part of a seed that tells cells apart even if they write among other records.
+/// The lower half of a seed, which identifies the cell even when the upper half is `AMONG_OTHERS`.
 const CELL_BITS: u64 = u32::MAX as u64;
-/// The upper half of such a cell's seed. Other seeds are random, so one in 2^32 has it by chance.
+/// The upper half of the seed of a cell that writes to a topic with other producers' records. Other
+/// seeds are random, so one in 2^32 has this value by chance.
 const AMONG_OTHERS: u64 = 0x6d69_7865 << 32;
 
-/// `None` if `batch` is not ackmark's.
+/// Returns the mark of `batch`, or `None` if ackmark did not write the batch.
 #[inline]
 pub(super) fn of(batch: &[u8]) -> Option<PayloadHeader> {
     payload::parse_header(&record::first_value(batch).ok()??).ok()
@@ -36,23 +37,25 @@ pub(super) fn author(mark: Option<PayloadHeader>) -> Author {
     }
 }
 
-/// Returns the seed with which a cell marks its batches as written among other records.
+/// Returns `seed` changed so that it marks batches as written to a topic with other producers'
+/// records.
 pub(crate) fn among_others(seed: u64) -> u64 {
     AMONG_OTHERS | (seed & CELL_BITS)
 }
 
-/// Returns the seed for another cell of the same run, whose batches have the same author.
+/// Returns a seed for another cell of the same run. It differs from `seed` only in the lower half,
+/// so both cells' batches have the same `Author`.
 pub(crate) fn sibling_seed(seed: u64) -> u64 {
     seed ^ CELL_BITS
 }
 
-/// Whether `mark` is that of a load's batch, and not that of a [`keyless_batch`].
+/// Returns whether `mark` belongs to a batch of a generated load, and not to a [`keyless_batch`].
 #[inline]
 pub(super) fn is_of_load(mark: PayloadHeader) -> bool {
     mark.seed & CELL_BITS != 0
 }
 
-/// The smallest batch that has a mark. Its record has no key.
+/// Returns the smallest batch that has a mark. Its single record has no key.
 pub(crate) fn keyless_batch(is_among_others: bool) -> Bytes {
     let seed = if is_among_others { among_others(0) } else { 0 };
     let mut value = [0; HEADER_BYTES];

@@ -1,4 +1,4 @@
-//! Combines what the threads of a cell measured, as if one thread had.
+//! Combines the measurements of a cell's threads into one outcome.
 
 use crate::kafka::types::Acks;
 use crate::load::checker::history::History;
@@ -13,7 +13,8 @@ pub(super) struct Part {
     pub(super) evidence: LoadEvidence,
 }
 
-/// The sum of `parts`, one for each of `roles`, except for the timeline.
+/// Merges `parts`, which has one entry for each of `roles`. The timeline of per-second intervals is
+/// not merged here.
 pub(super) fn all(spec: &CellSpec, roles: &[Role], parts: Vec<Part>) -> Option<Part> {
     let mut parts = roles.iter().zip(parts);
     let (_, mut whole) = parts.next()?;
@@ -25,7 +26,8 @@ pub(super) fn all(spec: &CellSpec, roles: &[Role], parts: Vec<Part>) -> Option<P
     Some(whole)
 }
 
-/// Without acknowledgements only the high watermark shows what arrived.
+/// Under `acks=0`, caps the achieved rate at the rate at which the high watermarks advanced, since
+/// nothing else shows how many records arrived.
 pub(super) fn limit_to_delivered(
     spec: &CellSpec,
     outcome: &mut CellOutcome,
@@ -61,7 +63,8 @@ fn add_outcome(whole: &mut CellOutcome, part: CellOutcome, role: &Role) {
     }
     whole.spans.acknowledged.extend(part.spans.acknowledged);
     whole.spans.committed.extend(part.spans.committed);
-    // The other marks are those of the first partition's producer, which is the first thread.
+    // Only `advanced` is merged. The other leader events come from the first partition's producer,
+    // which runs on the first thread.
     whole.leaders.advanced.extend(part.leaders.advanced);
 }
 

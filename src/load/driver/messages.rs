@@ -1,4 +1,4 @@
-//! The API versions that the driver speaks, and its fetch requests and responses.
+//! The API versions that the load generator supports, and its fetch requests and responses.
 //!
 //! `wire` does the encoding.
 
@@ -17,11 +17,12 @@ use crate::runtime::measure::evidence::Throttle;
 
 use super::CLIENT_ID;
 
-/// These Produce versions identify topics by name. From 9 on they carry
-/// [`crate::kafka::types::BrokerStamps`].
+/// The supported Produce versions, all of which identify topics by name. From version 9 on,
+/// responses can carry [`crate::kafka::types::BrokerStamps`].
 pub const PRODUCE: VersionRange = VersionRange { min: 3, max: 12 };
 
-/// Fetch carries the high watermark trace from version 12. ackmark's brokers keep sessions from 13.
+/// The supported Fetch versions. From version 12 on, responses can carry the high watermark trace,
+/// and from 13 on, ackmark's brokers keep fetch sessions.
 pub const FETCH: VersionRange = VersionRange { min: 4, max: 17 };
 
 /// The API versions negotiated with a cluster.
@@ -33,10 +34,12 @@ pub struct Versions {
     pub fetch: i16,
 }
 
-/// Bytes of one partition a fetch asks for: Kafka's own default, and sixteen batches of 64 KiB.
+/// The most bytes that a fetch requests from one partition. This is the default of Kafka's
+/// `max.partition.fetch.bytes`, and holds sixteen batches of 64 KiB.
 const FETCH_PARTITION_BYTES_MAX: i32 = 1 << 20;
 
-/// Bytes a fetch asks for over all partitions: well below any frame limit.
+/// The most bytes that a fetch requests from all partitions together, which is well below the limit
+/// on a frame's size.
 const FETCH_BYTES_MAX: i32 = 32 << 20;
 
 /// A response could not be decoded.
@@ -83,12 +86,12 @@ pub fn read_fetch(
     }
 }
 
-/// Whether `error` requires a new fetch session.
+/// Returns whether `error` requires a new fetch session.
 pub fn says_session_is_over(error: ErrorCode) -> bool {
     reaction(error) == Reaction::NewSession
 }
 
-/// Whether an error says that the partition's leader is not, or no longer, this broker.
+/// Returns whether `error` suggests that this broker is not, or no longer, the partition's leader.
 pub fn says_leader_moved(error: ErrorCode) -> bool {
     reaction(error) == Reaction::RefreshMetadata
 }

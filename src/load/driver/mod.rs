@@ -2,14 +2,15 @@
 //!
 //! Reading order: `spec` (the cell's parameters), `schedule` and `load` (send times and batching),
 //! `payload` and `batcher` (record contents), `messages` and `metadata` (requests, over the links
-//! of [`crate::load::client`]), `producer`, `fetcher`, `consumer` and `tracker` (the clients), `outcome`
-//! and `recorder` (measurements), `progress`, `leaders` (leader changes), `cell` (the engine
-//! application), `inspect` (log contents), `run` (the entry point). [`group`] has the members of a
-//! consumer group.
+//! of [`crate::load::client`]), `producer`, `fetcher`, `consumer` and `tracker` (the clients),
+//! `outcome` and `recorder` (measurements), `progress`, `leaders` (leader changes), `cell` (the
+//! engine application), `inspect` (log contents), `run` (the entry point). [`group`] has the
+//! members of a consumer group.
 //!
-//! `partitioner` assigns records to partitions and `role` partitions to `threads`; `merge` and
-//! `timeline` combine what these measure. Under `load.producers`, a thread runs a `fleet` of
-//! producers, and each fills its batches in an `accumulator` instead of following `load`.
+//! `partitioner` assigns records to partitions, and `role` assigns partitions to the threads that
+//! `threads` starts. `merge` and `timeline` combine the threads' measurements. If the workload sets
+//! `load.producers`, a thread runs a `fleet` of independent producers, and each of them fills its
+//! batches in an `accumulator` instead of using the `load` module.
 
 mod accumulator;
 mod address;

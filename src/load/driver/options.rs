@@ -1,4 +1,5 @@
-//! How a cell's load is spread over threads and partitions.
+//! The load generator's options that are not part of a cell's specification, such as its threads,
+//! its partitioner and its safety limits.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,49 +15,57 @@ use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
 use crate::load::driver::tap::Tap;
 
-/// Complements a [`CellSpec`]. The default is one thread and keyless round-robin.
+/// The options that complement a [`CellSpec`]. The default is one thread, and round-robin
+/// partitioning without keys.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     /// The requested number of producer threads; at least 1.
     pub(crate) threads: usize,
     /// Whether each producer thread has its own consumer thread.
     pub(crate) separate_consumers: bool,
-    /// Whether each thread gets one of the caller's CPUs, if there are enough.
+    /// Whether each thread is pinned to one of the caller's CPUs, if there are enough.
     pub(crate) pin: bool,
-    /// How many brokers take turns at leading the partitions; at least 1.
+    /// The number of brokers over which the partitions' leaders are spread round-robin, at least 1.
     pub(crate) brokers: usize,
     pub(crate) later: LaterLoad,
     pub(crate) partitioner: Partitioner,
     pub(crate) linger_scope: LingerScope,
-    /// Tried in turn if the bootstrap broker cannot be reached.
+    /// The brokers that are tried one after another if the bootstrap broker cannot be reached.
     pub(crate) other_brokers: Vec<SocketAddr>,
-    /// The replica lists that a new topic's partitions take in turn. If empty, the cluster chooses.
+    /// The replica lists that are assigned round-robin to a new topic's partitions. If there are
+    /// none, the cluster chooses the replicas.
     pub(crate) assignment: Vec<Vec<BrokerId>>,
     /// The number of distinct keys; at least 1.
     pub(crate) key_count: usize,
-    /// If set, independent producers draw their keys from this seed, which other processes have too.
+    /// The seed from which independent producers draw their keys, if several processes must use the
+    /// same keys.
     pub(crate) key_seed: Option<u64>,
-    /// Raising this while the cell runs extends the warm-up: measurements so far are dropped and
-    /// the load continues. The new warm-up must end in the future.
+    /// The length of the warm-up in nanoseconds, if it is longer than the specified one. Raising it
+    /// while the cell runs drops the measurements so far, and the load continues. The new warm-up
+    /// must end in the future.
     pub(crate) warmup_ns: Arc<AtomicU64>,
     pub(crate) tap: Arc<Tap>,
     pub(crate) topic: Arc<StandingTopic>,
-    /// If set, the records that take longer are counted for each leader.
+    /// The latency above which a record counts as late. If it is set, late records are counted for
+    /// each leader.
     pub(crate) late_limit: Option<Duration>,
-    /// If set, the cell ends as interrupted once its producers reach it.
+    /// A limit on the bytes sent. When the producers reach it, the cell ends as interrupted.
     pub(crate) write_limit: Option<Arc<WriteLimit>>,
     pub(crate) gauges: Option<Arc<LoadGauges>>,
-    /// Whether it reconnects and asks for metadata at Java's pace. Experiments on a cluster of their own
-    /// are faster, since the pauses add to every outage that they measure.
+    /// Whether the clients back off as Kafka's Java client does before they reconnect or refresh
+    /// metadata. Experiments on a dedicated cluster use shorter pauses, since the pauses add to
+    /// every outage that they measure.
     pub(crate) backs_off: bool,
-    /// The consumers' connections to each broker. Each thread has at least one, and at most one for each
-    /// partition.
+    /// The number of consumer connections to each broker. Each consumer thread opens at least one,
+    /// and at most one per partition.
     pub(crate) fetch_connections: usize,
-    /// Whether independent producers may send a body of compressed samples more than once.
+    /// Whether independent producers may send the same compressed batch body more than once.
     pub(crate) may_reuse_bodies: bool,
-    /// The threads prepare those bodies side by side, each for so long at most.
+    /// The longest time that a thread may spend on preparing reusable batch bodies. The threads
+    /// prepare them in parallel.
     pub(crate) preparation_max: Duration,
-    /// If set, the warm-up begins then. A cell that is not connected by then stops and sends nothing.
+    /// The scheduled start of the warm-up, if there is one. A cell that is not connected by then
+    /// stops and sends nothing.
     pub(crate) start_at: Option<MonotonicTime>,
 }
 
@@ -90,7 +99,8 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The options for `load`, given the number of CPUs that the cluster leaves free.
+    /// Returns the options for `load`. `free_cpus` is the number of CPUs that the cluster leaves
+    /// free.
     pub(crate) fn new(load: &Load, free_cpus: usize, pin: bool) -> Options {
         Options {
             threads: load.threads,
@@ -107,7 +117,8 @@ impl Options {
         }
     }
 
-    /// The number of independent producers. A load without a schedule, such as Kafka's warm-up, has none.
+    /// Returns the number of independent producers. A load that is not open-loop, such as the one
+    /// that warms up Apache Kafka, has none.
     pub(super) fn producers(&self, spec: &CellSpec) -> usize {
         if matches!(spec.load, LoadMode::OpenLoop { .. }) {
             self.later.producers as usize
@@ -116,8 +127,9 @@ impl Options {
         }
     }
 
-    /// Producer threads that have work: each needs an independent producer, or else a partition and in a
-    /// closed loop a request.
+    /// Returns the number of producer threads that would have work. With independent producers,
+    /// each thread needs at least one of them. Otherwise each needs a partition and, in a closed
+    /// loop, one of the batches in flight.
     pub(super) fn producer_threads(&self, spec: &CellSpec) -> usize {
         if let producers @ 1.. = self.producers(spec) {
             return self.threads.min(producers);

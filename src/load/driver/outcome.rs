@@ -1,7 +1,7 @@
-//! What one cell measured: the definitions of its latencies and counts.
+//! Defines the latencies and the counts that one cell measures.
 //!
-//! A sample is a record, and its latency runs from its own intended send time; the records of one
-//! batch are one independent event.
+//! Every record is one latency sample, measured from its own intended send time. For statistics,
+//! the records of one batch count as a single independent event.
 
 use std::time::Duration;
 
@@ -13,13 +13,14 @@ use crate::runtime::measure::failover::Marks;
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::stage::StageHistograms;
 
-/// The latencies up to one end point, such as the acknowledgement, from two starting points.
+/// The latencies up to one end point, such as the acknowledgement, measured both from the intended
+/// and from the actual send time.
 #[derive(Clone, Debug, Default)]
 pub struct EndPoint {
-    /// Measured from the intended send time. Reports call this the latency.
+    /// The time from the intended send to the end point. Reports call this the latency.
     pub response: LatencyHistogram,
-    /// Measured from the first actual send. The difference from `response` is the delay in the
-    /// driver.
+    /// The time from the first actual send to the end point. The difference from `response` is the
+    /// delay inside the load generator.
     pub service: LatencyHistogram,
 }
 
@@ -66,7 +67,7 @@ pub struct FailureCount {
     pub records: u64,
 }
 
-/// Records of the measured part, and what became of them.
+/// The counts of the records of the measured period, by what became of them.
 ///
 /// Invariant at the end: `records_due = records_sent + records_unsent`, and unless `acks=0`
 /// `records_sent = records_acknowledged + records_failed + records_unanswered`.
@@ -78,13 +79,13 @@ pub struct Counts {
     pub records_sent: u64,
     /// Batches sent at least once.
     pub batches_sent: u64,
-    /// The encoded size of the sent batches.
+    /// The encoded size of the sent batches, in bytes.
     pub batch_bytes_sent: u64,
     /// Records acknowledged.
     pub records_acknowledged: u64,
     /// Batches acknowledged.
     pub batches_acknowledged: u64,
-    /// Bytes of the acknowledged records' values.
+    /// The total size of the acknowledged records' values, in bytes.
     pub value_bytes_acknowledged: u64,
     /// Records that failed and were not retried.
     pub records_failed: u64,
@@ -95,57 +96,61 @@ pub struct Counts {
     pub records_unsent: u64,
     /// Batches sent again after a failure.
     pub batches_resent: u64,
-    /// Received by the consumer.
+    /// Records that the consumer received.
     pub records_consumed: u64,
 }
 
-/// The acknowledgements that arrived within one second of the measured part.
+/// The acknowledgements that arrived during one second of a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interval {
-    /// Seconds since the measured part began; the drain continues the count.
+    /// The second's index, counted from the start of the measured period and continuing through the
+    /// drain.
     pub second: u64,
     /// Batches acknowledged.
     pub batches: u64,
     /// Records acknowledged.
     pub records: u64,
-    /// The median latency; `None` with too few samples.
+    /// The median latency in nanoseconds, or `None` if there are too few samples.
     pub p50_ns: Option<u64>,
-    /// The p99 latency; `None` with too few samples.
+    /// The p99 latency in nanoseconds, or `None` if there are too few samples.
     pub p99_ns: Option<u64>,
-    /// The highest latency.
+    /// The highest latency, in nanoseconds.
     pub max_ns: Option<u64>,
 }
 
 /// What one cell measured.
 #[derive(Clone, Debug)]
 pub struct CellOutcome {
-    /// The requested rate; `None` if the load mode has none.
+    /// The requested rate in records per second, or `None` if the load mode has no fixed rate.
     pub asked_records_per_s: Option<f64>,
-    /// Records acknowledged (`acks=0`: delivered) per second within the measured part's wall time.
+    /// The number of records per second that were acknowledged during the measured period. Under
+    /// `acks=0`, delivered records count instead.
     pub achieved_records_per_s: f64,
-    /// Produce → ack: the acknowledgement was read by the driver. Empty under `acks=0`.
+    /// The latency until the load generator read the acknowledgement. It is empty under `acks=0`.
     pub acknowledged_latency: EndPoint,
-    /// Produce → committed: the high watermark passed the batch, by the leader's timestamp. Without
-    /// a usable timestamp, the consumer's receipt stands in.
+    /// The latency until the high watermark passed the batch, according to the leader's timestamp.
+    /// Without a usable timestamp, the time at which the consumer received the batch is used
+    /// instead.
     pub committed_latency: EndPoint,
-    /// Whether the consumer's receipt stood in for any batch's commit time.
+    /// Whether any batch's commit time was replaced by the time at which the consumer received it.
     pub is_commit_a_consumers: bool,
-    /// Produce → consumed: the driver read the fetch response with the batch. Empty without a
-    /// consumer.
+    /// The latency until the load generator read the fetch response that held the batch. It is
+    /// empty if the cell has no consumer.
     pub consumed_latency: EndPoint,
-    /// Intended → sent, of first attempts, without the time that the batch lingered.
+    /// The delay from the intended send time to the first actual send, not counting the time for
+    /// which the batch lingered.
     pub schedule_lag: LatencyHistogram,
     /// The acknowledgement latency, broken down by stage.
     pub stages: StageHistograms,
-    /// Failed attempts of measured batches by reason.
+    /// The failed attempts of measured batches, by kind of failure.
     pub failures: Vec<FailureCount>,
     /// The time from the intended send to the failure, for the attempts in `failures`.
     pub failed_latency: LatencyHistogram,
     /// What became of the measured records.
     pub counts: Counts,
-    /// Failed attempts of warm-up batches.
+    /// The number of failed attempts of warm-up batches.
     pub warmup_failures: u64,
-    /// Fetch responses with an error, in any phase.
+    /// The number of errors in fetch responses, in any phase.
     pub fetch_errors: u64,
     /// The acknowledgements of each second.
     pub intervals: Vec<Interval>,
@@ -155,11 +160,13 @@ pub struct CellOutcome {
     pub wall: Duration,
     /// Whether the cell was stopped early.
     pub interrupted: bool,
-    /// The records sent, acknowledged and consumed, including the warm-up. Kept only on request.
+    /// The records sent, acknowledged and consumed, including the warm-up. They are kept only if
+    /// the cell's specification sets `keep_history`.
     pub history: Option<History>,
-    /// When each measured batch was due, acknowledged and committed. Kept only with `history`.
+    /// The times at which each measured batch was due, acknowledged and committed. They are kept
+    /// only if `history` is.
     pub spans: Spans,
-    /// The first partition's leader changes. Kept only with `history`.
+    /// The first partition's leader changes. They are kept only if `history` is.
     pub leaders: Marks,
 }
 

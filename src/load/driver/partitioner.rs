@@ -1,8 +1,8 @@
-//! Which partition each record of a cell goes to, and with which key.
+//! Assigns each record of a cell to a partition, and gives it its key.
 //!
 //! The choices are drawn from the seed before the load begins, as a cycle that repeats. Each
 //! partition keeps its own positions in that cycle, so it finds its next record without looking at
-//! those of others: threads share nothing, and a backlog takes no memory.
+//! those of other partitions. Threads therefore share nothing, and a backlog takes no memory.
 
 use std::sync::Arc;
 
@@ -17,27 +17,29 @@ use crate::load::driver::options::Options;
 use crate::load::driver::schedule::Share;
 use crate::load::driver::spec::CellSpec;
 
-/// The key length, as in the OpenMessaging Benchmark.
+/// The length of a key in bytes, as in the OpenMessaging Benchmark.
 pub(super) const KEY_BYTES: usize = 10;
 const KEY_ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// The minimum length of a cycle of random choices.
+/// The minimum number of random choices in a cycle before it repeats.
 const RANDOM_CYCLE_MIN: usize = 1 << 16;
 
 pub(super) type Key = [u8; KEY_BYTES];
 
-/// One partition's part of the cycle; never empty.
+/// The positions in the cycle of partition choices that belong to one partition. There is at least
+/// one.
 #[derive(Debug)]
 pub(super) struct Slots {
     /// Ascending positions in the cycle, each with its key.
     own: Vec<(u32, Option<Key>)>,
     cycle_length: u64,
-    /// Consecutive records per position.
+    /// The number of consecutive records that each position stands for. It exceeds 1 only for the
+    /// sticky partitioner.
     run: u64,
 }
 
 impl Slots {
-    /// The index in the cell's schedule of this partition's record `number`.
+    /// Returns the index in the cell's schedule of this partition's record `number`.
     #[inline]
     pub(super) fn index(&self, number: u64) -> u64 {
         let (choice, own) = (number / self.run, self.own.len() as u64);
@@ -45,16 +47,17 @@ impl Slots {
         (choice / own * self.cycle_length + position) * self.run + number % self.run
     }
 
-    /// How many of this partition's records directly follow its record `number` in the schedule.
+    /// Returns how many records follow this partition's record `number` before the partitioner
+    /// makes its next choice.
     #[inline]
     pub(super) fn rest_of_run(&self, number: u64) -> u64 {
         self.run - 1 - number % self.run
     }
 
-    /// The key of this partition's record `number`.
+    /// Returns the key of this partition's record `number`, if records have keys.
     #[inline]
     pub(super) fn key(&self, number: u64) -> Option<&[u8]> {
-        // All records have a key or none has, and the division is not free.
+        // Either all records have a key or none has, so checking the first saves a division.
         self.own[0].1?;
         self.own[(number % self.own.len() as u64) as usize].1.as_ref().map(Key::as_slice)
     }
@@ -65,12 +68,13 @@ impl Slots {
 pub(super) struct Partitioning {
     pub(super) batching: Batching,
     pub(super) linger_scope: LingerScope,
-    /// Each partition's slots; `None` where no key hashes to it. Empty for round-robin.
+    /// Each partition's slots, or `None` for a partition to which no key hashes. The list is empty
+    /// for round-robin.
     slots: Vec<Option<Arc<Slots>>>,
 }
 
 impl Partitioning {
-    /// `spec` must have passed [`CellSpec::check`].
+    /// Draws the assignment from the cell's seed. `spec` must have passed [`CellSpec::check`].
     pub(super) fn new(spec: &CellSpec, options: &Options) -> Partitioning {
         let linger_scope = options.linger_scope;
         let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
@@ -94,7 +98,8 @@ impl Partitioning {
             }
         };
         if options.partitioner != Partitioner::KeyRoundRobin {
-            // Independent draws would favour the same partitions in every cycle.
+            // Shuffle copies of the list instead of drawing independently, which would favour the
+            // same partitions in every cycle.
             cycle = cycle.repeat(RANDOM_CYCLE_MIN.div_ceil(cycle.len()));
             cycle.shuffle(&mut random);
         }
@@ -112,7 +117,7 @@ impl Partitioning {
         }
     }
 
-    /// The records of `partition` that are due before `end_ns`.
+    /// Returns the load of `partition`, which consists of its records that are due before `end_ns`.
     pub(super) fn load(&self, spec: &CellSpec, partition: u32, end_ns: u64) -> PartitionLoad {
         let share = Share { partition, of: spec.partitions };
         let (slots, end_ns) = match self.slots.get(partition as usize) {
@@ -129,8 +134,9 @@ impl Partitioning {
     }
 }
 
-/// Records after which the sticky partitioner switches (KIP-794): when no batch is open after
-/// `batch.size` bytes, and at twice as many at the latest.
+/// Returns the number of records after which the sticky partitioner switches to another partition
+/// (KIP-794). It switches once `batch.size` bytes are written and no batch is open, and at the
+/// latest after twice as many bytes.
 fn sticky_records(spec: &CellSpec, scope: LingerScope) -> u64 {
     let full = spec.batching().records_max;
     let (record_bytes, batch_bytes) =
@@ -161,12 +167,12 @@ pub(super) fn random_key(random: &mut ChaCha8Rng) -> Key {
     std::array::from_fn(|_| KEY_ALPHABET[random.random_range(0..64_usize)])
 }
 
-/// Where Kafka's producer sends a record with this key.
+/// Returns the partition to which Kafka's producer sends a record with `key`.
 pub(super) fn partition_of(key: &[u8], partitions: u32) -> u32 {
     (murmur2(key) & 0x7fff_ffff) % partitions
 }
 
-/// MurmurHash2 with Kafka's seed.
+/// Computes MurmurHash2 with Kafka's seed.
 fn murmur2(bytes: &[u8]) -> u32 {
     let mix = |value: u32| value.wrapping_mul(0x5bd1_e995);
     let (words, tail) = bytes.as_chunks::<4>();
@@ -188,7 +194,7 @@ mod tests {
 
     #[test]
     fn murmur2_agrees_with_kafka() {
-        // From `Utils.murmur2` of Kafka's Java client.
+        // The expected hashes are those of `Utils.murmur2` in Kafka's Java client.
         for (key, hash) in [
             ("", 275646681),
             ("k", -1567496736),

@@ -6,14 +6,15 @@
 //! | bytes | field |
 //! |---|---|
 //! | 0..8 | sequence: the record's number within its cell, little-endian |
-//! | 8..16 | seed: which cell's record this is |
-//! | 16..24 | intended send time, nanoseconds of the driver's clock |
+//! | 8..16 | seed, which identifies the cell |
+//! | 16..24 | intended send time, in nanoseconds on the load generator's clock |
 //! | 24..28 | length of the value |
 //! | 28..32 | CRC-32C of bytes 0..28 |
 //! | 32.. | body: incompressible bytes from (seed, sequence), then zeros |
 //!
-//! Bodies come from a generator instead of a pool: nothing repeats, whatever the window of a
-//! compressing or deduplicating device (spec/measurement.md M35), and nothing needs warming.
+//! Bodies are generated instead of being taken from a pool. No data repeats, however large the
+//! window of a compressing or deduplicating device is (spec/measurement.md M35), and there is no
+//! pool to warm up.
 //!
 //! Hot path: no allocation.
 
@@ -21,17 +22,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::kafka::types::{MonotonicTime, crc};
 
-/// Bytes of the header; no value can be shorter.
+/// The size of a value's header in bytes, which is also the minimum size of a value.
 pub const HEADER_BYTES: usize = 32;
 
-/// Odd constants with about as many ones as zeros, to spread counters over 64 bits.
+/// `SPREAD`, `MIX_A` and `MIX_B` are odd constants with about as many one bits as zero bits, which
+/// spread a counter over all 64 bits.
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 const MIX_A: u64 = 0xa076_1d64_78bd_642f;
 const MIX_B: u64 = 0xe703_7ed1_a0b4_28db;
 
-/// A body is made in blocks: each word of [`PATTERN`] plus a random word of the block. That is one
-/// vector addition for several words, where a multiplication for each was a fifth of the driver's
-/// CPU time.
+/// The size in bytes of the blocks in which a body is generated. A block is [`PATTERN`] with one
+/// random word added to each of its words.
+///
+/// One vector addition thus yields several words. A multiplication for each word would take a fifth
+/// of the load generator's CPU time.
 const BLOCK_BYTES: usize = 512;
 static PATTERN: [u64; BLOCK_BYTES / 8] = {
     let mut words = [0; BLOCK_BYTES / 8];
@@ -54,10 +58,11 @@ pub struct PayloadHeader {
     pub intended: MonotonicTime,
 }
 
-/// Why a value is corrupt or was not written by the driver.
+/// Why a value is corrupt or was not written by the load generator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
-    /// Too short, another length than written, or a header that fails its checksum.
+    /// The value is shorter than a header or does not have the expected length, or its header fails
+    /// the checksum.
     #[error("header is damaged")]
     Header,
     /// The header is valid, but the body does not match its seed and sequence.
@@ -74,8 +79,9 @@ pub struct Payload {
 }
 
 impl Payload {
-    /// Values of `value_bytes` (at least [`HEADER_BYTES`]) with this fraction (0 to 1) of the body
-    /// zero, at its end.
+    /// Creates a generator of values of `value_bytes` bytes, which must be at least
+    /// [`HEADER_BYTES`]. `compressible` is the fraction (0 to 1) of each body, at its end, that is
+    /// filled with zeros.
     pub fn new(seed: u64, value_bytes: usize, compressible: f64) -> Payload {
         assert!(value_bytes >= HEADER_BYTES, "{value_bytes} bytes do not hold a header");
         let body_bytes = value_bytes - HEADER_BYTES;
@@ -83,7 +89,7 @@ impl Payload {
         Payload { seed, value_bytes, random_end: value_bytes - zeros.min(body_bytes) }
     }
 
-    /// Length of every value.
+    /// Returns the length of every value, in bytes.
     pub fn value_bytes(&self) -> usize {
         self.value_bytes
     }
@@ -100,7 +106,8 @@ impl Payload {
         value[self.random_end..].fill(0);
     }
 
-    /// Overwrites the first [`HEADER_BYTES`] of `value`, which may have any length from there on.
+    /// Writes a header over the first [`HEADER_BYTES`] of `value`, which may have any length that
+    /// holds a header.
     #[inline]
     pub(super) fn write_header(&self, sequence: u64, intended: MonotonicTime, value: &mut [u8]) {
         let length = value.len() as u32;
@@ -130,7 +137,8 @@ impl Payload {
             self.fill(header.sequence, index, &mut expected[..block.len()]);
             expected[..block.len()] == *block
         });
-        // Releases up to e2c5aed wrote a random word for every eight bytes.
+        // Also accept the bodies of earlier releases (up to commit e2c5aed), which had a random
+        // word for every eight bytes.
         let record = self.stream(header.sequence);
         let mut words = value[HEADER_BYTES..self.random_end].chunks(8).enumerate();
         let sound = (is_current
@@ -144,7 +152,8 @@ impl Payload {
         (self.seed ^ MIX_B).wrapping_add(sequence.wrapping_mul(SPREAD))
     }
 
-    /// Writes block `index` of a body, or its start.
+    /// Fills `block` with block number `index` of record `sequence`'s body. The last block of a
+    /// body may be shorter than the others.
     #[inline]
     fn fill(&self, sequence: u64, index: usize, block: &mut [u8]) {
         let random = random_word(self.stream(sequence), index);
@@ -156,7 +165,8 @@ impl Payload {
     }
 }
 
-/// Both halves of a 128-bit product, folded.
+/// Returns the pseudo-random word number `index` of the stream `record`, as the XOR of both halves
+/// of a 128-bit product.
 const fn random_word(record: u64, index: usize) -> u64 {
     let counter = (index as u64 + 1).wrapping_mul(SPREAD);
     let product = (record.rotate_left(32) ^ counter ^ MIX_A) as u128
@@ -164,7 +174,8 @@ const fn random_word(record: u64, index: usize) -> u64 {
     (product >> 64) as u64 ^ product as u64
 }
 
-/// Reads a value's header without looking at its body: all a consumer needs for its latency.
+/// Decodes a value's header without checking its body, which is enough for a consumer to measure
+/// latency.
 ///
 /// Errors: [`PayloadError::Header`].
 pub fn parse_header(value: &[u8]) -> Result<PayloadHeader, PayloadError> {

@@ -7,15 +7,15 @@ use crate::runtime::measure::histogram::LatencyHistogram;
 /// The phase of a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Creating the topic and waiting for its leaders.
+    /// The cell creates the topic and waits for its leaders.
     Describing,
-    /// Connecting to the leaders.
+    /// The clients connect to the leaders.
     Connecting,
-    /// Load without measurement.
+    /// The load runs, but is not yet measured.
     WarmUp,
-    /// Load with measurement.
+    /// The load runs and is measured.
     Measuring,
-    /// Waiting for outstanding responses, without new load.
+    /// The load has ended, and the cell waits for outstanding responses.
     Draining,
     /// The cell has ended.
     Finished,
@@ -28,17 +28,17 @@ pub struct Progress<'a> {
     pub phase: Phase,
     /// The time since the load began.
     pub elapsed: Duration,
-    /// Warm-up and measured part together.
+    /// The length of the warm-up and the measured period together.
     pub load_length: Duration,
-    /// Measured records sent.
+    /// The number of measured records sent so far.
     pub records_sent: u64,
-    /// Measured records acknowledged.
+    /// The number of measured records acknowledged so far.
     pub records_acknowledged: u64,
-    /// Measured records that failed permanently.
+    /// The number of measured records that failed permanently.
     pub records_failed: u64,
-    /// Batches that await a response.
+    /// The number of batches that await a response.
     pub in_flight_batches: usize,
-    /// The acknowledgement latency so far. Reading a percentile costs the load's thread about 10
-    /// us.
+    /// The acknowledgement latency so far. Reading a percentile from it takes about 10 us on the
+    /// load's own thread.
     pub acknowledged: &'a LatencyHistogram,
 }

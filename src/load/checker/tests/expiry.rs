@@ -1,9 +1,10 @@
-//! Logs whose front retention has deleted.
+//! Tests the checker on logs whose oldest records were deleted by retention.
 
 use super::*;
 use crate::load::checker::expiry::restore;
 
-/// Expired and lost records, where files hold the records from 6 on and the log starts at `start`.
+/// Returns the numbers of expired and of lost records for a replica whose files hold records 6 to
+/// 9, and whose log start offset is `start`.
 fn expired_and_lost(history: &History, start: i64) -> (u64, u64) {
     let mut replica = Replica::default();
     (6..10).for_each(|number| replica.found(Offset(number as i64), Found::Record { number }, 10));

@@ -1,4 +1,4 @@
-//! Plants each kind of violation, and checks that only it is reported.
+//! Injects each kind of violation, and checks that the checker reports that violation and no other.
 
 mod books;
 mod expiry;
@@ -13,7 +13,8 @@ const P: PartitionId = PartitionId(0);
 const ALL: Promise = Promise { acknowledged: true, visible: true, order: true };
 const NOTHING: Promise = Promise { acknowledged: false, visible: false, order: false };
 
-/// Ten records, each a batch, acknowledged at offsets 0 to 9 and seen by the consumer.
+/// Returns a history of ten single-record batches that were acknowledged at offsets 0 to 9 and read
+/// by the consumer.
 fn history() -> History {
     let mut history = History::new(1);
     for number in 0..10 {
@@ -24,7 +25,7 @@ fn history() -> History {
     history
 }
 
-/// A log with these records at offsets 0, 1, …
+/// Returns a log that holds the records `numbers` at offsets 0, 1, and so on.
 fn log(numbers: &[u64]) -> Replica {
     let mut replica = Replica::default();
     for (offset, number) in numbers.iter().enumerate() {

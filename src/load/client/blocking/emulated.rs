@@ -11,7 +11,8 @@ use super::{Client, ClientError};
 use crate::kafka::types::cold::ColdSort;
 use crate::kafka::wire::{Request, Response};
 
-/// `request` without the fields that `version` lacks; `None` if it needs no change.
+/// Returns `request` rewritten without the fields that `version` lacks, or `None` if it needs no
+/// change.
 pub(super) fn downgrade(request: &Request, version: i16) -> Option<Request> {
     match request {
         Request::DescribeCluster(request) if version < 2 => {
@@ -27,7 +28,9 @@ pub(super) fn downgrade(request: &Request, version: i16) -> Option<Request> {
 }
 
 impl Client {
-    /// Builds the response to an API that the broker lacks from Metadata, where that has the facts.
+    /// Answers a request that the broker does not support from a Metadata response. Returns `None`
+    /// if Metadata lacks the information, which it has only for DescribeCluster and
+    /// DescribeTopicPartitions.
     pub(super) fn emulate(&mut self, request: &Request) -> Result<Option<Response>, ClientError> {
         Ok(match request {
             Request::DescribeCluster(_) => {

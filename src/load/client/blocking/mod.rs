@@ -1,4 +1,5 @@
-//! A blocking client with one connection and one request in flight: for administration, not for load.
+//! A blocking client with one connection and one request in flight, which serves for administration
+//! and not for generating load.
 
 mod emulated;
 mod negotiated;
@@ -22,13 +23,15 @@ use crate::runtime::engine::tls::{CLIENT_CERTIFICATE_HINT, Tls, TlsError};
 const CLIENT_ID: &str = "ackmark";
 /// The default response size limit, equal to Kafka's `socket.request.max.bytes`.
 const RESPONSE_BYTES_MAX: usize = 100 << 20;
-/// The first two bytes of a TLS alert and a TLS handshake. As a frame size they would mean 350 MB.
+/// The first two bytes of a TLS alert record and of a TLS handshake record. Read as the start of a
+/// Kafka frame size, they would mean more than 350 MB, so they reveal a TLS listener.
 const TLS_RECORD_PREFIXES: [u32; 2] = [0x1503, 0x1603];
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The name did not resolve or the connection failed. The source lists every address tried.
+    /// The name did not resolve or the connection failed. `source` lists every address that was
+    /// tried.
     #[error("connect to {address}: {source}")]
     Connect {
         /// The address as the caller gave it.
@@ -36,7 +39,8 @@ pub enum ClientError {
         /// The underlying I/O error.
         source: io::Error,
     },
-    /// The connection broke. A broker that cannot reach the controller closes it too.
+    /// The connection broke or timed out. A broker also closes the connection when it cannot reach
+    /// the controller.
     #[error("{address} did not respond to {api}: {source}")]
     Broken {
         /// The address as the caller gave it.
@@ -51,9 +55,9 @@ pub enum ClientError {
     Size {
         /// The address as the caller gave it.
         address: String,
-        /// The size in the frame header.
+        /// The size that the frame's header announced, in bytes.
         size_bytes: u32,
-        /// The size limit.
+        /// The size limit, in bytes.
         size_bytes_max: usize,
     },
     /// A plaintext request got a TLS record in response.
@@ -138,7 +142,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects to `address` (`host:port`); every wait ends after `timeout`.
+    /// Connects to `address` (`host:port`). `timeout` applies to connecting and to each later read
+    /// and write.
     ///
     /// # Errors
     /// [`ClientError::Connect`].
@@ -146,7 +151,7 @@ impl Client {
         Client::connect_as(&Access::default(), address, timeout)
     }
 
-    /// As [`Client::connect`], with the TLS and SASL settings of `access`.
+    /// Works like [`Client::connect`], with the TLS and SASL settings of `access`.
     ///
     /// # Errors
     /// Any [`ClientError`] except `Refused`.
@@ -157,7 +162,7 @@ impl Client {
     ) -> Result<Client, ClientError> {
         let failed = |source| ClientError::Connect { address: address.to_owned(), source };
         let socket = connect(access, address, timeout).map_err(failed)?;
-        // For an IP address, keep the TLS server name that it was resolved from.
+        // If `address` is an IP address, keep the TLS server name from which it was resolved.
         let tls = match address.parse::<SocketAddr>() {
             Ok(_) => access.tls.clone(),
             Err(_) => access.for_broker(address).tls,
@@ -231,7 +236,7 @@ impl Client {
         Ok(response)
     }
 
-    /// The error for a response that does not match its request.
+    /// Returns the error for a response that does not match its request.
     pub fn unexpected(&self, api: wire::ApiKey) -> ClientError {
         ClientError::Unexpected { address: self.address.clone(), api }
     }
@@ -242,7 +247,8 @@ impl Client {
         if let (Some(tls), Some(alert)) = (&self.access.tls, alert) {
             return tls.failed(self.peer, alert.clone()).into();
         }
-        // Under TLS 1.3 the server checks the client after the client's handshake has finished.
+        // Under TLS 1.3 the server checks the client's certificate after the client has finished
+        // its handshake, so a rejection shows only at the first request.
         let follows_handshake = self.access.tls.is_some() && self.correlation_id == 1;
         let source = match source.kind() {
             kind @ (UnexpectedEof | ConnectionReset | BrokenPipe) if follows_handshake => {
@@ -257,13 +263,13 @@ impl Client {
         ClientError::Broken { address: self.address.clone(), api, source }
     }
 
-    /// Sends `frame` and reads the next response. Errors name `api`.
+    /// Sends `frame` and reads the next response. `api` is used only in error messages.
     fn exchange(&mut self, api: wire::ApiKey, frame: &Bytes) -> Result<Bytes, ClientError> {
         self.send(frame).map_err(|source| self.broken(api, source))?;
         self.receive(api)
     }
 
-    /// Reads the next response. Errors name `api`.
+    /// Reads the next response. `api` is used only in error messages.
     pub(super) fn receive(&mut self, api: wire::ApiKey) -> Result<Bytes, ClientError> {
         let size_bytes = self.receive_size().map_err(|source| self.broken(api, source))?;
         if TLS_RECORD_PREFIXES.contains(&(size_bytes >> 16)) {
@@ -279,7 +285,8 @@ impl Client {
         Ok(Bytes::from(answer))
     }
 
-    /// Every quota of the cluster; `None` if it does not show them to this user.
+    /// Returns every client quota of the cluster, or `None` if the cluster does not describe them
+    /// to this user.
     pub(super) fn client_quotas(&mut self) -> Option<Vec<QuotaEntry>> {
         let served = &self.versions.as_ref()?.api_keys;
         served.iter().find(|api| api.api_key == client_quotas::API_KEY && api.min_version == 0)?;

@@ -45,12 +45,12 @@ impl Client {
         Err(ClientError::Connect { address: "any bootstrap server".to_owned(), source })
     }
 
-    /// The address this client is connected to.
+    /// Returns the address to which this client is connected.
     pub(crate) fn peer(&self) -> SocketAddr {
         self.peer
     }
 
-    /// The highest version of `api`, up to `newest`, that both sides support.
+    /// Returns the highest version of `api`, up to `newest`, that both sides support.
     pub(crate) fn version(&mut self, api: ApiKey, newest: i16) -> Result<Option<i16>, ClientError> {
         if self.versions.is_none() {
             // Every broker serves version 0.
@@ -63,7 +63,8 @@ impl Client {
         Ok(self.versions.as_ref().and_then(|served| versions::newest(served, api, usable)))
     }
 
-    /// As [`Client::call`], but takes and returns the bodies of one API.
+    /// Works like [`Client::call`], but takes the request body and returns the response body of one
+    /// API.
     pub(crate) fn request<R: TypedRequest>(
         &mut self,
         newest: i16,
@@ -83,8 +84,9 @@ impl Client {
         R::response_body(self.ask(version, &request)?).ok_or_else(|| self.unexpected(request.api()))
     }
 
-    /// Sends `request` in the negotiated version. NOT_CONTROLLER is followed once: brokers of a
-    /// ZooKeeper cluster do not forward admin requests.
+    /// Sends `request` in the negotiated version. After NOT_CONTROLLER, the request is sent once
+    /// more to the controller, because the brokers of a ZooKeeper cluster do not forward admin
+    /// requests.
     pub(crate) fn call(&mut self, newest: i16, request: &Request) -> Result<Response, ClientError> {
         let response = self.call_here(newest, request)?;
         if !is_not_controller(&response)
@@ -121,7 +123,8 @@ impl Client {
         })
     }
 
-    /// Metadata of `topics`, or of all. Never creates a topic.
+    /// Returns the metadata of `topics`, or of all topics if it is `None`. The request never
+    /// creates a topic.
     pub(crate) fn metadata(
         &mut self,
         topics: Option<Vec<TopicName>>,
@@ -136,7 +139,7 @@ impl Client {
         }
     }
 
-    /// Every live broker, by id.
+    /// Returns every live broker, sorted by id.
     pub(crate) fn endpoints(&mut self) -> Result<Vec<Endpoint>, ClientError> {
         let mut all =
             Vec::from_iter(self.metadata(Some(Vec::new()))?.brokers.iter().map(Endpoint::of));
@@ -144,7 +147,8 @@ impl Client {
         Ok(all)
     }
 
-    /// Connects to every live broker, and returns it with its resolved address.
+    /// Connects to every live broker, and returns each with the socket address that its advertised
+    /// name resolved to.
     pub(crate) fn reach_brokers(&mut self) -> Result<Vec<(Endpoint, SocketAddr)>, ClientError> {
         let brokers = self.endpoints()?;
         let reach = |broker: Endpoint| match broker.connect(&self.access, self.timeout) {
@@ -154,8 +158,12 @@ impl Client {
         brokers.into_iter().map(reach).collect()
     }
 
-    /// A SASL listener disconnects on the first request after ApiVersions without giving a reason.
-    /// Its handshake response lists its mechanisms; that of other listeners lists none.
+    /// Returns an error that asks for credentials if the connection broke because the listener
+    /// requires SASL.
+    ///
+    /// Such a listener disconnects at the first request after ApiVersions without giving a reason.
+    /// It is recognised by a SaslHandshake on a new connection: its response lists mechanisms,
+    /// while that of other listeners lists none.
     fn missing_login(&self) -> Option<ClientError> {
         if self.access.login.is_some() || self.correlation_id > 2 {
             return None;
@@ -174,7 +182,8 @@ impl Client {
     }
 }
 
-/// Whether the whole request was rejected, so that it is safe to send again.
+/// Returns whether every part of the request failed with NOT_CONTROLLER, so that it is safe to send
+/// again.
 fn is_not_controller(response: &Response) -> bool {
     let codes: Vec<i16> = match response {
         Response::CreateTopics(it) => it.topics.iter().map(|one| one.error_code).collect(),

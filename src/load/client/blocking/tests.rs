@@ -6,7 +6,8 @@ use super::*;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A port at which 127.0.0.1 listens and ::1 refuses, or the other way round.
+/// Listens on the loopback address `ip`, and returns the listener and `localhost:PORT`. The other
+/// loopback address refuses connections at that port.
 fn one_of_two(ip: &str) -> (TcpListener, String) {
     let listener = TcpListener::bind((ip, 0)).expect("a loopback address");
     let port = listener.local_addr().expect("it listens").port();

@@ -18,15 +18,16 @@ use crate::kafka::wire::{
 
 /// The Fetch version that controllers support.
 pub const FETCH_VERSION: i16 = 17;
-/// The response size limit, which a single batch may exceed.
+/// The size limit of a fetch response, in bytes, which a single large batch may exceed.
 const FETCH_BYTES_MAX: i32 = 8 << 20;
 
 /// How to handle a record of an unknown type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unknown {
-    /// Fail. A reader that applies the log must understand every record.
+    /// The reader fails. A reader that applies the log must understand every record.
     EndsTheReading,
-    /// Skip it, and report the first of each type. This suits readers that only observe.
+    /// The reader skips the record, and reports the first one of each type. This suits readers that
+    /// only observe.
     IsPassedOver,
 }
 
@@ -37,7 +38,7 @@ pub enum Read {
     Record {
         /// The record's offset.
         offset: Offset,
-        /// The wall clock time at which the controller wrote the batch.
+        /// The time at which the controller wrote the batch, in Unix milliseconds.
         written_ms: i64,
         /// The decoded record.
         record: Box<Record>,
@@ -54,7 +55,7 @@ pub enum ReadError {
     Record {
         /// The record's offset.
         offset: Offset,
-        /// Its type and version, and what is wrong.
+        /// The record's type and version, and what is wrong with it.
         source: MetadataRecordError,
     },
     /// A batch is damaged.
@@ -62,7 +63,7 @@ pub enum ReadError {
     Batch {
         /// The offset after the last record read.
         next: Offset,
-        /// What is wrong.
+        /// What is wrong with the batch.
         source: BatchError,
     },
 }
@@ -92,12 +93,13 @@ impl MetadataLogReader {
         }
     }
 
-    /// The offset after the last record that was read.
+    /// Returns the offset after the last record that was read.
     pub fn next_offset(&self) -> Offset {
         self.next
     }
 
-    /// Builds the next fetch request, with a maximum wait of `wait`. A broker passes its `replica`.
+    /// Builds the next fetch request, with a maximum wait of `wait`. `replica` identifies the
+    /// fetching broker, and is `None` for other readers.
     pub fn request(&self, replica: Option<FetchingReplica>, wait: Duration) -> FetchRequest {
         let partition = FetchPartition {
             current_leader_epoch: self.current_epoch,
@@ -110,8 +112,8 @@ impl MetadataLogReader {
         FetchRequest { replica, ..plain }
     }
 
-    /// Learns the controller's epoch from an error response. Returns whether it changed, in which
-    /// case a retry may succeed.
+    /// Adopts the controller's epoch from an error response. Returns whether the epoch changed, in
+    /// which case a retry may succeed.
     pub fn refused(&mut self, leader: Option<CurrentLeader>) -> bool {
         let epoch = leader.map(|leader| leader.epoch);
         epoch.is_some() && std::mem::replace(&mut self.current_epoch, epoch) != epoch
@@ -172,7 +174,8 @@ impl MetadataLogReader {
         Ok(())
     }
 
-    /// Skips an undecodable record if the policy allows. Returns a note for the first of each type.
+    /// Skips an undecodable record if its type is unknown and the reader is set to skip those, and
+    /// fails otherwise. Returns a note for the first skipped record of each type.
     fn unreadable(
         &mut self,
         offset: Offset,

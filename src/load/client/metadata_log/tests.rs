@@ -1,19 +1,19 @@
-//! Tests both policies with known and unknown records.
+//! Tests both ways of handling unknown record types, with known and unknown records.
 
 use super::*;
 use crate::kafka::record::BatchBuilder;
 use crate::kafka::wire::encode_metadata_record;
 
-/// Frame version 1, type 99, version 3.
+/// The header of a record of an unknown type: frame version 1, type 99, version 3.
 const STRANGE_TYPE: &[u8] = &[1, 99, 3];
-/// Frame version 1, type 2 (a topic), version 1.
+/// The header of a topic record of an unknown version: frame version 1, type 2, version 1.
 const NEWER_TOPIC: &[u8] = &[1, 2, 1];
 
 fn feature(level: i16) -> Record {
     Record::FeatureLevel { name: "f".to_owned(), level }
 }
 
-/// A batch that begins at `base`.
+/// Returns a batch of `values` with the base offset `base`.
 fn batch(base: i64, values: &[&[u8]]) -> Bytes {
     let mut builder = BatchBuilder::with_capacity(1024);
     builder.start(7_000);

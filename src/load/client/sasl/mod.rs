@@ -132,12 +132,14 @@ pub struct Talk {
     login: Login,
     nonce: String,
     step: Step,
-    /// The session lifetime that the broker granted; 0 if it does not expire.
+    /// The session lifetime that the broker granted, in milliseconds, or 0 if the session does not
+    /// expire.
     lifetime_ms: i64,
     salted: Option<SaltedPassword>,
 }
 
-/// Kept for re-authentication: deriving it would stall the load for milliseconds.
+/// SCRAM's salted password. It is kept for re-authentication, because deriving it again would stall
+/// the load for milliseconds.
 #[derive(Clone)]
 struct SaltedPassword {
     salt: Vec<u8>,
@@ -163,14 +165,15 @@ impl Talk {
         *self = Talk { salted: self.salted.take(), ..Talk::new(&self.login) };
     }
 
-    /// How long after this login the session should be renewed; `None` if it does not expire.
-    /// Kafka accepts at most one re-authentication per second.
+    /// Returns how long after this login the session should be renewed, or `None` if it does not
+    /// expire. That is three quarters of its lifetime, but at least one second, since Kafka accepts
+    /// at most one re-authentication per second.
     pub(crate) fn renew_after(&self) -> Option<Duration> {
         let lifetime_ms = u64::try_from(self.lifetime_ms).ok().filter(|ms| *ms > 0)?;
         Some(Duration::from_millis((lifetime_ms / 4 * 3).clamp(1_000, u32::MAX.into())))
     }
 
-    /// The next request and its version.
+    /// Returns the next request to send, and its version.
     pub fn question(&self) -> (i16, Request) {
         let Login { mechanism, user, password } = &self.login;
         let message = match &self.step {
@@ -241,7 +244,7 @@ impl Talk {
         }
     }
 
-    /// The API of the expected response.
+    /// Returns the API of the response that is expected next.
     pub fn api(&self) -> ApiKey {
         match self.step {
             Step::Handshake => ApiKey::SaslHandshake,
@@ -293,7 +296,7 @@ struct Hash {
 }
 
 impl Hash {
-    /// `None` for a mechanism that hashes nothing.
+    /// Returns the algorithms of `mechanism`, or `None` for PLAIN, which hashes nothing.
     fn of(mechanism: Mechanism) -> Option<Hash> {
         match mechanism {
             Mechanism::Plain => None,

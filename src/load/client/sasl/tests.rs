@@ -17,7 +17,7 @@ fn answer(text: &str) -> Response {
     Response::SaslAuthenticate(SaslAuthenticateResponse::default().with_auth_bytes(bytes))
 }
 
-/// The exchange of RFC 7677, section 3.
+/// Replays the example exchange of RFC 7677, section 3.
 #[test]
 fn scram_is_the_rfc_s() {
     let mut talk = talk(Mechanism::ScramSha256, "user", "rOprNGfwEbeRWgbNEkqO");
