@@ -1,18 +1,19 @@
-//! Bounds a keyed log, the offsets topic, without rewriting segments.
+//! Bounds the size of a keyed log (the offsets topic) without rewriting its segments.
 //!
-//! The log keeps a window of recent records. The leader appends the latest record of a key again
-//! when it falls out of the window, and raises the log start once that copy is committed. Keys that
-//! change often are never copied, and followers need no rule of their own.
+//! The log keeps a window of recent records. When the latest record of a key falls out of the
+//! window, the leader appends a copy of it, and raises the log start offset once that copy is
+//! committed. Keys that change often are never copied, and followers just replicate the result.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::kafka::types::Offset;
 
-/// The window is at least this and twice the live records, so that copying terminates.
+/// The minimum size of the window, in bytes. The window is also at least twice the size of the live
+/// records, so that copying them terminates.
 const WINDOW_BYTES_MIN: usize = 4 << 20;
-/// The log start moves in steps of this size.
+/// The approximate number of bytes between two offsets to which the log start may move.
 const STEP_BYTES: usize = 256 << 10;
-/// The maximum size of a record without its key and value.
+/// The maximum size of a record without its key and value, in bytes.
 const FRAMING_BYTES_MAX: usize = 24;
 
 /// The next step of a compaction, for records older than the window that the log keeps.
@@ -22,7 +23,7 @@ pub(crate) enum Step<'a> {
     Copy(Vec<(&'a [u8], &'a [u8])>),
     /// No record before this offset is needed.
     DeleteBefore(Offset),
-    /// Nothing, until another append completes.
+    /// Do nothing until another append completes.
     Wait,
 }
 
@@ -70,8 +71,11 @@ impl Compaction {
         }
     }
 
-    /// The next step. `appending` are the keys of in-flight appends; a copy of one would overwrite
-    /// its newer value. A copy holds at most `bytes_max`, or one record.
+    /// Returns the next step of the compaction.
+    ///
+    /// `appending` lists the keys of appends in flight. These are not copied, because the copy
+    /// would overwrite the newer value. A batch of copies holds at most `bytes_max` bytes, unless a
+    /// single record is larger.
     pub(crate) fn step<'k>(
         &mut self,
         appending: impl Iterator<Item = &'k [u8]>,
@@ -119,7 +123,8 @@ mod tests {
         state
     }
 
-    /// Hot and cold keys, tombstones, and appends in flight. A batch's offset is its index.
+    /// The workload mixes hot and cold keys, tombstones and appends in flight. A batch's offset is
+    /// its index in the log.
     #[test]
     fn what_is_left_replays_as_everything_that_was_written_and_stays_bounded() {
         let mut random = ChaCha8Rng::seed_from_u64(1);

@@ -68,7 +68,7 @@ fn said(panic: &dyn Any) -> String {
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic").to_owned()
 }
 
-/// The compatibility mode that a vector needs; `None` means both.
+/// Returns the compatibility mode that a vector needs, or `None` if it applies to both modes.
 pub(super) fn compat(vector: &Value) -> Option<Compat> {
     match vector["compat"].as_str() {
         Some("kip") => Some(Compat::Kip),
@@ -131,24 +131,24 @@ fn comparable(key: &str, value: Value) -> Value {
     }
 }
 
-/// An optional integer.
+/// Reads an integer, or `None` for a JSON null.
 pub(super) fn int(value: &Value) -> Option<i64> {
     assert!(value.is_null() || value.is_i64(), "not a whole number: {value}");
     value.as_i64()
 }
 
-/// As [`int`], of 32 bits.
+/// Reads a 32-bit integer, or `None` for a JSON null.
 pub(super) fn int32(value: &Value) -> Option<i32> {
     int(value).map(|value| i32::try_from(value).expect("fits 32 bits"))
 }
 
-/// An optional list of integers.
+/// Reads a list of integers, or `None` for a JSON null.
 pub(super) fn list(value: &Value) -> Option<Vec<i32>> {
     assert!(value.is_null() || value.is_array(), "not a list: {value}");
     Some(value.as_array()?.iter().map(|item| int32(item).expect("a member")).collect())
 }
 
-/// A boolean with a default.
+/// Reads a boolean, or returns `default` for a JSON null.
 pub(super) fn flag(value: &Value, default: bool) -> bool {
     assert!(value.is_null() || value.is_boolean(), "neither true nor false: {value}");
     value.as_bool().unwrap_or(default)

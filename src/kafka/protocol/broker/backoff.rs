@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::kafka::types::MonotonicTime;
 
-/// Kafka's default `retry.backoff.ms`.
+/// The first backoff, equal to Kafka's default `retry.backoff.ms`.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
-/// Kafka's default `replica.lag.time.max.ms`.
+/// The longest backoff, equal to Kafka's default `replica.lag.time.max.ms`.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -19,8 +19,9 @@ pub(super) struct Backoff {
 impl Backoff {
     pub(super) const NONE: Backoff = Backoff { until: MonotonicTime::ZERO, next: PAUSE_MIN };
 
-    /// Whether a notice may be sent now. If so, the next pause begins. A fault that was absent for
-    /// the longest pause counts as a new one.
+    /// Returns whether the fault may be reported to the controller now, and if so starts the next,
+    /// doubled backoff. The backoff returns to `PAUSE_MIN` if the previous one ended more than
+    /// `PAUSE_MAX` ago.
     pub(super) fn admits(&mut self, now: MonotonicTime) -> bool {
         if now < self.until {
             return false;

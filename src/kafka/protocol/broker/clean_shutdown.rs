@@ -10,14 +10,15 @@ use crate::kafka::types::{BrokerEpoch, LeaderEpoch, Offset, StoredFile, TopicPar
 /// A configured log directory as found at start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogDirectory {
-    /// It can be read and written.
+    /// Whether the directory can be read and written.
     pub online: bool,
-    /// The broker epoch in its clean shutdown marker; `None` if there is no readable marker.
+    /// The broker epoch in the directory's clean shutdown marker, or `None` if there is no readable
+    /// marker.
     pub marker: Option<BrokerEpoch>,
 }
 
-/// The broker epoch of the last clean shutdown; `None` unless every directory is online and has a
-/// marker, and all markers agree.
+/// Returns the broker epoch of the last clean shutdown. Returns `None` unless every directory is
+/// online and has a marker, and all markers agree.
 pub fn previous_broker_epoch(directories: &[LogDirectory]) -> Option<BrokerEpoch> {
     let first = directories.first()?.marker?;
     let agrees = |dir: &LogDirectory| dir.online && dir.marker == Some(first);
@@ -27,37 +28,37 @@ pub fn previous_broker_epoch(directories: &[LogDirectory]) -> Option<BrokerEpoch
 /// A log's state as recorded at a clean shutdown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VouchedLog {
-    /// Name of its directory.
+    /// The name of the log's directory.
     pub directory: String,
-    /// Its partition.
+    /// The partition that the log belongs to.
     pub id: TopicPartition,
-    /// Its log end offset.
+    /// The log end offset at the shutdown.
     pub log_end_offset: Offset,
-    /// The leader epoch of its last batch.
+    /// The leader epoch of the log's last batch.
     pub last_epoch: Option<LeaderEpoch>,
-    /// All its files.
+    /// All files of the log at the shutdown.
     pub files: Vec<StoredFile>,
 }
 
 /// A log as found at start, before it is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundLog {
-    /// Name of its directory.
+    /// The name of the log's directory.
     pub directory: String,
-    /// Its partition according to `partition.metadata`.
+    /// The partition that the log's `partition.metadata` file names.
     pub id: Option<TopicPartition>,
-    /// All its files.
+    /// All files in the log's directory.
     pub files: Vec<StoredFile>,
 }
 
 /// A log that has changed since the clean shutdown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// Name of its directory.
+    /// The name of the log's directory.
     pub directory: String,
-    /// Its partition, if known.
+    /// The partition that the log belongs to, if known.
     pub id: Option<TopicPartition>,
-    /// Its log end offset at the shutdown.
+    /// The log end offset at the shutdown, if the log existed then.
     pub log_end_offset: Option<Offset>,
     /// The first problem found.
     pub problem: Problem,
@@ -66,11 +67,11 @@ pub struct Damage {
 /// What is wrong with a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// Its directory is missing.
+    /// The log's directory is missing.
     NoDirectory,
-    /// It did not exist at the shutdown.
+    /// The log did not exist at the shutdown.
     NotVouched,
-    /// Its `partition.metadata` names another topic.
+    /// The log's `partition.metadata` file names another topic.
     OtherPartition,
     /// This file is missing.
     Missing(String),
@@ -80,18 +81,18 @@ pub enum Problem {
     Length {
         /// The file name.
         file: String,
-        /// Bytes at the shutdown.
+        /// The file's length at the shutdown, in bytes.
         expected: u64,
-        /// Bytes now.
+        /// The file's length now, in bytes.
         found: u64,
     },
     /// A file's last bytes have changed.
     Tail {
         /// The file name.
         file: String,
-        /// CRC-32C at the shutdown.
+        /// The CRC-32C of the file's last bytes at the shutdown.
         expected: u32,
-        /// CRC-32C now.
+        /// The CRC-32C of the file's last bytes now.
         found: u32,
     },
 }
@@ -119,7 +120,8 @@ impl fmt::Display for Damage {
     }
 }
 
-/// The logs whose set of files, file lengths or tail checksums differ from the clean shutdown.
+/// Returns the logs whose set of files, file lengths or tail checksums have changed since the clean
+/// shutdown.
 pub fn damages(vouched: &[VouchedLog], found: &[FoundLog]) -> Vec<Damage> {
     let known: BTreeSet<&str> = vouched.iter().map(|log| log.directory.as_str()).collect();
     let there: BTreeMap<&str, &FoundLog> =
@@ -162,8 +164,11 @@ fn problem_of(known: &VouchedLog, log: &FoundLog) -> Option<Problem> {
         .or_else(|| (log.id != Some(known.id)).then_some(Problem::OtherPartition))
 }
 
-/// The previous broker epoch and the damaged replicas to register with. If a damaged log's
-/// partition is unknown, it could be any, so the shutdown counts as unclean.
+/// Returns the previous broker epoch and the damaged partitions that the broker reports when it
+/// registers.
+///
+/// A damaged log whose partition is unknown could belong to any partition, so the whole shutdown
+/// then counts as unclean: no epoch is returned.
 pub fn clean_registration(
     epoch: Option<BrokerEpoch>,
     damages: &[Damage],

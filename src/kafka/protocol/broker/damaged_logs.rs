@@ -1,9 +1,9 @@
-//! Logs in which a read found damage: when to notify the controller, and when a log may be deleted
-//! and copied again from the leader.
+//! Tracks the logs in which a read found damage. Decides when to notify the controller, and when a
+//! log may be deleted and replicated again from the leader.
 //!
-//! A damaged log still holds records that another replica may be unable to read. So it hands its
-//! leadership over, but is deleted only while the partition can spare it. Nothing is stored:
-//! after a restart the next read finds the damage again.
+//! A damaged log may hold the only readable copy of some records. Its replica therefore hands over
+//! leadership, but the log is deleted only if the partition can do without this replica. This state
+//! is not persisted: after a restart, the next read finds the damage again.
 
 use std::collections::BTreeSet;
 
@@ -27,17 +27,18 @@ impl DamagedLogs {
         self.logs.contains(&id)
     }
 
-    /// The log was deleted.
+    /// Forgets the damage of a log that was deleted.
     pub(crate) fn forget(&mut self, id: TopicPartition) {
         self.logs.remove(&id);
     }
 
-    /// A read found damage. Returns whether that is news.
+    /// Records that a read found damage. Returns whether the log was not yet known to be damaged.
     pub(crate) fn found(&mut self, id: TopicPartition) -> bool {
         self.logs.insert(id)
     }
 
-    /// The damaged replicas that are in an ISR which can spare them.
+    /// Returns the partitions whose damaged replica is in the ISR and can safely be removed from
+    /// it.
     pub(crate) fn spared(&self, metadata: &ClusterMetadata) -> Vec<TopicPartition> {
         let is_spared = |&id: &TopicPartition| {
             metadata.partition(id).is_some_and(|partition| partition.isr.contains(&self.broker))
@@ -46,8 +47,11 @@ impl DamagedLogs {
         self.logs.iter().copied().filter(is_spared).collect()
     }
 
-    /// Whether a log is to be deleted now; its replica last acted in `leader_epoch`. That must be an
-    /// earlier epoch: a fetch of the current one could yet bring the emptied replica into the ISR.
+    /// Returns whether a damaged log may be deleted now, so that it is replicated again.
+    ///
+    /// `leader_epoch` is the last epoch in which the replica led or fetched. It must be older than
+    /// the current epoch, because a fetch sent in the current epoch could still bring the emptied
+    /// replica into the ISR.
     pub(crate) fn may_rebuild(
         &self,
         metadata: &ClusterMetadata,

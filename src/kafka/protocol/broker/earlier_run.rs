@@ -1,39 +1,50 @@
-//! What a data directory tells about the metadata that earlier processes acted on.
+//! Detects that the controller's metadata log is older than the metadata that this broker acted on
+//! before it restarted, for example after a restore from a backup.
 //!
-//! The rule: a broker acts only on a metadata log that continues that metadata. With a copy, the
-//! controller checks this exactly. Without one, the broker looks for epochs that the log lacks.
+//! A broker acts only on a metadata log that continues the metadata it has already used. If the
+//! broker kept a copy of that metadata, the controller checks this exactly. Otherwise, the broker
+//! looks in its data directory for epochs that the metadata log lacks.
 
 use crate::kafka::protocol::metadata::Lineage;
 use crate::kafka::types::{BrokerEpoch, LeaderEpoch, Offset};
 
-/// A partition's leader rarely changes this often between two of its batches.
+/// A number of leader elections that a partition rarely has between two of its batches. A smaller
+/// jump of the leader epoch is not taken for a flipped bit.
 const UNLIKELY_ELECTIONS: i32 = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum EarlierRun {
-    /// It has no copy of the metadata: it is new, or of an earlier release.
+    /// The data directory has no copy of the metadata, because it is new or was written by an
+    /// earlier release.
     Unknown,
-    /// The timelines and the end of the broker's copy of the metadata.
+    /// The broker has a copy of the metadata, with these timelines and this end offset.
     ActedOn(Lineage),
-    /// A process found that the logs are ahead of the metadata. That is final, because the
-    /// metadata's epochs would catch up in time.
+    /// An earlier process found that the partition logs are ahead of the metadata. This is
+    /// permanent: the metadata's epochs would catch up in time and hide the mismatch.
     FoundOutdated,
 }
 
-/// Whether a metadata log that has just given a broker `epoch`, and `registered` before, lacks the
-/// registration in its clean shutdown marker or the reassignment that it read below `added_at`.
-/// A broker epoch is the log's end offset at the registration.
+/// Returns whether the metadata log lacks records that the broker saw before it restarted.
+///
+/// `epoch` is the broker epoch that was just assigned, which is the metadata log's end offset at
+/// the registration. `registered` is the broker's previous epoch in that log. The log must contain
+/// the registration `stopped`, from the clean shutdown marker, and the reassignment that the broker
+/// read below offset `added_at`.
 pub(crate) fn lacks_earlier_run(
     (registered, epoch): (Option<BrokerEpoch>, BrokerEpoch),
     stopped: Option<BrokerEpoch>,
     added_at: Offset,
 ) -> bool {
-    // A snapshot hides earlier registrations.
+    // `registered` may be `None` merely because a snapshot hides earlier registrations.
     stopped >= Some(epoch) || (registered.is_some() && registered < stopped) || added_at.0 > epoch.0
 }
 
-/// Whether `written`, the leader epoch of a single batch, is damage and no sign of a restore. The
-/// partition is at `current`. Unless a copy has verified the metadata, it must look like a flipped bit.
+/// Returns whether a batch's leader epoch `written` is corrupt, rather than a sign that the
+/// metadata was restored from a backup.
+///
+/// `current` is the partition's leader epoch. If the metadata was verified against the broker's
+/// copy, any higher epoch is corrupt. Otherwise it must be far ahead and explicable by one flipped
+/// bit.
 pub(crate) fn is_damaged_epoch(
     written: LeaderEpoch,
     current: LeaderEpoch,

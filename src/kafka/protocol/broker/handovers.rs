@@ -1,11 +1,13 @@
-//! When a leader that cannot append or read gives its partition to another replica.
+//! Decides when a leader that cannot append to or read its log hands the partition over to another
+//! replica.
 //!
-//! Membership of the ISR shows neither that a replica is alive nor that it has the `acks=1` records.
-//! So the leader offers the partition only to a follower that, in a request received after the
-//! fault, acknowledges the whole log as it was then. Without such a follower it keeps leading.
+//! ISR membership shows neither that a replica is alive nor that it has the `acks=1` records. The
+//! leader therefore offers the partition only to a follower that has fetched since the fault and
+//! has acknowledged the whole log as it was at the fault. Without such a follower, the leader keeps
+//! leading.
 //!
-//! Records that arrive meanwhile are acknowledged only once they are committed. An offer is valid
-//! for one partition epoch, in which nothing is committed without the successor.
+//! Records that arrive during a handover are acknowledged only once they are committed. An offer is
+//! valid for one partition epoch, during which nothing is committed without the successor.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,19 +23,21 @@ use crate::kafka::types::{
 /// What a leader is unable to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unable {
-    /// The search for a successor lasts until it takes a record again.
+    /// The leader cannot append. The search for a successor lasts until it accepts a record again.
     Append,
-    /// It still takes records, so the search ends once every follower has had its turn.
+    /// The leader cannot read but still accepts records, so the search for a successor ends once
+    /// every follower has had its turn.
     Read,
 }
 
-/// What a follower's fetch has shown.
+/// A follower's state, as reported by its fetch request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FollowerReport {
     pub(crate) follower: BrokerId,
     pub(crate) epoch: Option<BrokerEpoch>,
     pub(crate) acknowledged: Option<Offset>,
-    /// When its request arrived. A fetch session repeats a read without a new request.
+    /// The time at which the follower's request arrived. This may be earlier than the read, because
+    /// a fetch session can repeat a read without a new request.
     pub(crate) received: MonotonicTime,
 }
 
@@ -41,7 +45,8 @@ pub(crate) struct FollowerReport {
 #[derive(Debug)]
 pub(crate) struct Handovers {
     broker: BrokerId,
-    /// The time in which a healthy follower fetches.
+    /// The time within which a healthy follower is expected to fetch. Each follower becomes
+    /// eligible as successor one turn after the previous one.
     turn: Duration,
     searches: BTreeMap<TopicPartition, Search>,
     offers: BTreeMap<TopicPartition, PartitionEpoch>,
@@ -64,14 +69,15 @@ impl Handovers {
         Handovers { broker, turn, searches, offers, backoffs }
     }
 
-    /// The replica was deleted.
+    /// Forgets the search, offer and backoff of a replica that was deleted.
     pub(crate) fn forget(&mut self, id: TopicPartition) {
         self.searches.remove(&id);
         self.offers.remove(&id);
         self.backoffs.remove(&id);
     }
 
-    /// Ends the searches and offers of epochs that have passed.
+    /// Ends the searches whose leader epoch has changed, and the offers whose partition epoch has
+    /// changed.
     pub(crate) fn follow(&mut self, metadata: &ClusterMetadata) {
         self.searches.retain(|&id, search| {
             metadata.partition(id).is_some_and(|now| now.leader_epoch == search.leader_epoch)
@@ -86,7 +92,8 @@ impl Handovers {
         self.searches.get(&id).is_some_and(|search| search.expires.is_none_or(|at| now < at))
     }
 
-    /// A leader whose log ends at `end` has met its fault. Returns whether a search begins.
+    /// Starts a search for a successor after a fault of the leader, whose log ends at `end`.
+    /// Returns whether a new search began.
     pub(crate) fn begin(
         &mut self,
         now: MonotonicTime,
@@ -106,8 +113,11 @@ impl Handovers {
         begins
     }
 
-    /// Returns the offer to send, if the follower may succeed. Followers get their turns in
-    /// rotation, so that a sound one comes to lead even if several are faulty.
+    /// Handles a follower's fetch. Returns the offer to send to the controller if that follower
+    /// qualifies as successor.
+    ///
+    /// Followers become eligible in rotation, so that leadership reaches a healthy replica even if
+    /// several are faulty.
     pub(crate) fn fetched(
         &mut self,
         (id, partition): (TopicPartition, &PartitionRegistration),
@@ -123,8 +133,10 @@ impl Handovers {
         Some(self.offer(id, partition, vec![(report.follower, report.epoch)]))
     }
 
-    /// The offer of a leader that cannot create its log. No follower can fetch from it, but it has
-    /// no record to lose, and it leads again if its successor turns out to be dead.
+    /// Returns the handover offer of a leader that cannot create its log.
+    ///
+    /// No follower can fetch from such a leader, so all in-sync followers are offered. The leader
+    /// has no record to lose, and it leads again if its successor turns out to be dead.
     pub(crate) fn offer_empty(
         &mut self,
         now: MonotonicTime,
@@ -137,7 +149,8 @@ impl Handovers {
         Some(self.offer(id, partition, successors))
     }
 
-    /// The leader takes a batch that asks for `acks`. Returns what the batch has to wait for.
+    /// Notes that the leader accepts a batch, and returns the `acks` level to apply to it. During a
+    /// handover, `acks=1` is raised to `acks=all`.
     #[inline]
     pub(crate) fn admit(&mut self, now: MonotonicTime, id: TopicPartition, acks: Acks) -> Acks {
         if self.searches.is_empty() && self.offers.is_empty() {
@@ -177,7 +190,8 @@ impl Handovers {
         Notice::handover(partition.partition_epoch, successors)
     }
 
-    /// The in-sync followers in the order of the assignment, from this broker on.
+    /// Returns the in-sync followers in assignment order, starting after this broker and wrapping
+    /// around.
     fn rotation(&self, partition: &PartitionRegistration) -> impl Iterator<Item = BrokerId> {
         let around = partition.replicas.rsplit(|&replica| replica == self.broker);
         around.flatten().copied().filter(|replica| partition.isr.contains(replica))
@@ -196,7 +210,8 @@ mod tests {
     const ID: TopicPartition =
         TopicPartition { topic: TopicId([7; 16]), partition: PartitionId(0) };
 
-    /// Broker 2 has met its fault at time 100 and offset 50. A turn takes 10.
+    /// Starts a search after a fault of broker 2 at time 100 and offset 50. A turn lasts 10 time
+    /// units.
     fn searching(unable: Unable) -> (Handovers, PartitionRegistration) {
         let partition = PartitionRegistration {
             leader: Some(BrokerId(2)),

@@ -1,13 +1,14 @@
-//! The broker's AlterPartition queue. One request is in flight, and later proposals are batched
-//! into the next. Both behaviours can be disabled to measure their cost.
+//! The broker's AlterPartition queue. One request is in flight at a time, and later proposals are
+//! batched into the next. Both behaviours can be disabled to measure their cost.
 //!
-//! Each response goes to its partition together with the proposal, so that the partition can ignore
-//! one that is no longer pending (KAFKA-12686).
+//! Each response is passed to its partition together with the proposal, so that the partition can
+//! ignore a response to a proposal that is no longer pending (KAFKA-12686).
 //!
-//! A request on a closed connection may still reach the controller, even after its retry was
-//! rejected with INELIGIBLE_REPLICA. That error then does not prove that nothing was applied, so
-//! the proposal is withdrawn instead, which ends its partition epoch. So is a refused handover,
-//! since its leader waits for that epoch to end.
+//! A request sent on a connection that has since closed may still reach the controller, even after
+//! its retry was rejected with INELIGIBLE_REPLICA. That error then does not prove that nothing was
+//! applied. The broker therefore withdraws the proposal, which makes the controller bump the
+//! partition epoch. A rejected handover is also withdrawn, because its leader waits for that epoch
+//! to change.
 //!
 //! Source: spec/kip966.md 1.6.
 
@@ -21,9 +22,9 @@ use crate::kafka::types::{
     AlterPartitionPolicy, BrokerEpoch, BrokerId, ErrorCode, MonotonicTime, TopicPartition,
 };
 
-/// The delay after a top-level error.
+/// The delay before a request is retried after a top-level error.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-/// The delay after NOT_CONTROLLER.
+/// The delay before a request is retried after NOT_CONTROLLER.
 const CONTROLLER_POLL: Duration = Duration::from_millis(100);
 
 /// One partition of an AlterPartition response.
@@ -40,9 +41,9 @@ pub enum IsrProposalsInput {
     Connected,
     /// The connection closed; requests in flight will get no response.
     Disconnected,
-    /// The broker has this new epoch.
+    /// The broker has registered and received this new broker epoch.
     Epoch(BrokerEpoch),
-    /// The deadline passed.
+    /// The time returned by `deadline` has come.
     Tick,
 }
 
@@ -55,7 +56,7 @@ pub enum IsrProposalsOutput {
     Committed {
         /// The partition.
         id: TopicPartition,
-        /// Its proposal.
+        /// The proposal that was committed.
         proposal: IsrProposal,
         /// The resulting partition state.
         committed: IsrCommitted,
@@ -64,9 +65,10 @@ pub enum IsrProposalsOutput {
     Refused {
         /// The partition.
         id: TopicPartition,
-        /// Its proposal.
+        /// The proposal that was rejected.
         proposal: IsrProposal,
-        /// The error. `OperationNotAttempted`: another proposal of the partition is still pending.
+        /// The reason. `OperationNotAttempted` means that another proposal for the partition is
+        /// still pending.
         error: ErrorCode,
     },
     /// This controller is not the active one; look the active one up again.
@@ -89,11 +91,13 @@ pub struct IsrProposals {
     not_before: MonotonicTime,
     /// Queued proposals that were in flight on a closed connection and may still arrive.
     in_doubt: BTreeMap<TopicPartition, Doubt>,
-    /// Notices held back until their partition's queued proposal completes.
+    /// Notices to the controller (such as a handover offer) that are held back until their
+    /// partition's queued proposal completes.
     notices: BTreeMap<TopicPartition, IsrProposal>,
 }
 
-/// What is sent for a proposal that is in doubt.
+/// What to send for a proposal that was in flight on a closed connection, and so may still reach
+/// the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Doubt {
     Retry,
@@ -101,8 +105,8 @@ enum Doubt {
 }
 
 impl IsrProposals {
-    /// An empty queue under Kafka's policy; nothing is sent before the epoch is known and a connection
-    /// is there.
+    /// Creates an empty queue with Kafka's policy. Nothing is sent until the broker epoch is known
+    /// and the connection is open.
     pub fn new(broker: BrokerId) -> IsrProposals {
         IsrProposals {
             broker,
@@ -117,17 +121,18 @@ impl IsrProposals {
         }
     }
 
-    /// The same queue under another policy.
+    /// Returns this queue with its policy replaced.
     pub fn under(self, policy: AlterPartitionPolicy) -> IsrProposals {
         IsrProposals { policy, ..self }
     }
 
-    /// The number of proposals without a response.
+    /// Returns the number of proposals that have no response yet.
     pub fn unanswered(&self) -> usize {
         self.queue.len()
     }
 
-    /// When [`IsrProposalsInput::Tick`] is due; `None` if nothing waits for time to pass.
+    /// Returns when [`IsrProposalsInput::Tick`] is due, or `None` if nothing waits for time to
+    /// pass.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.may_send().then_some(self.not_before)
     }
@@ -192,14 +197,16 @@ impl IsrProposals {
         }
     }
 
-    /// The whole request stays queued. Proposals that did succeed get INVALID_UPDATE_VERSION on the
-    /// retry, and metadata then updates their partitions.
+    /// Handles NOT_CONTROLLER by keeping all proposals of the request queued for a retry. Those
+    /// that did succeed then get INVALID_UPDATE_VERSION, and their partitions learn the result from
+    /// the metadata.
     fn forget_controller(&mut self, now: MonotonicTime, out: &mut Vec<IsrProposalsOutput>) {
         self.not_before = now.plus(CONTROLLER_POLL);
         out.push(IsrProposalsOutput::ForgetController);
     }
 
-    /// A partition missing from the response stays queued; one that was not requested is ignored.
+    /// Passes each partition's result to that partition. A partition missing from the response
+    /// stays queued, and one that was not requested is ignored.
     fn hand_out(
         &mut self,
         sent: &[TopicPartition],

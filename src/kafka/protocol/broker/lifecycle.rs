@@ -19,13 +19,15 @@ use crate::kafka::types::{BrokerEpoch, BrokerId, ErrorCode, MonotonicTime, Offse
 /// The heartbeat interval while starting; short, so that a broker without recovery work starts
 /// quickly.
 const STARTING_SPACING: Duration = Duration::from_millis(10);
-/// The interval after the first response to a shutdown request; short, so that an idle broker stops
-/// quickly.
+/// The heartbeat interval after the first response to a shutdown request. It is short, so that an
+/// idle broker stops quickly.
 const FIRST_SHUTDOWN_SPACING: Duration = Duration::from_millis(50);
 
-/// Whether a broker registered with `epoch` may take roles from `metadata`: only once that contains
-/// its registration. Older metadata may make it leader of an epoch whose records it has since lost,
-/// and followers still in that epoch would truncate to match.
+/// Returns whether a broker registered with `epoch` may become leader or follower according to
+/// `metadata`, which is only once `metadata` contains that registration.
+///
+/// Older metadata may make the broker leader in an epoch whose records it has since lost, and
+/// followers still in that epoch would truncate their logs to match.
 pub fn may_take_roles(
     metadata: &ClusterMetadata,
     broker: BrokerId,
@@ -37,15 +39,15 @@ pub fn may_take_roles(
 /// A broker's lifecycle state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LifecycleState {
-    /// Not registered, or it has not applied its own registration record yet.
+    /// The broker is not registered, or has not yet applied its own registration record.
     Starting,
-    /// Caught up with the metadata log; still fenced.
+    /// The broker has caught up with the metadata log but is still fenced.
     Recovery,
-    /// Unfenced, or temporarily fenced by an expired session.
+    /// The broker is unfenced, or temporarily fenced because its session expired.
     Running,
-    /// Waiting for the controller to move its leaderships.
+    /// The broker is waiting for the controller to move its leaderships.
     PendingControlledShutdown,
-    /// May stop.
+    /// The broker may stop.
     ShuttingDown,
 }
 
@@ -58,13 +60,14 @@ pub enum LifecycleInput {
     Heartbeat(Result<HeartbeatReply, ErrorCode>),
     /// The connection closed; a request in flight will get no response.
     Disconnected,
-    /// All metadata records below this offset are applied here, not just read.
+    /// The broker has applied, and not just read, all metadata records below this offset.
     MetadataApplied(Offset),
-    /// Logs are recovered and roles taken: the broker may be unfenced.
+    /// The logs are recovered and the replicas have become leaders or followers, so the broker may
+    /// be unfenced.
     Ready,
     /// Start a controlled shutdown.
     ShutDown,
-    /// The deadline passed.
+    /// The time returned by `deadline` has come.
     Tick,
 }
 
@@ -75,9 +78,9 @@ pub enum LifecycleOutput {
     Register(Registration),
     /// Send BrokerHeartbeat.
     Heartbeat(Heartbeat),
-    /// The broker has this new epoch.
+    /// The broker has registered and received this new broker epoch.
     Epoch(BrokerEpoch),
-    /// A new state.
+    /// The broker has entered this state.
     State(LifecycleState),
     /// The controller will never accept this registration; the process should end.
     Refused(ErrorCode),
@@ -98,14 +101,16 @@ pub struct Lifecycle {
     in_flight: bool,
     /// When to send next, if nothing is in flight.
     next_send: MonotonicTime,
-    /// The state changed while a request was in flight, so the next follows its response at once.
+    /// Whether the next request follows the current one's response without a delay, because the
+    /// state changed while it was in flight.
     send_again: bool,
     shutdown_answered: bool,
 }
 
 impl Lifecycle {
-    /// A broker that registers at once. `registration` carries the incarnation id of this process
-    /// and the previous broker epoch, if the last stop was clean.
+    /// Creates the lifecycle of a broker that registers at once. `registration` carries the
+    /// incarnation id of this process and, if the last shutdown was clean, the previous broker
+    /// epoch.
     pub fn new(
         registration: Registration,
         heartbeat_interval: Duration,
@@ -125,17 +130,18 @@ impl Lifecycle {
         }
     }
 
-    /// The current state.
+    /// Returns the current state.
     pub fn state(&self) -> LifecycleState {
         self.state
     }
 
-    /// The broker epoch, once registered.
+    /// Returns the broker epoch, or `None` if the broker is not registered.
     pub fn epoch(&self) -> Option<BrokerEpoch> {
         self.epoch
     }
 
-    /// When [`LifecycleInput::Tick`] is due; `None` while a request is in flight or shutting down.
+    /// Returns when [`LifecycleInput::Tick`] is due, or `None` while a request is in flight or the
+    /// broker is shutting down.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         let waiting = self.in_flight || self.state == LifecycleState::ShuttingDown;
         (!waiting).then_some(self.next_send)
@@ -178,7 +184,7 @@ impl Lifecycle {
         match answer {
             Ok(epoch) => {
                 self.epoch = Some(epoch);
-                // If it has to register again, that must not count as a clean restart.
+                // If this process has to register again, that must not count as a clean restart.
                 self.registration.previous_epoch = None;
                 self.answered(now, Duration::ZERO);
                 out.push(LifecycleOutput::Epoch(epoch));
@@ -304,7 +310,7 @@ impl Lifecycle {
                 want_shut_down: self.state == LifecycleState::PendingControlledShutdown,
                 // A failed log directory terminates the broker, so none is ever offline.
                 offline_log_dirs: Vec::new(),
-                // The caller fills this in.
+                // The caller fills in the resources.
                 resources: None,
             }),
         });

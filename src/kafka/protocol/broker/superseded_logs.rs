@@ -1,7 +1,8 @@
-//! What becomes of a log that was written under metadata which a rebuild has superseded.
+//! Decides what happens to a log that was written before the cluster's metadata was rebuilt.
 //!
-//! Its leader epochs may mean other records elsewhere, so it must never follow a leader. It may also
-//! be the only copy of its records, so it stays in place and stands for election until there is one.
+//! The log's leader epochs may denote other records on other replicas, so its replica must never
+//! follow a leader. The log may also be the only copy of its records, so it is kept, and its
+//! replica can be elected, until the partition has a leader.
 
 use crate::kafka::protocol::metadata::PartitionRegistration;
 use crate::kafka::types::{BrokerId, LeaderEpoch};
@@ -10,7 +11,7 @@ use crate::kafka::types::{BrokerId, LeaderEpoch};
 pub(crate) enum SupersededLog {
     /// The partition has no leader yet.
     Waits,
-    /// It was elected, and is an ordinary log from now on.
+    /// This replica was elected, and its log is an ordinary log from now on.
     Leads,
     /// Another replica leads, or the partition is not assigned to this broker. The log is set aside.
     Yields,
@@ -25,8 +26,11 @@ impl SupersededLog {
         }
     }
 
-    /// The epoch by which an unclean recovery ranks a log whose last batch has `written`. Where the
-    /// cluster's history counts on other replicas, an epoch from outside it must not beat theirs.
+    /// Returns the leader epoch by which an unclean recovery ranks a superseded log whose last
+    /// batch has epoch `written`.
+    ///
+    /// If the metadata names candidates for leadership and broker `own` is not among them, the
+    /// epoch is 0, so that an epoch from before the rebuild cannot outrank theirs.
     pub(crate) fn ranked_epoch(
         partition: &PartitionRegistration,
         own: BrokerId,

@@ -102,7 +102,7 @@ fn a_broker_registers_catches_up_is_unfenced() {
         step(&mut broker, 5, LifecycleInput::Registered(Ok(BrokerEpoch(60)))),
         [LifecycleOutput::Epoch(BrokerEpoch(60)), heartbeat(0, true, false)]
     );
-    // 10 ms while starting.
+    // The heartbeat interval is 10 ms while the broker is starting.
     assert_eq!(step(&mut broker, 6, reply(false, true, false)), []);
     assert_eq!(broker.deadline(), Some(at(16)));
     step(&mut broker, 7, LifecycleInput::MetadataApplied(Offset(61)));
@@ -148,7 +148,7 @@ fn errors_and_lost_connections_wait_an_interval() {
     step(&mut broker, 2100, LifecycleInput::Tick);
     step(&mut broker, 2150, LifecycleInput::Disconnected);
     assert_eq!(broker.deadline(), Some(at(4150)));
-    // Nothing was in flight on this one.
+    // A connection that closes with no request in flight does not move the deadline.
     step(&mut broker, 3000, LifecycleInput::Disconnected);
     assert_eq!(broker.deadline(), Some(at(4150)));
     step(&mut broker, 4150, LifecycleInput::Tick);

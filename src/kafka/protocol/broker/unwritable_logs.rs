@@ -1,8 +1,9 @@
-//! Followers that cannot append, for lack of space or files: when to ask the controller to do
-//! without them. The response that they refuse shows that their leader is alive and ahead of them.
+//! Decides when a follower that cannot append, for lack of disk space or file descriptors, asks the
+//! controller to remove it from the ISR. The fetch response that it failed to append shows that its
+//! leader is alive and ahead of it.
 //!
-//! Every refusal is an occasion, so a notice that is lost or outdated is repeated. The replica keeps
-//! its log, and rejoins the ISR like any follower once it can append again.
+//! Every failed append may trigger a notice, so one that is lost or outdated is repeated. The
+//! replica keeps its log, and rejoins the ISR like any follower once it can append again.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::protocol::partition::IsrProposal;
 use crate::kafka::types::{BrokerId, MonotonicTime, TopicPartition};
 
-/// The replicas of one shard that have refused records.
+/// The followers of one shard that have failed to append records.
 #[derive(Debug)]
 pub(crate) struct UnwritableLogs {
     broker: BrokerId,
@@ -24,12 +25,13 @@ impl UnwritableLogs {
         UnwritableLogs { broker, logs: BTreeMap::new() }
     }
 
-    /// The replica was deleted.
+    /// Forgets the backoff of a replica that was deleted.
     pub(crate) fn forget(&mut self, id: TopicPartition) {
         self.logs.remove(&id);
     }
 
-    /// Returns the notice to send, if the controller could act on it.
+    /// Handles a follower's failed append. Returns the notice to send, if the controller could
+    /// remove the replica from the ISR and the backoff has expired.
     pub(crate) fn refused(
         &mut self,
         now: MonotonicTime,

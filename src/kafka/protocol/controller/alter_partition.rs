@@ -1,7 +1,7 @@
-//! AlterPartition: whether a leader's ISR proposal may be committed, and what comes of it.
-//! The order of the checks is part of the protocol: it decides which error a stale leader sees.
+//! Handles AlterPartition: validates a leader's ISR proposal and applies it. The order of the
+//! checks is part of the protocol, because it decides which error a stale leader sees.
 //!
-//! Source: spec/kip966.md 2.3; the numbers are its rows.
+//! Source: spec/kip966.md 2.3. The numbers in the comments are the rows of its table.
 
 use super::partition_change::Targets;
 use super::{AlterPartition, AlteredPartition, Controller, Notice, ProposalOutcome};

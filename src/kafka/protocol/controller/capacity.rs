@@ -1,10 +1,10 @@
-//! Checks that brokers have the open files and disk space for a new topic, counting replicas that
-//! are assigned but not created yet.
+//! Checks that brokers have the file descriptors and disk space for a new topic, counting replicas
+//! that are assigned but not created yet.
 //!
-//! A broker that runs out later does not recover, since its directory is as full at the next start,
-//! so the topic is rejected up front. If replicas take no resources before their first record,
-//! existing empty ones do not count. Kafka leaves such rules to `create.topic.policy.class.name`,
-//! whose error code POLICY_VIOLATION is used here.
+//! A broker that runs out later does not recover, since its directory is just as full at the next
+//! start, so the topic is rejected up front. If replicas take no resources before their first
+//! record, existing empty ones do not count. Kafka leaves such rules to
+//! `create.topic.policy.class.name`, whose error code POLICY_VIOLATION is used here.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,8 @@ use crate::kafka::types::{BrokerId, ErrorCode};
 /// Open files of an active replica: two for its active segment (writes and background syncs), and
 /// two for the next one while it is prepared.
 pub const FILES_PER_REPLICA: u64 = 4;
-/// One file in this many is reserved for connections and read-only segments.
+/// The open-file limit divided by this number (a quarter of it) is reserved for connections and
+/// read-only segments.
 const OTHER_FILES_SHARE: u64 = 4;
 /// The maximum number of open files per connection.
 const FILES_PER_CONNECTION: u64 = 2;
@@ -23,34 +24,37 @@ const FILES_PER_CONNECTION: u64 = 2;
 /// limited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Resources {
-    /// Its RLIMIT_NOFILE, less the files reserved for a raised connection limit.
+    /// The broker's RLIMIT_NOFILE, less the files reserved for a raised connection limit.
     pub open_files_max: u64,
-    /// Identifies the file system of its data directory; equal for brokers that share one.
+    /// The id of the file system that holds the broker's data directory. Brokers that share a file
+    /// system report the same id.
     pub disk: u64,
     /// Free bytes on that file system.
     pub free_bytes: u64,
     /// Bytes preallocated per new replica. Zero also means that a replica opens no files before its
     /// first record.
     pub replica_bytes: u64,
-    /// Replicas that already hold their space and files.
+    /// The number of replicas that already hold their disk space and files.
     pub replicas: u64,
 }
 
-/// The number of active replicas that fit into `open_files_max`.
+/// Returns the number of active replicas that fit into a limit of `open_files_max` open files.
 pub fn replicas_max(open_files_max: u64) -> u64 {
     (open_files_max - open_files_max / OTHER_FILES_SHARE) / FILES_PER_REPLICA
 }
 
-/// The connection limit for `open_files_max`; at least 1. By default connections get an eighth of
-/// the files. A configured limit (`asked`, at `files_each`) may take up to three quarters, which
-/// leaves replicas [`limit_beside`].
+/// Returns the connection limit for a limit of `open_files_max` open files; at least 1.
+///
+/// By default, connections get an eighth of the files. A configured limit of `asked` connections,
+/// at `files_each` files per connection, may take up to three quarters. [`limit_beside`] then gives
+/// the file limit for replicas.
 pub fn connections_max(open_files_max: u64, files_each: u64, asked: Option<u64>) -> u64 {
     let usual = (open_files_max / OTHER_FILES_SHARE / 2 / FILES_PER_CONNECTION).max(1);
     asked.map_or(usual, |asked| asked.min((open_files_max / 4 * 3 / files_each).max(1)))
 }
 
-/// The file limit to pass to [`replicas_max`] when connections take `connection_files` instead of
-/// their default eighth.
+/// Returns the file limit to pass to [`replicas_max`] when connections take `connection_files`
+/// files instead of their default eighth.
 pub fn limit_beside(open_files_max: u64, connection_files: u64) -> u64 {
     let left = open_files_max.saturating_sub(connection_files);
     open_files_max.min(left.saturating_add(left / 7))
@@ -61,11 +65,11 @@ pub fn limit_beside(open_files_max: u64, connection_files: u64) -> u64 {
 pub struct Load {
     /// The broker id.
     pub broker: BrokerId,
-    /// Its reported capacity.
+    /// The capacity that the broker reported.
     pub resources: Resources,
-    /// Replicas already assigned to it, opened or not.
+    /// The number of replicas already assigned to the broker, whether opened or not.
     pub assigned: u64,
-    /// Replicas that the request would add.
+    /// The number of replicas that the request would add to the broker.
     pub new: u64,
 }
 
@@ -120,7 +124,8 @@ pub fn check_room(loads: &[Load]) -> Result<(), String> {
 }
 
 impl Controller {
-    /// Rejects new replicas, given by broker id, that exceed a broker's reported capacity.
+    /// Rejects new replicas that would exceed a broker's reported capacity. `new` yields the broker
+    /// id of each new replica.
     pub(super) fn check_resources<'a>(
         &self,
         new: impl Iterator<Item = &'a BrokerId>,

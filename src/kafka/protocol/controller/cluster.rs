@@ -1,5 +1,5 @@
-//! The controller's uncommitted metadata, and the changes that depend only on it. Sessions, pending
-//! responses and log inspection are elsewhere.
+//! The controller's latest metadata, committed or not, and the changes that depend on nothing else.
+//! Broker sessions, pending responses and unclean recovery are in other modules.
 //!
 //! Source: spec/kip966.md section 2.
 
@@ -17,27 +17,29 @@ use crate::kafka::types::{BrokerEpoch, BrokerId, ErrorCode, Offset, TopicPartiti
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Cluster {
     pub(super) settings: Settings,
-    /// Includes uncommitted records.
+    /// The latest metadata, including the effect of uncommitted records.
     pub(super) metadata: ClusterMetadata,
     /// The offset of the next record.
     pub(super) next_offset: Offset,
     /// Records not yet emitted for appending.
     batch: Vec<Record>,
     changes: Changes,
-    /// Begins with the first record, so that a takeover costs no commit of its own.
+    /// The timeline that this controller has yet to begin, with the wall-clock time in
+    /// milliseconds. It is written just before the controller's first record, so that a takeover
+    /// costs no commit of its own.
     pub(super) new_timeline: Option<(Timeline, Option<i64>)>,
 }
 
-/// What has changed since the recovery manager last looked.
+/// The metadata changes that the unclean recovery manager has not yet processed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Changes {
     pub(super) partitions: BTreeSet<TopicPartition>,
     pub(super) brokers: BTreeSet<BrokerId>,
-    /// Unregistered brokers.
+    /// The brokers that were unregistered.
     pub(super) gone: BTreeSet<BrokerId>,
-    /// A topic was deleted.
+    /// Whether a topic was deleted.
     pub(super) has_removed: bool,
-    /// Any partition may have changed.
+    /// Whether a change may affect any partition, so that all must be re-evaluated.
     pub(super) all: bool,
 }
 
@@ -64,7 +66,8 @@ impl Changes {
 }
 
 impl Cluster {
-    /// The state of a log that ends at `log_end_offset`. Everything counts as changed.
+    /// Creates the state for a metadata log that ends at `log_end_offset`. All partitions are
+    /// marked as changed.
     pub(super) fn new(
         settings: Settings,
         metadata: ClusterMetadata,
@@ -118,8 +121,8 @@ impl Cluster {
         self.metadata.feature(ELR_FEATURE) > 0
     }
 
-    /// Moves a partition to `targets` under the rules in force; `excluded` cannot become leader.
-    /// Returns the record written, if any.
+    /// Moves a partition to the state `targets` under its topic's rules, without electing the
+    /// broker `excluded`. Returns the record written, or `None` if nothing changed.
     pub(super) fn change_partition(
         &mut self,
         id: TopicPartition,
@@ -154,7 +157,8 @@ impl Cluster {
         Some(change)
     }
 
-    /// Whether the replica on `broker` could lead.
+    /// Returns whether the replica on `broker` could lead: its broker is active and its directory
+    /// is online.
     pub(super) fn is_online(&self, partition: &PartitionRegistration, broker: BrokerId) -> bool {
         let active = self.metadata.broker(broker).filter(|known| known.is_active());
         active.is_some_and(|known| known.has_online(partition.directory_of(broker)))
@@ -162,7 +166,8 @@ impl Cluster {
 
     // --- brokers ---------------------------------------------------------------------------------
 
-    /// The broker's registration, or STALE_BROKER_EPOCH.
+    /// Returns the broker's registration, or STALE_BROKER_EPOCH unless the broker is registered
+    /// with `epoch`.
     pub(super) fn current_registration(
         &self,
         broker: BrokerId,
@@ -205,7 +210,8 @@ impl Cluster {
         self.change_registration(broker, None, true, None);
     }
 
-    /// Partitions with a leader are left alone: rejoining the ISR is the leader's job.
+    /// Unfences a broker and tries to elect leaders for leaderless partitions. Partitions with a
+    /// leader are unchanged, because it is the leader that adds a replica back to the ISR.
     pub(super) fn unfence(&mut self, broker: BrokerId) {
         self.change_registration(broker, Some(false), false, None);
         for id in self.partitions_where(|partition| partition.leader.is_none()) {
@@ -221,7 +227,7 @@ impl Cluster {
         }
     }
 
-    /// Leaderless partitions whose topic allows an unclean election get one.
+    /// Holds an unclean election for each leaderless partition whose topic allows one.
     pub(super) fn elect_unclean_where_allowed(&mut self) {
         for id in self.partitions_where(|partition| partition.leader.is_none()) {
             if self.election_mode(id) == Election::Unclean
@@ -240,9 +246,11 @@ impl Cluster {
         }
     }
 
-    /// Removes a new incarnation from every ISR; after an unclean shutdown from every ELR too; and,
-    /// for its damaged replicas, from every list that could make it leader. This is written before
-    /// the registration, so a crash in between only repeats it.
+    /// Removes a restarted broker from the lists that its previous process was in.
+    ///
+    /// The broker leaves every ISR and, after an unclean shutdown, every ELR. Its damaged replicas
+    /// leave every list that could make them leader. These records precede the registration record,
+    /// so if the controller crashes in between, the next one just repeats them.
     pub(super) fn end_previous_life(&mut self, registration: &Registration) {
         let broker = registration.broker;
         if registration.is_superseded() {
@@ -250,8 +258,8 @@ impl Cluster {
         }
         let known = self.metadata.broker(broker);
         let clean = known.is_some_and(|known| registration.previous_epoch == Some(known.epoch));
-        // The clean shutdown marker is stored with the logs, so with it only the directory id can
-        // be new.
+        // The clean shutdown marker is stored with the logs. If it is present, the logs are too,
+        // and a new directory id does not mean a new disk.
         let lost = if clean { Vec::new() } else { self.replicas_on_replaced_disks(registration) };
         for id in registration.damaged.iter().chain(&lost) {
             self.leave_damaged(*id, broker);
@@ -263,7 +271,8 @@ impl Cluster {
         }
     }
 
-    /// Replicas in directories that the broker's previous registration had and this one lacks.
+    /// Returns the partitions whose replica is in a directory that the broker's previous
+    /// registration had and this one lacks.
     fn replicas_on_replaced_disks(&self, registration: &Registration) -> Vec<TopicPartition> {
         let Registration { broker, log_dirs, .. } = registration;
         let Some(known) = self.metadata.broker(*broker) else { return Vec::new() };
@@ -275,8 +284,8 @@ impl Cluster {
         })
     }
 
-    /// Reassigns replicas whose directory is gone, which the broker recreates. Until then they
-    /// count as offline and cannot lead.
+    /// Assigns a new directory to the broker's replicas whose directory is gone; the broker
+    /// recreates them there. Without this, they would count as offline and could not lead.
     pub(super) fn reassign_directories(&mut self, broker: BrokerId) {
         let Some(known) = self.metadata.broker(broker) else { return };
         let directory = match known.log_dirs[..] {
@@ -297,7 +306,7 @@ impl Cluster {
     }
 
     /// Removes a broker from all ISRs, and from the ELRs of the partitions for which `unclean`
-    /// holds.
+    /// returns true.
     pub(super) fn leave_isrs_and_elrs(
         &mut self,
         broker: BrokerId,
@@ -343,7 +352,8 @@ impl Cluster {
             .collect()
     }
 
-    /// The kind of an automatic election for this partition.
+    /// Returns the kind of election that the controller holds for this partition on its own
+    /// initiative.
     pub(super) fn election_mode(&self, id: TopicPartition) -> Election {
         self.election_rules(id).map_or(Election::Online, |rules| rules.election())
     }

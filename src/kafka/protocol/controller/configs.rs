@@ -1,4 +1,5 @@
-//! IncrementalAlterConfigs and UpdateFeatures. Their effect on partitions is in `reissue`.
+//! Handles IncrementalAlterConfigs and UpdateFeatures. The `reissue` module applies their effect to
+//! partitions.
 //!
 //! Source: spec/kip966.md 2.7.
 
@@ -111,8 +112,8 @@ impl Cluster {
         self.write(Record::FeatureLevel { name: name.to_owned(), level });
     }
 
-    /// With the ELR enabled, the cluster's min ISR must be in the metadata log, not in a node's
-    /// file.
+    /// Writes a cluster-wide min ISR of 1 if none is set. With the ELR enabled, that value must be
+    /// in the metadata log, not in a node's file.
     fn require_cluster_min_isr(&mut self) {
         if self.metadata.config(&ConfigResource::Cluster, topic_config::MIN_ISR).is_none() {
             self.write_cluster_config(topic_config::MIN_ISR, "1");
@@ -137,7 +138,8 @@ impl Cluster {
         }
     }
 
-    /// As in Kafka, an unchanged topic value writes no record, but a cluster value always does.
+    /// Sets or removes one configuration value. As in Kafka, an unchanged topic value writes no
+    /// record, but a cluster value always does.
     fn set_config(&mut self, resource: &ConfigResource, key: &str, value: Option<&str>) {
         let unchanged = self.metadata.config(resource, key) == value;
         if unchanged && *resource != ConfigResource::Cluster {
@@ -156,7 +158,8 @@ impl Cluster {
         }
     }
 
-    /// Clears ELRs as Kafka does. The KIP's behaviour is in `change_rules`.
+    /// Clears the ELRs after a change of min ISR, for the topics that follow Kafka 4.2's behaviour.
+    /// `change_rules` implements the KIP's behaviour.
     fn min_isr_changed(&mut self, resource: &ConfigResource) {
         let topics = self.topics_of(resource);
         let clears = |topic: &TopicId| {
@@ -183,7 +186,8 @@ impl Cluster {
         }
     }
 
-    /// Re-evaluates each partition, to remove state that the new rules forbid.
+    /// Re-evaluates each affected partition after a change of `compat`, to remove state that the
+    /// new rules forbid.
     fn compat_changed(&mut self, resource: &ConfigResource) {
         for topic in self.topics_of(resource) {
             for id in self.partitions_of(topic) {
@@ -201,7 +205,7 @@ impl Cluster {
     }
 }
 
-/// Validates in the same order as Kafka.
+/// Validates a feature update, with the checks in the same order as in Kafka.
 fn check_feature(metadata: &ClusterMetadata, update: &FeatureUpdate) -> Result<(), String> {
     let FeatureUpdate { name, level, change } = update;
     let known = supported_features();

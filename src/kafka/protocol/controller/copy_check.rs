@@ -1,5 +1,6 @@
-//! Decides whether controllers may be rebuilt from a broker's copy of the metadata: only if no other
-//! broker has acted on a better one. Brokers report theirs whenever they connect.
+//! Decides whether the controllers' metadata may be rebuilt from one broker's copy of it. This is
+//! allowed only if no other broker has acted on a better copy. Each broker describes its own copy
+//! whenever it connects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,18 +8,19 @@ use std::time::Duration;
 use crate::kafka::protocol::metadata::{ClusterMetadata, Lineage, MetadataMark};
 use crate::kafka::types::{BrokerId, MonotonicTime};
 
-/// The time left to brokers that the copy does not know. Derived: a broker tries each of three
-/// controllers more than three times in it.
+/// How long to wait for reports from brokers that the copy does not list, once all listed brokers
+/// have reported. In this time a broker tries each of three controllers more than three times.
 const UNKNOWN_BROKERS_WAIT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum CopyVerdict {
-    /// More reports are likely.
+    /// More brokers may still report, so there is no verdict yet.
     Pending,
-    /// Too many brokers are missing, however long that lasts.
+    /// Too few brokers have reported to accept the copy. Waiting alone does not change this
+    /// verdict.
     TooFew,
     Accepted,
-    /// This broker has the best copy.
+    /// The copy is rejected, because this broker has a better one.
     Refused(BrokerId),
 }
 
@@ -29,9 +31,9 @@ pub(crate) struct CopyCheck<'a> {
     /// The brokers that are unfenced in the copy, or that a partition may wait for.
     needed: BTreeSet<BrokerId>,
     reports: BTreeMap<BrokerId, Lineage>,
-    /// When the last broker reported for the first time.
+    /// When the most recent first report of a broker arrived.
     last_news: MonotonicTime,
-    /// How long a majority waits for the other brokers.
+    /// How long to wait for missing brokers before a majority of `needed` suffices.
     patience: Duration,
 }
 
@@ -46,7 +48,8 @@ impl<'a> CopyCheck<'a> {
         CopyCheck { copy, lineage, needed, reports, last_news: now, patience }
     }
 
-    /// Takes a broker's mark and [`Lineage::to_words`].
+    /// Records a broker's report of its copy: the copy's mark, and its lineage as encoded by
+    /// [`Lineage::to_words`].
     pub(crate) fn hear(
         &mut self,
         now: MonotonicTime,
@@ -59,20 +62,22 @@ impl<'a> CopyCheck<'a> {
         }
     }
 
-    /// The copy's brokers that have not reported.
+    /// Returns the brokers that are registered in the copy and have not reported.
     pub(crate) fn missing(&self) -> Vec<BrokerId> {
         let registered = self.copy.brokers().map(|broker| broker.id);
         registered.filter(|broker| !self.reports.contains_key(broker)).collect()
     }
 
-    /// The brokers that must yield their logs to controllers which are rebuilt from the copy.
+    /// Returns the brokers whose metadata diverges from the copy, and whose logs a rebuild from the
+    /// copy would therefore supersede.
     pub(crate) fn diverged(&self) -> Vec<BrokerId> {
         let reports = self.reports.iter();
         let diverged = reports.filter(|(_, report)| self.copy.divergence(report.mark()).is_some());
         diverged.map(|(&broker, _)| broker).collect()
     }
 
-    /// The broker with the best copy so far, if that is better than this one.
+    /// Returns the broker that has reported the best copy so far, if that is better than the copy
+    /// being checked.
     pub(crate) fn better(&self) -> Option<BrokerId> {
         let all = Vec::from_iter(self.reports.values());
         let (rank, broker) =
@@ -125,7 +130,8 @@ mod tests {
         with(&taken_over(&ClusterMetadata::default(), 10), &brokers)
     }
 
-    /// The verdict `seconds` after the brokers from 1 on have reported `copies`.
+    /// Returns the verdict on `copy`, `seconds` after brokers 1, 2 and so on have reported
+    /// `copies`.
     fn judge(copy: &ClusterMetadata, copies: &[&ClusterMetadata], seconds: u64) -> CopyVerdict {
         let mut check = CopyCheck::new(copy, Duration::from_secs(9), MonotonicTime::ZERO);
         for (id, lineage) in (1..).zip(copies.iter().map(|copy| copy.lineage())) {
@@ -150,7 +156,8 @@ mod tests {
 
     #[test]
     fn a_broker_that_missed_a_rebuild_never_has_the_better_copy() {
-        // Each digit of `absences` names the broker that runs ahead and then misses one rebuild.
+        // Each base-3 digit of `absences` names the broker that runs ahead and then misses one
+        // rebuild.
         for absences in 0..3_usize.pow(4) {
             let mut history = backup();
             let mut abandoned = Vec::new();

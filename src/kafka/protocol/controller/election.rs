@@ -11,13 +11,14 @@ use crate::kafka::types::BrokerId;
 /// The kind of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
-    /// ISR, then ELR, then the last known leader.
+    /// Elect from the ISR, otherwise from the ELR, otherwise the last known leader.
     Online,
-    /// As `Online`, then any live replica.
+    /// Elect as for `Online`, and fall back to any live replica.
     Unclean,
-    /// As `Online`, but the first replica comes before the current leader.
+    /// Elect as for `Online`, but prefer the first replica of the assignment to the current leader.
     Preferred,
-    /// This replica and no other: its log was found to be the best, or an operator named it.
+    /// Elect this replica and no other, because its log was found to be the best or it was named in
+    /// a request.
     Chosen(BrokerId),
 }
 
@@ -26,11 +27,14 @@ pub(super) enum Election {
 pub(super) enum Elected {
     /// A live member of the ISR.
     Isr(BrokerId),
-    /// A live member of the ELR, if the ISR is empty. Clean: it has all committed records.
+    /// A live member of the ELR, elected because the ISR is empty. This is a clean election: the
+    /// replica has all committed records.
     Elr(BrokerId),
-    /// The last known leader, ISR and ELR being empty. May lose acknowledged records.
+    /// The last known leader, elected because the ISR and the ELR are empty. This may lose
+    /// acknowledged records.
     LastKnownLeader(BrokerId),
-    /// A live replica, because that is allowed or it was chosen. May lose acknowledged records.
+    /// A live replica outside the ISR, elected because unclean elections are allowed or it was
+    /// chosen. This may lose acknowledged records.
     AnyReplica(BrokerId),
     /// No replica is eligible.
     Nobody,
@@ -111,7 +115,8 @@ fn last_known_leader(
     if !remembers_leader || !eligible.elr.is_empty() || !targets.isr.is_empty() {
         return None;
     }
-    // Only a single entry identifies the last known leader (C27).
+    // The last known ELR identifies the last known leader only if it has exactly one entry
+    // (conformance vector C27).
     let &[leader] = partition.last_known_elr.as_slice() else { return None };
     if !targets.replicas.contains(&leader) || targets.distrusted() == Some(leader) {
         return None;

@@ -21,32 +21,33 @@ use crate::kafka::types::{BrokerId, ErrorCode, MonotonicTime, Offset};
 /// A broker's state in the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerState {
-    /// May neither lead nor join an ISR.
+    /// The broker may neither lead nor join an ISR.
     Fenced,
-    /// In full service.
+    /// The broker is in full service.
     Unfenced,
-    /// Handing over its leaderships.
+    /// The broker is handing over its leaderships before it stops.
     ControlledShutdown,
-    /// May stop at once.
+    /// The broker may stop at once.
     ShutdownNow,
 }
 
 /// The inputs to a broker's state transition, besides its heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokerView {
-    /// The state now.
+    /// The broker's current state.
     pub state: BrokerState,
     /// Offset of the record that registered the broker.
     pub registration_offset: Offset,
-    /// It leads some partition.
+    /// Whether the broker leads any partition.
     pub leads_any: bool,
-    /// Offset of the last record of its controlled shutdown, once that began.
+    /// The offset of the last metadata record written when the broker's controlled shutdown began,
+    /// if it has begun.
     pub controlled_shutdown_offset: Option<Offset>,
     /// Lowest metadata end offset that an active broker reported; `None` if none is active.
     pub lowest_active_end: Option<Offset>,
 }
 
-/// The state a heartbeat leads to.
+/// Returns the state that a broker enters when this heartbeat arrives.
 pub fn next_state(view: &BrokerView, heartbeat: &Heartbeat) -> BrokerState {
     match view.state {
         BrokerState::Fenced if heartbeat.want_shut_down => BrokerState::ShutdownNow,
@@ -98,7 +99,8 @@ pub(super) struct Sessions {
     timeout: Duration,
     next_check: MonotonicTime,
     by_broker: BTreeMap<BrokerId, Session>,
-    /// Whether this is the first active controller since a rebuild.
+    /// Whether this is the first active controller since the metadata was rebuilt from a broker's
+    /// copy.
     follows_rebuild: bool,
 }
 
@@ -106,9 +108,10 @@ pub(super) struct Sessions {
 /// are fenced in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Contact {
-    /// It has been silent since a rebuild, and its broker's next process wants to register.
+    /// The broker has sent no heartbeat since a metadata rebuild, and a new process of that broker
+    /// is trying to register.
     Restarted,
-    /// It has been silent since the takeover.
+    /// The broker has sent no heartbeat since this controller became active.
     Silent,
     Heard,
 }
@@ -124,7 +127,8 @@ struct Session {
 }
 
 impl Sessions {
-    /// The sessions of a new active controller: each unfenced broker's starts at `now`.
+    /// Creates the sessions of a newly active controller. Every unfenced broker gets a session that
+    /// starts at `now`.
     pub(super) fn restart(
         metadata: &ClusterMetadata,
         timeout: Duration,
@@ -146,12 +150,13 @@ impl Sessions {
         self.next_check
     }
 
-    /// Whether the broker has an unexpired session. Fencing and shutdown end it.
+    /// Returns whether the broker has an unexpired session. Fencing and shutdown end a session.
     pub(super) fn is_live(&self, broker: BrokerId, now: MonotonicTime) -> bool {
         self.by_broker.get(&broker).is_some_and(|session| !self.is_expired(session, now))
     }
 
-    /// Whether no session rests on the metadata alone.
+    /// Returns whether every broker with a session has contacted this controller, rather than just
+    /// being listed as unfenced in the metadata.
     pub(super) fn are_all_heard(&self) -> bool {
         self.by_broker.values().all(|session| session.contact == Contact::Heard)
     }
@@ -162,8 +167,11 @@ impl Sessions {
         silent.filter(|_| self.follows_rebuild).map(|(&broker, _)| broker).collect()
     }
 
-    /// After a rebuild, a broker that is back leaves the ISRs before those that are still absent. They
-    /// may have outlived it and committed more, so they are the ones to stay eligible.
+    /// Notes that a broker has restarted after a metadata rebuild, so that it is fenced before the
+    /// brokers that are still absent.
+    ///
+    /// The absent brokers may have run for longer and committed more records, so they should leave
+    /// the ISRs last and stay eligible to lead.
     pub(super) fn note_restart(&mut self, broker: BrokerId) {
         if let Some(session) = self.by_broker.get_mut(&broker)
             && self.follows_rebuild

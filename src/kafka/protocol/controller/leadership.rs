@@ -1,4 +1,4 @@
-//! ElectLeaders, AlterPartitionReassignments and AssignReplicasToDirs.
+//! Handles ElectLeaders, AlterPartitionReassignments and AssignReplicasToDirs.
 //!
 //! Source: spec/kip966.md 2.8, 2.5.
 
@@ -39,7 +39,8 @@ impl Controller {
         outcomes.filter(needed).collect()
     }
 
-    /// Longest-log and designated elections need the unclean recovery manager.
+    /// Rejects a longest-log or designated election if the unclean recovery manager, which these
+    /// need, is not available for the partition.
     fn check_manager(&self, id: TopicPartition, wish: &Wish) -> Result<(), Refusal> {
         let by_manager = match wish {
             Wish::Recover(_) | Wish::Elect(Election::Chosen(_)) => true,
@@ -115,7 +116,8 @@ impl Controller {
         Ok(())
     }
 
-    /// The partition without the replicas that are being added.
+    /// Returns the target state that cancels a reassignment: the partition without the replicas
+    /// that are being added.
     ///
     /// # Errors
     /// No reassignment is in progress, or the partition depends on an added replica.
@@ -191,7 +193,7 @@ enum Wish {
     Recover(Mode),
 }
 
-/// The election for the partition at `index` of the request.
+/// Returns the election requested for the partition at position `index` of the request.
 fn wish(kind: &ElectionKind, index: usize) -> Result<Wish, Refusal> {
     Ok(match kind {
         ElectionKind::Preferred => Wish::Elect(Election::Preferred),
@@ -207,7 +209,8 @@ fn wish(kind: &ElectionKind, index: usize) -> Result<Wish, Refusal> {
     })
 }
 
-/// A preferred election may replace a leader; all others need a leaderless partition.
+/// Rejects an election that is not needed. A preferred election may replace a leader, while all
+/// other kinds need a leaderless partition.
 fn check_need(partition: &PartitionRegistration, wish: &Wish) -> Result<(), Refusal> {
     let message = match (wish, partition.leader) {
         (_, None) => return Ok(()),
@@ -245,6 +248,8 @@ fn failure(partition: &PartitionRegistration, election: Election) -> Refusal {
     }
 }
 
+/// Looks up a partition by its topic's name and its index.
+///
 /// # Errors
 /// There is no such partition.
 fn named<'m>(
@@ -260,8 +265,11 @@ fn named<'m>(
     })
 }
 
-/// Orders the target replicas first, then those to remove. A replica that only a superseded
-/// reassignment wanted is both adding and removing, so that a cancellation drops it too.
+/// Returns the state that starts a reassignment to `target`: the target replicas first, then those
+/// to remove.
+///
+/// A replica that only an earlier, unfinished reassignment added is listed as both adding and
+/// removing, so that a cancellation drops it too.
 fn reassigned(mut targets: Targets, target: &[BrokerId]) -> Targets {
     let old = targets.clone();
     let kept = |id: &BrokerId| old.replicas.contains(id) && !old.adding.contains(id);

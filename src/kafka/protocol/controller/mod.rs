@@ -58,26 +58,27 @@ use self::topic_rules::TopicRules;
 use super::metadata::{ClusterMetadata, Endpoint, PartitionRegistration, Record, Timeline};
 use crate::kafka::types::{BrokerId, MonotonicTime, Offset, TopicPartition};
 
-/// Matches a response to its request; chosen by the shell, unique among pending requests.
+/// The id that matches a response to its request. The caller chooses it, and it must be unique
+/// among pending requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
 /// An event for the [`Controller`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// A request. Ends with exactly one [`Output::Respond`].
+    /// A request has arrived. It is answered by exactly one [`Output::Respond`].
     Request {
-        /// Repeated in the response.
+        /// The id that the response will repeat.
         request: RequestId,
         /// The request.
         body: Request,
     },
     /// All records below this offset are committed.
     Committed {
-        /// Exclusive.
+        /// The offset of the first record that is not yet committed.
         end: Offset,
     },
-    /// The deadline passed.
+    /// The time returned by `deadline` has come.
     Tick,
 }
 
@@ -86,35 +87,38 @@ pub enum Input {
 pub enum Output {
     /// Append these records as one batch: all become durable, or none.
     Append {
-        /// Offset of the first one.
+        /// The offset of the first record.
         base_offset: Offset,
-        /// Never empty.
+        /// The records to append; never empty.
         records: Vec<Record>,
     },
     /// Send a response.
     Respond {
-        /// The id of its request.
+        /// The id of the request that is answered.
         request: RequestId,
         /// The response.
         response: Response,
     },
-    /// Send GetReplicaLogInfo to a broker, without blocking. Ends with exactly one
-    /// [`Request::ReplicaLogs`].
+    /// Send GetReplicaLogInfo to a broker, without blocking. The caller reports the outcome with
+    /// exactly one [`Request::ReplicaLogs`].
     AskReplicaLogs {
-        /// Repeated in [`Request::ReplicaLogs`].
+        /// The id that [`Request::ReplicaLogs`] must repeat.
         query: QueryId,
         /// The broker to query.
         broker: BrokerId,
-        /// Its listener.
+        /// The address of the broker's listener.
         endpoint: Endpoint,
         /// The partitions to query; never empty.
         partitions: Vec<TopicPartition>,
     },
 }
 
-/// The active controller: handles requests and timeouts, and responds once their records are
-/// committed. What a decision does to brokers, partitions and settings is the `Cluster`'s.
-/// Invariants: `committed_end` is not past what is decided; `waiting` is ordered by offset.
+/// The active controller, which handles requests and timeouts and responds once their records are
+/// committed.
+///
+/// `Cluster` carries out the changes to brokers, partitions and settings. Invariants:
+/// `committed_end` never exceeds the end offset of the records emitted so far, and `waiting` is
+/// ordered by offset.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Controller {
     cluster: Cluster,
@@ -146,8 +150,11 @@ impl Controller {
         Controller::start_on(None, settings, metadata, log_end_offset, now, out)
     }
 
-    /// As [`Controller::start`]. Its records begin `timeline`, by which brokers notice a restore.
-    /// It comes with the wall-clock time in milliseconds, if there is such a clock.
+    /// Starts like [`Controller::start`], and begins a new timeline with the first records that it
+    /// writes.
+    ///
+    /// Brokers use timelines to notice that the metadata log was restored from a backup. `timeline`
+    /// holds the new timeline's id and, if available, the wall-clock time in milliseconds.
     pub(crate) fn start_on(
         timeline: Option<(Timeline, Option<i64>)>,
         settings: Settings,
@@ -165,7 +172,8 @@ impl Controller {
             waiting: VecDeque::new(),
         };
         controller.cluster.new_timeline = timeline;
-        // A rebuild counts from this takeover on, which must not wait for the next change.
+        // A metadata rebuild takes effect with this takeover, so the new timeline is written now
+        // instead of with the next change.
         if controller.metadata().lineage().ends_in_rebuild() {
             controller.cluster.begin_timeline();
         }
@@ -175,7 +183,7 @@ impl Controller {
         controller
     }
 
-    /// The metadata as decided, uncommitted changes included.
+    /// Returns the latest metadata, including uncommitted changes.
     pub fn metadata(&self) -> &ClusterMetadata {
         &self.cluster.metadata
     }
@@ -184,19 +192,21 @@ impl Controller {
         &self.cluster.settings
     }
 
-    /// Number of partitions that are being recovered from their replicas' logs.
+    /// Returns the number of partitions in unclean recovery, which elects a leader by comparing the
+    /// replicas' logs.
     pub fn recovery_count(&self) -> usize {
         self.recovery.count()
     }
 
-    /// When [`Input::Tick`] is due.
+    /// Returns when [`Input::Tick`] is due.
     pub fn deadline(&self) -> MonotonicTime {
         let recovery = self.recovery.deadline();
         let others = self.sessions.next_check().min(self.next_unclean_election);
         recovery.map_or(others, |recovery| recovery.min(others))
     }
 
-    /// Takes one input. A longest-log election requested here never times out.
+    /// Handles one input at `now` and appends the resulting actions to `out`. A longest-log
+    /// election requested through this method never times out.
     pub fn step(&mut self, now: MonotonicTime, input: Input, out: &mut Vec<Output>) {
         self.step_until(now, input, None, out);
     }
@@ -237,7 +247,7 @@ impl Controller {
         }
     }
 
-    /// Panics where the metadata breaks one of the ELR invariants of spec/kip966.md 2.5.
+    /// Panics if the metadata breaks one of the ELR invariants of spec/kip966.md 2.5.
     pub fn check_invariants(&self) {
         assert!(self.committed_end <= self.cluster.next_offset);
         self.recovery.check(&self.cluster.metadata);

@@ -1,6 +1,9 @@
-//! Four requests about a partition that Kafka does not have. They need AlterPartition's fencing by
-//! broker and partition epoch, so they are sent as proposals that are invalid otherwise: with an
-//! empty ISR, or without a leader epoch.
+//! Notices: four requests from a broker to the controller about a partition, which Kafka does not
+//! have.
+//!
+//! Notices need AlterPartition's fencing by broker epoch and partition epoch. They are therefore
+//! sent as ISR proposals that would otherwise be invalid: with an empty ISR, or without a leader
+//! epoch.
 
 use super::cluster::Cluster;
 use super::election::Election;
@@ -11,28 +14,31 @@ use crate::kafka::types::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch, TopicPartition,
 };
 
-/// A damaged log is deleted only while this many others are in sync: a single one may be damaged too.
+/// The number of other in-sync replicas required before a damaged log is deleted. One is not
+/// enough, because it may be damaged too.
 const OTHER_COPIES_MIN: usize = 2;
 
-/// The leader epoch of [`Notice::Unwritable`] and [`Notice::Handover`].
+/// The placeholder leader epoch that marks a proposal as [`Notice::Unwritable`] or
+/// [`Notice::Handover`].
 const NO_EPOCH: LeaderEpoch = LeaderEpoch(-1);
 
-/// What such a proposal asks for.
+/// A request to the controller that is encoded as an otherwise invalid ISR proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
-    /// Raise the partition epoch, so that a copy of the sender's proposal that is still on a closed
+    /// Bump the partition epoch, so that an earlier proposal that is still in transit on a closed
     /// connection can no longer be committed.
     Withdrawal,
-    /// The sender follows, and cannot read a part of its log.
+    /// The sender is a follower and cannot read a part of its log.
     Damage,
-    /// The sender follows, and cannot append what its leader has sent.
+    /// The sender is a follower and cannot append what its leader has sent.
     Unwritable,
-    /// The sender leads, and names in place of an ISR the replicas that may succeed it.
+    /// The sender is the leader and wants to be replaced. The proposal's ISR field lists the
+    /// replicas that may succeed it.
     Handover,
 }
 
 impl Notice {
-    /// `None` for an ordinary proposal.
+    /// Returns the notice that a proposal encodes, or `None` for an ordinary proposal.
     pub(crate) fn of(proposal: &IsrProposal) -> Option<Notice> {
         match (proposal.isr.is_empty(), proposal.recovering, proposal.leader_epoch) {
             (true, false, _) => Some(Notice::Withdrawal),
@@ -43,7 +49,7 @@ impl Notice {
         }
     }
 
-    /// A [`Notice::Handover`] to the first of `successors` that can lead.
+    /// Encodes a [`Notice::Handover`] to the first of `successors` that can lead.
     pub(crate) fn handover(
         partition_epoch: PartitionEpoch,
         successors: Vec<(BrokerId, Option<BrokerEpoch>)>,
@@ -51,7 +57,7 @@ impl Notice {
         IsrProposal { leader_epoch: NO_EPOCH, partition_epoch, isr: successors, recovering: true }
     }
 
-    /// Any other notice as it is sent; it is valid only at these epochs.
+    /// Encodes a notice other than a handover as a proposal that is valid only at these epochs.
     pub(crate) fn at(
         self,
         leader_epoch: LeaderEpoch,
@@ -62,8 +68,8 @@ impl Notice {
         IsrProposal { leader_epoch, partition_epoch, isr: Vec::new(), recovering }
     }
 
-    /// Whether the partition stays writable without the replica on `broker`, and redundant if that
-    /// one is damaged.
+    /// Returns whether the partition stays writable without the replica on `broker`. For a damaged
+    /// replica, `OTHER_COPIES_MIN` other replicas must also be in sync.
     pub(crate) fn can_spare(
         self,
         metadata: &ClusterMetadata,
@@ -81,8 +87,8 @@ impl Notice {
 }
 
 impl Cluster {
-    /// Acts on a notice. No ISR of the sender's is committed, so the response is always an error;
-    /// the sender learns the outcome from the metadata log.
+    /// Acts on a notice. The response is always an error code, because the proposal's ISR is never
+    /// committed as such. The sender learns the outcome from the metadata log.
     pub(super) fn take_notice(
         &mut self,
         sender: BrokerId,
@@ -113,7 +119,8 @@ impl Cluster {
         ErrorCode::InvalidUpdateVersion
     }
 
-    /// The last leader stays in the ISR, so it leads again if its successor is fenced.
+    /// Makes the first eligible one of `successors` the leader. The previous leader stays in the
+    /// ISR, so it can lead again if its successor is fenced.
     fn hand_over(
         &mut self,
         id: TopicPartition,
@@ -128,7 +135,7 @@ impl Cluster {
         self.change_partition(id, Targets::of(partition, Election::Chosen(successor)), None)
     }
 
-    /// Removes a faulty follower from the ISR if it can be spared.
+    /// Removes a faulty follower from the ISR if the partition can do without it.
     fn relieve(&mut self, id: TopicPartition, faulty: BrokerId, notice: Notice) {
         let Some(partition) = self.metadata.partition(id) else { return };
         let Some(leader) = partition.leader else { return };
@@ -138,8 +145,9 @@ impl Cluster {
         let mut targets = Targets::of(partition, Election::Chosen(leader));
         targets.isr.retain(|&member| member != faulty);
         if self.change_partition(id, targets, None).is_some_and(|change| change.leader.is_none()) {
-            // A new leader epoch fences the fetches that claim the log which is about to be deleted,
-            // and keeps the high watermark from waiting for a replica that was caught up until now.
+            // Bump the leader epoch. That fences the follower's earlier fetches, which report
+            // offsets of a log that is about to be deleted. It also keeps the high watermark from
+            // waiting for a replica that was caught up until now.
             let change =
                 PartitionChange { leader: Some(Some(leader)), ..PartitionChange::none(id) };
             self.write(Record::PartitionChange(change));

@@ -11,15 +11,15 @@ use crate::kafka::types::{BrokerId, TopicPartition};
 /// The requested state of a partition.
 #[derive(Clone, Debug)]
 pub(super) struct Targets {
-    /// The ISR before elections.
+    /// The requested ISR, which an election may still replace.
     pub(super) isr: Vec<BrokerId>,
-    /// The assignment, adding ones included.
+    /// The replica assignment, including replicas that are being added.
     pub(super) replicas: Vec<BrokerId>,
-    /// Being removed.
+    /// The replicas that a reassignment is removing.
     pub(super) removing: Vec<BrokerId>,
-    /// Being added.
+    /// The replicas that a reassignment is adding.
     pub(super) adding: Vec<BrokerId>,
-    /// Directories of the replicas.
+    /// The log directory of each replica, in assignment order.
     pub(super) directories: Vec<DirectoryId>,
     /// The requested leader recovery state.
     pub(super) recovering: bool,
@@ -33,7 +33,7 @@ pub(super) struct Targets {
 }
 
 impl Targets {
-    /// The partition's current state.
+    /// Returns targets that equal the partition's current state, with the given kind of election.
     pub(super) fn of(partition: &PartitionRegistration, election: Election) -> Targets {
         Targets {
             isr: partition.isr.clone(),
@@ -48,7 +48,7 @@ impl Targets {
         }
     }
 
-    /// Completes or cancels a reassignment by dropping these replicas.
+    /// Completes or cancels a reassignment by removing the `dropped` replicas.
     pub(super) fn end_reassignment(&mut self, dropped: &[BrokerId]) {
         let replicas = without(&self.replicas, dropped);
         self.directories = directories_of(&replicas, self);
@@ -58,7 +58,8 @@ impl Targets {
         self.adding.clear();
     }
 
-    /// The replica that must not remain the last ISR member or the last known leader.
+    /// Returns the damaged replica, which must not remain the last ISR member or the last known
+    /// leader. Returns `None` if it is the only replica.
     pub(super) fn distrusted(&self) -> Option<BrokerId> {
         self.damaged.filter(|_| self.replicas.len() > 1)
     }
@@ -68,24 +69,25 @@ impl Targets {
 pub(super) struct Rules<'a> {
     /// Effective min ISR of the partition before the change.
     pub(super) min_isr: usize,
-    /// The feature is on.
+    /// Whether the ELR feature is enabled.
     pub(super) elr_on: bool,
     /// What `LastKnownElr` holds.
     pub(super) last_known: LastKnown,
-    /// Departures from the KIP.
+    /// The departures from KIP-966 that apply to the topic.
     pub(super) quirks: Quirks,
     /// Whether a replica is active and not excluded by the caller.
     pub(super) may_lead: &'a dyn Fn(BrokerId) -> bool,
 }
 
-/// ELR and last known ELR.
+/// A partition's ELR and last known ELR.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Eligible {
     pub(super) elr: Vec<BrokerId>,
     pub(super) last_known: Vec<BrokerId>,
 }
 
-/// The record that takes `partition` to `targets`; empty if nothing differs.
+/// Returns the record that takes `partition` to the state `targets`. The record is empty if nothing
+/// differs.
 pub(super) fn partition_change(
     id: TopicPartition,
     partition: &PartitionRegistration,
@@ -116,9 +118,11 @@ pub(super) fn partition_change(
     change
 }
 
-/// A reassignment completes once the added replicas are in the ISR (KAFKA-19975), or all final ones
-/// if there will be fewer than before (KAFKA-15665). As the KIP requires, replicas are removed only
-/// if the remaining ISR reaches min ISR.
+/// Returns whether a reassignment can complete.
+///
+/// The added replicas must be in the ISR (KAFKA-19975), or all final replicas if there will be
+/// fewer than before (KAFKA-15665). As the KIP requires, replicas are removed only if the remaining
+/// ISR reaches min ISR.
 fn is_reassignment_complete(targets: &Targets, rules: &Rules<'_>) -> bool {
     let Targets { adding, removing, .. } = targets;
     if adding.is_empty() && removing.is_empty() {
@@ -207,8 +211,8 @@ fn set_members(
         change.elr = Some(eligible.elr.clone());
     }
     let full_set = rules.last_known == LastKnown::FullSet;
-    // A new leader writes records that the last known ELR lacks, and level 0 would never clear that
-    // list.
+    // A new leader writes records that the members of the last known ELR lack, and at ELR feature
+    // level 0 nothing else would clear that list.
     let leads_at_level_0 = !rules.elr_on && matches!(change.leader, Some(Some(_)));
     let forgets = full_set || (leads_at_level_0 && !rules.quirks.settings_leave_partitions);
     if forgets && !same_set(&eligible.last_known, &partition.last_known_elr) {

@@ -43,7 +43,8 @@ pub(super) fn new_partition(
     }
 }
 
-/// The broker's directory if it has only one; otherwise the broker chooses later.
+/// Returns the broker's log directory if it has only one. Otherwise returns `UNASSIGNED`, and the
+/// broker chooses later.
 fn only_directory(metadata: &ClusterMetadata, broker: BrokerId) -> DirectoryId {
     match metadata.broker(broker).map(|known| known.log_dirs.as_slice()) {
         Some(&[directory]) => directory,
@@ -51,8 +52,8 @@ fn only_directory(metadata: &ClusterMetadata, broker: BrokerId) -> DirectoryId {
     }
 }
 
-/// Round-robin over active brokers. The start advances with the cluster's partition count, so that
-/// the leaders of single-partition topics are spread too.
+/// Places replicas round-robin on the active brokers. The first broker depends on the cluster's
+/// partition count, so that the leaders of single-partition topics are spread too.
 fn place(
     metadata: &ClusterMetadata,
     partition_count: Option<i32>,
@@ -79,8 +80,8 @@ fn place(
     Ok((0..usize::try_from(partition_count).unwrap_or(0)).map(replicas_of).collect())
 }
 
-/// Active brokers: the first of each rack, then the second of each, and so on. Brokers without a rack
-/// count as one rack, as in Kafka.
+/// Returns the active brokers ordered by alternating racks: the first of each rack, then the second
+/// of each, and so on. Brokers without a rack count as one rack, as in Kafka.
 fn alternating_racks(metadata: &ClusterMetadata) -> Vec<&BrokerRegistration> {
     let mut sizes: BTreeMap<Option<&str>, usize> = BTreeMap::new();
     let mut ranked = BTreeMap::new();
@@ -161,7 +162,8 @@ mod tests {
     use crate::kafka::protocol::metadata::{IncarnationId, Record, RegisterBroker};
     use crate::kafka::types::{BrokerEpoch, Offset};
 
-    /// A partition for each broker. Broker `i` is in the rack that letter `i` names; `-` is none.
+    /// Places as many partitions as there are brokers. Letter `i` of `racks` names the rack of
+    /// broker `i`, and `-` means no rack.
     fn placed(racks: &str, factor: i16) -> Assignment {
         let mut metadata = ClusterMetadata::default();
         for (id, rack) in (0..).zip(racks.chars()) {

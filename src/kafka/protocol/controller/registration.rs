@@ -9,7 +9,7 @@ use crate::kafka::protocol::metadata::{
 };
 use crate::kafka::types::{BrokerEpoch, BrokerId, ErrorCode, MonotonicTime};
 
-/// Producer ids handed out at a time, as Kafka does.
+/// The number of producer ids allocated to a broker at a time, as in Kafka.
 const PRODUCER_ID_BLOCK: i32 = 1000;
 
 impl Controller {
@@ -44,7 +44,8 @@ impl Controller {
         let registration =
             self.cluster.metadata.broker(broker).ok_or(ErrorCode::BrokerIdNotRegistered)?;
         let epoch = registration.epoch;
-        // Even with the ELR disabled, since the partition change clears any leftover ELR.
+        // This is done even if the ELR is disabled, because the partition change clears any
+        // leftover ELR.
         self.cluster.leave_isrs_and_elrs(broker, |cluster, id| {
             let rules = cluster.topic_rules(id.topic);
             !rules.is_some_and(|rules| rules.quirks.unregister_keeps_elr)
@@ -85,7 +86,8 @@ impl Controller {
             return Err(ErrorCode::DuplicateBrokerRegistration);
         }
         if registration.is_superseded() && !self.sessions.are_all_heard() {
-            // A broker retries after this error, and silent brokers are fenced within a session.
+            // The broker retries after this error. Within one session timeout, every other broker
+            // has either sent a heartbeat or been fenced.
             return Err(ErrorCode::DuplicateBrokerRegistration);
         }
         check_log_dirs(&self.cluster.metadata, registration)?;
@@ -118,14 +120,15 @@ fn check_features(metadata: &ClusterMetadata, features: &[FeatureRange]) -> Resu
     Ok(())
 }
 
-/// Whether a feature's level lies in the offered ranges; a feature not offered is 0 to 0.
+/// Returns whether `features` supports `level` of the named feature. A feature that is not listed
+/// is supported only at level 0.
 pub(super) fn supports(features: &[FeatureRange], name: &str, level: i16) -> bool {
     let offered = features.iter().find(|feature| feature.name == name);
     offered.map_or(level == 0, |range| (range.min..=range.max).contains(&level))
 }
 
-/// A repeated registration of the same incarnation keeps its state and epoch, and changes no
-/// partition (KAFKA-16952).
+/// Returns the record for a repeated registration of the same incarnation, which keeps its state
+/// and epoch and changes no partition (KAFKA-16952).
 fn amended(registration: Registration, known: &BrokerRegistration) -> RegisterBroker {
     RegisterBroker {
         fenced: known.fenced,

@@ -27,15 +27,16 @@ use crate::kafka::protocol::metadata::{PartitionChange, PartitionRegistration, R
 use crate::kafka::types::{HwmGate, IsrWait, TopicId, TopicPartition};
 
 impl TopicRules {
-    /// The settings that decide whether a record is committed. The replica count does too, but
-    /// changing it already bumps the partition epoch.
+    /// Returns the settings that decide whether a record is committed. The replica count also does,
+    /// but changing it already bumps the partition epoch.
     fn of_commit(&self) -> (usize, HwmGate, IsrWait) {
         (self.config.min_isr, self.config.hwm_gate, self.config.isr_wait)
     }
 }
 
 impl Cluster {
-    /// Runs `write`, which changes settings of `topics`, then brings their partitions in line.
+    /// Runs `write`, which changes settings of `topics`. Then bumps the epochs of the affected
+    /// partitions and removes state that the new settings forbid.
     pub(super) fn change_rules(&mut self, topics: Vec<TopicId>, write: impl FnOnce(&mut Cluster)) {
         let rules = |topic| Some((topic, self.topic_rules(topic)?));
         let before: Vec<(TopicId, TopicRules)> = topics.into_iter().filter_map(rules).collect();
@@ -61,7 +62,8 @@ impl Cluster {
     }
 }
 
-/// The change that removes what the rules `now` forbid; it may be empty.
+/// Returns the change that removes from a partition what the rules `now` forbid. The change may be
+/// empty.
 fn put_right(
     id: TopicPartition,
     partition: &PartitionRegistration,
@@ -72,7 +74,8 @@ fn put_right(
     let mut change = PartitionChange::none(id);
     let (was_on, is_on) = (before.elr_level > 0, now.elr_level > 0);
     // At min ISR the high watermark can pass the replicas outside the ISR, so both the ELR and the
-    // last known ELR become invalid. So do they across level 0, which does not maintain them.
+    // last known ELR become invalid. They also become invalid on a change to or from feature level
+    // 0, which does not maintain them.
     let void =
         was_on != is_on || (is_on && isr.len() >= partition.effective_min_isr(now.config.min_isr));
     // The last known ELR means different things at levels 1 and 2. It is kept while ISR and ELR are

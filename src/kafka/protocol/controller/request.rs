@@ -32,15 +32,15 @@ pub enum Request {
     ReplicaLogs(ReplicaLogs),
     /// Change partitions' assignments.
     Reassign(Vec<Reassignment>),
-    /// A replica lives in this directory.
+    /// A broker reports which log directory holds one of its replicas.
     AssignDirectory(DirectoryAssignment),
     /// Finalize features at levels.
     UpdateFeatures(UpdateFeatures),
-    /// A block of producer ids.
+    /// A broker asks for a block of producer ids.
     AllocateProducerIds {
         /// The requesting broker.
         broker: BrokerId,
-        /// Its epoch.
+        /// The requesting broker's epoch.
         epoch: BrokerEpoch,
     },
 }
@@ -52,24 +52,25 @@ pub enum Response {
     RegisterBroker(Result<BrokerEpoch, ErrorCode>),
     /// The broker's state.
     Heartbeat(Result<HeartbeatReply, ErrorCode>),
-    /// Done, or not registered.
+    /// Success, or an error if the broker is not registered.
     UnregisterBroker(Result<(), ErrorCode>),
     /// Each partition's outcome in request order, or one error for all.
     AlterPartition(Result<Vec<ProposalOutcome>, ErrorCode>),
     /// Each topic's outcome in request order.
     CreateTopics(Vec<(String, Result<CreatedTopic, Refusal>)>),
-    /// Each topic's outcome in request order: the topic as it was, or the error.
+    /// Each topic's outcome in request order: the name and id of the deleted topic, or the error.
     DeleteTopics(Vec<(TopicSelector, Result<DeletedTopic, ErrorCode>)>),
     /// Each resource's outcome in request order.
     AlterConfigs(Vec<(ConfigResource, Result<(), Refusal>)>),
-    /// Each partition's outcome. For a longest-log election, success means that logs are being
-    /// inspected: the leader shows in the metadata once there is one.
+    /// Each partition's outcome. For a longest-log election, success means only that the replicas'
+    /// logs are being compared; the leader appears in the metadata later.
     ElectLeaders(Vec<(PartitionName, Result<(), Refusal>)>),
-    /// Has no content.
+    /// An empty acknowledgement.
     ReplicaLogs,
-    /// Each partition's outcome in request order: started or done at once, or refused.
+    /// Each partition's outcome in request order. Success means that the reassignment has started
+    /// or is already complete.
     Reassign(Vec<(PartitionName, Result<(), Refusal>)>),
-    /// Done, or refused.
+    /// Success, or the reason why the assignment was rejected.
     AssignDirectory(Result<(), ErrorCode>),
     /// The names of the updated features, or why none was updated.
     UpdateFeatures(Result<Vec<String>, Refusal>),
@@ -93,69 +94,70 @@ impl Refusal {
     }
 }
 
-/// BrokerRegistration.
+/// A BrokerRegistration request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Registration {
-    /// Who.
+    /// The id of the registering broker.
     pub broker: BrokerId,
-    /// The id of the cluster that it expects to join.
+    /// The id of the cluster that the broker expects to join.
     pub cluster_id: String,
     /// Identifies the registering process.
     pub incarnation: IncarnationId,
-    /// Its listeners.
+    /// The broker's listeners.
     pub endpoints: Vec<Endpoint>,
-    /// Its supported features.
+    /// The feature levels that the broker supports.
     pub features: Vec<FeatureRange>,
-    /// Its rack.
+    /// The broker's rack.
     pub rack: Option<String>,
-    /// Its log directories.
+    /// The ids of the broker's log directories.
     pub log_dirs: Vec<DirectoryId>,
-    /// Epoch that its last process left in the clean shutdown marker; `None` when there is no such
-    /// marker, and for request versions below 3.
+    /// The broker epoch in the clean shutdown marker of the broker's previous process. `None` if
+    /// there is no marker, and for request versions below 3.
     pub previous_epoch: Option<BrokerEpoch>,
-    /// Its replicas that have changed since the clean shutdown. They are treated as uncleanly shut
-    /// down.
+    /// The partitions whose logs on this broker have changed since the clean shutdown. They are
+    /// treated as uncleanly shut down.
     pub damaged: Vec<TopicPartition>,
 }
 
-/// BrokerHeartbeat.
+/// A BrokerHeartbeat request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Heartbeat {
-    /// Who.
+    /// The id of the sending broker.
     pub broker: BrokerId,
-    /// Its epoch.
+    /// The sending broker's epoch.
     pub epoch: BrokerEpoch,
-    /// Offset after the last metadata record it applied (the wire carries the offset before this).
+    /// The offset after the last metadata record that the broker applied. The wire format carries
+    /// this value minus one.
     pub metadata_end: Offset,
-    /// It wants to be or to stay fenced.
+    /// Whether the broker wants to become or stay fenced.
     pub want_fence: bool,
-    /// It wants to stop.
+    /// Whether the broker wants to shut down.
     pub want_shut_down: bool,
-    /// Its log directories that failed.
+    /// The broker's log directories that have failed.
     pub offline_log_dirs: Vec<DirectoryId>,
-    /// Its capacity for replicas, if reported.
+    /// The broker's capacity for replicas, if it reports one.
     pub resources: Option<Resources>,
 }
 
 /// The response to a [`Heartbeat`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct HeartbeatReply {
-    /// It applied its own registration.
+    /// Whether the broker has applied its own registration record.
     pub is_caught_up: bool,
-    /// It is fenced.
+    /// Whether the broker is fenced.
     pub is_fenced: bool,
-    /// It may stop now.
+    /// Whether the broker may stop now.
     pub should_shut_down: bool,
 }
 
-/// AlterPartition.
+/// An AlterPartition request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterPartition {
     /// The requesting leader.
     pub broker: BrokerId,
-    /// Its epoch.
+    /// The requesting leader's broker epoch.
     pub epoch: BrokerEpoch,
-    /// What it proposes.
+    /// The proposed ISR of each partition.
     pub proposals: Vec<(TopicPartition, IsrProposal)>,
 }
 
@@ -167,45 +169,46 @@ pub type ProposalOutcome = (TopicPartition, Result<AlteredPartition, ErrorCode>)
 pub struct AlteredPartition {
     /// Leader, ISR and epochs.
     pub committed: IsrCommitted,
-    /// Uncleanly elected, recovery not yet reported.
+    /// Whether the leader was elected uncleanly and has not yet reported that it has recovered.
     pub recovering: bool,
 }
 
-/// CreateTopics.
+/// A CreateTopics request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CreateTopics {
-    /// What to create.
+    /// The topics to create.
     pub topics: Vec<NewTopic>,
-    /// Check only.
+    /// Whether to validate the request without creating anything.
     pub validate_only: bool,
 }
 
 /// One topic to create.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NewTopic {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// Its id, which the caller draws at random.
+    /// The topic's id, which the caller draws at random.
     pub id: TopicId,
-    /// Number of partitions; `None` is 1 (wire value -1).
+    /// The number of partitions. `None` (-1 on the wire) means the default of 1.
     pub partition_count: Option<i32>,
-    /// Replicas of each partition; `None` is 1 (wire value -1).
+    /// The number of replicas per partition. `None` (-1 on the wire) means the default of 1.
     pub replication_factor: Option<i16>,
-    /// Exactly these replicas, in assignment order; excludes the two counts. Empty: round-robin
-    /// over active brokers.
+    /// The explicit replicas of each partition, in assignment order. If any are given,
+    /// `partition_count` and `replication_factor` must be `None`. If empty, replicas are placed
+    /// round-robin on the active brokers.
     pub assignments: Vec<(PartitionId, Vec<BrokerId>)>,
-    /// Its configuration.
+    /// The topic's configuration keys and values.
     pub configs: Vec<(String, Option<String>)>,
 }
 
-/// A topic that was created, or would be.
+/// A topic that was created or, with `validate_only`, would have been.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CreatedTopic {
-    /// Its id.
+    /// The topic's id.
     pub id: TopicId,
     /// Number of partitions.
     pub partition_count: usize,
-    /// Replicas of each.
+    /// The number of replicas per partition.
     pub replication_factor: usize,
 }
 
@@ -221,18 +224,18 @@ pub enum TopicSelector {
 /// A topic that was deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DeletedTopic {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// Its id.
+    /// The topic's id.
     pub id: TopicId,
 }
 
-/// IncrementalAlterConfigs.
+/// An IncrementalAlterConfigs request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterConfigs {
-    /// What to change.
+    /// The resources and their changes.
     pub resources: Vec<ResourceChanges>,
-    /// Check only.
+    /// Whether to validate the request without changing anything.
     pub validate_only: bool,
 }
 
@@ -250,7 +253,7 @@ pub struct ResourceChanges {
 pub struct PartitionName {
     /// The topic's name.
     pub topic: String,
-    /// Its index.
+    /// The partition's index within the topic.
     pub partition: PartitionId,
 }
 
@@ -271,12 +274,13 @@ pub enum ElectionKind {
     Designated(Vec<BrokerId>),
 }
 
-/// ElectLeaders.
+/// An ElectLeaders request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ElectLeaders {
     /// The election type of ElectLeaders.
     pub kind: ElectionKind,
-    /// The partitions. `None` means all, and omits those that need no election from the response.
+    /// The partitions to hold elections for. `None` means all partitions, and the response then
+    /// omits those that need no election.
     pub partitions: Option<Vec<PartitionName>>,
 }
 
@@ -285,9 +289,10 @@ pub struct ElectLeaders {
 pub struct ReplicaLogs {
     /// The request's id.
     pub query: QueryId,
-    /// The broker it was sent to.
+    /// The broker that the request was sent to.
     pub broker: BrokerId,
-    /// The response; `None` if the connection failed, it timed out or it was malformed.
+    /// The response, or `None` if the connection failed, the request timed out or the response was
+    /// malformed.
     pub answer: Option<ReplicaLogsAnswer>,
 }
 
@@ -300,7 +305,8 @@ pub struct QueryId(pub u64);
 pub struct ReplicaLogsAnswer {
     /// The responder's broker epoch; `None` if it is not registered (wire value -1).
     pub broker_epoch: Option<BrokerEpoch>,
-    /// Each partition's log. Requested partitions that are missing are requested again.
+    /// The end of each partition's log. The controller asks again for requested partitions that are
+    /// missing here.
     pub logs: Vec<(TopicPartition, Result<ReplicaLog, ErrorCode>)>,
 }
 
@@ -316,7 +322,7 @@ pub struct ReplicaLog {
     pub current_leader_epoch: Option<LeaderEpoch>,
 }
 
-/// AlterPartitionReassignments, of one partition.
+/// One partition of an AlterPartitionReassignments request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Reassignment {
     /// The partition.
@@ -325,12 +331,12 @@ pub struct Reassignment {
     pub target: Option<Vec<BrokerId>>,
 }
 
-/// AssignReplicasToDirs, of one replica.
+/// One replica of an AssignReplicasToDirs request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct DirectoryAssignment {
     /// The reporting broker.
     pub broker: BrokerId,
-    /// Its epoch.
+    /// The reporting broker's epoch.
     pub epoch: BrokerEpoch,
     /// The partition.
     pub id: TopicPartition,
@@ -338,12 +344,12 @@ pub struct DirectoryAssignment {
     pub directory: DirectoryId,
 }
 
-/// UpdateFeatures: all levels are changed, or none.
+/// An UpdateFeatures request, which changes either all of the levels or none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct UpdateFeatures {
-    /// What to change.
+    /// The features and their new levels.
     pub updates: Vec<FeatureUpdate>,
-    /// Check only.
+    /// Whether to validate the request without changing anything.
     pub validate_only: bool,
 }
 
@@ -352,7 +358,7 @@ pub struct UpdateFeatures {
 pub struct FeatureUpdate {
     /// The feature name.
     pub name: String,
-    /// The level wanted; 0 turns it off.
+    /// The requested level; 0 turns the feature off.
     pub level: i16,
     /// The direction that the operator intends.
     pub change: LevelChange,
@@ -369,7 +375,7 @@ pub enum LevelChange {
 }
 
 impl UpdateFeatures {
-    /// An update of one feature from level `from` to `level`.
+    /// Creates a request that changes one feature from level `from` to `level`.
     pub fn single(name: &str, from: i16, level: i16) -> UpdateFeatures {
         let change = if level < from { LevelChange::Downgrade } else { LevelChange::Upgrade };
         let update = FeatureUpdate { name: name.to_owned(), level, change };

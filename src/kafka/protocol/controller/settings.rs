@@ -7,14 +7,16 @@ use crate::kafka::types::Compat;
 /// What `LastKnownElr` holds (spec/kip966.md 2.5, `lastKnownMode`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LastKnown {
-    /// The last leader of a leaderless partition, which is re-elected if it returns. Feature level
-    /// 1.
+    /// At ELR feature level 1: the last leader of a leaderless partition, which is re-elected if it
+    /// returns.
     Leader,
-    /// Every member that an unclean shutdown took out of the ELR. Feature level 2.
+    /// At ELR feature level 2: every replica that an unclean shutdown removed from the ELR.
     FullSet,
 }
 
-/// Individual departures from the KIP. [`Quirks::of`] gives those of a compatibility mode.
+/// Individual departures from KIP-966. [`Quirks::of`] returns those of a compatibility mode.
+///
+/// Ids such as C26 name conformance vectors of spec/kip966.md.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Quirks {
     /// The last known leader is elected even if it is fenced (4.0.x, KAFKA-19522, C26).
@@ -23,13 +25,15 @@ pub struct Quirks {
     pub isr_shrink_raises_leader_epoch: bool,
     /// Unregistering a broker leaves it in ELRs (C51).
     pub unregister_keeps_elr: bool,
-    /// Any written min ISR value clears the ELRs, not only one that the ISR reaches (C64, C66, C68).
+    /// Writing any min ISR value clears the ELRs, even if the ISR is smaller than the new value
+    /// (C64, C66, C68).
     pub min_isr_change_clears_elr: bool,
     /// Assigning a directory wipes the ELR (C90).
     pub directory_assignment_wipes_elr: bool,
     /// A replica removed by a reassignment may stay in the ELR (C89).
     pub removed_replica_stays_in_elr: bool,
-    /// An ELR election that reaches min ISR by itself leaves the rest of the ELR in place.
+    /// When a leader is elected from the ELR and alone satisfies min ISR, the other ELR members
+    /// stay in the ELR.
     pub elr_outlives_min_isr: bool,
     /// A settings change does not bump partition epochs. A leader that has not read it yet can
     /// commit ISR changes under rules that it does not follow, and ELRs survive a downgrade.
@@ -43,7 +47,7 @@ impl Quirks {
         self.removed_replica_stays_in_elr
     }
 
-    /// The departures of one compatibility mode.
+    /// Returns the departures from KIP-966 of one compatibility mode.
     pub fn of(compat: Compat) -> Quirks {
         let shipped = compat == Compat::Kafka42;
         Quirks {
@@ -62,29 +66,32 @@ impl Quirks {
 /// The settings that are fixed while a controller runs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {
-    /// Brokers of another cluster are refused.
+    /// The id of this cluster. Brokers that register with another cluster id are rejected.
     pub cluster_id: String,
     /// `broker.session.timeout.ms`: a broker is fenced after this long without a heartbeat.
     pub session_timeout: Duration,
     /// `unclean.leader.election.interval.ms`: how often leaderless partitions whose topic allows an
     /// unclean election get one.
     pub unclean_election_interval: Duration,
-    /// Level at which a new metadata log finalizes `eligible.leader.replicas.version`: 0, 1 or 2.
+    /// The level of `eligible.leader.replicas.version` that is written into a new metadata log: 0,
+    /// 1 or 2.
     pub elr_level: i16,
-    /// `unclean.recovery.manager.enabled`: at level 2 the unclean recovery manager inspects logs
-    /// before it elects. Without it an unclean election takes the first live replica, as below
-    /// level 2.
+    /// `unclean.recovery.manager.enabled`: whether, at ELR feature level 2, the controller compares
+    /// the replicas' logs before an unclean election. Otherwise the first live replica is elected,
+    /// as below level 2.
     pub unclean_recovery_manager: bool,
-    /// What `LastKnownElr` held before the feature was turned off; read only at level 0.
+    /// What `LastKnownElr` held before the ELR feature was turned off. It is read only at feature
+    /// level 0.
     pub last_known_when_off: LastKnown,
     /// The cluster's `compat` value in a new metadata log.
     pub compat: Compat,
-    /// Departures from the KIP, where neither topic nor cluster has a value of `compat`.
+    /// The departures from KIP-966 that apply if neither the topic nor the cluster sets `compat`.
     pub quirks: Quirks,
 }
 
 impl Settings {
-    /// Kafka's default intervals and the whole of the KIP: level 2 with its recovery manager.
+    /// Creates settings with Kafka's default intervals and all of KIP-966: ELR feature level 2 with
+    /// the unclean recovery manager.
     pub fn new(cluster_id: String, session_timeout: Duration) -> Settings {
         Settings {
             cluster_id,

@@ -1,14 +1,16 @@
-//! Admits a broker whose metadata a rebuild of the controllers has superseded.
+//! Admits a superseded broker: one that acted on metadata which was lost when the controllers were
+//! rebuilt from another broker's copy.
 //!
-//! The invariant: such a broker sets a log aside only once another replica leads with a log that was
+//! Invariant: such a broker sets a log aside only once another replica leads with a log that was
 //! neither emptied nor set aside. The broker keeps the log until the metadata names another leader
-//! (`protocol::broker::SupersededLog`), and the controller makes that name reliable:
+//! (`protocol::broker::SupersededLog`), and the controller makes sure that this leader is real:
 //!
-//! 1. The broker registers only once every unfenced broker has been heard. Until then a leader may be
-//!    just a name in the copy that the rebuild began with.
-//! 2. A partition that has waited for the broker elects the best of all its logs. The lost changes may
-//!    have moved its ISR, so its lists do not say who has the committed records. The same goes
-//!    for a partition whose whole ISR is absent, if the ELR cannot hold all its members.
+//! 1. The broker may register only once every unfenced broker has contacted the controller. Until
+//!    then, a leader may exist only in the copy of the metadata that the rebuild started from.
+//! 2. A partition that was waiting for the broker elects the replica with the best log. The lost
+//!    metadata may have changed its ISR, so its ISR and ELR do not show who has the committed
+//!    records. The same applies to a partition whose whole ISR is absent, if the ELR cannot hold
+//!    all its members.
 
 use super::Registration;
 use super::cluster::Cluster;
@@ -27,7 +29,8 @@ impl Registration {
 }
 
 impl Cluster {
-    /// Has the leaderless partitions that count on `broker` compare the logs of all their replicas.
+    /// Makes each leaderless partition that has `broker` as a leader candidate elect its next
+    /// leader by comparing the logs of all its replicas.
     pub(super) fn distrust_partitions_of(&mut self, broker: BrokerId) {
         let waiting = self.partitions_where(|partition| {
             partition.leader.is_none()
@@ -38,8 +41,11 @@ impl Cluster {
         self.distrust(waiting);
     }
 
-    /// The same for the partitions whose ISR has only `absent` brokers, and more than min ISR. Fencing
-    /// them in turn would leave an arbitrary part eligible, although another may have run for longer.
+    /// Makes a partition elect its next leader by comparing all logs, if its ISR is larger than min
+    /// ISR and contains only `absent` brokers.
+    ///
+    /// Fencing those brokers one by one would leave an arbitrary subset eligible, although another
+    /// of them may have run for longer and hold more records.
     pub(super) fn distrust_partitions_on(&mut self, absent: &[BrokerId]) {
         let mut abandoned = self.partitions_where(|partition| {
             partition.isr.iter().all(|member| absent.contains(member))

@@ -14,20 +14,20 @@ use crate::kafka::types::{TopicId, TopicPartition, UncleanRecovery};
 
 /// Level of [`ELR_FEATURE`] from which partitions are recovered from their logs.
 pub(super) const RECOVERY_LEVEL: i16 = 2;
-/// Highest level of [`ELR_FEATURE`] that shipped Kafka has.
+/// The highest level of [`ELR_FEATURE`] that released Apache Kafka supports.
 pub(super) const SHIPPED_LEVEL_MAX: i16 = 1;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TopicRules {
-    /// Its settings.
+    /// The topic's effective configuration.
     pub(super) config: TopicConfig,
     /// Level of [`ELR_FEATURE`] in force.
     pub(super) elr_level: i16,
     /// What `LastKnownElr` holds.
     pub(super) last_known: LastKnown,
-    /// Departures from the KIP.
+    /// The departures from KIP-966 that apply to the topic.
     pub(super) quirks: Quirks,
-    /// The unclean recovery manager inspects logs before it elects.
+    /// Whether the unclean recovery manager compares the replicas' logs before an unclean election.
     pub(super) recovery_manager: bool,
 }
 
@@ -52,8 +52,9 @@ impl TopicRules {
         }
     }
 
-    /// The rules for electing a leader of `partition`. If a rebuild has emptied its ISR although no
-    /// replica has failed, no setting may elect before all logs are compared.
+    /// Returns the rules for electing a leader of `partition`. If its ISR was emptied because of a
+    /// metadata rebuild, and not because replicas failed, all logs must be compared first, whatever
+    /// the settings say.
     pub(super) fn electing(mut self, partition: &PartitionRegistration) -> TopicRules {
         if partition.is_distrusted() {
             if !self.recovery_manager || self.config.unclean_recovery != UncleanRecovery::Manual {
@@ -64,8 +65,8 @@ impl TopicRules {
         self
     }
 
-    /// The kind of an automatic election. It is never unclean with the recovery manager, which
-    /// inspects logs first.
+    /// Returns the kind of election that the controller holds on its own initiative. With the
+    /// recovery manager this is never an unclean one, because the manager compares the logs first.
     pub(super) fn election(&self) -> Election {
         if self.config.unclean_election && !self.recovery_manager {
             Election::Unclean
@@ -76,25 +77,26 @@ impl TopicRules {
 }
 
 impl Cluster {
-    /// `None` for an unknown topic.
+    /// Returns the rules in force for a topic, or `None` if the topic is unknown.
     pub(super) fn topic_rules(&self, topic: TopicId) -> Option<TopicRules> {
         let name = &self.metadata.topic(topic)?.name;
         Some(TopicRules::of(&self.settings, &self.metadata, name))
     }
 
-    /// See [`TopicRules::electing`].
+    /// Returns the rules for electing a leader of partition `id`; see [`TopicRules::electing`].
     pub(super) fn election_rules(&self, id: TopicPartition) -> Option<TopicRules> {
         Some(self.topic_rules(id.topic)?.electing(self.metadata.partition(id)?))
     }
 
-    /// The departures in force at cluster level.
+    /// Returns the departures from KIP-966 that the cluster-wide `compat` value selects.
     pub(super) fn cluster_quirks(&self) -> Quirks {
         let value = self.metadata.config(&ConfigResource::Cluster, topic_config::COMPAT);
         quirks(&self.settings, value.and_then(topic_config::compat))
     }
 }
 
-/// The departures for `compat`, or the controller's own if it is not set.
+/// Returns the departures from KIP-966 for `compat`, or those of the controller's settings if
+/// `compat` is not set.
 fn quirks(settings: &Settings, compat: Option<Compat>) -> Quirks {
     compat.map_or(settings.quirks, |compat| Quirks {
         last_known_leader_may_be_fenced: settings.quirks.last_known_leader_may_be_fenced,

@@ -1,4 +1,4 @@
-//! CreateTopics and DeleteTopics.
+//! Handles CreateTopics and DeleteTopics.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,9 @@ use super::{
 use crate::kafka::protocol::metadata::{ConfigResource, Record, topic_config};
 use crate::kafka::types::{ErrorCode, PartitionId, TopicId, TopicPartition};
 
-/// Longest topic name, as Kafka has it.
+/// The maximum length of a topic name, in characters, as in Kafka.
 const NAME_LENGTH_MAX: usize = 249;
-/// The partitions of all topics in one request.
+/// The maximum number of partitions that one request may create, summed over its topics.
 const REQUEST_PARTITIONS_MAX: i32 = 1 << 18;
 
 impl Controller {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::{INITIAL_EPOCH, NO_SESSION, SESSIONLESS, next};
 use crate::kafka::types::{ErrorCode, MonotonicTime};
 
-/// Kafka's `min.incremental.fetch.session.eviction.ms`.
+/// How old, or how long unused, a session must be before it may be evicted (Kafka's
+/// `min.incremental.fetch.session.eviction.ms`).
 const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 
 /// The kind of a fetch request, by its session id and epoch.
@@ -14,7 +15,7 @@ const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 pub enum FetchKind {
     /// A full fetch. It closes the session that it names, if any.
     Whole {
-        /// The response may create a session.
+        /// Whether the request asks for a new session.
         opens: bool,
     },
     /// An incremental fetch.

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, VecDeque};
 use super::{INITIAL_EPOCH, NO_SESSION, next};
 use crate::kafka::types::{IdMap, TopicPartition};
 
-/// Two requests are in flight at most, while a third is built.
+/// The number of empty partition lists kept for reuse: at most two requests are in flight while a
+/// third is built.
 const SPARE_LISTS_MAX: usize = 3;
 
 /// A fetcher's session with one leader on one connection. `F` is one partition's fetch.
@@ -20,7 +21,7 @@ pub struct FetchSessionHandler<F> {
     in_flight: VecDeque<Vec<(TopicPartition, F)>>,
     /// The fetches that the leader holds, as of its last response.
     at_leader: IdMap<TopicPartition, F>,
-    /// Empty lists of earlier requests.
+    /// Emptied partition lists of earlier requests, kept to reuse their allocations.
     spare: Vec<Vec<(TopicPartition, F)>>,
 }
 
@@ -29,8 +30,8 @@ pub struct FetchSessionHandler<F> {
 pub struct SessionRequest<'a, F> {
     /// Session id and epoch.
     pub session: (i32, i32),
-    /// The connection's first request. It must not wait for records, because the session exists
-    /// only once its response has arrived.
+    /// Whether this is the connection's first request. It must not wait for records, because the
+    /// session exists only once its response has arrived.
     pub is_first: bool,
     /// The partitions to list.
     pub fetches: &'a [(TopicPartition, F)],
@@ -50,8 +51,8 @@ impl<F> Default for FetchSessionHandler<F> {
 }
 
 impl<F> FetchSessionHandler<F> {
-    /// Makes the next request a full fetch that closes the current session. Kafka's sessions
-    /// outlive their connections.
+    /// Makes the next request a full fetch that closes the current session. The session id is kept
+    /// for this purpose, because Kafka's sessions outlive their connections.
     pub fn reset(&mut self) {
         *self = FetchSessionHandler { id: self.id, ..FetchSessionHandler::default() };
     }
@@ -63,14 +64,16 @@ impl<F: Copy> FetchSessionHandler<F> {
         self.in_flight.len()
     }
 
-    /// Whether a request may be sent. Within a session, a second one may follow the one parked at
-    /// the leader, which then completes the first. Later changes are batched until a response
-    /// arrives.
+    /// Returns whether a request may be sent.
+    ///
+    /// Within a session, a second request may follow the one that is parked at the leader, and
+    /// makes the leader complete the first. Later changes are batched until a response arrives.
     pub fn may_send(&self) -> bool {
         self.in_flight.is_empty() || self.id != NO_SESSION && self.in_flight.len() < 2
     }
 
-    /// An empty list for [`FetchSessionHandler::next_request`], with the capacity of an earlier one.
+    /// Returns an empty list for [`FetchSessionHandler::next_request`], reusing an earlier list's
+    /// allocation.
     pub(crate) fn spare_list(&mut self) -> Vec<(TopicPartition, F)> {
         self.spare.pop().unwrap_or_default()
     }

@@ -1,12 +1,12 @@
 //! Incremental fetch sessions (KIP-227): requests and responses omit unchanged partitions.
 //!
 //! `cache` holds a broker's sessions and checks session ids and epochs. `session` is the leader's
-//! state of one session, and `handler` the fetcher's (a follower or the driver). `stream` replaces
-//! `handler` on a follower to which the leader streams.
+//! state of one session, and `handler` is the fetcher's (a follower or the load generator).
+//! `stream` replaces `handler` on a follower to which the leader streams.
 //!
 //! Unlike in Kafka, a session ends with its connection, and a follower lists a partition again
-//! after each response with records or an error for it
-//! (docs/internals/design.md, "Fetch sessions").
+//! after each response with records or an error for it (docs/internals/design.md, "Fetch
+//! sessions").
 
 mod cache;
 mod deprecated;
@@ -45,7 +45,7 @@ pub struct LogOffsets {
     pub log_start_offset: Offset,
 }
 
-/// The next epoch or session id. Wraps to 1.
+/// Returns the session epoch or session id that follows `epoch`, wrapping from `i32::MAX` to 1.
 fn next(epoch: i32) -> i32 {
     epoch.checked_add(1).unwrap_or(1)
 }

@@ -9,10 +9,11 @@ use crate::kafka::types::{IdMap, TopicPartition};
 /// The partitions of a session. `A` is one partition's fetch parameters and `N` its result.
 #[derive(Debug)]
 pub struct FetchSession<A, N> {
-    /// A follower lists a partition again after each result for it. A consumer need not: its last
-    /// fetch is repeated.
+    /// Whether the fetcher is a follower, which must list a partition again after each result for
+    /// it. A consumer need not: its last fetch is repeated.
     is_follower: bool,
-    /// A stream reads on after records. Its caller advances the parameters.
+    /// Whether this is a fetch stream, which keeps reading after it has sent records. The caller
+    /// then advances the fetch parameters.
     is_stream: bool,
     partitions: IdMap<TopicPartition, CachedPartition<A>>,
     /// Partitions to read with the next request, in order. Entries no longer `Due` are skipped.
@@ -27,9 +28,10 @@ pub struct FetchSession<A, N> {
 struct CachedPartition<A> {
     params: A,
     state: State,
-    /// These parameters have been read with before.
+    /// Whether a read has already been started with these parameters.
     is_repeated: bool,
-    /// Offsets for the next response; `None` if the fetcher has them.
+    /// The high watermark and log start offset to send in the next response, or `None` if the
+    /// fetcher already has them.
     unsent: Option<LogOffsets>,
     sent: Option<LogOffsets>,
 }
@@ -50,7 +52,7 @@ enum State {
 pub enum ReadOutcome<N> {
     /// The wait expired without records.
     Nothing,
-    /// Records.
+    /// The read returned records.
     News(N),
     /// An error or a diverging epoch. Fetchers ignore the offsets sent with it (KAFKA-14704).
     Failed(N),
@@ -63,7 +65,8 @@ pub struct PartitionRead<'a, A> {
     pub partition: TopicPartition,
     /// The fetcher's latest parameters.
     pub asked: &'a A,
-    /// The fetcher has not listed the partition since the previous read.
+    /// Whether this repeats the previous read, because the fetcher has not listed the partition
+    /// since.
     pub is_repeated: bool,
     /// The high watermark and log start last sent to the fetcher.
     pub told: Option<LogOffsets>,
@@ -74,7 +77,7 @@ pub struct PartitionRead<'a, A> {
 pub struct PartitionResult<N> {
     /// The partition.
     pub partition: TopicPartition,
-    /// Its high watermark and log start.
+    /// The partition's high watermark and log start offset.
     pub marks: LogOffsets,
     /// Records or an error; `None` if only the high watermark or log start changed.
     pub news: Option<N>,
@@ -93,7 +96,7 @@ impl<A, N> FetchSession<A, N> {
         }
     }
 
-    /// The empty session of a follower's stream.
+    /// Creates the empty session of a follower's fetch stream.
     pub(crate) fn streaming() -> FetchSession<A, N> {
         FetchSession { is_stream: true, ..FetchSession::new(true) }
     }
@@ -103,7 +106,8 @@ impl<A, N> FetchSession<A, N> {
         self.partitions.get_mut(&partition).map(|cached| &mut cached.params)
     }
 
-    /// The same, if this is a stream and they are to continue read `number`.
+    /// Returns a partition's fetch parameters so that the caller can advance them past read
+    /// `number`. Returns `None` unless this is a stream and that read is the outstanding one.
     pub(crate) fn params_after(
         &mut self,
         partition: TopicPartition,
@@ -116,7 +120,8 @@ impl<A, N> FetchSession<A, N> {
         (cached.state == State::Pending(number)).then_some(&mut cached.params)
     }
 
-    /// Drops obsolete list entries, which pile up while a stream takes requests but cannot respond.
+    /// Drops obsolete and duplicate entries from `due` and `changed`. They pile up while a stream
+    /// receives requests but cannot respond.
     pub(crate) fn compact(&mut self) {
         for list in [&mut self.due, &mut self.changed] {
             if list.len() > 2 * self.partitions.len() {
@@ -137,7 +142,10 @@ impl<A, N> FetchSession<A, N> {
         self.partitions.is_empty()
     }
 
-    /// Adds a partition of the full fetch that created the session. `sent` is `None` if it failed.
+    /// Adds a partition of the full fetch that created the session.
+    ///
+    /// `sent` holds the offsets that the response carried, or `None` if the partition had an error.
+    /// `had_result` says whether the response had records or an error for it.
     pub fn add_initial(
         &mut self,
         partition: TopicPartition,
@@ -171,7 +179,8 @@ impl<A, N> FetchSession<A, N> {
         self.discard_result(partition, before)
     }
 
-    /// Makes a partition due again. Returns its outstanding read, which is now cancelled.
+    /// Cancels a partition's outstanding read and queues the partition to be read again. Returns
+    /// the number of the cancelled read.
     pub(crate) fn cancel_read(&mut self, partition: TopicPartition) -> Option<u64> {
         let cached = self.partitions.get_mut(&partition)?;
         let State::Pending(number) = cached.state else { return None };
@@ -285,8 +294,10 @@ impl<A, N> FetchSession<A, N> {
         pending.into_iter()
     }
 
-    /// A response had records or, if `sent` is `None`, an error. A consumer's fetch is repeated. A
-    /// follower's failed partition leaves the session until the follower lists it again.
+    /// Updates a partition after a response carried its records or, if `sent` is `None`, an error.
+    ///
+    /// A consumer's fetch is repeated. A follower's failed partition leaves the session until the
+    /// follower lists it again.
     fn result_sent(&mut self, partition: TopicPartition, sent: Option<LogOffsets>) {
         let Some(cached) = self.partitions.get_mut(&partition) else { return };
         cached.sent = sent;
@@ -302,7 +313,8 @@ impl<A, N> FetchSession<A, N> {
 }
 
 impl<A> CachedPartition<A> {
-    /// Returns whether the partition now has unsent offsets and had none before.
+    /// Records the partition's latest offsets. Returns whether it now has unsent offsets and had
+    /// none before.
     fn set_offsets(&mut self, offsets: LogOffsets) -> bool {
         let unsent = Some(offsets).filter(|_| self.sent != Some(offsets));
         std::mem::replace(&mut self.unsent, unsent).is_none() && unsent.is_some()

@@ -1,8 +1,9 @@
 //! A follower's side of a fetch stream: a session whose responses do not wait for requests.
 //!
-//! Having sent records, the leader reads on from their end, as the follower's next fetch would. This
-//! type tracks that position. Each response thus reaches the partition's state machine as the
-//! response to one fetch, and a fetch is sent only if the leader has not anticipated it.
+//! After sending records, the leader continues reading from their end, as the follower's next fetch
+//! would ask it to. The follower tracks that position here. Each response thus reaches the
+//! partition's state machine as the response to one fetch, and a fetch is sent only if the leader
+//! has not anticipated it.
 
 use crate::kafka::protocol::partition::FollowerFetch;
 use crate::kafka::types::{IdMap, TopicPartition};
@@ -16,7 +17,8 @@ pub(crate) struct FetchStream {
     requests_sent: u64,
     window_bytes: u64,
     received_bytes: u64,
-    /// The leader may begin a response while all earlier ones total fewer bytes than this.
+    /// The flow-control limit: the leader may begin a response only while all earlier ones total
+    /// fewer bytes than this.
     credit: u64,
 }
 
@@ -24,22 +26,23 @@ pub(crate) struct FetchStream {
 struct Streamed {
     /// The position of the next response, with the durable offset and log start last reported.
     fetch: FollowerFetch,
-    /// The number of the request that listed it, from 1.
+    /// The number of the request that listed the partition, counting from 1.
     listed_by: u64,
 }
 
-/// What a request has to say about a fetch.
+/// What the next request must tell the leader about a partition's fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Update {
-    /// The leader reads elsewhere, or not at all.
+    /// List the partition with its fetch position, because the leader is reading it at another
+    /// position or not at all.
     List,
-    /// Only the durable offset or the log start is new.
+    /// Only report a new durable offset or log start offset; the position is unchanged.
     Acknowledge,
     Nothing,
 }
 
 impl FetchStream {
-    /// A stream that one request has opened, with a credit of `window_bytes`.
+    /// Creates a stream whose opening request has been sent, with a credit of `window_bytes` bytes.
     pub(crate) fn new(window_bytes: u64) -> FetchStream {
         FetchStream {
             partitions: IdMap::default(),
@@ -55,7 +58,8 @@ impl FetchStream {
         self.partitions.is_empty()
     }
 
-    /// Takes a state machine's next fetch. The next request must carry the update.
+    /// Records the next fetch of a partition's state machine. Returns what the next request must
+    /// tell the leader about it.
     pub(crate) fn fetch(&mut self, id: TopicPartition, fetch: FollowerFetch) -> Update {
         if self.partitions.get(&id).is_some_and(|it| it.fetch.has_position_of(&fetch)) {
             return self.acknowledge(id, fetch);
@@ -64,7 +68,8 @@ impl FetchStream {
         Update::List
     }
 
-    /// As [`FetchStream::fetch`] for an acknowledgement, which is dropped if its fetch has ended.
+    /// Records the durable offset and log start offset in `fetch`, like [`FetchStream::fetch`].
+    /// They are dropped if the stream is no longer at the position of `fetch`.
     pub(crate) fn acknowledge(&mut self, id: TopicPartition, fetch: FollowerFetch) -> Update {
         let reported = |it: &FollowerFetch| (it.durable_offset, it.log_start_offset);
         match self.partitions.get_mut(&id).map(|it| &mut it.fetch) {
@@ -76,14 +81,16 @@ impl FetchStream {
         }
     }
 
-    /// Whether a request is needed even without updates. `has_room` is false while the follower's
-    /// disk is behind; the credit then does not grow.
+    /// Returns whether a request is needed even without updates, to remove partitions or to renew
+    /// the credit. `has_room` is false while the follower's disk is behind, and the credit then
+    /// does not grow.
     pub(crate) fn needs_request(&self, has_room: bool) -> bool {
         let used = self.received_bytes + self.window_bytes - self.credit;
         !self.forgotten.is_empty() || has_room && used > self.window_bytes / 4
     }
 
-    /// Counts a request. Returns its credit and the partitions that it removes.
+    /// Notes that a request is being sent. Returns the credit that it grants, in bytes, and the
+    /// partitions that it removes.
     pub(crate) fn next_request(&mut self, has_room: bool) -> (u64, Vec<TopicPartition>) {
         self.requests_sent += 1;
         if has_room {
@@ -96,14 +103,18 @@ impl FetchStream {
         self.received_bytes += frame_bytes as u64;
     }
 
-    /// The fetch that a partition of a response belongs to, given how many requests the leader had
-    /// applied. `None` if that fetch has been replaced or forgotten.
+    /// Returns the fetch that a partition in a response answers, or `None` if that fetch has been
+    /// replaced or forgotten. `applied` is the number of requests that the leader had applied when
+    /// it responded.
     pub(crate) fn fetch_of(&self, id: TopicPartition, applied: u64) -> Option<FollowerFetch> {
         self.partitions.get(&id).filter(|it| it.listed_by <= applied).map(|it| it.fetch)
     }
 
-    /// After a response, the leader reads at `continued` and the state machine wants `wanted`.
-    /// Unless they agree, the partition is forgotten: its further records would be discarded.
+    /// Advances a partition after a response. The leader will next read at `continued`, and the
+    /// follower's state machine wants `wanted`.
+    ///
+    /// If the positions differ, the partition is removed from the stream, because its further
+    /// records would be discarded.
     pub(crate) fn advance(
         &mut self,
         id: TopicPartition,
@@ -121,7 +132,7 @@ impl FetchStream {
         }
     }
 
-    /// The fetches that get no response because the connection has closed.
+    /// Ends the stream when its connection closes. Returns the fetches that will get no response.
     pub(crate) fn end(self) -> Vec<(TopicPartition, FollowerFetch)> {
         let mut fetches = Vec::from_iter(self.partitions.iter().map(|(id, it)| (*id, it.fetch)));
         fetches.sort_unstable_by_key(|&(id, _)| id);
@@ -149,7 +160,7 @@ mod tests {
         }
     }
 
-    /// Its second request has listed offset 5.
+    /// Returns a stream whose second request has listed the partition at offset 5.
     fn listed() -> FetchStream {
         let mut stream = FetchStream::new(1000);
         assert_eq!(stream.fetch(ID, at(5, 5)), Update::List);

@@ -51,7 +51,8 @@ fn session_id_and_epoch_classify_a_request() {
 
 #[test]
 fn consumer_gets_a_free_slot_or_evicts_a_session() {
-    // Two slots, taken at second 0 by sessions of these sizes, the second used last.
+    // The cache has two slots, filled at second 0. The second session is the more recently used
+    // one.
     for (when, used, size, evicted) in
         [(120, 119, 9, None), (121, 1, 1, Some(5)), (121, 120, 1, Some(5)), (121, 0, 1, Some(5))]
     {
@@ -62,7 +63,7 @@ fn consumer_gets_a_free_slot_or_evicts_a_session() {
         let (session, lost) = cache.open(3, false, at(when), size, |size| *size);
         assert_eq!((session != NO_SESSION, lost), (evicted.is_some(), evicted), "{when} {used}");
     }
-    // Both are in use: the smaller is evicted only for a larger one.
+    // Both sessions are in use, so the smaller is evicted only for a larger new one.
     for (size, evicted) in [(2, None), (3, None), (4, Some(3))] {
         let mut cache: FetchSessionCache<u8, usize> = FetchSessionCache::new(2);
         for (connection, size) in [(1, 5), (2, 3)] {

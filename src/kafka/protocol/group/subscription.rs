@@ -82,12 +82,12 @@ impl EmbeddedProtocol {
 pub struct Subscription {
     /// The subscribed topics.
     pub topics: Vec<Arc<str>>,
-    /// The partitions it owns. Under an eager protocol, those it owned before revoking them, for a
-    /// sticky assignor.
+    /// The partitions that the member owns. Under an eager protocol, these are the ones it owned
+    /// before revoking them, which a sticky assignor needs.
     pub owned: Vec<GroupPartition>,
-    /// The generation of its current assignment; `None` for a new member or if not sent.
+    /// The generation of the member's current assignment; `None` for a new member or if not sent.
     pub generation: Option<Generation>,
-    /// Time left until its scheduled rebalance, if any, in whole milliseconds.
+    /// The time left until the member's scheduled rebalance, if any, in whole milliseconds.
     pub remaining_delay: Option<Duration>,
 }
 
@@ -96,15 +96,19 @@ pub struct Subscription {
 pub struct Assignment {
     /// All partitions that the member owns after applying this.
     pub assigned: Vec<GroupPartition>,
-    /// The partitions to revoke. Empty: only other members revoke, so a rebalance follows soon.
-    /// `None`: no rebalance follows. Always `None` under eager protocols and Kafka's.
+    /// The partitions that the member must revoke.
+    ///
+    /// An empty list means that only other members revoke, so another rebalance follows soon.
+    /// `None` means that no rebalance follows. Eager protocols and Kafka's protocols always use
+    /// `None`.
     pub revoked: Option<Vec<GroupPartition>>,
     /// Rejoin after this delay, in whole milliseconds. Zero means no scheduled rebalance, which is
     /// always so if any member revokes.
     pub scheduled_rebalance: Duration,
 }
 
-/// Rounds up, so that a scheduled rebalance never fires before its deadline.
+/// Rounds a duration up to whole milliseconds, so that a scheduled rebalance never fires before its
+/// deadline.
 pub(super) fn whole_milliseconds(duration: Duration) -> Duration {
     let milliseconds = duration.as_nanos().div_ceil(1_000_000);
     Duration::from_millis(u64::try_from(milliseconds).unwrap_or(u64::MAX))

@@ -1,5 +1,5 @@
-//! The cluster's topics as a coordinator needs them. Groups refer to topics by name; the id tells a
-//! topic from an earlier one of the same name.
+//! A group coordinator's view of the cluster's topics. Groups refer to topics by name, and the
+//! topic id distinguishes a topic from an earlier one of the same name.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
-//! The unclean recovery manager: gives a partition whose ISR and ELR can provide no leader the
-//! replica with the best log, as `unclean.recovery.strategy` allows.
+//! The unclean recovery manager. When a partition's ISR and ELR cannot provide a leader, it elects
+//! the replica with the best log, as far as `unclean.recovery.strategy` allows.
 //!
-//! Every replica, fenced ones too, gets a GetReplicaLogInfo request. A response counts only under the
-//! current broker epoch and leader epoch; otherwise the request is retried. The highest leader epoch
-//! wins, then the longest log; only an unfenced broker may lead.
-//! Nothing is persisted: the next active controller starts over from the metadata alone.
+//! Every replica, including fenced ones, gets a GetReplicaLogInfo request. A response counts only
+//! if it carries the current broker epoch and leader epoch; otherwise the request is retried. The
+//! highest leader epoch wins, then the longest log; only an unfenced broker may lead. Nothing is
+//! persisted: the next active controller starts over from the metadata alone.
 //!
 //! Source: spec/kip966.md 2.9.
 
@@ -38,7 +38,8 @@ const RETRY_BEHIND: Duration = Duration::from_millis(50);
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Recovery {
     tasks: BTreeMap<TopicPartition, Task>,
-    /// Pending ends of proactive windows, and deadlines of operators' requests.
+    /// Pending timers, each with its partition: the end of a proactive recovery's collection
+    /// window, or the deadline of an operator's request.
     windows: BTreeSet<(MonotonicTime, TopicPartition)>,
     sender: RequestSender,
     /// Partitions to re-evaluate.
@@ -63,7 +64,7 @@ impl Recovery {
         window.into_iter().chain(self.sender.deadline()).min()
     }
 
-    /// A heartbeat ends the broker's retry backoff.
+    /// Ends the broker's retry backoff, because a heartbeat from it has arrived.
     pub(super) fn heard_of(&mut self, broker: BrokerId) {
         self.sender.release(broker);
     }
@@ -151,7 +152,7 @@ impl Recovery {
         }
     }
 
-    /// Partitions under recovery.
+    /// Returns the number of partitions under recovery.
     pub(super) fn count(&self) -> usize {
         self.tasks.len()
     }
@@ -187,7 +188,8 @@ impl Recovery {
         self.collect_changed(now, cluster);
         while let Some(id) = self.changed.pop_first() {
             self.recover(now, id, cluster);
-            // An election is a change too; it ends its own task.
+            // An election changes the partition too, and re-evaluating it then ends its recovery
+            // task.
             self.collect_changed(now, cluster);
         }
         out.extend(cluster.take_batch());

@@ -15,10 +15,12 @@ pub(super) const PARTITIONS_MAX: usize = 1000;
 pub(super) struct Question {
     pub(super) query: QueryId,
     pub(super) broker: BrokerId,
-    /// Never empty.
+    /// The partitions to query; never empty.
     pub(super) partitions: Vec<TopicPartition>,
 }
 
+/// The queued and in-flight GetReplicaLogInfo requests of all brokers.
+///
 /// Invariant: a partition is never both queued and in flight for the same broker.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct RequestSender {
@@ -35,13 +37,13 @@ struct Queue {
 }
 
 impl RequestSender {
-    /// Query ids start at `first_query`.
+    /// Creates a sender whose query ids start at `first_query`.
     pub(super) fn new(first_query: u64) -> RequestSender {
         RequestSender { next_query: first_query, queues: BTreeMap::new() }
     }
 
-    /// Queues a query of `partition` at `broker`, unless one is queued or in flight. If that one's
-    /// response is stale, its handler queues another.
+    /// Queues a query of `partition` at `broker`, unless one is already queued or in flight. If the
+    /// response to that one turns out to be stale, its handler queues another.
     pub(super) fn ask(&mut self, broker: BrokerId, partition: TopicPartition) {
         let queue = self.queues.entry(broker).or_default();
         let asked = queue.in_flight.as_ref().is_some_and(|(_, asked)| asked.contains(&partition));
@@ -105,7 +107,7 @@ impl RequestSender {
         questions
     }
 
-    /// The earliest end of a delay with partitions waiting.
+    /// Returns when the earliest retry delay ends, among the brokers that have queries waiting.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         let held = self.queues.values().filter(|queue| queue.wants_to_ask());
         held.filter_map(|queue| queue.not_before).min()

@@ -14,20 +14,21 @@ pub(super) const PROACTIVE_WINDOW: Duration = Duration::from_secs(5);
 /// What a recovery waits for, ordered by increasing eagerness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(in crate::kafka::protocol::controller) enum Mode {
-    /// The log of every replica that may hold acknowledged records.
+    /// Wait for a report from every replica that may hold acknowledged records.
     Balanced,
-    /// The responses within [`PROACTIVE_WINDOW`], or the first one after it.
+    /// Wait for the responses within [`PROACTIVE_WINDOW`], or for the first one after it.
     Proactive,
 }
 
 /// One partition under recovery. Invariant: every log in `seen` was reported under `leader_epoch`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Task {
-    /// What the strategy in force waits for; `None` if it would not recover the partition.
+    /// The mode that the topic's recovery strategy calls for, or `None` if that strategy would not
+    /// recover the partition.
     pub(super) by_strategy: Option<Mode>,
     /// The mode of an operator's ElectLeaders request.
     pub(super) by_request: Option<Mode>,
-    /// When that request times out and is cancelled.
+    /// When the operator's request times out and is cancelled.
     pub(super) request_deadline: Option<MonotonicTime>,
     /// Leader epoch of the leaderless partition; logs reported under another one do not count.
     pub(super) leader_epoch: LeaderEpoch,
@@ -42,7 +43,8 @@ struct Seen {
     log: ReplicaLog,
 }
 
-/// What the strategy does about a leaderless partition: nothing, or a recovery.
+/// Returns the mode in which `strategy` recovers a leaderless partition, or `None` if it does not
+/// recover it.
 pub(super) fn by_strategy(
     partition: &PartitionRegistration,
     strategy: UncleanRecovery,
@@ -56,9 +58,11 @@ pub(super) fn by_strategy(
     }
 }
 
-/// Whether ISR, ELR and last known ELR are all empty, as after the last leader's disk was replaced.
-/// Feature levels 0 and 1 have no rule for that, so there too the logs decide, except under
-/// `compat = kafka-4.2`, which never inspects logs.
+/// Returns whether the ISR, the ELR and the last known ELR are all empty, as after the last
+/// leader's disk was replaced.
+///
+/// Feature levels 0 and 1 have no rule for this case, so the logs are compared at those levels too.
+/// The exception is `compat = kafka-4.2`, which never compares logs.
 pub(super) fn has_no_candidate(partition: &PartitionRegistration) -> bool {
     partition.isr.is_empty() && partition.elr.is_empty() && partition.last_known_elr.is_empty()
 }
@@ -75,7 +79,8 @@ impl Task {
         }
     }
 
-    /// The more eager of strategy and request; `None` if neither calls for a recovery.
+    /// Returns the more eager of the strategy's mode and the requested mode, or `None` if neither
+    /// calls for a recovery.
     pub(super) fn mode(&self) -> Option<Mode> {
         self.by_strategy.max(self.by_request)
     }
@@ -97,7 +102,8 @@ impl Task {
         self.seen.get(&broker).is_some_and(|seen| Some(seen.broker_epoch) == epoch)
     }
 
-    /// The new leader, once the responses that the mode needs have arrived.
+    /// Returns the replica to elect, or `None` until the responses that the mode needs have
+    /// arrived.
     pub(super) fn winner(
         &self,
         partition: &PartitionRegistration,
@@ -110,7 +116,8 @@ impl Task {
         }
     }
 
-    /// The best log must lead: if its broker is still fenced, it is waited for.
+    /// Returns the replica with the best log once all required replicas have reported. If its
+    /// broker is still fenced, returns `None`, so that the recovery waits for it.
     fn balanced_winner(
         &self,
         partition: &PartitionRegistration,
@@ -152,8 +159,11 @@ impl Task {
         best_active.filter(|_| all_known && best_active == self.best(partition, metadata, |_| true))
     }
 
-    /// Highest leader epoch, then longest log, then first in assignment order. A log that was
-    /// restarted at its leader's log start has no epoch, but beats every log that ends before it.
+    /// Returns the replica with the best reported log, among those for which `counts` is true.
+    ///
+    /// Logs are ranked by leader epoch, then by end offset, then by assignment order. An empty log
+    /// that was reset to its leader's log start offset has no epoch, but beats every log that ends
+    /// before it.
     fn best(
         &self,
         partition: &PartitionRegistration,

@@ -28,7 +28,8 @@ struct Given<'a> {
 const LAST: Given<'_> =
     Given { replicas: &[1, 2, 3], isr: &[], elr: &[1], last_known_elr: &[], leader: None };
 
-/// A topic of these partitions, brokers 2 and 3 live, broker 1 stopped.
+/// Creates a cluster with a topic of these partitions. Brokers 2 and 3 are live, and broker 1 is
+/// stopped.
 fn world(level: i16, min_isr: &str, partitions: &[Given<'_>]) -> World {
     world_of(settings(Compat::Kip), level, min_isr, partitions)
 }
@@ -128,7 +129,8 @@ fn the_only_replica_leads_though_damaged() {
     }
 }
 
-/// Its old registration is still active while it registers again, and must not get it elected.
+/// The broker's old registration is still active while it registers again, and must not get its
+/// damaged replica elected.
 #[test]
 fn a_damaged_replica_is_not_elected_uncleanly_to_become_eligible_after_it() {
     let led = Given { isr: &[1], elr: &[], leader: Some(1), ..LAST };
@@ -196,7 +198,8 @@ fn send(world: &mut World, sender: i32, notice: Notice) {
 
 #[test]
 fn only_a_follower_that_cannot_read_its_log_leaves_the_isr_if_it_can_be_spared() {
-    // Min ISR, ISR, sender; then leader, ISR and leader epoch.
+    // The columns are min ISR, the ISR and the sender, then the expected leader, ISR and leader
+    // epoch.
     for (min_isr, isr, sender, expected) in [
         ("2", &[1, 2, 3][..], 2, (2, vec![1, 2, 3], 7)),
         ("2", &[1, 2, 3], 3, (2, vec![1, 2], 8)),
@@ -218,7 +221,7 @@ fn only_a_follower_that_cannot_read_its_log_leaves_the_isr_if_it_can_be_spared()
 
 #[test]
 fn only_a_follower_that_cannot_append_leaves_the_isr_down_to_min_isr() {
-    // Min ISR, ISR, ELR, sender; then leader and ISR.
+    // The columns are min ISR, the ISR, the ELR and the sender, then the expected leader and ISR.
     for (min_isr, isr, elr, sender, expected) in [
         ("2", &[1, 2, 3][..], &[][..], 3, (2, vec![1, 2])),
         ("3", &[1, 2, 3], &[], 3, (2, vec![1, 2, 3])),
@@ -253,7 +256,7 @@ fn only_the_leaders_withdrawal_raises_the_partition_epoch_and_only_once() {
 
 #[test]
 fn a_leader_hands_over_only_to_the_in_sync_process_that_it_names_and_stays_in_the_isr() {
-    // Sender, successor and its broker epoch; then the leader.
+    // The columns are the sender, the successor and its broker epoch, then the expected leader.
     for (sender, successor, named_epoch, leader) in
         [(2, 3, 103, 3), (2, 3, 7, 2), (2, 1, LAST_EPOCH, 2), (3, 3, 103, 2)]
     {

@@ -10,7 +10,8 @@ use crate::kafka::types::{BrokerEpoch, BrokerId, ErrorCode, Offset};
 
 const SECOND: DirectoryId = DirectoryId([77; 16]);
 
-/// Brokers 1 and 2, the first with two directories and partition 0 in the one, 1 in the other.
+/// Creates brokers 1 and 2. Broker 1 has two log directories, with partition 0 in the first and
+/// partition 1 in the second.
 fn world() -> World {
     let feature = |name: &str, level| Record::FeatureLevel { name: name.to_owned(), level };
     let mut records = vec![feature(METADATA_VERSION_FEATURE, 27), feature(ELR_FEATURE, 2)];

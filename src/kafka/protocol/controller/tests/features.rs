@@ -7,7 +7,8 @@ use crate::kafka::protocol::metadata::{
 };
 use crate::kafka::types::{BrokerId, ErrorCode};
 
-/// A cluster at ELR level 1, with a broker that supports everything and one that stops at level 1.
+/// Creates a cluster at ELR level 1, with one broker that supports all levels and one that supports
+/// at most level 1.
 fn world() -> World {
     let feature = |name: &str, level| Record::FeatureLevel { name: name.to_owned(), level };
     let mut old = registered(BrokerId(2), false, false);

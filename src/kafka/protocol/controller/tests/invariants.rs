@@ -27,7 +27,7 @@ const STEPS: usize = 120;
 struct Logs {
     held: BTreeMap<BrokerId, u64>,
     high_watermark: u64,
-    /// An election reported that acknowledged records may be gone.
+    /// Whether an unclean election may have lost acknowledged records.
     lost: bool,
 }
 
@@ -36,7 +36,7 @@ struct History {
     logs: Logs,
     min_isr: usize,
     random: ChaCha8Rng,
-    /// Some ISR or ELR member was dropped for an unclean shutdown, or min ISR changed.
+    /// Whether an ISR or ELR member was dropped for an unclean shutdown, or min ISR changed.
     weakened: bool,
 }
 
@@ -123,7 +123,8 @@ impl History {
         *self.logs.held.keys().nth(index).unwrap()
     }
 
-    /// The leader appends, some followers fetch, the high watermark moves under the gate.
+    /// Simulates replication: the leader appends, some followers fetch, and the high watermark
+    /// advances if the min-ISR gate allows it.
     fn replicate(&mut self) {
         let partition = self.world.partition(0).clone();
         let Some(leader) = partition.leader else { return };
@@ -141,8 +142,8 @@ impl History {
         }
     }
 
-    /// The leader proposes: members it had, minus some, plus live replicas that reach the high
-    /// watermark and the end of its own log at the election (its whole log, here).
+    /// Makes the leader propose an ISR: a random subset of the current members, plus live replicas
+    /// that have its whole log.
     fn alter_partition(&mut self) {
         let partition = self.world.partition(0).clone();
         let Some(leader) = partition.leader else { return };
@@ -190,7 +191,7 @@ impl History {
         }));
     }
 
-    /// Followers cut what the leader does not have.
+    /// Truncates the followers' logs to the leader's log end.
     fn follow_leader(&mut self) {
         let partition = self.world.partition(0);
         self.logs.lost |= partition.recovering;

@@ -1,4 +1,5 @@
-//! Proposals, elections, reassignments and directories: who is refused, why, and what is left.
+//! Tests of ISR proposals, elections, reassignments and directory assignments: which requests are
+//! rejected, with which error, and the resulting state.
 
 use super::world::{
     TOPIC, World, brokers, directory, partition_id, partition_name, registered, settings,
@@ -14,7 +15,7 @@ use crate::kafka::types::{
     TopicPartition,
 };
 
-/// Replicas 1, 2, 3; led by the first of `isr`.
+/// Creates a partition with replicas 1, 2 and 3, led by the first broker of `isr`.
 fn partition(isr: &[i32]) -> PartitionRegistration {
     let replicas = brokers(&[1, 2, 3]);
     PartitionRegistration {
@@ -27,7 +28,7 @@ fn partition(isr: &[i32]) -> PartitionRegistration {
     }
 }
 
-/// Brokers 1 to 4, of which those in `fenced` are not active.
+/// Creates a cluster of brokers 1 to 4, of which those in `fenced` are not active.
 fn world(level: i16, manager: bool, fenced: &[i32], partitions: &[PartitionRegistration]) -> World {
     let settings = Settings { unclean_recovery_manager: manager, ..settings(Compat::Kip) };
     world_of(settings, level, fenced, partitions)
@@ -355,7 +356,8 @@ fn assigning_a_directory_at_level_0_elects_no_last_known_leader() {
     assert_eq!(world.partition(0).leader, None);
 }
 
-/// Before metadata.version 3.6-IV0 (C48), for followers that would not see the change otherwise.
+/// Before metadata.version 3.6-IV0 (C48), Kafka bumped the leader epoch so that followers would
+/// notice the change.
 #[test]
 fn an_isr_that_loses_a_member_raises_the_leader_epoch_where_that_is_asked_for() {
     for (isr, proposed, raised) in [

@@ -1,5 +1,5 @@
-//! Which rules hold for which topic: `compat` of topics and of the cluster, feature levels, and what a
-//! change of either does to partitions that were made under the other.
+//! Tests which rules apply to a topic, given the topic's and the cluster's `compat` and the feature
+//! level, and what changing these does to existing partitions.
 
 use super::world::{World, brokers, directory, registered, settings};
 use crate::kafka::protocol::controller::*;
@@ -32,7 +32,7 @@ fn feature(name: &str, level: i16) -> Record {
     Record::FeatureLevel { name: name.to_owned(), level }
 }
 
-/// Replicas 1, 2, 3; led by the first of `isr`.
+/// Creates a partition with replicas 1, 2 and 3, led by the first broker of `isr`.
 fn partition(topic: TopicId, isr: &[i32], elr: &[i32], last_known_elr: &[i32]) -> Record {
     let replicas = brokers(&[1, 2, 3]);
     let partition = PartitionRegistration {
@@ -52,7 +52,8 @@ fn id(topic: TopicId) -> TopicPartition {
     TopicPartition { topic, partition: PartitionId(0) }
 }
 
-/// Live brokers 1 to 4, and two topics with the same partition, one of them under kafka-4.2.
+/// Creates live brokers 1 to 4 and two topics with identical partitions. One topic has `compat =
+/// kafka-4.2`.
 fn two_topics(level: i16, isr: &[i32], elr: &[i32], last_known_elr: &[i32]) -> World {
     two_topics_of("2", level, isr, elr, last_known_elr)
 }
@@ -100,7 +101,8 @@ fn set_compat(world: &mut World, resource: ConfigResource, value: Option<&str>) 
     alter(world, resource, topic_config::COMPAT, value);
 }
 
-/// Departures 5, 9 and 10, and the directory assignment: one cluster, both outcomes at once.
+/// Kafka's departures 5, 9 and 10 from the KIP, and that of directory assignment, apply per topic
+/// within one cluster.
 #[test]
 fn each_topic_follows_its_own_compat() {
     let mut world = two_topics(2, &[1], &[2], &[]);
@@ -157,7 +159,8 @@ fn an_unregistered_isr_member_enters_the_elr_under_kafka_only() {
     assert!([KIP, SHIPPED].iter().all(|&topic| known(&world, topic).isr == brokers(&[1])));
 }
 
-/// Departures 3 and 4: what is remembered of a lost ELR, and who elects from it.
+/// Kafka's departures 3 and 4 from the KIP concern what the last known ELR holds and how a leader
+/// is elected from it.
 #[test]
 fn kafka_topics_stay_at_level_1_where_the_cluster_is_at_level_2() {
     let mut world = two_topics(2, &[1], &[], &[]);
@@ -179,7 +182,8 @@ fn kafka_topics_stay_at_level_1_where_the_cluster_is_at_level_2() {
     assert!(refusal.message.contains("ackmark.compat = kafka-4.2"), "{}", refusal.message);
 }
 
-/// Departure 4: allowed by the older key, a shipped election looks at no log.
+/// Kafka's departure 4 from the KIP: an election that `unclean.leader.election.enable` allows does
+/// not compare logs.
 #[test]
 fn an_allowed_unclean_election_takes_any_replica_under_kafka_and_inspects_logs_under_the_kip() {
     let mut world = two_topics(2, &[1], &[], &[]);
@@ -238,7 +242,8 @@ fn below_min_isr_a_topic_that_comes_under_the_kip_loses_the_foreign_members_of_i
     }
 }
 
-/// Under kafka-4.2 any value written clears ELRs, of the topics it is written for.
+/// Under kafka-4.2, writing any min ISR value clears the ELRs, but only those of the topics that it
+/// is written for.
 #[test]
 fn a_min_isr_written_for_one_topic_leaves_the_elr_of_others() {
     let mut world = two_topics(1, &[1], &[2], &[]);
@@ -285,7 +290,8 @@ fn a_new_log_starts_with_the_compat_the_controller_was_given() {
     assert_eq!((refusal.error, refusal.message.as_str()), (ErrorCode::InvalidUpdateVersion, words));
 }
 
-/// spec/kip966.md 2.7 with 2.5 step 2: at min ISR there is neither an ELR nor a memory of one.
+/// Once the ISR reaches min ISR, both the ELR and the last known ELR are empty (spec/kip966.md 2.7
+/// and 2.5 step 2).
 #[test]
 fn lowering_min_isr_forgets_lost_members_too() {
     for (isr, min_isr, forgotten) in [(&[1][..], "1", true), (&[1], "2", false), (&[], "1", false)]
@@ -296,7 +302,7 @@ fn lowering_min_isr_forgets_lost_members_too() {
         alter(&mut world, resource, topic_config::MIN_ISR, Some(min_isr));
         let after = known(&world, KIP);
         assert_eq!(after.last_known_elr.is_empty(), forgotten, "{isr:?} {min_isr}");
-        // Re-issued, and once only.
+        // The partition epoch is bumped exactly once, and only if min ISR changed.
         let is_other = min_isr != "2";
         assert_eq!(after.partition_epoch.0 - epoch.0, i32::from(is_other), "{isr:?} {min_isr}");
     }
@@ -332,7 +338,7 @@ fn at_level_0_the_elr_becomes_the_isr_where_that_is_empty_and_nothing_else_is_ke
     assert_eq!(after.last_known_elr, []);
 }
 
-/// Level 0 never clears the list, so its members may lack later records.
+/// Level 0 never clears the last known ELR, so its members may lack later records.
 #[test]
 fn a_list_from_level_0_names_nobody_at_level_1() {
     let mut world = two_topics(0, &[1], &[], &[3]);
@@ -340,7 +346,8 @@ fn a_list_from_level_0_names_nobody_at_level_1() {
     assert_eq!(known(&world, KIP).last_known_elr, []);
 }
 
-/// Under kafka-4.2 an ELR outlives the downgrade, and at level 0 an unclean registration leaves it.
+/// Under kafka-4.2 an ELR survives the downgrade to level 0, and an unclean registration at that
+/// level does not change it.
 #[test]
 fn an_elr_that_is_left_at_level_0_is_not_looked_at_by_registrations() {
     let mut world = two_topics(0, &[1], &[2], &[]);

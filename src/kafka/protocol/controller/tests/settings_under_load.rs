@@ -20,12 +20,13 @@ const LAG: Duration = Duration::from_millis(10);
 /// The offset at which the metadata log of `World` continues.
 const LOG_START: i64 = 1000;
 
-/// Two live brokers, broker 1 leading, and the machine of its replica. Its log is durable at once.
+/// A controller with two live brokers, and the partition state machine of the leader, broker 1. The
+/// leader's appends are durable at once.
 struct Cluster {
     world: World,
     now: MonotonicTime,
     metadata: ClusterMetadata,
-    /// Records of `World::written` that the leader has read.
+    /// The number of records in `World::written` that the leader has read.
     read: usize,
     machine: Partition,
     /// The newest ISR change the leader wants.
@@ -95,7 +96,8 @@ impl Cluster {
         }
     }
 
-    /// A batch of one record, durable on the leader, that the follower does not fetch.
+    /// Produces a batch of one record, which becomes durable on the leader and which the follower
+    /// does not fetch.
     fn write(&mut self, acks: Acks) {
         let deadline = self.now.plus(Duration::from_secs(60));
         let request = partition::RequestId(7);
@@ -123,7 +125,8 @@ impl Cluster {
         self.step(partition::Input::Fetch { request, fetch, deadline });
     }
 
-    /// The follower is behind for longer than the lag limit; the leader asks to have it out.
+    /// Lets the follower lag for longer than the lag limit, and sends the leader's proposal to
+    /// remove it from the ISR. Returns the controller's result.
     fn lag_passes(&mut self) -> Result<(), ErrorCode> {
         self.now = self.now.plus(2 * LAG);
         self.step(partition::Input::Tick);
@@ -200,7 +203,7 @@ impl Cluster {
     }
 }
 
-/// a: the leader has not read of the new min ISR, and gets a shrink committed.
+/// History a: the leader has not yet read the raised min ISR, and gets an ISR shrink committed.
 fn raised_before_a_shrink(compat: Compat) -> Cluster {
     let mut cluster = Cluster::start(compat, 2, "1", &[1, 2], &[]);
     cluster.write(Acks::All);
@@ -212,7 +215,7 @@ fn raised_before_a_shrink(compat: Compat) -> Cluster {
     cluster
 }
 
-/// b: the new min ISR and the follower's removal arrive in one batch.
+/// History b: the leader reads the raised min ISR and the follower's removal in one batch.
 fn raised_with_a_shrink(compat: Compat) -> Cluster {
     let mut cluster = Cluster::start(compat, 2, "1", &[1, 2], &[]);
     cluster.write(Acks::All);
@@ -222,7 +225,8 @@ fn raised_with_a_shrink(compat: Compat) -> Cluster {
     cluster
 }
 
-/// c: level 0 neither keeps the ELR nor obeys it; min ISR is lowered there.
+/// History c: the ELR feature is downgraded to level 0, which ignores the ELR, and min ISR is then
+/// lowered.
 fn downgraded(compat: Compat) -> Cluster {
     let mut cluster = Cluster::start(compat, 2, "2", &[1], &[2]);
     cluster.set_level(0);
@@ -232,7 +236,7 @@ fn downgraded(compat: Compat) -> Cluster {
     cluster
 }
 
-/// d: as c, and back to level 2.
+/// History d: history c, followed by an upgrade back to level 2.
 fn downgraded_and_back(compat: Compat) -> Cluster {
     let mut cluster = downgraded(compat);
     cluster.set_level(2);
@@ -240,8 +244,8 @@ fn downgraded_and_back(compat: Compat) -> Cluster {
     cluster
 }
 
-/// e: the leader has not read of the upgrade, commits by the gate of level 0, and gets a shrink
-/// committed.
+/// History e: the leader has not yet read the upgrade to level 2, so it commits under the min-ISR
+/// gate of level 0, and gets an ISR shrink committed.
 fn upgraded_before_a_shrink(compat: Compat) -> Cluster {
     let mut cluster = Cluster::start(compat, 0, "2", &[1, 2], &[]);
     cluster.write(Acks::Leader);
@@ -258,8 +262,8 @@ fn no_change_of_settings_loses_what_a_leader_committed() {
     type History = fn(Compat) -> Cluster;
     const DONE: Result<Offset, ErrorCode> = Ok(Offset(0));
     const TOO_FEW: Result<Offset, ErrorCode> = Err(ErrorCode::NotEnoughReplicasAfterAppend);
-    // The produce result under `kip`, and whether Kafka's rules lose the record. Kafka has the gate
-    // at every level, so it loses nothing in the last history.
+    // Each case has the produce result under `kip`, and whether Kafka's rules lose the record.
+    // Kafka has the min-ISR gate at every feature level, so it loses nothing in the last history.
     let cases: [(&str, History, Result<Offset, ErrorCode>, bool); 5] = [
         ("a: min ISR raised, then a shrink", raised_before_a_shrink, TOO_FEW, true),
         ("b: min ISR raised and a shrink, in one answer", raised_with_a_shrink, TOO_FEW, true),
@@ -277,8 +281,8 @@ fn no_change_of_settings_loses_what_a_leader_committed() {
     }
 }
 
-/// The key step: the stale partition epoch is rejected with an error that makes the leader wait for
-/// metadata.
+/// The controller rejects a proposal with a stale partition epoch, with an error that makes the
+/// leader wait for newer metadata.
 #[test]
 fn a_leader_that_has_not_read_a_change_gets_no_isr_change_committed() {
     let mut cluster = Cluster::start(Compat::Kip, 2, "1", &[1, 2], &[]);
@@ -320,7 +324,8 @@ fn only_what_a_leader_commits_by_re_issues_partitions() {
     assert_eq!(set(&mut shipped, topic_config::MIN_ISR, "2"), 0, "under kafka-4.2");
 }
 
-/// At level 0 the ISR alone says who may lead, and nobody else could.
+/// At level 0 only ISR members may lead, so an empty ISR would leave the partition without any
+/// candidate.
 #[test]
 fn a_downgrade_makes_the_elr_of_an_empty_isr_the_isr() {
     let mut cluster = Cluster::start(Compat::Kip, 2, "2", &[1], &[2]);

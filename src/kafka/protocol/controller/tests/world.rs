@@ -1,4 +1,4 @@
-//! A controller, the time, and a log that commits at once.
+//! A test harness: a controller with a manual clock and a metadata log that commits at once.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ pub(in crate::kafka::protocol::controller) fn directory(broker: BrokerId) -> Dir
     DirectoryId([u8::try_from(broker.0 + 1).unwrap(); 16])
 }
 
-/// A registered broker with epoch 100 + id.
+/// Returns the registration record of a broker, whose epoch is 100 plus its id.
 pub(in crate::kafka::protocol::controller) fn registered(
     broker: BrokerId,
     fenced: bool,

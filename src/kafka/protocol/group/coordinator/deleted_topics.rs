@@ -1,6 +1,8 @@
-//! Committed offsets end with their topic, so every offset that a group holds belongs to the topic
-//! that has its name now. An offset is stored with its topic's id: a later coordinator drops it even
-//! if the tombstone was never committed.
+//! Deletes a group's committed offsets when their topic is deleted, so that they are never applied
+//! to a new topic of the same name.
+//!
+//! Each offset is stored with its topic's id, so a later coordinator drops it even if its tombstone
+//! was never committed.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +11,8 @@ use super::groups::Replayed;
 use super::offsets::{Appending, tombstones};
 use crate::kafka::protocol::group::GroupPartition;
 
-/// Keeps a batch well below `message_bytes_max`.
+/// The maximum number of tombstones in one batch, which keeps the batch well below
+/// `message_bytes_max`.
 const TOMBSTONES_PER_BATCH: usize = 256;
 
 /// Drops the offsets of deleted topics, including those that are being appended.

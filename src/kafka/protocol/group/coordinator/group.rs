@@ -58,7 +58,7 @@ pub(super) enum State {
     CompletingRebalance,
     /// The assignment is committed.
     Stable,
-    /// Another broker coordinates it now.
+    /// Another broker has become the group's coordinator.
     Dead,
 }
 
@@ -68,11 +68,11 @@ pub struct Group {
     pub(super) name: String,
     pub(super) state: State,
     pub(super) generation: Generation,
-    /// Empty until the first member joins.
+    /// The protocol type, such as `consumer`; empty until the first member joins.
     pub(super) protocol_type: String,
-    /// `None` without members.
+    /// The chosen protocol, or `None` if the group has no members.
     pub(super) protocol: Option<String>,
-    /// `None` if the leader has left.
+    /// The group leader's member id, or `None` if the leader has left.
     pub(super) leader: Option<MemberId>,
     pub(super) members: Members,
     /// Ids returned with MEMBER_ID_REQUIRED that have not joined yet, and when they expire.
@@ -83,7 +83,7 @@ pub struct Group {
     pub(super) storing: Option<AppendId>,
     pub(super) appending: BTreeMap<AppendId, Appending>,
     pub(super) offsets: Offsets,
-    /// The KIP-848 state. If it has members, `members` is empty.
+    /// The group's KIP-848 state. If that has members, the classic `members` is empty.
     pub(super) reconciling: Reconciling,
     /// When to call [`Group::tick`]; no timer is due earlier.
     pub(super) wakes_at: Option<MonotonicTime>,
@@ -231,7 +231,7 @@ impl Group {
         }
     }
 
-    /// LeaveGroup.
+    /// Handles LeaveGroup.
     fn leave(&mut self, cx: &mut Scope<'_>, request: RequestId, leaving: Vec<MemberIdentity>) {
         let mut gone = Vec::new();
         let errors = leaving.into_iter().map(|identity| {
@@ -297,8 +297,8 @@ impl Group {
         let Some(member) = self.members.get(id) else { return };
         let protocol = self.protocol.clone().unwrap_or_default();
         let is_stable = self.state == State::Stable;
-        // In a stable group, a leader that cannot skip the assignment is treated as a follower, so
-        // that it does not compute one.
+        // In a stable group, a leader whose JoinGroup version lacks `SkipAssignment` is answered
+        // like an ordinary member, so that it does not compute an assignment.
         let is_leader =
             self.leader.as_ref() == Some(id) && (!is_stable || member.may_skip_assignment);
         let leader = self.leader.clone().filter(|leader| is_leader || leader != id);

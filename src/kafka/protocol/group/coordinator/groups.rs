@@ -28,9 +28,9 @@ pub enum Input {
     EndLoad,
     /// This broker is no longer the partition's leader.
     Unload,
-    /// A request to the group with this id.
+    /// A request for the group that the string names.
     Ask(RequestId, String, Request),
-    /// ListGroups.
+    /// A ListGroups request.
     List(RequestId),
     /// The connection of this pending request has closed.
     Abandoned(RequestId),
@@ -62,7 +62,7 @@ enum Phase {
 #[derive(Clone, Debug)]
 pub struct Coordinator {
     settings: Settings,
-    /// `None`: topics are not checked.
+    /// The cluster's topics. If `None`, the existence of topics is not checked.
     topics: Option<Arc<Topics>>,
     phase: Phase,
     groups: BTreeMap<String, Group>,
@@ -140,7 +140,8 @@ impl Coordinator {
         });
     }
 
-    /// What to store with a record that the last step has output.
+    /// Returns the extra data to store with a record that the last step emitted: an offset's topic
+    /// id, or a KIP-848 group's subscriptions.
     pub(crate) fn annotation(&self, record: &Record) -> Annotation {
         match (&record.change, &self.topics, self.groups.get(&record.group)) {
             (Change::Offset(partition, Some(_)), Some(topics), _) => {
@@ -176,7 +177,8 @@ impl Coordinator {
 
     // --- loading ---------------------------------------------------------------------------------
 
-    /// [`Input::Replay`] with what was stored beside the record.
+    /// Replays a record like [`Input::Replay`], together with the annotation that was stored with
+    /// it.
     pub(crate) fn replay(&mut self, record: Record, annotation: Annotation) {
         let Phase::Loading(groups) = &mut self.phase else { return };
         let group = groups.entry(record.group).or_default();
@@ -234,7 +236,8 @@ impl Coordinator {
 
     // --- requests --------------------------------------------------------------------------------
 
-    /// [`Input::Ask`] with its details.
+    /// Handles a request like [`Input::Ask`], together with the extra `details` that the broker
+    /// passes.
     pub(crate) fn ask(
         &mut self,
         now: MonotonicTime,
@@ -249,7 +252,8 @@ impl Coordinator {
         } else {
             match (&self.phase, body) {
                 (Phase::Unloaded, body) => body.refused(ErrorCode::NotCoordinator),
-                // Kafka's clients would take an error to mean that they are no longer members.
+                // Heartbeats succeed while the log is loading, because Kafka's clients would take
+                // an error to mean that they are no longer members.
                 (Phase::Loading(_), Request::Heartbeat { .. }) => {
                     Answer::Heartbeat { error: ErrorCode::None, is_joined: false }
                 }

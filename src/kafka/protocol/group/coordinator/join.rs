@@ -62,8 +62,8 @@ impl Group {
         self.on_membership_change(cx);
     }
 
-    /// An existing member rejoins. This triggers a rebalance only if its protocols changed or it
-    /// leads a stable group.
+    /// Handles the JoinGroup of an existing member. This triggers a rebalance only if the member's
+    /// protocols changed or it leads a stable group.
     fn rejoin(
         &mut self,
         cx: &mut Scope<'_>,
@@ -90,7 +90,7 @@ impl Group {
         Ok(())
     }
 
-    /// A restarted static member replaces its previous member id `old`, which is fenced.
+    /// Gives a restarted static member a new member id in place of `old`, which is fenced.
     fn replace(&mut self, cx: &mut Scope<'_>, request: RequestId, old: &MemberId, join: Join) {
         let Some(mut member) = self.members.remove(old) else { return };
         if let Some(parked) = member.parked.replace(Parked::Join(request)) {

@@ -13,7 +13,8 @@ use crate::kafka::types::MonotonicTime;
 /// Kafka's join timeout for a new member, which cannot heartbeat yet.
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A member's parked request. Its session does not expire meanwhile, unless it is new.
+/// A member's request that awaits its response. The member's session does not expire meanwhile,
+/// unless the member is new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Parked {
     Join(RequestId),
@@ -30,11 +31,11 @@ pub(super) struct Member {
     pub(super) protocols: Vec<(String, Bytes)>,
     pub(super) assignment: Bytes,
     pub(super) parked: Option<Parked>,
-    /// The end of its session.
+    /// When the member's session expires.
     expires_at: MonotonicTime,
-    /// It has never been part of a generation.
+    /// Whether the member has never been part of a generation.
     pub(super) is_new_member: bool,
-    /// It has sent SyncGroup in this generation.
+    /// Whether the member has sent SyncGroup in this generation.
     pub(super) has_synced: bool,
     pub(super) may_skip_assignment: bool,
 }
@@ -87,7 +88,7 @@ impl Member {
         }
     }
 
-    /// Takes over the settings in a repeated JoinGroup.
+    /// Updates the member's settings from a repeated JoinGroup.
     pub(super) fn update(&mut self, join: Join) {
         self.client = join.client;
         self.session_timeout = join.session_timeout;
@@ -100,13 +101,14 @@ impl Member {
         matches!(self.parked, Some(Parked::Join(_)))
     }
 
-    /// Returns the new end of the session.
+    /// Restarts the session timeout, and returns when the session now expires.
     pub(super) fn restart_session(&mut self, now: MonotonicTime) -> MonotonicTime {
         self.expires_at = now.plus(self.session_timeout);
         self.expires_at
     }
 
-    /// The end of its session; `None` while an existing member's request is parked.
+    /// Returns when the member's session expires, or `None` while an existing member's request is
+    /// parked.
     pub(super) fn expires_at(&self) -> Option<MonotonicTime> {
         (self.parked.is_none() || self.is_new_member).then_some(self.expires_at)
     }
@@ -115,7 +117,8 @@ impl Member {
         self.protocols.iter().any(|(name, _)| name == protocol)
     }
 
-    /// Empty if it does not support the protocol.
+    /// Returns the member's subscription for `protocol`, which is empty if the member does not
+    /// support that protocol.
     fn subscription(&self, protocol: Option<&str>) -> Bytes {
         let of = |wanted| self.protocols.iter().find(|(name, _)| name == wanted);
         protocol.and_then(of).map(|(_, subscription)| subscription.clone()).unwrap_or_default()
@@ -128,7 +131,8 @@ impl Member {
         }
     }
 
-    /// Subscription and assignment are empty without a `protocol`.
+    /// Describes the member for DescribeGroups. The subscription and assignment are empty if
+    /// `protocol` is `None`.
     pub(super) fn describe(&self, protocol: Option<&str>) -> MemberDescription {
         MemberDescription {
             identity: self.identity.clone(),

@@ -10,7 +10,7 @@ use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId, reconc
 use crate::kafka::protocol::partition::RequestId;
 use crate::kafka::types::ErrorCode;
 
-/// The longest string that a record can store.
+/// The maximum length of a string in a record, in bytes. The length is stored as an `i16`.
 pub(super) const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Identifies an append. Unique within a coordinator, across loads and unloads.
@@ -22,9 +22,9 @@ pub struct AppendId(pub u64);
 pub struct Settings {
     /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members.
     pub initial_rebalance_delay: Duration,
-    /// `group.min.session.timeout.ms`.
+    /// The shortest session timeout that a member may request (`group.min.session.timeout.ms`).
     pub session_timeout_min: Duration,
-    /// `group.max.session.timeout.ms`.
+    /// The longest session timeout that a member may request (`group.max.session.timeout.ms`).
     pub session_timeout_max: Duration,
     /// `group.max.size`: the maximum number of members per group.
     pub size_max: usize,
@@ -33,7 +33,7 @@ pub struct Settings {
 /// A client as DescribeGroups shows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ClientIdentity {
-    /// `client.id`.
+    /// The client's `client.id`.
     pub id: String,
     /// The client's host, if known.
     pub host: String,
@@ -48,31 +48,33 @@ pub struct MemberIdentity {
     pub instance: Option<Arc<str>>,
 }
 
-/// JoinGroup.
+/// A JoinGroup request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Join {
     /// The joining member.
     pub identity: MemberIdentity,
-    /// The member id to assign if it has none.
+    /// The member id to assign if the member has none yet.
     pub new_id: MemberId,
-    /// Its client.
+    /// The member's client id and host.
     pub client: ClientIdentity,
     /// The member is removed after this long without a heartbeat.
     pub session_timeout: Duration,
-    /// How long a rebalance may wait for it to rejoin.
+    /// How long a rebalance may wait for the member to rejoin.
     pub rebalance_timeout: Duration,
     /// The protocol type, such as `consumer`.
     pub protocol_type: String,
     /// The supported protocols in order of preference, each with its subscription.
     pub protocols: Vec<(String, Bytes)>,
-    /// A new member gets MEMBER_ID_REQUIRED and must rejoin with its id (version 4 and later).
+    /// Whether a new member gets MEMBER_ID_REQUIRED and must rejoin with its id (version 4 and
+    /// later).
     pub returns_with_id: bool,
-    /// The response can set `SkipAssignment` (version 9 and later).
+    /// Whether the response can set `SkipAssignment` (version 9 and later).
     pub may_skip_assignment: bool,
 }
 
 impl Join {
-    /// Whether each string can be stored: flexible versions carry longer ones.
+    /// Returns whether every string is short enough to store in a record. Flexible request versions
+    /// can carry longer ones.
     pub(super) fn fits_a_record(&self) -> bool {
         let names = self.protocols.iter().map(|(name, _)| name);
         let texts = names.chain([&self.client.id, &self.client.host, &self.protocol_type]);
@@ -83,38 +85,38 @@ impl Join {
     }
 }
 
-/// SyncGroup.
+/// A SyncGroup request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sync {
     /// The requesting member.
     pub identity: MemberIdentity,
-    /// Its generation.
+    /// The generation that the member has joined.
     pub generation: Generation,
-    /// The protocol type it expects, if sent.
+    /// The protocol type that the member expects, if sent.
     pub protocol_type: Option<String>,
-    /// The protocol it expects, if sent.
+    /// The protocol that the member expects, if sent.
     pub protocol: Option<String>,
     /// Each member's assignment; sent only by the group leader.
     pub assignments: Vec<(MemberId, Bytes)>,
 }
 
-/// OffsetCommit.
+/// An OffsetCommit request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitOffsets {
     /// The committing member; empty for a standalone consumer.
     pub identity: MemberIdentity,
-    /// Its generation; negative for a standalone consumer.
+    /// The member's generation; negative for a standalone consumer.
     pub generation: Generation,
     /// The offsets to commit. The response has the same order.
     pub offsets: Vec<(GroupPartition, CommittedOffset)>,
 }
 
-/// ConsumerGroupHeartbeat.
+/// A ConsumerGroupHeartbeat request (KIP-848).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reconcile {
     /// The member, its epoch and its owned partitions.
     pub heartbeat: reconcile::Heartbeat,
-    /// All partitions of its subscribed topics, sorted; `None` if unchanged.
+    /// All partitions of the member's subscribed topics, sorted; `None` if unchanged.
     pub partitions: Option<Vec<GroupPartition>>,
 }
 
@@ -136,7 +138,7 @@ pub enum Request {
     Heartbeat {
         /// The member.
         identity: MemberIdentity,
-        /// Its generation.
+        /// The generation that the member has joined.
         generation: Generation,
     },
     /// ConsumerGroupHeartbeat (KIP-848).
@@ -158,23 +160,26 @@ pub enum Request {
 /// What a broker passes in addition to a [`Request`].
 #[derive(Clone, Debug, Default)]
 pub struct Details {
-    /// With [`Request::Reconcile`], in place of its partitions.
+    /// For [`Request::Reconcile`]: the member's subscription, which is used instead of the
+    /// request's list of partitions.
     pub(crate) subscription: Option<reconcile::Subscription>,
-    /// With [`Request::Fetch`]: the requesting KIP-848 member and its epoch.
+    /// For [`Request::Fetch`]: the requesting KIP-848 member and its epoch.
     pub(crate) member: Option<(MemberId, Generation)>,
-    /// With [`Request::DeleteOffsets`]: reads the topics out of a classic consumer's subscription.
+    /// For [`Request::DeleteOffsets`]: a function that reads the topics out of a classic consumer's
+    /// subscription.
     pub(crate) subscribed_topics: Option<TopicsOf>,
 }
 
-/// `None` if the subscription is malformed.
+/// A function that decodes the topics in a subscription, or returns `None` if the subscription is
+/// malformed.
 pub(super) type TopicsOf = fn(&Bytes) -> Option<Vec<Arc<str>>>;
 
 /// A member as listed in the group leader's JoinGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinedMember {
-    /// Its member id and instance id.
+    /// The member's id and instance id.
     pub identity: MemberIdentity,
-    /// Its subscription under the chosen protocol.
+    /// The member's subscription under the chosen protocol.
     pub subscription: Bytes,
 }
 
@@ -193,7 +198,7 @@ pub struct Joined {
     pub leader: MemberId,
     /// All members in join order; empty except for the group leader.
     pub members: Vec<JoinedMember>,
-    /// The group leader must not compute an assignment.
+    /// Whether the group leader must skip computing an assignment.
     pub skip_assignment: bool,
 }
 
@@ -224,13 +229,13 @@ pub struct Description {
 /// A member in a [`Description`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberDescription {
-    /// Its member id and instance id.
+    /// The member's id and instance id.
     pub identity: MemberIdentity,
-    /// Its client.
+    /// The member's client id and host.
     pub client: ClientIdentity,
-    /// Its subscription, in a stable group.
+    /// The member's subscription; empty unless the group is stable.
     pub subscription: Bytes,
-    /// Its assignment, in a stable group.
+    /// The member's assignment; empty unless the group is stable.
     pub assignment: Bytes,
 }
 
@@ -243,7 +248,7 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// The group state, as Kafka names it.
     pub state: &'static str,
-    /// It is a KIP-848 group.
+    /// Whether this is a KIP-848 group.
     pub is_reconciled: bool,
 }
 
@@ -261,7 +266,7 @@ pub enum Answer {
     Heartbeat {
         /// The error code.
         error: ErrorCode,
-        /// The member's JoinGroup has arrived and is waiting for the other members.
+        /// Whether the member's JoinGroup has arrived and is waiting for the other members.
         is_joined: bool,
     },
     /// ConsumerGroupHeartbeat.

@@ -16,13 +16,15 @@ use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId, reconc
 use crate::kafka::protocol::partition::RequestId;
 use crate::kafka::types::ErrorCode;
 
-/// `offset.metadata.max.bytes`.
+/// The maximum size of the metadata in an offset commit, in bytes (Kafka's
+/// `offset.metadata.max.bytes`).
 const METADATA_BYTES_MAX: usize = 4_096;
 
 /// The purpose of an in-flight append.
 #[derive(Clone, Debug)]
 pub(super) enum Appending {
-    /// An empty generation, or tombstones for a deleted topic. No request waits for it.
+    /// The record of a group that has become empty, or tombstones for a deleted topic. No request
+    /// waits for this append.
     Emptied,
     /// The group's metadata with these assignments.
     Assignments(BTreeMap<MemberId, Bytes>),
@@ -32,7 +34,8 @@ pub(super) enum Appending {
         offsets: Vec<(GroupPartition, CommittedOffset)>,
         errors: ByPartition,
     },
-    /// A KIP-848 group as of `changes`, and the response to send once it is committed.
+    /// The state of a KIP-848 group when its change counter was `changes`, and the response to send
+    /// once that state is committed.
     Reconciled { request: RequestId, response: reconcile::HeartbeatResult, changes: u64 },
     /// Tombstones for OffsetDelete.
     DeletedOffsets { request: RequestId, partitions: Vec<GroupPartition>, errors: ByPartition },

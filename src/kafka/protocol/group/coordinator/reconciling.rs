@@ -16,7 +16,7 @@ use crate::kafka::types::{ErrorCode, MonotonicTime};
 /// The protocol type reported for KIP-848 groups.
 pub(super) const RECONCILED_TYPE: &str = "consumer";
 
-/// A KIP-848 group and how much of it is committed.
+/// A KIP-848 group, and how many of its changes are committed to the log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reconciling {
     pub(super) group: reconcile::Group,
@@ -61,7 +61,8 @@ impl Reconciling {
         if self.group.members().all(is_stable) { "Stable" } else { "Reconciling" }
     }
 
-    /// Omits assignments: only ConsumerGroupDescribe reports them, and it is not implemented.
+    /// Describes the group for DescribeGroups. Assignments are omitted: only ConsumerGroupDescribe
+    /// reports them, and it is not implemented.
     pub(super) fn describe(&self) -> Description {
         let member = |id: &MemberId| MemberDescription {
             identity: MemberIdentity { member: id.clone(), instance: None },
@@ -77,7 +78,7 @@ impl Reconciling {
         }
     }
 
-    /// Whether it never had members.
+    /// Returns whether the group has never had members.
     pub(super) fn is_unused(&self) -> bool {
         self.group.epoch() == 0
     }
@@ -108,7 +109,7 @@ impl Reconciling {
     }
 }
 
-/// ConsumerGroupHeartbeat.
+/// Handles ConsumerGroupHeartbeat.
 pub(super) fn handle(
     group: &mut Group,
     cx: &mut Scope<'_>,

@@ -12,7 +12,7 @@ use crate::kafka::types::{Offset, TopicId};
 /// A group's committed offset for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CommittedOffset {
-    /// The next record to process.
+    /// The offset of the next record to process.
     pub offset: Offset,
     /// Leader epoch of the last record processed; -1 if the client sent none.
     pub leader_epoch: i32,
@@ -23,17 +23,17 @@ pub struct CommittedOffset {
 /// A member of a [`StoredGroup`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredMember {
-    /// Its member id and instance id.
+    /// The member's id and instance id.
     pub identity: MemberIdentity,
-    /// Its client.
+    /// The member's client id and host.
     pub client: ClientIdentity,
-    /// Its rebalance timeout.
+    /// The member's rebalance timeout.
     pub rebalance_timeout: Duration,
-    /// Its session timeout.
+    /// The member's session timeout.
     pub session_timeout: Duration,
-    /// Its subscription under the group's protocol.
+    /// The member's subscription under the group's protocol.
     pub subscription: Bytes,
-    /// Its assignment.
+    /// The member's assignment.
     pub assignment: Bytes,
 }
 
@@ -72,7 +72,7 @@ pub struct Record {
     pub change: Change,
 }
 
-/// What newer value versions store in addition to a [`Record`].
+/// Extra data that newer versions of the record's value store in addition to a [`Record`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Annotation {
     None,

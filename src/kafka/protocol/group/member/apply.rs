@@ -14,7 +14,7 @@ pub(super) struct Change {
     pub(super) stop: Vec<GroupPartition>,
     /// Newly assigned partitions.
     pub(super) start: Vec<GroupPartition>,
-    /// Those in `stop` that the assignment does not list at all.
+    /// The partitions in `stop` that the assignment lists neither as assigned nor as revoked.
     pub(super) violations: Vec<GroupPartition>,
     pub(super) then: Then,
 }

@@ -1,9 +1,10 @@
-//! The lease: how long a member may process before the coordinator could reassign its partitions.
+//! The lease: how long a member may process records before the coordinator could reassign its
+//! partitions.
 //!
 //! The coordinator may remove a member one session timeout after its last heartbeat, or one
-//! rebalance timeout after it began to wait for the member. Both terms run from when a request was
-//! sent, since the coordinator cannot have seen it earlier. Source: spec/rebalancing.md 6.3,
-//! "Leases".
+//! rebalance timeout after it began to wait for the member. The member measures both timeouts from
+//! when it sent a request, since the coordinator cannot have seen the request earlier. Source:
+//! spec/rebalancing.md 6.3, "Leases".
 
 use std::time::Duration;
 
@@ -52,7 +53,8 @@ impl Lease {
         }
     }
 
-    /// The first instant at which the member must not process. `None` if it has no lease yet.
+    /// Returns the first instant at which the member must not process records, or `None` if it has
+    /// no lease yet.
     pub(super) fn until(&self) -> Option<MonotonicTime> {
         let session = self.alive?.plus(self.session_timeout);
         let barrier = self.settled?.plus(self.rebalance_timeout);
@@ -88,15 +90,15 @@ impl Lease {
         }
     }
 
-    /// Only a successful commit renews the session.
+    /// Renews the session if the offset commit sent at `sent` succeeded.
     pub(super) fn on_commit_response(&mut self, sent: MonotonicTime, error: ErrorCode) {
         if error == ErrorCode::None {
             self.alive = self.alive.max(Some(sent));
         }
     }
 
-    /// Handles the response to a KIP-848 heartbeat sent at `sent`. While a revocation is pending,
-    /// the rebalance term is not renewed.
+    /// Renews the lease after the response to a KIP-848 heartbeat sent at `sent`. While a
+    /// revocation is pending, the rebalance timeout keeps running.
     pub(super) fn reconciled(&mut self, sent: MonotonicTime, is_revoking: bool) {
         self.alive = self.alive.max(Some(sent));
         if !is_revoking {
@@ -108,7 +110,7 @@ impl Lease {
         self.phase = Phase::Joining;
     }
 
-    /// The JoinGroup sent at `sent` succeeded.
+    /// Renews the lease after the JoinGroup sent at `sent` has succeeded.
     pub(super) fn on_join_response(&mut self, sent: MonotonicTime) {
         self.alive = self.alive.max(Some(sent));
         self.settled = self.settled.max(Some(sent));
@@ -119,7 +121,7 @@ impl Lease {
         self.phase = Phase::Settled;
     }
 
-    /// The rebalance failed for this member.
+    /// Notes that the rebalance has failed for this member.
     pub(super) fn rebalance_failed(&mut self) {
         self.join_ended();
         self.phase = Phase::Settled;
@@ -130,8 +132,11 @@ impl Lease {
         *self = Lease::new(self.session_timeout, self.rebalance_timeout);
     }
 
-    /// The join phase was still open when the last confirming heartbeat was sent, and the
-    /// coordinator waits for this member again only once it closes.
+    /// Restarts the rebalance timeout from the last heartbeat that confirmed the JoinGroup's
+    /// arrival.
+    ///
+    /// The join phase was still open when that heartbeat was sent, and the coordinator waits for
+    /// this member again only once the phase closes.
     fn join_ended(&mut self) {
         self.settled = self.settled.max(self.joined.take());
     }

@@ -12,9 +12,9 @@ pub(super) enum Coordinator {
     Unknown {
         retry_at: MonotonicTime,
     },
-    /// The caller is looking it up.
+    /// The caller is looking up the coordinator.
     Discovering,
-    /// Its connections are open.
+    /// The connections to the coordinator are open.
     Known,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Heartbeats {
 /// The member's state when a heartbeat was sent.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
-    /// No rebalance was under way.
+    /// Whether no rebalance was under way.
     idle: bool,
     /// The number of assignments applied until then.
     applied_count: u64,
@@ -53,7 +53,7 @@ pub(super) struct Leaving {
     /// The deadline, after which unreleased partitions are abandoned.
     pub(super) by: MonotonicTime,
     failure: Option<Failure>,
-    /// LeaveGroup, once it is sent.
+    /// The id of the LeaveGroup request, once it is sent.
     pub(super) request: Option<RequestId>,
 }
 
@@ -86,8 +86,10 @@ impl Member {
         }
     }
 
-    /// When an unresponsive coordinator counts as lost; a paused host keeps its connections open. A
-    /// new member sends no heartbeats, so its JoinGroup is timed instead.
+    /// Returns when an unresponsive coordinator counts as lost. A timeout is needed because a
+    /// paused host keeps its connections open.
+    ///
+    /// A new member sends no heartbeats, so its JoinGroup is timed instead.
     pub(super) fn coordinator_timeout_at(&self) -> Option<MonotonicTime> {
         let session = self.settings.session_timeout;
         let heartbeat =
@@ -143,7 +145,8 @@ impl Member {
         match error {
             ErrorCode::None => {}
             ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration => {
-                // Stale if the heartbeat was sent during a rebalance or before the last assignment.
+                // The error is stale, and ignored, if the heartbeat was sent during a rebalance or
+                // before the last assignment.
                 if about.idle && about.applied_count == self.rebalance.applied_count() {
                     self.rebalance.join_soon(now);
                 }
@@ -249,7 +252,7 @@ impl Member {
     }
 }
 
-/// Whether retrying cannot help.
+/// Returns whether an error is fatal, so that retrying cannot help.
 fn is_fatal(error: ErrorCode) -> bool {
     matches!(
         error,

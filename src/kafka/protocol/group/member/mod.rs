@@ -63,11 +63,11 @@ pub struct Settings {
     /// The offered protocols in order of preference: at least one, all of one protocol type. Unused
     /// in a KIP-848 group.
     pub offers: Vec<Offer>,
-    /// Its member id in a KIP-848 group, which must never be reused; `None` for a classic group.
+    /// The member's id in a KIP-848 group, which must never be reused; `None` for a classic group.
     pub reconciled_as: Option<MemberId>,
     /// `session.timeout.ms`.
     pub session_timeout: Duration,
-    /// How long a rebalance waits for its JoinGroup and its SyncGroup.
+    /// How long a rebalance waits for this member's JoinGroup and SyncGroup.
     pub rebalance_timeout: Duration,
     /// Time between heartbeats.
     pub heartbeat_interval: Duration,
@@ -80,7 +80,7 @@ pub struct Settings {
     pub commit_interval: Duration,
     /// The delay before a failed request is retried.
     pub retry_backoff: Duration,
-    /// Whether it stops processing once the coordinator may have reassigned its partitions.
+    /// Whether the member stops processing once the coordinator may have reassigned its partitions.
     pub fencing: Fencing,
 }
 
@@ -109,7 +109,7 @@ pub enum Input {
     Drained(GroupPartition),
     /// Leave the group gracefully.
     Leave,
-    /// The deadline passed.
+    /// The time returned by `deadline` has come.
     Tick,
 }
 
@@ -131,9 +131,10 @@ pub enum Output {
     Abandon,
     /// An assignment has taken effect.
     Applied {
-        /// Its generation.
+        /// The generation of the assignment.
         generation: Generation,
-        /// Owned partitions that it listed neither as assigned nor as revoked; they are revoked.
+        /// The number of owned partitions that the assignment listed neither as assigned nor as
+        /// revoked. The member revokes them.
         protocol_violations: usize,
     },
     /// The member has left. This is the last output.
@@ -147,7 +148,7 @@ pub enum Output {
 pub enum Failure {
     /// The coordinator returned a non-retriable error.
     Refused(ErrorCode),
-    /// As group leader, it found a member with a different subscription.
+    /// This member, as group leader, found another member with a different subscription.
     Subscriptions {
         /// This member's topics.
         own: Vec<Arc<str>>,
@@ -167,8 +168,8 @@ pub struct Member {
     settings: Settings,
     coordinator: Coordinator,
     next_request: u64,
-    /// Kept when the lease expires: a new id would leave the old one in the group until it timed
-    /// out.
+    /// The member id. It is kept when the lease expires, because a new id would leave the old one
+    /// in the group until it timed out.
     id: Option<MemberId>,
     /// The newest generation received, which requests carry.
     known: Option<Generation>,
@@ -182,7 +183,7 @@ pub struct Member {
     heartbeats: Heartbeats,
     offsets: Offsets,
     leaving: Option<Leaving>,
-    /// After `Left` or `Failed`.
+    /// Whether the member has emitted `Left` or `Failed`.
     is_over: bool,
 }
 
@@ -211,7 +212,8 @@ impl Member {
         }
     }
 
-    /// The end of the lease, from which no record may be processed. `None` without a lease.
+    /// Returns when the lease ends. No record may be processed from that time on. Returns `None` if
+    /// there is no lease.
     pub fn runs_until(&self) -> Option<MonotonicTime> {
         match self.settings.fencing {
             Fencing::Lease => self.lease.until(),
@@ -261,7 +263,8 @@ impl Member {
         if self.is_over {
             return;
         }
-        // This comes first: no input can save the partitions of an expired lease.
+        // The lease is checked before the input, because no input can restore the partitions of an
+        // expired lease.
         self.expire_lease_if_due(now, out);
         match input {
             Input::Partitions(partitions) => match &mut self.reconciled {

@@ -16,7 +16,7 @@ use crate::kafka::types::{BrokerEpoch, BrokerId, UncleanRecovery};
 const SEEDS: u64 = 600;
 const STEPS: usize = 60;
 
-/// Brokers whose logs shrink only at a restart.
+/// One random history of a recovery. The brokers' logs shrink only at a restart.
 struct History {
     scene: Scene,
     strategy: UncleanRecovery,
@@ -131,7 +131,8 @@ impl History {
         self.told.get(&broker) == Some(&self.scene.world.epoch(broker))
     }
 
-    /// Whether there is a leader; it must be one that was allowed.
+    /// Returns whether the partition has a leader, and asserts that the strategy allowed that
+    /// leader's election.
     fn check(&self) -> bool {
         let Some(leader) = self.scene.partition().leader else { return false };
         assert_ne!(self.strategy, UncleanRecovery::Manual);

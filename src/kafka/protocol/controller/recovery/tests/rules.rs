@@ -170,7 +170,7 @@ fn a_timed_out_election_ignores_late_responses() {
         for (waited, leader) in [(TIMEOUT - Duration::from_nanos(1), Some(1)), (TIMEOUT, None)] {
             let mut scene = Scene::of(&Given { strategy: &manual, ..BALANCED });
             scene.elect_within(kind.clone(), TIMEOUT);
-            // No tick: the response itself finds the deadline passed.
+            // No tick is sent, so the passed deadline is noticed only when the response arrives.
             scene.world.pass(waited);
             scene.answer(1, Some(5), 100);
             scene.answer(2, Some(5), 90);
@@ -313,7 +313,7 @@ fn a_broker_that_registers_anew_must_answer_again() {
     assert_eq!(scene.leader(), Some(2), "what its earlier life held is gone");
 }
 
-/// A query left open by its previous registration does not block the next.
+/// A query left open by a broker's previous registration does not block the next query.
 #[test]
 fn a_broker_that_was_unregistered_is_asked_anew() {
     let mut scene = Scene::of(&BALANCED);
@@ -433,7 +433,7 @@ fn the_next_controller_starts_over_and_takes_no_answer_to_the_one_before() {
     assert_eq!(scene.leader(), Some(1));
 }
 
-/// A leaderless partition whose last ISR member is away.
+/// Creates a leaderless partition whose last ISR member is offline.
 fn last_member_away(settings: Settings) -> World {
     let mut record = partition_record(0, &[], &[]);
     if let Record::Partition(_, partition) = &mut record {

@@ -140,7 +140,8 @@ impl Scene {
             .remove(index.unwrap_or_else(|| panic!("{broker} is not asked: {:?}", self.asked)))
     }
 
-    /// A broker reports this log end for each queried partition, with its current epoch.
+    /// Makes `broker` report, under its current broker epoch, a log with leader epoch `epoch` and
+    /// end offset `end` for each queried partition.
     pub(super) fn answer(&mut self, broker: i32, epoch: Option<i32>, end: i64) {
         let broker_epoch = self.world.epoch(BrokerId(broker));
         self.answer_as(broker, broker_epoch, Ok(log(epoch, end, EPOCH)));

@@ -17,8 +17,9 @@ pub(super) fn run_heartbeat(vector: &Value) -> Result<(), String> {
         registration_offset: offset(&given["registrationOffset"]).unwrap(),
         leads_any: flag(&given["hasLeaderships"], false),
         controlled_shutdown_offset: offset(&given["controlledShutdownOffset"]),
-        // The vectors give last applied offsets, the machine takes ends. An active broker that has
-        // applied nothing (-1) has not reached any handover; null is that no broker is active.
+        // The vectors give the last applied offset, while the state machine takes the offset after
+        // it. An active broker that has applied nothing (-1) has not seen any handover. Null means
+        // that no broker is active.
         lowest_active_end: int(&given["lowestActiveOffset"]).map(|last| Offset(last + 1)),
     };
     let heartbeat = Heartbeat {

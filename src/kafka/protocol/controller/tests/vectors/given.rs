@@ -1,4 +1,4 @@
-//! The start that a vector's `given` describes.
+//! Builds the initial controller state that a vector's `given` field describes.
 
 use super::*;
 use crate::kafka::protocol::controller::tests::world::{TOPIC, partition_id, registered, settings};
@@ -31,7 +31,8 @@ pub(super) fn world(vector: &Value, compat: Compat) -> World {
     settings.last_known_when_off = if full_set { LastKnown::FullSet } else { LastKnown::Leader };
     settings.quirks.last_known_leader_may_be_fenced = !flag(&given["lastKnownLivenessCheck"], true);
     settings.quirks.isr_shrink_raises_leader_epoch = is_before_3_6(&given["metadataVersion"]);
-    // In C91 the flag that C90 forgets is passed.
+    // Vector C90 shows Kafka omitting the ELR flag in a directory assignment. In C91 the flag is
+    // passed, so the ELR survives.
     settings.quirks.directory_assignment_wipes_elr &=
         !steps.iter().any(|step| flag(&step["elrFlagPassed"], false));
 

@@ -35,7 +35,8 @@ fn broker_start_vectors_hold() {
     check_scope("broker-start", brokers::run_start);
 }
 
-/// Each departure has the KIP's outcome beside it, from the same start and with its paragraph.
+/// A vector of ours that names a Kafka departure in `beside` gives the KIP's outcome for it. It
+/// must start from the same state and cite the KIP's paragraph.
 #[test]
 fn departures_have_the_kips_own_outcome_beside_them() {
     let (shared, own) = (shared(), own());

@@ -148,7 +148,8 @@ fn register(world: &mut World, step: &Value) -> ErrorCode {
     error_of(world.register(broker, previous, is_new))
 }
 
-/// Election types by name or wire value; an unknown one is rejected before the controller.
+/// Sends ElectLeaders for a step that gives the election type by name or wire value. An unknown
+/// type is rejected before it reaches the controller.
 fn elect(world: &mut World, step: &Value) -> ErrorCode {
     refuse_unknown(step, &["type", "kind", "leader"]);
     let kind = &step["kind"];
@@ -166,7 +167,7 @@ fn elect(world: &mut World, step: &Value) -> ErrorCode {
     error_of(world.ask(Request::ElectLeaders(request)))
 }
 
-/// `None` deletes the value.
+/// Sets a configuration value, or deletes it if `value` is `None`.
 fn set_config(world: &mut World, step: &Value, key: &str, value: Option<String>) -> ErrorCode {
     refuse_unknown(step, &["type", "value", "scope"]);
     let resource = match step["scope"].as_str() {

@@ -296,7 +296,7 @@ fn told_append(n: u64, records: &[Record]) -> Value {
     json!({ "append": n, "what": "offsets", "offsets": told_offsets(offsets) })
 }
 
-/// `T4` is partition 4 of topic T.
+/// Formats offsets as the vectors do, where the key `T4` means partition 4 of topic T.
 fn told_offsets(offsets: impl Iterator<Item = (GroupPartition, Offset)>) -> Value {
     let told = offsets
         .map(|(name, offset)| (format!("{}{}", name.topic, name.partition), Value::from(offset.0)));

@@ -9,7 +9,8 @@ use crate::kafka::types::TopicId;
 
 type Log = Vec<(Record, Annotation)>;
 
-/// Topics by name and id, with one partition each.
+/// Tells the coordinator that these topics exist. Each is given by name and id, and has one
+/// partition.
 fn set_topics(world: &mut World, topics: &[(&str, u8)]) -> Vec<Output> {
     let topics = topics.iter().map(|&(name, id)| (name.into(), (TopicId([id; 16]), 1)));
     let mut out = Vec::new();
@@ -75,13 +76,14 @@ fn a_later_coordinator_needs_no_tombstone() {
     assert_eq!(slow.step(Input::EndLoad).len(), 1, "the tombstone");
     assert_eq!(offset_count(&mut slow), 0);
 
-    // As earlier releases stored it.
+    // Earlier releases stored offsets without the topic id.
     log[0].1 = Annotation::None;
     assert_eq!(offset_count(&mut loaded(&[("t", 1)], &log)), 1);
     assert_eq!(offset_count(&mut loaded(&[], &log)), 0);
 }
 
-/// Returns the member's epoch, then the topics that it is assigned or `-` for no change.
+/// Sends a KIP-848 heartbeat with a subscription. Returns the member's epoch and its assigned
+/// topics (`-` for no change) as text.
 fn subscribe(
     world: &mut World,
     log: &mut Log,
