@@ -16,7 +16,8 @@ use crate::kafka::protocol::controller::{
 };
 use crate::kafka::types::{EngineKind, Preparation};
 
-/// The connections' share of the process's file descriptors.
+/// The settings that decide how many of the process's file descriptors are reserved for
+/// connections.
 #[derive(Clone, Copy, Debug)]
 struct Connections {
     files_each: u64,
@@ -38,13 +39,13 @@ impl Connections {
         connections_max(open_files_max(), self.files_each, self.asked)
     }
 
-    /// The open-file limit that applies to replicas, allowing for connections.
+    /// Returns the open-file limit that applies to replicas, after allowing for connections.
     fn limit_beside(self) -> u64 {
         limit_beside(open_files_max(), self.most() * self.files_each)
     }
 }
 
-/// Replicas that the broker's shards have open files for, and those that they could not open.
+/// Broker-wide counts of the replicas that have open files, and of those that could not be opened.
 #[derive(Clone, Debug)]
 pub(crate) struct OpenReplicas {
     open: Arc<AtomicU64>,
@@ -52,7 +53,7 @@ pub(crate) struct OpenReplicas {
     connections: Connections,
 }
 
-/// A guard that counts one open replica until it is dropped.
+/// An RAII guard that counts one open replica until it is dropped.
 #[derive(Debug)]
 pub(super) struct OpenReplica(Arc<AtomicU64>);
 
@@ -72,13 +73,13 @@ impl OpenReplicas {
         OpenReplica(self.open.clone())
     }
 
-    /// Whether the files that this process may have open suffice for one more.
+    /// Returns whether the process's open-file limit allows one more replica.
     pub(super) fn have_room(&self) -> bool {
         self.count() < replicas_max(self.connections.limit_beside())
     }
 
-    /// Fails once logs hold half of all descriptors: connections, reads of sealed segments and
-    /// background tasks need the others.
+    /// Fails with `EMFILE` once logs hold half of all file descriptors. Connections, reads of
+    /// sealed segments and background tasks need the other half.
     pub(super) fn check_descriptors(&self) -> io::Result<()> {
         match self.count() < open_files_max() / 2 {
             true => Ok(()),
@@ -99,8 +100,8 @@ impl OpenReplicas {
         self.unserved.load(Ordering::Relaxed) == 0
     }
 
-    /// The broker's connection limit. It exceeds the default share only as far as the open replicas
-    /// leave descriptors free.
+    /// Returns the broker's connection limit. A configured limit exceeds the default only as far as
+    /// the open replicas leave file descriptors free.
     pub(crate) fn connections_most(&self) -> u64 {
         let Connections { files_each, .. } = self.connections;
         let usual = connections_max(open_files_max(), files_each, None);
@@ -119,7 +120,7 @@ impl Drop for OpenReplica {
     }
 }
 
-/// Files this process may have open.
+/// Returns the process's soft limit on open files (`RLIMIT_NOFILE`).
 fn open_files_max() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
@@ -137,7 +138,8 @@ pub(crate) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Re
         disk: disk.finish(),
         free_bytes: space.f_bavail.saturating_mul(space.f_frsize),
         replica_bytes: match config.storage.segment_preparation(config.log.durability) {
-            // There is no file before the first record.
+            // These modes create no segment file before the first record, so a new replica needs no
+            // space.
             Preparation::Fallocate | Preparation::Growing | Preparation::Recycle => 0,
             Preparation::ZeroFill => config.log.segment_bytes,
         },
@@ -145,7 +147,7 @@ pub(crate) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Re
     })
 }
 
-/// What to do about the limit on this process's open files.
+/// Returns the advice for an operator whose broker has reached its open-file limit.
 pub(super) fn too_few_files() -> String {
     format!(
         "this process may have {} files open: raise the limit (`ulimit -n` or LimitNOFILE; \
@@ -155,7 +157,8 @@ pub(super) fn too_few_files() -> String {
     )
 }
 
-/// What to do about an error that means that a limit is reached; `None` if it means something else.
+/// Returns advice for the operator if `error` means that file descriptors or disk space ran out,
+/// and `None` for any other error.
 pub(super) fn remedy(error: &StorageError) -> Option<String> {
     let StorageError::Io { source, .. } = error else { return None };
     match source.raw_os_error()? {
@@ -166,7 +169,7 @@ pub(super) fn remedy(error: &StorageError) -> Option<String> {
     }
 }
 
-/// What to do about a disk that has no space for a new log.
+/// Returns the advice for an operator whose disk has no space for a new log.
 pub(super) fn full_disk() -> &'static str {
     "the disk of data_dir is full: free space, or move data_dir to a larger disk"
 }

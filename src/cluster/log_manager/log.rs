@@ -1,4 +1,5 @@
-//! A partition log as the host sees it, within the broker's limit on open files.
+//! Adapts a partition log to the shard's `Log` trait, and counts it against the broker's limit on
+//! open files.
 
 use std::{fmt, io};
 
@@ -15,10 +16,10 @@ use crate::config::node::LogConfig;
 use crate::kafka::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId};
 use crate::runtime::engine::{Io, OperationId};
 
-/// A log, counted while it has files open.
+/// A partition log that counts as an open replica while it has files open.
 pub(crate) struct Log {
     pub(super) log: PartitionLog,
-    /// Without the topic's overrides.
+    /// The broker's log configuration, without the topic's overrides.
     config: LogConfig,
     open: OpenReplicas,
     counted: Option<OpenReplica>,
@@ -34,7 +35,7 @@ impl Log {
         Log { log, config, open, counted, has_refused: false, unverified_end: Offset::ZERO, warn }
     }
 
-    /// For the simulator's negative controls.
+    /// Returns the underlying log, which the simulator's negative controls inspect.
     pub(crate) fn partition_log(&self) -> &PartitionLog {
         &self.log
     }
@@ -56,12 +57,13 @@ impl Log {
             Read::Disk(read) if self.log.submit_read(io, operation, &read) => {
                 LogRead::Started(read)
             }
-            // No descriptor is left: the fetcher asks again.
+            // No file descriptor is free. The read returns nothing, and the client fetches again.
             Read::Disk(_) => LogRead::Done(wanted.from),
         })
     }
 
-    /// Keeps a copy of the unverified records from `offset` on, which are about to be dropped.
+    /// Copies the records from `offset` up to `unverified_end` to `stray/`, before a truncation
+    /// drops them.
     fn keep_unverified(&mut self, offset: Offset) {
         if offset >= self.unverified_end {
             return;
@@ -88,7 +90,7 @@ impl Log {
         }
     }
 
-    /// Logs once why it takes no records.
+    /// Warns that the log rejects appends, and why. Only the first call warns.
     fn refuse(&mut self, why: &dyn fmt::Display) {
         if !std::mem::replace(&mut self.has_refused, true) {
             let directory = self.log.directory().display();

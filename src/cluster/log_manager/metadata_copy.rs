@@ -1,4 +1,5 @@
-//! Keeps the broker's copy of the metadata, and reads that of the last process.
+//! Stores the broker's copy of the cluster metadata in its data directory, and reads the copy that
+//! the previous process left. The copy reveals controllers that were restored from a backup.
 
 use std::path::Path;
 use std::{fs, io};
@@ -10,12 +11,12 @@ use crate::kafka::protocol::broker::EarlierRun;
 use crate::kafka::protocol::metadata::{ClusterMetadata, Record};
 use crate::kafka::types::Offset;
 
-/// The state of the file.
+/// The state of the file that holds the broker's copy of the metadata.
 pub(super) enum MetadataCopy {
-    /// It is that of the last process, if any.
+    /// This process has not written the file yet, so any file is the previous process's.
     Inherited,
     Current(MetadataFile),
-    /// It could not be written, which has been logged.
+    /// The last write of the file failed, and a warning has been logged.
     Behind,
 }
 
@@ -38,7 +39,9 @@ pub(crate) fn earlier_run(data_dir: &Path, warn: Warn) -> io::Result<EarlierRun>
 }
 
 impl LogManager {
-    /// A failure does not stop the broker: on a full disk, only metadata can make it free space.
+    /// Appends the `added` records to the stored copy, or replaces the copy with a snapshot of
+    /// `metadata`. A failure does not stop the broker, because on a full disk it must still apply
+    /// the metadata that deletes logs.
     pub(crate) fn copy_metadata(
         &mut self,
         metadata: &ClusterMetadata,

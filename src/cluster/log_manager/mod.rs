@@ -1,10 +1,10 @@
-//! One shard's logs in a broker's data directory: opening, deleting and closing them within the
-//! broker's limits. The broker's process and the simulator both implement the storage half of
-//! [`crate::cluster::shard::ShardEnv`] with it.
+//! Opens, deletes and closes one shard's logs in a broker's data directory, within the broker's
+//! limits on open files and disk space. The broker process and the simulator both use this module
+//! to implement the storage half of [`crate::cluster::shard::ShardEnv`].
 //!
-//! `log` adapts a partition log to the host, `stored_logs` keeps those that are not open,
-//! `metadata_copy` the metadata that they belong to, `superseded` marks those whose metadata is lost,
-//! and `capacity` counts open files.
+//! `log` adapts a partition log to the shard's `Log` trait, `stored_logs` tracks the logs that are
+//! not open, `metadata_copy` stores the cluster metadata that the logs belong to, `superseded`
+//! marks logs whose metadata is lost, and `capacity` counts open files.
 
 mod capacity;
 mod log;
@@ -31,9 +31,11 @@ use crate::kafka::protocol::group::coordinator::OFFSETS_TOPIC;
 use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 use crate::runtime::engine::{Io, OperationId};
 
-/// Between attempts at what a limit has prevented.
+/// The shortest pause before retrying an operation that failed for lack of file descriptors or disk
+/// space.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// An attempt may scan a log and blocks the shard, so the pause is at least this many times as long.
+/// The pause before a retry is at least this multiple of the failed attempt's duration, because an
+/// attempt may scan a log and blocks the shard meanwhile.
 const PAUSE_PER_ATTEMPT: u32 = 10;
 
 /// Writes a line to the broker's log.
@@ -44,15 +46,16 @@ pub(crate) struct LogManager {
     storage: ShardStorage,
     stored: StoredLogs,
     metadata: MetadataCopy,
-    /// The directory had no copy of the metadata, so a restore may go unnoticed.
+    /// Whether the data directory had no copy of the metadata, so that the broker may not notice
+    /// that the controllers were restored from a backup.
     pub(crate) is_unverified: bool,
     /// The leader epoch of the partition that is opened next.
     expected_epoch: LeaderEpoch,
-    /// Of all shards.
+    /// The counts of open and unserved replicas, which all shards share.
     open: OpenReplicas,
-    /// Replicas that a limit has kept from being opened.
+    /// The replicas that could not be opened for lack of file descriptors or disk space.
     unserved: BTreeSet<TopicPartition>,
-    /// None of those is tried again before.
+    /// The earliest time at which the `unserved` replicas are tried again.
     retry_at: Option<MonotonicTime>,
     warn: Warn,
 }
@@ -93,8 +96,9 @@ impl LogManager {
         self.config.data_dir.join(format!("{name}-{}", id.partition))
     }
 
-    /// Where a limit is reached, one partition is not served, and the others are; any other error
-    /// means that what is stored cannot be trusted.
+    /// Opens or creates the log of partition `id`. Returns `Opened::NotServed` if file descriptors
+    /// or disk space ran out, which affects only this partition. Any other error means that the
+    /// stored data cannot be trusted.
     pub(crate) fn open_log(
         &mut self,
         id: TopicPartition,
@@ -106,7 +110,8 @@ impl LogManager {
             return Ok(Opened::NotServed);
         }
         if self.is_superseded(id) {
-            // The metadata does not know all its epochs, so a later one is no sign of damage.
+            // The current metadata does not know all of a superseded log's epochs, so a higher
+            // epoch is no sign of damage.
             self.expected_epoch = LeaderEpoch(i32::MAX);
         }
         // Opening blocks, and responses must not wait for it.
@@ -143,8 +148,9 @@ impl LogManager {
         self.expected_epoch = current;
     }
 
-    /// Ends a log before a batch whose leader epoch is damaged, as recovery does before a bad
-    /// checksum. With that epoch the log would win an unclean recovery, or pass for a sign of a restore.
+    /// Truncates a log before a batch whose leader epoch is damaged, as recovery does before a bad
+    /// checksum. Otherwise the high epoch would make the log win an unclean recovery, or suggest
+    /// that the controllers were restored from a backup.
     fn drop_damaged_epoch(&self, log: &mut Log, io: &mut dyn Io) -> Result<(), StorageError> {
         let Some(lone) = log.log.lone_epoch() else { return Ok(()) };
         if lone.is_contradicted
@@ -163,7 +169,8 @@ impl LogManager {
         Ok(())
     }
 
-    /// Clears the way for the log.
+    /// Prepares to open a log: finishes a delayed start, claims the directory, and checks that a
+    /// file descriptor is available.
     fn before_open(
         &mut self,
         id: TopicPartition,
@@ -180,7 +187,7 @@ impl LogManager {
         })
     }
 
-    /// Completes a start that a full disk held up.
+    /// Completes the storage's start-up, including the journal's replay, if a full disk delayed it.
     fn finish_start(&mut self, now: MonotonicTime) -> Result<(), StorageError> {
         let mut warnings = Vec::new();
         let started = self.storage.finish_start(now, &mut warnings);
@@ -210,7 +217,7 @@ impl LogManager {
         Ok(Opened::NotServed)
     }
 
-    /// Gives whether `id` was unserved.
+    /// Removes `id` from the unserved replicas, and returns whether it was among them.
     fn forget_unserved(&mut self, id: TopicPartition) -> bool {
         let was_unserved = self.unserved.remove(&id);
         if was_unserved {
@@ -254,8 +261,9 @@ impl LogManager {
         self.storage.commit(io, ready)
     }
 
-    /// Sets aside what a full disk has postponed. The host tries the unserved replicas before each
-    /// commit, so they only need the next deadline.
+    /// Retries moving logs to `stray/` that a full disk kept in place, and schedules the next
+    /// retry. The shard itself retries the unserved replicas before each commit, so they only need
+    /// the deadline.
     fn retry(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
         let began = io.now();
         if self.retry_at.is_some_and(|at| began < at) {
@@ -278,12 +286,12 @@ impl LogManager {
         &self.storage
     }
 
-    /// When the shard is to end a batch of events, even an empty one.
+    /// Returns the time by which the shard must call `commit`, even if no event arrives.
     pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
         self.storage.deadline().into_iter().chain(self.retry_at).min()
     }
 
-    /// Takes a completion that [`ShardStorage::owns`].
+    /// Handles the completion of an operation that [`ShardStorage::owns`].
     pub(crate) fn written(&mut self, operation: OperationId, result: io::Result<()>) {
         self.storage.written(operation, result);
     }
@@ -325,7 +333,7 @@ impl LogManager {
 
     pub(crate) fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
         if self.storage.awaits_space() {
-            // The journal may still hold records of it.
+            // The journal has not been replayed yet, and may still hold records of this log.
             self.stored.postpone(id);
             return Ok(());
         }
@@ -371,8 +379,9 @@ impl LogManager {
             })
         });
         let mut vouched: Vec<_> = vouched.collect();
-        // A start on a full disk has not replayed the journal unless a log was opened since. The next
-        // process would replay it, without knowing which logs this one has deleted.
+        // If the broker started on a full disk and has opened no log since, the journal is still
+        // not replayed. Replay it now, because the next process would not know which logs this one
+        // has deleted.
         match self.finish_start(io.now()) {
             Err(error) if capacity::remedy(&error).is_some() => self.open.add_unserved(),
             started => vouched.extend(started.err().map(Err)),

@@ -1,5 +1,5 @@
-//! Logs in the data directory that are not open: found at start, and deleted or set aside when
-//! their topic or replica is gone.
+//! Tracks the logs in the data directory that are not open. They are found at start-up, and are
+//! deleted or set aside (moved to `stray/`) when their topic or replica is gone.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,10 +13,11 @@ use crate::cluster::shard::HostError;
 use crate::cluster::storage::{self, StorageError};
 use crate::kafka::types::{Offset, PartitionId, TopicPartition};
 
-/// Holds the logs of replicas that the controllers do not know, by topic id and partition.
+/// The subdirectory for the logs of replicas that the controllers do not know. Each log in it is
+/// named by topic id and partition.
 pub(super) const STRAY_DIRECTORY: &str = "stray";
-/// With a metadata offset, the name of an empty file: every replica that a reassignment added to
-/// this broker was added below the highest such offset.
+/// The name prefix of an empty marker file, which is followed by a metadata offset. Every
+/// reassignment that added a replica to this broker lies below the highest such offset.
 const ADDED_PREFIX: &str = "replica-added-at.";
 
 /// One shard's list of stored logs.
@@ -27,9 +28,10 @@ pub(super) struct StoredLogs {
     postponed: BTreeMap<PathBuf, TopicPartition>,
     has_strays: bool,
     pub(super) superseded: SupersededLogs,
-    /// Replicas that are being added and not open yet, with the metadata offset that says so.
+    /// The replicas that a reassignment is adding and that are not open yet, each with the end
+    /// offset of the metadata that added it.
     adding: BTreeMap<TopicPartition, Offset>,
-    /// See [`ADDED_PREFIX`].
+    /// The highest offset of any marker file named with [`ADDED_PREFIX`].
     last_added_at: Offset,
     warn: Warn,
 }
@@ -43,7 +45,7 @@ impl StoredLogs {
             has_strays: data_dir.join(STRAY_DIRECTORY).is_dir(),
             superseded: SupersededLogs::default(),
             adding: BTreeMap::new(),
-            // Read before another shard can raise it.
+            // Read the markers now, before another shard can write a higher one.
             last_added_at: addition_marks(data_dir).max().unwrap_or(Offset::ZERO),
             warn,
         }
@@ -53,12 +55,14 @@ impl StoredLogs {
         self.last_added_at
     }
 
-    /// The next claim of `id` is for a reassignment.
+    /// Records that a reassignment is adding replica `id`, so that the next `claim` starts it
+    /// empty.
     pub(super) fn adding(&mut self, id: TopicPartition, metadata_end: Offset) {
         self.adding.insert(id, metadata_end);
     }
 
-    /// Lists the data directory.
+    /// Scans the data directory, and returns the partitions of the stored logs that `is_own`
+    /// accepts.
     pub(super) fn scan(
         &mut self,
         is_own: &dyn Fn(&str, TopicPartition) -> bool,
@@ -86,9 +90,9 @@ impl StoredLogs {
         Ok(directories)
     }
 
-    /// The log is about to be opened in `directory`. One that was set aside is moved back there,
-    /// since the controllers know it again. A replica that is being added starts empty instead: its
-    /// leader could truncate the only copy of the records.
+    /// Prepares `directory` for opening the log of `id`. A log in `stray/` is moved back, since the
+    /// controllers know the replica again. A replica that a reassignment is adding starts empty
+    /// instead, because its leader could truncate the only copy of the old records.
     pub(super) fn claim(
         &mut self,
         id: TopicPartition,
@@ -117,7 +121,8 @@ impl StoredLogs {
         self.has_strays && !self.adding.contains_key(&id) && self.stray_path(id).is_dir()
     }
 
-    /// Blocks for one sync per batch of metadata that adds replicas.
+    /// Durably records that replicas were added up to `metadata_end`. This blocks for one directory
+    /// sync per batch of metadata that adds replicas.
     fn mark_addition(&mut self, metadata_end: Offset) -> Result<(), StorageError> {
         if metadata_end <= self.last_added_at {
             return Ok(());
@@ -151,8 +156,9 @@ impl StoredLogs {
         names.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists.into())
     }
 
-    /// Retires the logs of all shards, but only marks those that it `keeps`. Also forgets the
-    /// reassignments, whose offsets are those of another metadata log.
+    /// Moves the logs of all shards to `stray/` for good, except those that `keeps` accepts, which
+    /// are marked as superseded. Also removes the reassignment markers, whose offsets refer to the
+    /// old metadata log.
     pub(super) fn yield_all(
         &mut self,
         keeps: &dyn Fn(TopicPartition) -> bool,
@@ -179,7 +185,8 @@ impl StoredLogs {
         Ok(storage::sync_directory(&self.data_dir)?)
     }
 
-    /// Sets the log aside for good if it is marked as superseded. It may be open, but is not written.
+    /// Moves the log of `id` to `stray/` for good if it is marked as superseded. The log may be
+    /// open, but must not be written any more.
     pub(super) fn retire_if_superseded(&mut self, id: TopicPartition) -> Result<(), StorageError> {
         let Some(directory) = self.superseded.take(id) else { return Ok(()) };
         self.directories.remove(&id);
@@ -199,7 +206,7 @@ impl StoredLogs {
         Ok(())
     }
 
-    /// The log could not be opened after all.
+    /// Undoes `claim` for a log that could not be opened.
     pub(super) fn release(&mut self, id: TopicPartition, directory: &Path) {
         if directory.is_dir() && !self.postponed.contains_key(directory) {
             self.directories.insert(id, directory.to_owned());
@@ -226,7 +233,8 @@ impl StoredLogs {
         Ok(())
     }
 
-    /// Sets the log aside later, at the latest when another needs its directory.
+    /// Defers moving the log of `id` to `stray/` while the disk is full. The move happens at the
+    /// latest when another log needs the directory.
     pub(super) fn postpone(&mut self, id: TopicPartition) {
         let Some(directory) = self.directories.get(&id) else { return };
         (self.warn)(format_args!(
@@ -260,7 +268,7 @@ impl StoredLogs {
         }
         self.superseded.take(id);
         let stray = self.stray_path(id);
-        // An operator may have removed it.
+        // An operator may have removed the directory.
         if !directory.exists() {
             self.directories.remove(&id);
             return Ok(());
@@ -285,7 +293,8 @@ impl StoredLogs {
     }
 }
 
-/// The offsets in the names of [`ADDED_PREFIX`]. `scan` reports a directory that cannot be listed.
+/// Returns the offsets of the marker files named with [`ADDED_PREFIX`]. A directory that cannot be
+/// listed yields none here; `scan` reports that error.
 fn addition_marks(data_dir: &Path) -> impl Iterator<Item = Offset> {
     fs::read_dir(data_dir).into_iter().flatten().filter_map(|entry| {
         entry.ok()?.file_name().to_str()?.strip_prefix(ADDED_PREFIX)?.parse().ok().map(Offset)

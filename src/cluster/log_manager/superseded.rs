@@ -1,5 +1,5 @@
-//! Marks the logs that were written under metadata which a rebuild has superseded. A mark outlasts
-//! the process, since the election that decides on the log may take as long.
+//! Marks the logs that were written before the cluster's metadata was rebuilt. The mark is a file,
+//! because the broker may restart before the leader election that decides whether the log is kept.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::cluster::storage::{self, StorageError};
 use crate::kafka::types::TopicPartition;
 
-/// An empty file in the log's directory.
+/// The name of the empty file that marks a log's directory as superseded.
 const MARK_FILE: &str = "superseded";
 
 /// The directories of one shard's marked logs, open or not.

@@ -1,4 +1,5 @@
-//! A bucket: objects are written once and read in parts.
+//! A client for one bucket, in a folder or at an S3 service. Objects are written once and read by
+//! byte range.
 
 use std::fs::DirEntry;
 use std::io::ErrorKind;
@@ -17,7 +18,7 @@ use super::object::{Life, root};
 use super::s3::{self, Environment};
 use crate::kafka::types::{BucketUrl, StorePlace};
 
-/// Bucket of brokers without a zone.
+/// The name that stands in for the zone in the bucket of brokers that have none.
 const NO_ZONE: &str = "no-zone";
 
 /// A client for one bucket.
@@ -107,10 +108,10 @@ impl Bucket {
         }
     }
 
-    /// Deletes an object, if it is there.
+    /// Deletes an object. A missing object is not an error.
     ///
     /// # Errors
-    /// The store fails.
+    /// Fails if the store does.
     pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
         match self.store.delete(&Key::from(key)).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),

@@ -76,7 +76,8 @@ pub enum Answer {
 /// Why a request to the store failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// The key holds different contents, so another incarnation of the broker is using these keys.
+    /// The key already holds different contents, so another incarnation of the broker is using
+    /// these keys.
     #[error("{0} is there already, with other bytes")]
     Taken(String),
     /// Any other failure, with its message.

@@ -13,13 +13,14 @@ const P99_DEVIATIONS: f64 = 2.326;
 /// The latency that is added to the backend's own.
 #[derive(Clone, Copy, Debug)]
 pub struct Latency {
-    /// Median and 99th percentile in milliseconds.
+    /// The median and the 99th percentile of a PUT's delay, in milliseconds.
     put_ms: [f64; 2],
     get_ms: [f64; 2],
 }
 
 impl Latency {
-    /// The latency of `profile`. The figures are assumptions (spec/remote-wal.md 8).
+    /// Returns the latency of `profile`, or `None` if it adds none. The values are assumptions, not
+    /// measurements (spec/remote-wal.md 8).
     pub fn of(profile: StoreProfile) -> Option<Latency> {
         match profile {
             StoreProfile::None => None,

@@ -1,4 +1,4 @@
-//! Buckets at an S3-compatible service.
+//! Opens and checks buckets at an S3-compatible service, and describes its errors.
 
 use std::error::Error as _;
 use std::sync::Arc;
@@ -18,7 +18,8 @@ pub(super) type Environment = AmazonS3Builder;
 /// The settings that name an endpoint, in order of precedence.
 const ENDPOINTS: [AmazonS3ConfigKey; 2] =
     [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
-/// Credentials in the endpoint are refused, because error messages would reveal them.
+/// The error for an endpoint URL that contains credentials. Such a URL is rejected because error
+/// messages would reveal them.
 const ENDPOINT_WITH_SECRET: &str = "AWS_ENDPOINT_URL must have no name or password before the host: \
                                     set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
 

@@ -20,13 +20,13 @@ use crate::runtime::measure::delay::{self, OTHER_BUCKETS};
 use crate::runtime::measure::threads;
 use crate::runtime::measure::traffic::Traffic;
 
-/// `upload.timeout`: how long a PUT is tried.
+/// The total time allowed for all attempts of one PUT (`upload.timeout` in spec/remote-wal.md).
 const PUT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause before the second attempt of a PUT; doubles.
+/// The pause before the second attempt of a PUT. It doubles with each further attempt.
 const PUT_PAUSE: Duration = Duration::from_millis(10);
-/// `get.timeout`: how long one attempt of a GET may take.
+/// The time allowed for one attempt of a GET (`get.timeout` in spec/remote-wal.md).
 const GET_TIMEOUT: Duration = Duration::from_millis(500);
-/// `get.attempts`: how often a GET is tried.
+/// The number of attempts of a GET before it fails (`get.attempts` in spec/remote-wal.md).
 const GET_ATTEMPTS: u32 = 3;
 
 /// A [`Request::Get`] with this key reads nothing, and succeeds if the bucket is reachable.
@@ -116,7 +116,8 @@ async fn at_distance<T>(
 struct Store {
     buckets: Buckets,
     latency: Option<Latency>,
-    /// A slow tier is no faster than a standard bucket.
+    /// The latency added to requests to the slow tier. It is that of the standard profile, even if
+    /// the zones' buckets use the express profile.
     tier_latency: Option<Latency>,
     traffic: Arc<Traffic>,
     /// The buckets opened so far, by zone.

@@ -11,7 +11,8 @@ pub const TIER: &str = "tier";
 /// The key prefix of the slow tier's objects.
 const PREFIX: &str = "ackmark/tier/";
 
-/// A tier object is record batches without a header, so its version is a suffix of its key.
+/// The format of a tier object. Such an object holds only record batches and has no header, so its
+/// version is a suffix of its key.
 const FORMAT: Format = Format { name: "tier object", newest: 1 };
 
 /// The key of a range of batches in the slow tier. The offsets and the last leader epoch determine
@@ -31,7 +32,8 @@ pub fn is_of_tier(key: &str) -> bool {
     key.starts_with(PREFIX)
 }
 
-/// A key without a suffix is version 0, which has the same contents as version 1.
+/// Checks the version in the suffix of `key`. A key without a suffix is version 0, which has the
+/// same contents as version 1.
 pub(super) fn check_version(key: &str) -> Result<(), UnsupportedVersion> {
     let name = key.rsplit('/').next().unwrap_or(key);
     name.split_once(".v").map_or(Ok(()), |(_, version)| FORMAT.check(version))

@@ -19,7 +19,7 @@ use crate::cluster::storage::simulated::Transfer;
 use crate::kafka::types::{BrokerId, MonotonicTime, Offset};
 use crate::runtime::engine::{self, ConnectionId};
 
-/// Longest time a message takes between two loops of a broker.
+/// The longest simulated delay of a message between two shards of a broker.
 const MAIL_DELAY_MAX: Duration = Duration::from_millis(2);
 
 /// A scheduled event.
@@ -33,41 +33,42 @@ pub(crate) enum Event {
     Wake(Node),
     /// An event loop's I/O operation completes.
     Done(Node, engine::Event),
-    /// An operation of a loop on a real file is executed and completes.
+    /// An event loop's read or write of a real file is executed and completes.
     Transfer(Node, Transfer),
     /// A background job of a process runs.
     Job(Node, u64),
     /// A process checks whether its disk is hung.
     WatchDisk(Node),
-    /// A broker's full drive has space again.
+    /// A broker's full disk has space again.
     FreeSpace(BrokerId),
-    /// A broker's process starts, if none runs.
+    /// A broker's process starts, unless one is already running.
     StartBroker(BrokerId),
     /// The owner of this end of a connection times out.
     GiveUp(ConnectionId),
-    /// The metadata log is committed up to this offset, unless the controller has restarted since.
+    /// The metadata log is committed up to the offset, unless the controller has restarted since
+    /// the numbered incarnation.
     Commit(u64, Offset),
     /// A client takes its next action.
     Client(Call),
     /// The next fault is injected.
     Fault,
-    /// These cut links work again.
+    /// These cut links are restored.
     Mend(Vec<(Address, Address)>),
 }
 
 /// One event loop of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Node {
-    /// Where it runs.
+    /// The address at which the process runs.
     pub address: Address,
-    /// The process's incarnation: how often the broker had started.
+    /// The process's incarnation, which is the number of times that the broker has started.
     pub life: u32,
     /// The index of the event loop within the process.
     pub shard: u8,
 }
 
 impl Node {
-    /// The event loop of a voter, in any incarnation.
+    /// Returns the event loop of the controller `voter`, in any incarnation.
     pub fn controller(voter: u8) -> Node {
         Node { address: Address::Controller(voter), life: 0, shard: 0 }
     }
@@ -91,9 +92,9 @@ pub enum Packet {
 struct End {
     /// The local and the remote address.
     link: (Address, Address),
-    /// The owner; `None` before the accept and after the close.
+    /// The event loop that owns this end; `None` before the accept and after the close.
     node: Option<Node>,
-    /// Whether the owner has closed it and awaits the close event.
+    /// Whether the owner has closed this end and awaits the close event.
     is_given_up: bool,
     is_closed: bool,
     /// Outgoing packets that a cut link holds back.
@@ -110,14 +111,14 @@ pub(crate) struct Agenda {
     ends: BTreeMap<ConnectionId, End>,
     /// The number of connections opened so far.
     opened: u64,
-    /// Wake-ups that are scheduled, so that each is scheduled once.
+    /// The next scheduled wake-up of each event loop, which prevents duplicates.
     wakes: BTreeMap<Node, MonotonicTime>,
     /// The arrival time of the latest message between each pair of shards, to keep messages in
     /// order.
     mail: BTreeMap<(Node, u8), MonotonicTime>,
 }
 
-/// The other end.
+/// Returns the other end of the connection.
 fn peer(end: ConnectionId) -> ConnectionId {
     ConnectionId(end.0 ^ 1)
 }
@@ -141,7 +142,7 @@ impl Agenda {
         self.queue.now()
     }
 
-    /// The engine interface for one step of a node.
+    /// Returns the `Io` implementation for one step of a node.
     pub fn io(&mut self) -> SimIo<'_> {
         SimIo::new(self.queue.now(), &mut self.opened)
     }
@@ -251,7 +252,7 @@ impl Agenda {
         }
     }
 
-    /// The connection breaks for its sender at once, while `frame` still arrives after `delay`.
+    /// Closes the connection for its sender at once, but still delivers `frame` after `delay`.
     pub fn strand(&mut self, from: ConnectionId, frame: Bytes, delay: Duration) {
         let Some(end) = self.ends.get_mut(&from) else { return };
         end.is_given_up = true;
@@ -297,7 +298,7 @@ impl Agenda {
         self.mend(random, self.cut.iter().copied().collect());
     }
 
-    /// The current failure rate of object store requests.
+    /// Returns the current failure rate of object store requests, per mille.
     pub fn store_fails_per_mille(&self) -> usize {
         self.options.store_fails_per_mille
     }

@@ -36,7 +36,7 @@ use crate::runtime::measure::traffic::Traffic;
 /// A shard's simulated environment.
 pub(super) struct SimEnv {
     config: Arc<BrokerConfig>,
-    /// Logs of this shard's partitions that are not open.
+    /// The logs of this shard's partitions that are not open.
     disks: BTreeMap<TopicPartition, Disk>,
     /// Outgoing messages for other shards.
     pub mail: Vec<(ShardId, Message)>,
@@ -51,9 +51,9 @@ pub(super) struct SimEnv {
     archive: Archive,
     /// The virtual wall clock.
     pub wall_ms: i64,
-    /// Real storage; `None` if logs are models.
+    /// The real storage code on a simulated disk; `None` if the run uses model logs.
     pub stored: Option<StoredPlace>,
-    /// The latest verdict of the rule for hung disks, on shard 0.
+    /// Whether the hung-disk check last found the disk hung. Only shard 0 sets this.
     pub is_disk_hung: bool,
 }
 
@@ -133,7 +133,8 @@ impl ShardEnv for SimEnv {
         stored.logs.delete_stored_log(id)
     }
 
-    /// Runs with model logs have no snapshots, and lose no metadata that is committed.
+    /// Only runs on real storage get here. Runs with model logs take no metadata snapshots and lose
+    /// no committed metadata, so a broker never has a log of an unknown topic.
     fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
         let Some(stored) = &mut self.stored else {
             unreachable!("{id:?} is taken for a log of an unknown topic")
@@ -270,24 +271,24 @@ pub(super) struct Broker {
     controller_silence_max: Duration,
     /// The logs while no process is running.
     disks: BTreeMap<TopicPartition, Disk>,
-    /// Epoch in the mark of a clean stop.
+    /// The broker epoch in the clean shutdown marker, if the last process left one.
     mark: Option<BrokerEpoch>,
     /// The running process's shards; empty while the broker is down.
     shards: Vec<Host<SimEnv>>,
-    /// How often the process has started.
+    /// The number of times that the process has started.
     starts: u32,
     archive: Archive,
-    /// Disk replacements so far.
+    /// The number of disk replacements so far.
     replacements: u32,
     early_roles: bool,
     /// The simulated machine, if the run uses real storage.
     pub machine: Option<Machine>,
-    /// When its drive last stopped being full.
+    /// The time at which the broker's disk last stopped being full.
     pub space_freed_at: Option<MonotonicTime>,
 }
 
 impl Broker {
-    /// A broker that never ran.
+    /// Creates a broker that has never run.
     pub fn new(
         id: BrokerId,
         options: &Options,
@@ -317,17 +318,17 @@ impl Broker {
         self.config.node_id
     }
 
-    /// The first event loop of the current process.
+    /// Returns the first event loop of the current process.
     pub fn node(&self) -> Node {
         Node { address: Address::Broker(self.id()), life: self.starts, shard: 0 }
     }
 
-    /// Whether a process runs.
+    /// Returns whether the broker's process is running.
     pub fn is_up(&self) -> bool {
         !self.shards.is_empty()
     }
 
-    /// Whether its logs are durable only once they are synced.
+    /// Returns whether the broker's durability mode counts records as durable only after a sync.
     pub fn is_synced(&self) -> bool {
         self.config.log.durability.is_synced()
     }
@@ -349,13 +350,13 @@ impl Broker {
         is_marked && self.shards.iter().any(|host| !host.is_finished())
     }
 
-    /// A replica that the running process has opened.
+    /// Returns the state machine and the log of replica `id`, if the running process has opened it.
     pub fn replica(&self, id: TopicPartition) -> Option<(&Partition, &SimLog)> {
         let mut replicas = self.shards.iter().flat_map(Host::replicas);
         replicas.find(|(found, ..)| *found == id).map(|(_, machine, log)| (machine, log))
     }
 
-    /// A replica's log, open or not.
+    /// Returns the log of replica `id`, whether or not it is open.
     pub fn disk(&self, id: TopicPartition) -> Option<&Disk> {
         let open = self.replica(id).map(|(_, log)| log.disk());
         let unopened = || self.shards.iter().find_map(|host| host.place().disks.get(&id));
@@ -403,14 +404,14 @@ impl Broker {
             .after(earlier_run)
     }
 
-    /// The id of its current disk.
+    /// Returns the directory id of the broker's current disk.
     pub fn directory(&self) -> DirectoryId {
         // Kafka reserves the lowest directory ids.
         let id = u128::from(self.id().0.unsigned_abs()) << 96;
         DirectoryId((id | u128::from(self.replacements)).to_be_bytes())
     }
 
-    /// Gives a broker that is down an empty disk.
+    /// Replaces the disk of a stopped broker with an empty one.
     pub fn replace_disk(&mut self) {
         self.disks.clear();
         self.machine.iter_mut().for_each(Machine::erase);
@@ -418,7 +419,7 @@ impl Broker {
         self.replacements += 1;
     }
 
-    /// The partitions of which the running process has a log, open or not.
+    /// Returns the partitions for which the running process has a log, open or not.
     pub fn stored(&self) -> impl Iterator<Item = TopicPartition> {
         let open = self.shards.iter().flat_map(Host::replicas).map(|(id, ..)| id);
         let models = self.shards.iter().filter(|_| self.machine.is_none());
@@ -432,7 +433,7 @@ impl Broker {
         failure.or_else(|| self.shards.first()?.is_finished().then_some(Ok(())))
     }
 
-    /// Whether the last process left the mark of a clean stop.
+    /// Returns whether the last process left a clean shutdown marker.
     pub fn has_mark(&self) -> bool {
         self.mark.is_some()
     }

@@ -55,8 +55,9 @@ impl Cluster {
         self.machines(id).find(|machine| machine.is_leader()).map(Partition::log_end_offset)
     }
 
-    /// Whether every partition is led, complete, and equal everywhere, every replica could lead, and
-    /// no log of a deleted topic or a removed replica is left.
+    /// Returns whether the cluster has fully recovered: every partition has a leader and a full
+    /// ISR, its replicas are identical and fully committed, and no log of a deleted topic or a
+    /// removed replica is left.
     pub fn is_healed(&self) -> bool {
         self.metadata().partitions().all(|(id, partition)| self.is_partition_healed(id, partition))
             && self.brokers.iter().all(|it| it.stored().all(|id| self.is_assigned(id, it.id())))
@@ -70,7 +71,7 @@ impl Cluster {
         let all = partition.replicas.len();
         let replicas = self.brokers.iter().filter(|it| partition.replicas.contains(&it.id()));
         let replicas: Vec<_> = replicas.filter_map(|it| it.replica(id)).collect();
-        // After a lossy election, replicas may differ in what has expired.
+        // After an election that lost records, replicas may differ below their log start offsets.
         let starts = replicas.iter().map(|(machine, _)| machine.log_start_offset());
         let start = starts.max().unwrap_or(Offset::ZERO);
         let digest = |disk: &Disk, end| match start {
@@ -115,7 +116,7 @@ impl Cluster {
         self.describe_partitions().into_iter().chain(replicas).collect::<Vec<_>>().join(" | ")
     }
 
-    /// A line for each replica that a running broker has.
+    /// Describes each replica that the broker at `index` has open, one per line.
     pub fn describe_replicas(&self, index: usize) -> Vec<String> {
         let broker = &self.brokers[index];
         let lines = self.metadata().partitions().filter_map(|(id, _)| {
@@ -130,7 +131,7 @@ impl Cluster {
         lines.collect()
     }
 
-    /// One line for each partition in the controller's metadata.
+    /// Describes each partition in the controller's metadata, one per line.
     pub fn describe_partitions(&self) -> Vec<String> {
         let metadata = self.metadata();
         let active: Vec<BrokerId> =

@@ -9,9 +9,9 @@ use crate::kafka::types::Offset;
 /// One batch as it is stored and served.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Batch {
-    /// Offsets and leader epoch.
+    /// The batch's offsets and leader epoch.
     pub span: BatchSpan,
-    /// The stamped batch, byte for byte.
+    /// The batch's bytes, after the leader has set its base offset and leader epoch.
     pub bytes: Bytes,
 }
 
@@ -26,7 +26,8 @@ pub struct Disk {
     /// The stored log start offset. Earlier batches have expired and are kept only for the
     /// invariants.
     pub(super) log_start: Offset,
-    /// The broker has no producer state for batches below this offset.
+    /// The offset at which the log was last restarted empty. The broker has no producer state for
+    /// batches below it.
     pub(super) restarted_at: Offset,
 }
 
@@ -51,12 +52,12 @@ impl Default for Disk {
 }
 
 impl Disk {
-    /// Offset the next batch gets.
+    /// Returns the log end offset, at which the next batch is appended.
     pub fn end(&self) -> Offset {
         self.batches.last().map_or(self.start, |stored| stored.batch.span.end_offset)
     }
 
-    /// First offset kept.
+    /// Returns the offset of the first stored batch, which may have expired.
     pub fn start(&self) -> Offset {
         self.start
     }
@@ -102,17 +103,17 @@ impl Disk {
         self.end()
     }
 
-    /// Drops everything and begins at `at`.
+    /// Drops all batches, and restarts the log at offset `at`.
     pub fn restart(&mut self, at: Offset) {
         *self = Disk { start: at, log_start: at, restarted_at: at, ..Disk::default() };
     }
 
-    /// Everything up to `end` survives a power failure from now on.
+    /// Makes the batches below `end` survive a power failure.
     pub fn flush(&mut self, end: Offset) {
         self.flushed_count = self.flushed_count.max(self.count_below(end));
     }
 
-    /// Only what lies below `end` is sure to survive.
+    /// Sets the flushed end to `end`, even if that lowers it.
     pub(super) fn set_flushed_end(&mut self, end: Offset) {
         self.flushed_count = self.count_below(end);
     }
@@ -124,13 +125,14 @@ impl Disk {
         self.flushed_count = kept;
     }
 
-    /// The batches from the one containing `from`, up to those that end at `until`.
+    /// Returns the batches from the one that contains `from` to the last that ends at or before
+    /// `until`.
     pub fn batches(&self, from: Offset, until: Offset) -> impl DoubleEndedIterator<Item = &Batch> {
         let range = self.count_below(from)..self.count_below(until).max(self.count_below(from));
         self.batches[range].iter().map(|stored| &stored.batch)
     }
 
-    /// Digest of everything below `end`; `None` if no batch ends there.
+    /// Returns the digest of the log below `end`, or `None` if no batch ends there.
     pub fn digest_at(&self, end: Offset) -> Option<u64> {
         if end == self.start {
             return Some(0);
@@ -140,7 +142,7 @@ impl Disk {
         (stored.batch.span.end_offset == end).then_some(stored.digest)
     }
 
-    /// End and digest of the log at every batch that ends in `(from, until]`.
+    /// Returns the end offset and the log's digest at every batch that ends in `(from, until]`.
     pub fn ends_between(&self, from: Offset, until: Offset) -> Vec<(Offset, u64)> {
         let stored = &self.batches[self.count_below(from)..self.count_below(until)];
         stored.iter().map(|stored| (stored.batch.span.end_offset, stored.digest)).collect()
@@ -151,7 +153,8 @@ impl Disk {
     }
 }
 
-/// Digest of a log whose last batch is `bytes`, from the digest before it (FNV-1a).
+/// Returns the digest (FNV-1a) of a log after appending the batch `bytes`, given the log's digest
+/// `before` it.
 pub fn digest(before: u64, bytes: &[u8]) -> u64 {
     let start = before ^ 0xcbf2_9ce4_8422_2325;
     bytes

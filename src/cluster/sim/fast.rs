@@ -1,4 +1,5 @@
-//! The profile `fast`: the settings of `preset = "fast"` over those that a seed has drawn.
+//! Implements the simulation profile `fast`, which applies the settings of `preset = "fast"` on top
+//! of the options that a seed has drawn.
 
 use super::options::Options;
 use super::random::Random;
@@ -8,18 +9,19 @@ use crate::config::workload::{Cluster, Preset};
 
 pub(super) fn apply(random: &mut Random, options: &mut Options, has_storage: bool) {
     let broker = &mut options.broker;
-    // The preset recycles under any retention limit.
+    // The preset recycles segments only if a retention limit is set; its value does not matter.
     let cluster = Cluster { retention_bytes: Some(0), ..Cluster::plain() };
     let cluster = cluster.with_preset(Preset::Fast, broker.log.durability);
     let fast = StorageConfig::of(&cluster, broker.storage.layout);
     broker.replica_fetch_pipeline = cluster.fetch_pipeline;
     broker.storage = StorageConfig {
-        // The preset's credit would seldom run out.
+        // Some runs use a depth of 2, because a fetch stream would seldom exhaust the preset's
+        // depth.
         fetch_depth: random.pick(&[2, fast.fetch_depth]),
         journal_bytes: broker.storage.journal_bytes,
         ..fast
     };
-    // Only deleted segments are recycled.
+    // Set a retention limit, because only deleted segments are recycled.
     if has_storage && matches!(options.clients.retention, Limits { bytes: None, ms: None }) {
         options.clients.retention.bytes = Some(2 * broker.log.segment_bytes);
     }

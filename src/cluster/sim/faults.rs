@@ -8,14 +8,14 @@ use super::random::Random;
 use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::{BrokerEpoch, BrokerId};
 
-/// Kinds of faults and of things operators do.
+/// A kind of fault or operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// A process ends and its broker loses what was not flushed.
+    /// A broker's process ends, and its unflushed records may be lost.
     PowerFailure,
-    /// A process ends; the operating system keeps what it wrote.
+    /// A broker's process is killed. The page cache keeps what it wrote.
     Kill,
-    /// A process is asked to stop.
+    /// A broker's process is asked to shut down cleanly.
     CleanStop,
     /// The links between a broker and the controller are cut.
     CutFromController,
@@ -25,7 +25,7 @@ pub enum Fault {
     CutOneWay,
     /// The active controller restarts or fails over, losing uncommitted records.
     ControllerRestart,
-    /// The operator asks for preferred leaders.
+    /// The operator requests a preferred leader election.
     PreferredElection,
     /// The operator elects the longest log in leaderless partitions, considering every replica that
     /// may hold acknowledged records.
@@ -34,9 +34,9 @@ pub enum Fault {
     MinIsrChange,
     /// The operator changes the feature level.
     LevelChange,
-    /// The operator gives the partitions other replicas.
+    /// The operator reassigns the partitions to other replicas.
     Reassignment,
-    /// A broker ends, if it runs, and comes back with an empty disk.
+    /// A broker is stopped if it is running, and comes back with an empty disk.
     DiskReplacement,
     /// The operator deletes the topic and creates another under its name.
     TopicRecreation,
@@ -44,9 +44,9 @@ pub enum Fault {
     ReadError,
     /// The next AlterPartition request arrives long after its sender has lost the connection.
     LateAlterPartition,
-    /// Real storage: a broker's drive has no space for a while.
+    /// A broker's disk is full for a while. This needs real storage.
     DiskFull,
-    /// Real storage: power fails between two syncs of the next background task.
+    /// Power fails between two syncs of the next background task. This needs real storage.
     PowerFailureInTask,
     /// The controllers replace the committed metadata log by a snapshot.
     MetadataSnapshot,
@@ -57,7 +57,7 @@ pub const CUTS: [Fault; 3] = [Fault::CutFromController, Fault::CutFromBrokers, F
 /// The operator's changes that affect the replication rules.
 pub const CHANGES: [Fault; 3] = [Fault::MinIsrChange, Fault::LevelChange, Fault::Reassignment];
 
-/// Draws faults.
+/// Chooses a run's faults and their timing.
 #[derive(Debug)]
 pub struct Faults {
     options: FaultOptions,
@@ -70,7 +70,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Faults at these rates.
+    /// Creates a source of faults with the weights and timing in `options`.
     pub fn new(options: FaultOptions) -> Faults {
         let repeated = options.weights.iter().flat_map(|(&fault, &weight)| vec![fault; weight]);
         let weighted = repeated.collect();
@@ -88,22 +88,23 @@ impl Faults {
         armed.map(|index| self.armed.swap_remove(index)).is_some()
     }
 
-    /// Pause until the next fault.
+    /// Draws the pause until the next fault.
     pub fn pause(&self, random: &mut Random) -> Duration {
         random.between(Duration::from_millis(20), self.options.pause_max)
     }
 
-    /// How long an outage lasts.
+    /// Draws the duration of an outage.
     pub fn outage(&self, random: &mut Random) -> Duration {
         random.between(Duration::from_millis(5), self.options.outage_max)
     }
 
-    /// The next fault; none in a run without faults.
+    /// Draws the next fault. Returns `None` in a run without faults.
     pub fn next(&self, random: &mut Random) -> Option<Fault> {
         if self.weighted.is_empty() { None } else { Some(random.pick(&self.weighted)) }
     }
 
-    /// A broker ended uncleanly while the controller knew it as `registered`.
+    /// Records that broker `id` stopped uncleanly while it was registered with the broker epoch
+    /// `registered`.
     pub fn ended_uncleanly(&mut self, id: BrokerId, registered: Option<BrokerEpoch>) {
         self.unclean.insert(id, registered);
     }

@@ -11,13 +11,13 @@ use crate::kafka::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicParti
 /// An appended `acks=all` batch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Write {
-    /// Identifies the batch within the run.
+    /// The number that identifies the batch within the run.
     pub number: u64,
-    /// Offset after its last record.
+    /// The offset after the batch's last record.
     pub end: Offset,
-    /// Digest of the leader's log up to `end`.
+    /// The digest of the leader's log up to `end`.
     pub digest: u64,
-    /// Whether its producer was told that it is committed.
+    /// Whether the batch was acknowledged to its producer.
     pub is_acknowledged: bool,
     /// Brokers that had an unclean shutdown since the append and have not rejoined the ISR since.
     pub unclean: Vec<BrokerId>,
@@ -25,7 +25,7 @@ pub struct Write {
     pub min_isr: usize,
 }
 
-/// One leader in one leader epoch.
+/// One broker's leadership of a partition during one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Reign {
     /// The leader.
@@ -41,21 +41,22 @@ pub struct Reign {
 pub struct Decided {
     /// The combined size of the ISR and ELR.
     pub eligible: usize,
-    /// Effective min ISR.
+    /// The effective min ISR.
     pub min_isr: usize,
-    /// Leader epoch.
+    /// The partition's leader epoch.
     pub leader_epoch: LeaderEpoch,
 }
 
-/// The past of one partition.
+/// The history of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
-    /// End and digest of the log at every batch that some leader's high watermark has passed.
+    /// The end offset and the log's digest at every batch that some leader's high watermark has
+    /// passed.
     committed: Vec<(Offset, u64)>,
     writes: Vec<Write>,
     /// The leader of each epoch.
     pub reigns: BTreeMap<LeaderEpoch, Reign>,
-    /// Where the consumer is, and the digest of what it has read.
+    /// The consumer's position, and the digest of the records that it has read.
     pub consumed: Option<(Offset, u64)>,
     /// Each broker's registered epoch at its last unclean shutdown.
     crashes: BTreeMap<BrokerId, Option<BrokerEpoch>>,
@@ -74,7 +75,8 @@ impl History {
         self.committed.last().map_or(Offset::ZERO, |&(end, _)| end)
     }
 
-    /// Digest of the committed log below `end`; `None` if no committed batch ends there.
+    /// Returns the digest of the committed log below `end`, or `None` if no committed batch ends
+    /// there.
     pub fn committed_digest(&self, end: Offset) -> Option<u64> {
         if end == Offset::ZERO {
             return Some(0);
@@ -83,7 +85,7 @@ impl History {
         Some(self.committed[index].1)
     }
 
-    /// Acknowledged batches, in order of appends.
+    /// Returns the acknowledged batches, in the order of their appends.
     pub fn acknowledged(&self) -> impl Iterator<Item = &Write> {
         self.writes.iter().filter(|write| write.is_acknowledged)
     }
@@ -94,7 +96,8 @@ impl History {
         self.crashes.get(&broker).is_some_and(|&known| registered <= known)
     }
 
-    /// A leader appended an `acks=all` batch; its log up to it has `digest`.
+    /// Records that a leader appended the `acks=all` batch `number`. `digest` covers the leader's
+    /// log up to `end`.
     pub fn appended(&mut self, number: u64, end: Offset, digest: u64) {
         let (unclean, min_isr) = (Vec::new(), usize::MAX);
         self.writes.push(Write { number, end, digest, is_acknowledged: false, unclean, min_isr });
@@ -120,7 +123,7 @@ impl History {
         write.into_iter().for_each(|write| write.is_acknowledged = true);
     }
 
-    /// A leader of `epoch` told a client the latest offset.
+    /// Records that the leader of `epoch` returned `offset` to a client as the latest offset.
     pub fn told_latest(&mut self, epoch: LeaderEpoch, offset: Offset) {
         if let Some(reign) = self.reigns.get_mut(&epoch) {
             let (low, high) = reign.latest_told.unwrap_or((offset, offset));

@@ -14,10 +14,10 @@ use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::runtime::engine::tls::Tls;
 use crate::runtime::engine::{ConnectionId, FileId, Io, OperationId, Waker, Write};
 
-/// A node's address, whatever process runs there.
+/// A node's address, which stays the same when its process restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Address {
-    /// A voter of the metadata log; the active controller or not.
+    /// A voter of the metadata log, which may or may not be the active controller.
     Controller(u8),
     /// A broker.
     Broker(BrokerId),
@@ -26,7 +26,7 @@ pub enum Address {
 }
 
 impl Address {
-    /// The socket address that nodes use for it.
+    /// Returns the socket address by which nodes reach this address.
     pub fn socket(self) -> SocketAddr {
         let (network, host) = match self {
             Address::Controller(voter) => (1, voter),
@@ -50,7 +50,7 @@ impl Address {
 /// An I/O request that the simulation must perform.
 #[derive(Debug)]
 pub(crate) enum Action {
-    /// Begin a connection; this end of it has this id.
+    /// Open a connection, whose local end has the given id.
     Connect(ConnectionId, SocketAddr),
     /// Send a frame.
     Send(ConnectionId, Bytes),

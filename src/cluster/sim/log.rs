@@ -25,16 +25,17 @@ const SEGMENT_BATCHES: usize = 5;
 #[derive(Debug)]
 pub struct ModelLog {
     disk: Disk,
-    /// Counts batches where the real log counts bytes.
+    /// The log's configuration. The model reads its byte limits as numbers of batches.
     config: LogConfig,
     durable_offset: Offset,
     contents: Contents,
-    /// End and digest of the log as it was when the flush under way began.
+    /// The log's end offset and digest when the flush in progress began, if there is one.
     flush: Option<(Offset, u64)>,
     cuts: u64,
     /// The log start offset, which the next flush makes durable.
     start: Offset,
-    /// When the log reached each end, in milliseconds: records carry no time here.
+    /// The virtual time, in milliseconds, at which the log reached each end offset. Time-based
+    /// retention uses it in place of record timestamps.
     written_ms: BTreeMap<Offset, i64>,
     id: TopicPartition,
     archive: Archive,
@@ -99,8 +100,8 @@ impl ModelLog {
         end
     }
 
-    /// Advances the durable offset to `end` if the log has this `durability`. Returns it if it
-    /// moved.
+    /// Advances the durable offset to `end` if the log's mode is `durability`. Returns the new
+    /// durable offset if it moved.
     fn reached(&mut self, end: Offset, durability: DurabilityMode) -> Option<Offset> {
         let has_moved = self.config.durability == durability && self.durable_offset < end;
         has_moved.then(|| {
@@ -267,7 +268,7 @@ impl Log for ModelLog {
         self.start
     }
 
-    /// A few batches make a segment.
+    /// A model segment holds `SEGMENT_BATCHES` batches.
     fn active_segment_start(&self) -> Offset {
         self.disk.active_segment_start(SEGMENT_BATCHES).max(self.start)
     }

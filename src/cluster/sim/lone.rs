@@ -1,4 +1,5 @@
-//! Feeds arbitrary bytes to a single broker without a cluster, from framing to responses.
+//! Feeds arbitrary bytes to a single broker without a cluster, for fuzzing. The bytes take the
+//! broker's whole path, from framing to responses.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,14 +22,17 @@ use crate::runtime::engine::{CloseReason, ConnectionId, Event};
 
 const OWN: BrokerId = BrokerId(1);
 const EPOCH: BrokerEpoch = BrokerEpoch(1);
-/// Connections that the broker opens have even ids, so the client's is odd.
+/// The client's connection. Its id is odd, because connections that the broker opens have even ids.
 const CLIENT: ConnectionId = ConnectionId(1);
-/// The frames in `fixtures` use the first topic. The second makes the broker a group coordinator.
+/// The topics that the broker leads. The frames in `fixtures` use the first, and the second makes
+/// the broker a group coordinator.
 const TOPICS: [&str; 2] = ["topic", "__consumer_offsets"];
-/// When the batches in `fixtures` were written. An earlier clock would refuse them.
+/// The broker's wall clock, in milliseconds since the Unix epoch. It is when the batches in
+/// `fixtures` were written; an earlier clock would reject their timestamps.
 const WALL_MS: i64 = 1_700_000_000_000;
 const PARTITIONS: i32 = 2;
-/// Long enough for any request with a usual timeout to complete.
+/// The virtual time that passes after the input, which is enough for any request with a usual
+/// timeout to complete.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The outcome of a client's connection.

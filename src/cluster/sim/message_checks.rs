@@ -1,17 +1,17 @@
-//! Checks each message of a broker as it is sent, since its receiver acts on it. These are properties
-//! of `shard`, which executes the state machines' outputs. A false claim that would do harm only after
-//! a rare fault is caught here without one.
+//! Checks each message of a broker as it is sent, since its receiver acts on it. These are
+//! properties of `shard`, which executes the state machines' outputs. A false claim that would do
+//! harm only after a rare fault is caught here without that fault.
 //!
 //! | property | what must hold | source |
 //! |---|---|---|
-//! | `fetches_name_their_life` | a follower's fetch names its broker epoch | KAFKA-15221; spec/kip966.md 2.3 |
-//! | `fetches_are_of_the_role` | whom a replica fetches from leads it now, in the leader epoch that is named | spec/kip966.md 1.2 |
+//! | `fetches_name_their_life` | a follower's fetch carries its broker epoch | KAFKA-15221; spec/kip966.md 2.3 |
+//! | `fetches_are_of_the_role` | a replica fetches only from its current leader, with the current leader epoch | spec/kip966.md 1.2 |
 //! | `followers_claim_what_is_durable` | with synced logs, what a follower acknowledges would survive a power failure | spec/kip966.md 5.1 (4) |
-//! | `two_fetches_at_most` | no fetch of a session leaves while two are unanswered on its connection | `shard::following` |
+//! | `two_fetches_at_most` | a connection has at most two unanswered fetches of a session | `shard::following` |
 //! | `roles_follow_registration` | a broker fetches only once it has read its own registration | spec/kip966.md 2.1 |
-//! | `joiners_have_epochs` | a proposed ISR names the broker epoch of whoever is to join | KIP-903; spec/kip966.md 2.3 |
-//! | `reports_what_all_have_applied` | a heartbeat reports metadata that every loop of the broker has applied | spec/kip966.md 2.2 |
-//! | `clean_mark_comes_last` | the mark of a clean stop is left when every loop has closed its logs | spec/kip966.md 2.1 |
+//! | `joiners_have_epochs` | a proposed ISR carries the broker epoch of each joining replica | KIP-903; spec/kip966.md 2.3 |
+//! | `reports_what_all_have_applied` | a heartbeat reports only metadata that every shard of the broker has applied | spec/kip966.md 2.2 |
+//! | `clean_mark_comes_last` | the clean shutdown marker is written only after every shard has closed its logs | spec/kip966.md 2.1 |
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -32,8 +32,9 @@ use crate::runtime::engine::ConnectionId;
 /// Checks the messages that brokers send.
 #[derive(Debug, Default)]
 pub struct MessageChecks {
-    /// Brokers' outstanding requests by connection end: whether each is a session's fetch.
-    /// Acknowledgements and a stream's requests are not.
+    /// The unanswered requests on each connection of a broker. An entry is true for a fetch within
+    /// a fetch session, and false for any other request, including acknowledgements and the
+    /// requests of a fetch stream.
     unanswered: BTreeMap<ConnectionId, VecDeque<bool>>,
 }
 
@@ -98,20 +99,21 @@ impl MessageChecks {
         }
     }
 
-    /// A response arrives at a broker's `end`.
+    /// Records that a response has arrived at a broker's connection `end`.
     pub fn answered(&mut self, end: ConnectionId) {
         if let Some(unanswered) = self.unanswered.get_mut(&end) {
             unanswered.pop_front();
         }
     }
 
-    /// The connection was closed.
+    /// Forgets the unanswered requests of the closed connection `end`.
     pub fn closed(&mut self, end: ConnectionId) {
         self.unanswered.remove(&end);
     }
 }
 
-/// The leader knows no epoch for a member that has not fetched yet, but a joining one has.
+/// Checks that a proposed ISR carries the broker epoch of each joining replica. An existing member
+/// may lack one, because the leader learns the epoch only from a fetch.
 fn check_joiners(broker: &Broker, request: &AlterPartitionRequest) -> Result<(), Violation> {
     for topic in &request.topics {
         for proposed in &topic.partitions {
@@ -159,7 +161,8 @@ fn check_fetch(broker: &Broker, to: Address, fetch: &FetchRequest) -> Result<(),
             }
             let claimed = asked.durable_offset.unwrap_or(asked.fetch_offset);
             if let Some(log) = broker.replica(id).and_then(|(_, log)| log.stored()) {
-                // A follower that runs ahead of its files claims nothing about their records.
+                // A follower whose fetch offset runs ahead of its files reports a durable offset of
+                // 0, which promises no records.
                 let end =
                     (claimed > Offset::ZERO || claimed == asked.fetch_offset).then_some(claimed);
                 log.note_reported(asked.log_start_offset.unwrap_or(Offset::ZERO), end);

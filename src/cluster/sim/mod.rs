@@ -66,15 +66,16 @@ use world::World;
 /// A run that violated an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// Its profile.
+    /// The profile of the run.
     pub profile: Profile,
     /// The only invariant that was checked, if the run was restricted to one.
     pub only: Option<String>,
-    /// Number of the event at which it ended, from 1.
+    /// The number of the event at which the run ended, counted from 1.
     pub event: u64,
-    /// Name of the broken property; `machine_asserts` for an assertion of a machine.
+    /// The name of the violated invariant, or `machine_asserts` if an assertion in a state machine
+    /// failed.
     pub invariant: &'static str,
     /// A description of the violation.
     pub what: String,
@@ -97,10 +98,10 @@ pub struct Replay {
     pub result: Result<Stats, Failure>,
 }
 
-/// Runs one seed.
+/// Simulates the run of `seed`, and returns its statistics.
 ///
 /// # Errors
-/// The first violation.
+/// Returns the first violation of an invariant.
 pub fn run_seed(seed: u64, profile: Profile) -> Result<Stats, Failure> {
     run(seed, profile.into(), None, &mut Trace::default())
 }
@@ -140,7 +141,7 @@ pub(crate) fn run_simulation(
         let mut total = Stats::default();
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            // Seeds below a failing one are run to the end: the lowest is reported.
+            // Seeds below a failing one still run, so that the lowest failing seed is reported.
             if seed >= end.load(Ordering::Relaxed) {
                 return Ok(total);
             }

@@ -17,7 +17,7 @@ use crate::kafka::types::{
     ServeFollowers, UncleanRecovery,
 };
 
-/// The cluster all brokers belong to.
+/// The cluster id of all simulated brokers.
 const CLUSTER: &str = "simulated";
 /// The number of controllers.
 pub const VOTERS: u8 = 2;
@@ -27,15 +27,17 @@ pub const VOTERS: u8 = 2;
 pub enum Profile {
     /// Settings under which KIP-966 promises that records survive.
     Kip966,
-    /// All settings; what holds in every mode is checked.
+    /// Any settings. Only the invariants that hold in every mode are checked.
     Anything,
-    /// `hwm.gate = legacy` with ELR on, and the KIP's promises claimed nevertheless.
+    /// `hwm.gate = legacy` with ELR on. KIP-966's guarantees are still checked, to show how they
+    /// break.
     LegacyGate,
-    /// ELR off as before the KIP, and its promises claimed nevertheless.
+    /// ELR off, as before KIP-966. The KIP's guarantees are still checked, to show how they break.
     ElrOff,
-    /// `isr.wait = none`, and the KIP's promises claimed nevertheless.
+    /// `isr.wait = none`. KIP-966's guarantees are still checked, to show how they break.
     NoIsrWait,
-    /// Settings change under `compat = kafka-4.2`, and the KIP's promises claimed nevertheless.
+    /// Settings change under load with `compat = kafka-4.2`. KIP-966's guarantees are still
+    /// checked, to show how they break.
     ShippedSettings,
     /// As `Kip966`, with the remote WAL.
     RemoteWal,
@@ -58,7 +60,8 @@ impl Profile {
         ("groups", Profile::Groups),
     ];
 
-    /// [`Profile::ALL`] and the deprecated ones.
+    /// Returns every profile that the command line accepts: [`Profile::ALL`] and the deprecated
+    /// ones.
     pub(crate) fn accepted() -> impl Iterator<Item = (&'static str, Profile)> {
         Profile::ALL.into_iter().chain([("early-roles", Profile::EarlyRoles)])
     }
@@ -69,7 +72,7 @@ impl Profile {
     }
 }
 
-/// The cluster and its rules.
+/// The settings of one simulated run: its cluster, replication rules, network, faults and clients.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The number of brokers. Each replicates every partition.
@@ -97,17 +100,17 @@ pub struct Options {
     pub broker: BrokerConfig,
     /// The timeout after which a broker tries another controller.
     pub controller_silence_max: Duration,
-    /// Time until an unanswered call counts as lost.
+    /// The time after which an unanswered request counts as lost.
     pub call_timeout: Duration,
-    /// Network rates.
+    /// The network's delays and failure rates.
     pub network: NetworkOptions,
-    /// Fault rates.
+    /// The kinds and rates of faults.
     pub faults: FaultOptions,
-    /// Client rates.
+    /// The clients' rates and settings.
     pub clients: ClientOptions,
     /// The guarantees that must hold under these settings.
     pub promises: Promises,
-    /// Faults and load end after this long.
+    /// The virtual time for which faults and load continue.
     pub duration: Duration,
 }
 
@@ -116,37 +119,39 @@ pub struct Options {
 pub struct NetworkOptions {
     /// The longest delay of a normal frame.
     pub delay_max: Duration,
-    /// Delay of a slow frame, and of those behind it.
+    /// The longest delay of a slow frame, which also delays the frames behind it.
     pub slow_delay_max: Duration,
-    /// The share of frames that are slow.
+    /// The fraction of frames that are slow, per mille.
     pub slow_per_mille: usize,
-    /// The share of frames that break their connection.
+    /// The fraction of frames that break their connection, per mille.
     pub break_per_mille: usize,
-    /// The share of object store requests that fail. A failed PUT may still take effect.
+    /// The fraction of object store requests that fail, per mille. A failed PUT may still take
+    /// effect.
     pub store_fails_per_mille: usize,
 }
 
-/// Fault rates.
+/// The kinds and rates of a run's faults.
 #[derive(Clone, Debug)]
 pub struct FaultOptions {
     /// The relative frequency of each fault.
     pub weights: BTreeMap<Fault, usize>,
-    /// Longest pause between two faults.
+    /// The longest pause between two faults.
     pub pause_max: Duration,
     /// The lowest feature level that the operator sets.
     pub level_min: i16,
-    /// Longest time until a process starts again, or a cut heals.
+    /// The longest time until a stopped process starts again, or a cut link is restored.
     pub outage_max: Duration,
     /// The most brokers that may be recovering from an unclean shutdown at once.
     pub unclean_limit: usize,
-    /// Brokers take roles before their own registration is applied.
+    /// Whether brokers take leader and follower roles before they have applied their own
+    /// registration.
     pub early_roles: bool,
     /// Whether the operator uses designated elections.
     pub designates: bool,
 }
 
 impl FaultOptions {
-    /// Whether a fault happens in this run.
+    /// Returns whether `fault` can occur in this run.
     pub fn has(&self, fault: Fault) -> bool {
         self.weights.get(&fault).is_some_and(|&weight| weight > 0)
     }
@@ -156,16 +161,16 @@ impl FaultOptions {
     }
 }
 
-/// Client rates.
+/// The rates and settings of a run's clients.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientOptions {
-    /// Longest pause between two produces.
+    /// The longest pause between two produce requests.
     pub produce_pause_max: Duration,
-    /// The share of produce requests with `acks=all`; the others use `acks=1`.
+    /// The fraction of produce requests with `acks=all`, per mille. The others use `acks=1`.
     pub acks_all_per_mille: usize,
-    /// The share of requests that go to a random broker.
+    /// The fraction of requests that go to a random broker instead of the leader, per mille.
     pub misdirected_per_mille: usize,
-    /// Longest pause between two fetches of a consumer.
+    /// The longest pause between two fetches of a consumer.
     pub consume_pause_max: Duration,
     /// The number of idempotent producers.
     pub idempotent_producers: usize,
@@ -241,8 +246,8 @@ impl Options {
     /// Sets the promises that follow from the other options.
     pub(super) fn derive_promises(&mut self) {
         self.promises.elr_outlives_min_isr = self.has_quirks_of(Compat::Kafka42);
-        // Even an unclean election loses nothing here: it picks the last leader (level 1) or the
-        // best log of the eligible replicas.
+        // With synced logs, even an unclean election loses nothing: it picks the last leader (ELR
+        // level 1) or the best log of the eligible replicas.
         self.promises.lossless = self.broker.log.durability.is_synced()
             && (self.controller.elr_level == 1 || self.inspects_logs())
             && self.promises.kip966
@@ -322,7 +327,8 @@ impl Options {
         self.controller.quirks == Quirks::of(compat)
     }
 
-    /// Whether the unclean recovery manager is at work.
+    /// Returns whether the controller's unclean recovery manager is active, which compares the
+    /// replicas' logs.
     pub fn inspects_logs(&self) -> bool {
         self.controller.elr_level == 2 && self.controller.unclean_recovery_manager
     }
@@ -334,10 +340,10 @@ impl Options {
         let logs_decide = self.controller.unclean_recovery_manager
             && self.unclean_recovery.unwrap_or(mapped) != UncleanRecovery::Manual;
         match self.controller.elr_level {
-            // One level's recovery state is meaningless at another.
+            // The recovery state of one feature level is meaningless at another.
             _ if self.faults.has(Fault::LevelChange) => false,
             _ if logs_decide => true,
-            // The last leader may have come back empty.
+            // The last leader may have come back with an empty disk.
             _ if self.faults.has(Fault::DiskReplacement) => false,
             0 => true,
             1 => !self.faults.has(Fault::MinIsrChange),

@@ -1,5 +1,6 @@
-//! One random stream per concern, all from one seed: a new draw in one does not move the others, so
-//! that a change of the client load leaves the faults of a seed as they were.
+//! Derives independent random streams from one seed, one for each part of the simulation. An extra
+//! draw in one stream does not shift the others, so a change to the clients leaves a seed's faults
+//! as they were.
 
 use std::time::Duration;
 
@@ -13,22 +14,22 @@ pub struct Random(ChaCha8Rng);
 /// All streams of a run.
 #[derive(Clone, Debug)]
 pub struct Streams {
-    /// Which options and rates the run has.
+    /// The stream for the run's options and rates.
     pub options: Random,
-    /// Network delays and failures.
+    /// The stream for network delays and failures.
     pub network: Random,
-    /// Flush times, and what survives a power failure.
+    /// The stream for flush times, and for what survives a power failure.
     pub disk: Random,
-    /// The kinds and times of faults.
+    /// The stream for the kinds and times of faults.
     pub faults: Random,
-    /// What clients do.
+    /// The stream for the actions of the plain producer and the consumers.
     pub clients: Random,
-    /// What idempotent producers do.
+    /// The stream for the actions of idempotent producers.
     pub producers: Random,
 }
 
 impl Streams {
-    /// The streams of `seed`.
+    /// Returns the streams of `seed`.
     pub fn of(seed: u64) -> Streams {
         let stream = |number| {
             let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -47,22 +48,22 @@ impl Streams {
 }
 
 impl Random {
-    /// A stream outside those of a run.
+    /// Creates a standalone stream from `seed`.
     pub fn of(seed: u64) -> Random {
         Random(ChaCha8Rng::seed_from_u64(seed))
     }
 
-    /// Uniform in `0..bound`; 0 for a bound of 0.
+    /// Draws uniformly from `0..bound`. Returns 0 if `bound` is 0.
     pub fn below(&mut self, bound: usize) -> usize {
         if bound == 0 { 0 } else { self.0.random_range(0..bound) }
     }
 
-    /// True `per_mille` times of a thousand.
+    /// Returns true with a probability of `per_mille` in a thousand.
     pub fn chance(&mut self, per_mille: usize) -> bool {
         self.below(1000) < per_mille
     }
 
-    /// Uniform in whole microseconds, both ends included.
+    /// Draws a duration uniformly from `low..=high`, in whole microseconds.
     pub fn between(&mut self, low: Duration, high: Duration) -> Duration {
         let micros = |duration: Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         let (low, high) = (micros(low), micros(high));
@@ -74,7 +75,7 @@ impl Random {
         self.between(Duration::from_micros(100), longest)
     }
 
-    /// One of `choices`, which is not empty.
+    /// Draws one of `choices`, which must not be empty.
     pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.below(choices.len())]
     }

@@ -23,7 +23,7 @@ pub(super) enum SimRead {
 }
 
 impl SimLog {
-    /// The batches that were appended.
+    /// Returns the batches that were appended to the log.
     pub(super) fn disk(&self) -> &Disk {
         match self {
             SimLog::Model(log) => log.disk(),
@@ -31,7 +31,7 @@ impl SimLog {
         }
     }
 
-    /// The real log, if it is one.
+    /// Returns the real log, or `None` for a model.
     pub(super) fn stored(&self) -> Option<&StoredLog> {
         match self {
             SimLog::Model(_) => None,

@@ -6,8 +6,8 @@
 //!
 //! | property | what must hold |
 //! |---|---|
-//! | `log_start_follows_machine` | a log starts where its machine says, as far as it is durable |
-//! | `retention_bounds_logs` | at peace no replica has a segment that the topic's limits let go |
+//! | `log_start_follows_machine` | a log's start offset is its state machine's, capped at the durable offset |
+//! | `retention_bounds_logs` | once faults and load have stopped, no replica keeps a segment that retention should delete |
 
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -71,7 +71,8 @@ impl Archive {
         self.disks().get(&id)?.digest_at(start)
     }
 
-    /// The disk of a log that restarts at `start`. After a lossy election its past may be unknown.
+    /// Returns the `Disk` for a log that restarts at `start`, with the archived batches before it.
+    /// After an election that lost records, those may be unknown and are left out.
     pub fn restarted(&self, id: TopicPartition, start: Offset) -> Disk {
         let mut disk = self.disks().get(&id).cloned().unwrap_or_default();
         if disk.truncate(start) != start {

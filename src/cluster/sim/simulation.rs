@@ -1,4 +1,5 @@
-//! What `ackmark simulate --profile` names: a [`Profile`], on model logs or on real storage.
+//! The simulations that `ackmark simulate --profile` can select: each is a [`Profile`] on model
+//! logs or on real storage.
 
 use super::options::Profile;
 use super::stats::Stats;
@@ -21,11 +22,13 @@ impl From<Profile> for Simulation {
 }
 
 impl Simulation {
-    /// As `kip966`, with the real storage code on simulated drives.
+    /// The simulation `storage`: the profile `kip966`, with the real storage code on simulated
+    /// disks.
     pub(crate) const STORAGE: Simulation =
         Simulation { profile: Profile::Kip966, has_storage: true, is_fast: false, defect: None };
 
-    /// With the preset `fast`: as `storage` for even seeds, and as `kip966` for odd ones.
+    /// The simulation `fast`, which applies the preset `fast` to `storage` for even seeds, and to
+    /// `kip966` for odd ones.
     pub(crate) const FAST: Simulation =
         Simulation { profile: Profile::Kip966, has_storage: false, is_fast: true, defect: None };
 
@@ -43,7 +46,7 @@ impl Simulation {
         }
     }
 
-    /// A failure of this simulation, with the command that replays it.
+    /// Describes `failure`, and gives the command that replays it.
     pub(crate) fn describe(self, failure: &Failure) -> String {
         let Failure { seed, only, event, invariant, what, .. } = failure;
         let only = only.as_ref().map_or(String::new(), |only| format!(" --only {only}"));
@@ -54,7 +57,8 @@ impl Simulation {
         )
     }
 
-    /// See [`Stats::unreached`].
+    /// Returns the rare scenarios that `seeds` runs should have reached but did not. See
+    /// [`Stats::unreached`].
     pub(crate) fn unreached(self, seeds: u64, stats: &Stats) -> Vec<&'static str> {
         let expected = match self.has_storage {
             _ if seeds < scenarios::SEEDS_NEEDED => &[][..],

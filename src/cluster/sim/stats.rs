@@ -20,8 +20,8 @@ impl Stats {
         self.0.get(what).copied().unwrap_or(0)
     }
 
-    /// The rare scenarios of `profile` that these counts lack after `seeds` consecutive seeds.
-    /// Fewer than 300 seeds need not reach any.
+    /// Returns the rare scenarios of `profile` that did not occur in `seeds` consecutive seeds. The
+    /// list is empty for fewer than 300 seeds, which are too few to expect every scenario.
     pub fn unreached(&self, profile: Profile, seeds: u64) -> Vec<&'static str> {
         Simulation::from(profile).unreached(seeds, self)
     }

@@ -49,7 +49,8 @@ fn a_clean_stop_leaves_no_journal_that_would_bring_a_deleted_log_back() {
     assert_eq!(run(77_104_202, Simulation::STORAGE, None, &mut Trace::default()).err(), None);
 }
 
-/// The first failure with `defect`. The same seed must pass without it.
+/// Returns the first failure with `defect` injected, and asserts that the same seed passes without
+/// it.
 fn first_failure(defect: stored::Defect) -> Failure {
     let defective = Simulation { defect: Some(defect), ..Simulation::STORAGE };
     let failure = run_simulation(0..300, defective, |_| {}).expect_err("no seed found the defect");
@@ -62,7 +63,7 @@ fn first_failure(defect: stored::Defect) -> Failure {
 #[test]
 fn defect_of_a_restart_without_files_is_found() {
     let failure = first_failure(stored::Defect::FilesAtFirstAppend);
-    // A clean stop or a crash shows it, whichever comes first.
+    // The defect shows at the next clean shutdown or crash, whichever comes first.
     assert!(failure.what.contains("is recovered as 0..0"), "{}", failure.what);
 }
 

@@ -17,17 +17,17 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// A trace that keeps its lines.
+    /// Creates a trace that records its lines.
     pub fn recording() -> Trace {
         Trace { lines: Some(String::new()), events: 0 }
     }
 
-    /// Events so far.
+    /// Returns the number of events so far.
     pub fn events(&self) -> u64 {
         self.events
     }
 
-    /// The lines, if kept.
+    /// Returns the recorded lines, which are empty unless the trace was recording.
     pub fn into_lines(self) -> String {
         self.lines.unwrap_or_default()
     }

@@ -30,7 +30,7 @@ pub struct Witness<'t> {
     histories: Histories,
     /// Each partition's last checked state, and whether it has been checked twice.
     seen: BTreeMap<TopicPartition, (Fingerprint, bool)>,
-    /// Checks the messages that brokers send.
+    /// The checker of the messages that brokers send.
     pub message_checks: MessageChecks,
     /// The offset up to which each log has been scanned for new batches.
     seen_ends: BTreeMap<(BrokerId, TopicPartition), Offset>,
@@ -42,7 +42,7 @@ pub struct Witness<'t> {
     /// Expired batches that a log restart skipped, so that the broker cannot recognise their
     /// retries.
     pub forgotten_batches: BTreeSet<u64>,
-    /// Where logs were restarted.
+    /// The replicas whose logs were restarted, each with the offset of the restart.
     restarts: BTreeSet<(BrokerId, TopicPartition, Offset)>,
     /// The epoch in which each replica led at its last step.
     led: BTreeMap<(BrokerId, TopicPartition), LeaderEpoch>,
@@ -52,7 +52,8 @@ pub struct Witness<'t> {
 /// A fingerprint of a partition's state, used to skip checks when nothing has changed.
 #[derive(PartialEq, Eq)]
 struct Fingerprint {
-    /// Start, end and digest of each log, and its machine.
+    /// For each replica: its log's start offset, end offset and digest, and the state of its state
+    /// machine.
     replicas: Vec<(Offset, Offset, Option<u64>, Option<MachineView>)>,
     metadata_end: Offset,
     cause: Cause,
@@ -98,7 +99,8 @@ impl<'t> Witness<'t> {
         stats
     }
 
-    /// Synced records were lost too: from now on only KIP-966's own promise holds.
+    /// Records that a disk was lost, and synced records with it. From now on, only KIP-966's own
+    /// guarantee is checked.
     pub fn saw_disk_loss(&mut self) {
         self.promises.lossless = false;
     }
@@ -108,7 +110,7 @@ impl<'t> Witness<'t> {
         self.histories.keys().copied().collect()
     }
 
-    /// Counts so far.
+    /// Returns the statistics of the run so far.
     pub fn stats(&self) -> Stats {
         let mut stats = Stats::default();
         for history in self.histories.values() {
@@ -122,7 +124,7 @@ impl<'t> Witness<'t> {
         stats
     }
 
-    /// Whether records of the partition survive as KIP-966 promises, up to now.
+    /// Returns whether KIP-966's durability guarantee still applies to partition `id`.
     pub fn is_promised(&self, id: TopicPartition) -> bool {
         self.promises.kip966 && self.histories.get(&id).is_some_and(|history| !history.is_excused)
     }
@@ -174,13 +176,15 @@ impl<'t> Witness<'t> {
         Ok(())
     }
 
-    /// A partition's history for modification. This forces the next check.
+    /// Returns a partition's history for modification, and makes sure that its next check is not
+    /// skipped.
     fn history_mut(&mut self, id: TopicPartition) -> Option<&mut History> {
         self.seen.remove(&id);
         self.histories.get_mut(&id)
     }
 
-    /// All histories for modification. This forces the next checks.
+    /// Returns all histories for modification, and makes sure that their next checks are not
+    /// skipped.
     fn histories_mut(&mut self) -> impl Iterator<Item = &mut History> {
         self.seen.clear();
         self.histories.values_mut()
@@ -199,7 +203,8 @@ impl<'t> Witness<'t> {
         self.check_logs(broker)
     }
 
-    /// See [`History::commit`]. Returns whether anything is newly committed.
+    /// Extends the partition's committed log as [`History::commit`] does. Returns whether anything
+    /// is newly committed.
     pub fn saw_commit(&mut self, id: TopicPartition, high_watermark: Offset, disk: &Disk) -> bool {
         self.histories.get_mut(&id).is_some_and(|history| {
             let before = history.committed_end();
@@ -314,11 +319,11 @@ impl<'t> Witness<'t> {
     }
 }
 
-/// Compares a batch that was just appended with the one of its producer before it: in every log the
-/// batches of an idempotent producer follow one another, none twice and none missing.
+/// Checks that a newly appended batch continues its idempotent producer's sequence, with no
+/// duplicate and no gap.
 ///
-/// Source: KIP-98 ("Idempotent Producer Guarantees"); the sequences are looked at in the log
-/// itself, not in what the brokers remember.
+/// Source: KIP-98 ("Idempotent Producer Guarantees"). The sequence numbers are read from the log
+/// itself, not from the brokers' producer state.
 fn check_sequence(disk: &Disk, batch: &Batch) -> Result<(), Violation> {
     let Some(header) = sequenced(batch) else { return Ok(()) };
     let before = disk.batches(disk.start(), batch.span.base_offset);
@@ -332,14 +337,14 @@ fn check_sequence(disk: &Disk, batch: &Batch) -> Result<(), Violation> {
     })
 }
 
-/// Whether this is its producer's first batch since the log was restarted.
+/// Returns whether `batch` is its producer's first since the log was restarted.
 fn is_forgotten(disk: &Disk, batch: &Batch) -> bool {
     let producer = |batch| sequenced(batch).map(|header| header.producer_id);
     let mut known = disk.batches(disk.restarted_at, batch.span.base_offset);
     disk.restarted_at > Offset::ZERO && known.all(|other| producer(other) != producer(batch))
 }
 
-/// The header of an idempotent producer's batch.
+/// Returns the header of `batch` if an idempotent producer sent it.
 fn sequenced(batch: &Batch) -> Option<BatchHeader> {
     record::parse_batch(&batch.bytes).ok().filter(|header| header.producer_id >= 0)
 }

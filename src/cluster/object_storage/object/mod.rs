@@ -14,14 +14,14 @@ const FIXED_BYTES: usize = 40;
 const SLICE_BYTES: usize = 52;
 const CRC_BYTES: usize = 4;
 
-/// Who made an object, and when.
+/// The broker and shard that wrote an object, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// The broker.
+    /// The broker that wrote the object.
     pub broker: BrokerId,
     /// The broker's epoch.
     pub broker_epoch: BrokerEpoch,
-    /// Its shard.
+    /// The index of the broker's shard that wrote the object.
     pub shard: u8,
     /// The object's sequence number, which starts at 0 in each broker epoch.
     pub sequence: u64,
@@ -55,11 +55,11 @@ pub(super) fn root(cluster: &str) -> String {
 /// One incarnation of a broker, from its registration until it stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Life {
-    /// Its cluster.
+    /// The id of the broker's cluster.
     pub cluster: String,
-    /// The broker.
+    /// The broker's id.
     pub broker: BrokerId,
-    /// Its epoch, which is higher than those of earlier incarnations.
+    /// The broker epoch, which is higher than those of earlier incarnations.
     pub broker_epoch: BrokerEpoch,
 }
 
@@ -75,18 +75,18 @@ impl Life {
     }
 }
 
-/// Batches of one partition.
+/// Consecutive batches of one partition, to be stored in a WAL object.
 #[derive(Clone, Debug)]
 pub struct Slice {
     /// The partition that the batches belong to.
     pub partition: TopicPartition,
-    /// The epoch under which the publisher led.
+    /// The leader epoch of the broker that published the batches.
     pub publisher_epoch: LeaderEpoch,
-    /// First offset.
+    /// The offset of the first record.
     pub base_offset: Offset,
     /// The offset after the last record.
     pub end_offset: Offset,
-    /// Whole batches.
+    /// The record batches, each complete.
     pub batches: Vec<Bytes>,
 }
 
@@ -127,9 +127,9 @@ impl Extent {
 /// The decoded head of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
-    /// Who made it.
+    /// The broker and shard that wrote the object.
     pub origin: Origin,
-    /// Its slices, in order.
+    /// The object's slices, in order.
     pub slices: Vec<Listed>,
 }
 
@@ -138,20 +138,20 @@ pub struct Head {
 pub struct Listed {
     /// The partition that the batches belong to.
     pub partition: TopicPartition,
-    /// The epoch under which the publisher led.
+    /// The leader epoch of the broker that published the batches.
     pub publisher_epoch: LeaderEpoch,
-    /// First offset.
+    /// The offset of the first record.
     pub base_offset: Offset,
     /// The offset after the last record.
     pub end_offset: Offset,
-    /// Where its batches are.
+    /// The position of the slice's batches in the object.
     pub place: Extent,
 }
 
-/// How an object differs from what was stored under its name.
+/// The kind of corruption found in an object that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// Nothing of the object can be trusted.
+    /// The head is corrupt, so no part of the object can be trusted.
     #[error("its head is damaged")]
     Head,
     /// The head is intact, but belongs to another key.

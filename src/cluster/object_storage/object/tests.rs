@@ -17,7 +17,7 @@ fn int(value: &Value) -> i64 {
     value.as_i64().expect("a number")
 }
 
-/// The given fields, of which there must be no others.
+/// Returns the fields `names` of a JSON object, and asserts that it has no others.
 fn fields<'a, const N: usize>(object: &'a Value, names: [&str; N]) -> [&'a Value; N] {
     let known = object.as_object().expect("an object").keys();
     known.for_each(|name| assert!(names.contains(&name.as_str()), "unknown field {name}"));
@@ -52,7 +52,8 @@ fn given(object: &Value) -> (Origin, Vec<Slice>) {
     (origin, slices.as_array().expect("a list").iter().map(slice).collect())
 }
 
-/// What a reader of the whole object `key` refuses: everything, or some of its slices.
+/// Returns the parts of the object `key` that a reader rejects: the whole object, or some of its
+/// slices.
 fn refused(key: &str, object: &[u8]) -> Vec<String> {
     let object = Bytes::copy_from_slice(object);
     let Ok(head) = Head::read(key, &object) else { return vec!["object".to_owned()] };
@@ -68,7 +69,7 @@ fn vectors() -> Vec<Value> {
     vectors.into_iter().filter(is_object).collect()
 }
 
-/// The vector's object of two slices, and its name.
+/// Returns the key and the bytes of the test vector's object of two slices.
 fn object() -> (String, Vec<u8>) {
     let vectors = vectors();
     let vector = vectors.iter().find(|it| it["id"] == "RWY-OBJECT").expect("it exists");

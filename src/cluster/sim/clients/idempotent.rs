@@ -15,17 +15,19 @@ use crate::kafka::types::{
 };
 use crate::runtime::engine::Io;
 
-/// The most batches outstanding. Brokers remember only this many, as in Kafka.
+/// The most batches that a producer has outstanding. As in Kafka, brokers remember only a
+/// producer's last five batches.
 const OUTSTANDING_MAX: usize = 5;
-/// This many consecutive rejections of the oldest batch mean that acknowledged batches were lost. A
-/// deposed leader may reject it too, but only briefly.
+/// After more than this many consecutive rejections of its oldest batch, a producer assumes that
+/// acknowledged batches were lost, and restarts. A deposed leader may reject the batch too, but
+/// only briefly.
 const REFUSALS_MAX: u32 = 40;
 
 /// One producer, with all its batches in one partition.
 #[derive(Debug)]
 pub(super) struct Idempotent {
     pub(super) partition: TopicPartition,
-    /// `None` until InitProducerId succeeds.
+    /// The producer id; `None` until InitProducerId succeeds.
     pub(super) id: Option<ProducerId>,
     next_sequence: i32,
     /// The batches from the oldest unacknowledged one onwards.
@@ -38,7 +40,7 @@ pub(super) struct Idempotent {
 /// A batch that is kept until it and all earlier ones are acknowledged.
 #[derive(Clone, Debug)]
 pub(super) struct Sequenced {
-    /// The number of its first record.
+    /// The number of the batch's first record, which identifies the batch.
     pub(super) number: u64,
     pub(super) bytes: Bytes,
     pub(super) is_acknowledged: bool,
@@ -115,7 +117,7 @@ impl Idempotent {
 }
 
 impl Clients {
-    /// Batches that an idempotent producer gave up on, with their partitions.
+    /// Returns the partition and the number of each batch that an idempotent producer gave up on.
     pub fn given_up(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
         self.producers
             .iter()

@@ -24,7 +24,7 @@ const DELETE_RECORDS_VERSION: i16 = 2;
 const FETCH_BYTES_MAX: i32 = 1 << 20;
 
 const PRODUCE_TIMEOUT: Duration = Duration::from_millis(400);
-/// How long a consumer's fetch may be parked.
+/// The longest time that a consumer's fetch waits for records (`fetch.max.wait.ms`).
 const CONSUME_WAIT: Duration = Duration::from_millis(30);
 
 pub(super) fn produce_request(id: TopicPartition, acks: Acks, records: Bytes) -> Bytes {

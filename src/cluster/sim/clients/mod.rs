@@ -32,7 +32,7 @@ pub const TOPIC: TopicId = TopicId([7; 16]);
 /// The name of the topic under load.
 pub const TOPIC_NAME: &str = "t";
 
-/// The id of the topic that replaces `topic` under its name.
+/// Returns the id that `topic` gets when it is deleted and recreated under the same name.
 pub fn successor(mut topic: TopicId) -> TopicId {
     topic.0[0] = topic.0[0].wrapping_add(1);
     topic
@@ -50,9 +50,9 @@ const OUT_OF_RANGE_MAX: u32 = 30;
 /// A recurring client action.
 #[derive(Clone, Copy, Debug)]
 pub enum Call {
-    /// The producer sends.
+    /// The plain producer sends a batch.
     Produce,
-    /// An idempotent producer sends.
+    /// An idempotent producer sends or resends a batch.
     Retry,
     /// A consumer sends a request.
     Consume(TopicPartition),
@@ -71,9 +71,9 @@ pub struct Clients {
     archive: Archive,
     /// The number of successful `acks=all` produce requests.
     pub acknowledged: u64,
-    /// Batches of idempotent producers that were acknowledged.
+    /// The number of idempotent producers' batches that were acknowledged.
     pub idempotent: u64,
-    /// Record values that hold batches.
+    /// The number of record values that contain forged batches.
     pub forged: u64,
 }
 
@@ -103,7 +103,7 @@ enum PendingRequest {
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     partition: TopicPartition,
-    /// The number of its first record.
+    /// The number of the batch's first record, which identifies the batch.
     number: u64,
     acks: Acks,
     /// The index of the idempotent producer that sent it, if any.
@@ -115,13 +115,13 @@ struct Sent {
 pub enum Note {
     /// An `acks=all` batch got a response; the flag says whether it succeeded.
     Answered(u64, bool),
-    /// This broker acknowledged an attempt of an idempotent batch.
+    /// This broker acknowledged an attempt to send the idempotent batch with this number.
     Repeated(BrokerId, u64),
     /// A client was told the latest offset, under this leader epoch.
     ToldLatest(LeaderEpoch, Offset),
 }
 
-/// Reads one partition.
+/// A consumer of one partition.
 #[derive(Debug)]
 struct Consumer {
     position: Offset,
@@ -150,7 +150,7 @@ pub struct Consumed {
 }
 
 impl Clients {
-    /// Clients of these partitions.
+    /// Creates the clients of `partitions`.
     pub fn new(
         options: ClientOptions,
         partitions: impl Iterator<Item = TopicPartition>,
@@ -182,7 +182,7 @@ impl Clients {
         *self = Clients { records, acknowledged, idempotent, forged, ..new };
     }
 
-    /// Everything below this has been read from `partition`.
+    /// Returns the position of the consumer of `partition`: it has read every record below it.
     pub fn position(&self, partition: TopicPartition) -> Offset {
         self.consumers.get(&partition).map_or(Offset::ZERO, |consumer| consumer.position)
     }
@@ -226,7 +226,7 @@ impl Clients {
         Some(pause)
     }
 
-    /// Sends a produce request to the leader according to a random broker.
+    /// Sends a produce request to the broker that a random broker's metadata names as the leader.
     fn produce(&mut self, io: &mut SimIo<'_>, random: &mut Random, brokers: &[Broker]) {
         let partitions: Vec<TopicPartition> = self.consumers.keys().copied().collect();
         let partition = random.pick(&partitions);
@@ -445,7 +445,8 @@ impl Clients {
             let known = asked.shards().next()?.metadata().partition(partition)?;
             (known.leader?, Some(known.leader_epoch))
         };
-        // Requests name the topic: a broker that is behind would apply them to the deleted one.
+        // Requests name the topic, so a broker with stale metadata would apply them to the deleted
+        // topic of that name.
         let mut shards = up.iter().filter(|it| it.id() == leader).flat_map(|it| it.shards());
         let is_current = partition.topic == TOPIC
             || shards.all(|host| host.metadata().partition(partition).is_some());

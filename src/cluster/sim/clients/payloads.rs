@@ -1,5 +1,6 @@
-//! Record values. Each begins with its number. For real logs they are large enough to fill
-//! segments, and some hold batches that a recovery could take for the log's own.
+//! Generates record values. Each begins with its record's number. For real logs they are large
+//! enough to fill segments, and some contain forged batches that recovery could mistake for the
+//! log's own.
 
 use super::Clients;
 use crate::cluster::sim::random::Random;
@@ -7,14 +8,14 @@ use crate::kafka::record::{self, BatchBuilder};
 use crate::kafka::types::{Acks, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
 const SECTOR_BYTES: usize = 512;
-/// Bytes of a batch before the value of its first record, if that has 64 bytes to 8 KB.
+/// The byte position of the first record's value within a batch, for values of 64 bytes to 8 KB.
 const VALUE_POSITION: usize = record::HEADER_BYTES + 8;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Payloads {
-    /// The maximum size of a value.
+    /// The maximum size of a value, in bytes.
     pub bytes_max: usize,
-    /// The share of values that contain a forged batch.
+    /// The fraction of values that contain a forged batch, per mille.
     pub forged_per_mille: usize,
 }
 
@@ -43,7 +44,7 @@ impl Clients {
     }
 }
 
-/// The number of a batch, if it was sent with `acks=all`.
+/// Returns the number that identifies `batch`, if it was sent with `acks=all`.
 pub fn name_of(batch: &[u8]) -> Option<u64> {
     let first = record::records(batch).ok()?.next()?.ok()?;
     let value = u64::from_be_bytes(*first.value?.first_chunk()?);
@@ -51,7 +52,8 @@ pub fn name_of(batch: &[u8]) -> Option<u64> {
 }
 
 impl Payloads {
-    /// Extends a record's `value`. `near` is about where its log ends. Returns whether it is forged.
+    /// Pads a record's `value` to a random length, and sometimes fills it with forged batches.
+    /// `near` is roughly the log end offset. Returns whether the value contains forged batches.
     fn extend(self, value: &mut Vec<u8>, seed: u64, near: Offset) -> bool {
         let mut random = Random::of(seed);
         let length = 128 + random.below(self.bytes_max - 128);

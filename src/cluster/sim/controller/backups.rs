@@ -1,4 +1,5 @@
-//! Replaces the controllers' log while they are down. A takeover must follow.
+//! Replaces the controllers' metadata log while they are down, as a restore or a rebuild does. The
+//! caller must then make a controller take over.
 
 use super::{Controllers, index};
 use crate::cluster::sim::random::Random;
@@ -6,7 +7,8 @@ use crate::kafka::protocol::metadata::{ClusterMetadata, Record};
 use crate::kafka::types::Offset;
 
 impl Controllers {
-    /// Goes back to a backup from any earlier moment. Returns the log as it was.
+    /// Rolls the metadata log back to a random earlier commit, as if restored from a backup.
+    /// Returns the log as it was before.
     pub fn restore_backup(&mut self, random: &mut Random) -> Vec<Record> {
         let whole = self.log.clone();
         self.commits.retain(|end| *end < self.committed_end);
@@ -15,7 +17,8 @@ impl Controllers {
         whole
     }
 
-    /// Starts over from a broker's `copy`, which the log continues.
+    /// Rebuilds the metadata log from a broker's `copy` of the metadata, and drops the records that
+    /// the copy lacks.
     pub(crate) fn rebuild(&mut self, mut copy: ClusterMetadata) {
         let mut log = self.log[..index(copy.end_offset())].to_vec();
         log.extend(copy.mark_rebuilt());

@@ -50,9 +50,11 @@ pub struct Controllers {
     queries: BTreeMap<ConnectionId, LogInfoQuery>,
     /// The number of requests passed to the state machine.
     asked: u64,
-    /// Metadata fetches end before each registration, as a size limit might have it.
+    /// Whether a metadata fetch ends before each broker registration, as a size limit could make
+    /// it.
     splits_fetches: bool,
-    /// Takeovers are dated from the first rebuild on, since only rebuilds compare their times.
+    /// Whether the metadata has been rebuilt. Controller takeovers carry a timestamp only from then
+    /// on, since only rebuilds compare those times.
     is_rebuilt: bool,
 }
 
@@ -101,7 +103,7 @@ pub struct Outbox<'a> {
 }
 
 impl Controllers {
-    /// Voters with an empty metadata log, before any of them takes over.
+    /// Creates the voters with an empty metadata log, before any of them is active.
     pub fn new(settings: Settings, splits_fetches: bool, defect: Option<Defect>) -> Controllers {
         let (metadata, start) = (ClusterMetadata::default(), MonotonicTime::ZERO);
         let unheard = &mut Vec::new();
@@ -139,7 +141,7 @@ impl Controllers {
         self.machine.metadata()
     }
 
-    /// The next timer of the state machine or of a parked fetch.
+    /// Returns the earliest deadline of the state machine and the parked fetches.
     pub fn deadline(&self) -> MonotonicTime {
         let parked = self.served.values().filter_map(|served| match &served.busy {
             Some(Busy::Parked { deadline, .. }) => Some(*deadline),
@@ -178,7 +180,8 @@ impl Controllers {
         metadata
     }
 
-    /// From now on brokers get what is committed only as a snapshot.
+    /// Takes a snapshot of the committed metadata. From now on, brokers get that part of the log
+    /// only as the snapshot.
     pub fn take_snapshot(&mut self) {
         self.snapshot.take(&self.committed_metadata());
     }
@@ -229,7 +232,7 @@ impl Controllers {
         }
     }
 
-    /// Works on the next request of a connection, unless one is under way.
+    /// Starts to handle the next request of `connection`, unless one is in progress.
     fn serve(&mut self, connection: ConnectionId, out: &mut Outbox<'_>) {
         let Some(served) = self.served.get_mut(&connection) else { return };
         if served.busy.is_some() {
@@ -319,7 +322,7 @@ impl Controllers {
             && let Request::AlterPartition(request) = &mut body
         {
             for (_, proposal) in &mut request.proposals {
-                // The controller ignores a notice of an earlier epoch.
+                // Lowering the partition epoch makes the controller ignore the handover notice.
                 proposal.partition_epoch.0 -=
                     i32::from(Notice::of(proposal) == Some(Notice::Handover));
             }
@@ -351,7 +354,7 @@ impl Controllers {
         }
     }
 
-    /// The log is committed up to `end`.
+    /// Commits the metadata log up to `end`, and completes the fetches that waited for it.
     pub fn commit(&mut self, end: Offset, out: &mut Outbox<'_>) {
         self.committed_end = self.committed_end.max(end);
         self.commits.push(self.committed_end);
@@ -396,7 +399,8 @@ impl Controllers {
     }
 }
 
-/// The first of `records`, and those after it up to the next registration.
+/// Returns the prefix of `records` that ends before the next broker registration. The first record
+/// is always included.
 fn before_registration(records: &[Record]) -> &[Record] {
     let mut runs = records.chunk_by(|_, next| !matches!(next, Record::RegisterBroker(_)));
     runs.next().unwrap_or(records)

@@ -1,5 +1,6 @@
-//! A snapshot of the metadata log, served as the real controller serves it: whole, to a fetch at
-//! offset 0. A fetch between that and the snapshot's end is out of range.
+//! A snapshot of the metadata log, served as the real controller serves it. A fetch at offset 0
+//! gets the whole snapshot, and a fetch at any other offset that the snapshot covers is out of
+//! range.
 
 use bytes::Bytes;
 
@@ -11,7 +12,7 @@ use crate::kafka::wire;
 
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
-    /// The offset from which the log is retained.
+    /// The snapshot's end offset, from which the log is retained; `None` without a snapshot.
     end: Option<Offset>,
     batches: Vec<Bytes>,
     pub(super) stats: Stats,

@@ -21,7 +21,7 @@ use super::host::partitions;
 
 pub(super) const GROUP: &str = "group";
 
-/// Where the response to a request goes.
+/// The member, connection and request to which a response must be delivered.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestContext {
     pub(super) host: usize,
@@ -32,7 +32,7 @@ pub(super) struct RequestContext {
 }
 
 pub(super) struct Broker {
-    /// `None` while the group has no coordinator.
+    /// The coordinator's state machine; `None` while the group has no coordinator.
     pub(super) machine: Option<Coordinator>,
     /// The coordinator's incarnation, so that events for an earlier one are dropped.
     pub(super) life: u64,
@@ -42,7 +42,7 @@ pub(super) struct Broker {
     pub(super) appending: BTreeMap<AppendId, Vec<Record>>,
     /// The pending requests, by request number.
     pub(super) contexts: BTreeMap<u64, RequestContext>,
-    /// Offsets that are being committed, by number of the request.
+    /// The offsets of each OffsetCommit in progress, by request number.
     pub(super) committing: BTreeMap<u64, Vec<(GroupPartition, Offset)>>,
     pub(super) next_request: u64,
 }

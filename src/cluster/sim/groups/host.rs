@@ -11,30 +11,31 @@ use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::kafka::types::{MonotonicTime, PartitionId};
 
 pub(super) const TOPIC: &str = "topic";
-/// The session timeout.
+/// The members' session timeout (`session.timeout.ms`).
 const SESSION: Duration = Duration::from_secs(1);
-/// The rebalance timeout.
+/// The members' rebalance timeout.
 const REBALANCE: Duration = Duration::from_secs(3);
 
-/// A partition that is processed.
+/// A partition that a member is processing.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Running {
-    /// Next offset.
+    /// The offset of the next record to process.
     pub(super) next: i64,
-    /// The generation in which the member started it.
+    /// The group generation in which the member started the partition.
     pub(super) generation: Generation,
-    /// It takes no more records.
+    /// Whether the member has stopped taking new records from the partition.
     pub(super) is_stopped: bool,
 }
 
 pub(super) struct Host {
-    /// `None` once the member was killed or has left.
+    /// The member's state machine; `None` once the member was killed or has left.
     pub(super) machine: Option<Member>,
-    /// The epoch of its connections to the coordinator.
+    /// The epoch of the member's connections to the coordinator. Messages of an earlier epoch are
+    /// dropped.
     pub(super) epoch: u64,
     pub(super) paused_until: MonotonicTime,
     pub(super) running: BTreeMap<GroupPartition, Running>,
-    /// The partitions that it has started and neither released nor dropped.
+    /// The partitions that the member has started and has neither released nor abandoned.
     pub(super) held: BTreeSet<GroupPartition>,
     pub(super) is_leaving: bool,
 }
@@ -90,7 +91,7 @@ pub(super) fn take_hold(
     Ok(())
 }
 
-/// All partitions of the topic.
+/// Returns the topic's `count` partitions.
 pub(super) fn partitions(count: i32) -> Vec<GroupPartition> {
     let partition =
         |index| GroupPartition { topic: Arc::from(TOPIC), partition: PartitionId(index) };

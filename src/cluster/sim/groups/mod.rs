@@ -31,15 +31,15 @@ use crate::kafka::types::ErrorCode;
 enum Event {
     /// A member's request arrives at the coordinator.
     Ask(RequestContext, Box<Request>),
-    /// An answer arrives at the member.
+    /// The coordinator's response arrives at a member.
     Answer(RequestContext, Box<Answer>),
-    /// The member has found its coordinator, or that there is none.
+    /// A member's search for its coordinator ends, with or without finding one.
     Found(usize, u64),
     /// The member learns that its connections are broken.
     Broken(usize, u64),
     /// The member's timer may be due.
     WakeMember(usize),
-    /// The member's loop looks for records.
+    /// A member's processing loop polls for records.
     Process(usize),
     /// The member has processed all fetched records of a partition.
     Drained(usize, GroupPartition),
@@ -47,11 +47,11 @@ enum Event {
     Appended(u64, AppendId, Result<(), ErrorCode>),
     /// The coordinator's timer may be due.
     WakeCoordinator(u64),
-    /// Another broker begins to coordinate.
+    /// Another broker becomes the group's coordinator.
     Lead(u64),
     /// The new coordinator has loaded its log.
     Loaded(u64),
-    /// Something fails, or a member comes or goes.
+    /// A fault is injected, or a member joins or leaves.
     Fault,
 }
 
@@ -75,10 +75,10 @@ impl Event {
     }
 }
 
-/// Runs one simulation.
+/// Runs one group simulation, and returns its statistics.
 ///
 /// # Errors
-/// The broken property.
+/// Returns the first violation of an invariant.
 pub(super) fn run(mut random: Streams, trace: &mut Trace) -> Result<Stats, Violation> {
     let options = Options::draw(&mut random.options);
     trace.detail(|| format!("{options:?}"));

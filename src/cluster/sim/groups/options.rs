@@ -12,24 +12,25 @@ use crate::kafka::protocol::group::subscription::EmbeddedProtocol;
 /// The settings of one run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Partitions of the one topic.
+    /// The number of partitions of the group's only topic.
     pub partition_count: i32,
     /// The initial number of members.
     pub member_count: usize,
     /// The protocols that every member offers.
     pub offers: Vec<Offer>,
-    /// The group has no rounds: the coordinator assigns.
+    /// Whether the group uses server-side reconciliation, in which the coordinator assigns
+    /// partitions without rebalance rounds.
     pub is_reconciled: bool,
     /// How members are kept from processing the same partition.
     pub fencing: Fencing,
-    /// Longest drain of a partition.
+    /// The longest time that a member takes to finish the fetched records of a revoked partition.
     pub drain_max: Duration,
     /// The heartbeat phase of every member.
     pub heartbeat_phase: Duration,
 }
 
 impl Options {
-    /// Draws a run.
+    /// Draws the options of a run.
     pub(in crate::cluster::sim) fn draw(random: &mut Random) -> Options {
         let seconds = Duration::from_secs;
         let deferral = Deferral {

@@ -26,7 +26,8 @@ pub(super) struct Truth {
 }
 
 impl Truth {
-    /// `one_owner`: no second member begins a partition under the same generation.
+    /// Records that member `host` starts `partition`, and checks `one_owner`: no other member has
+    /// started it in the same generation.
     pub(super) fn begin(
         &mut self,
         partition: &GroupPartition,

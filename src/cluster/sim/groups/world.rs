@@ -20,14 +20,14 @@ use crate::kafka::protocol::group::member::{self, Connection, Input, Output, Req
 use crate::kafka::protocol::partition;
 use crate::kafka::types::{ErrorCode, MonotonicTime, Offset};
 
-/// How long faults go on.
+/// The virtual time for which faults are injected.
 const FAULTS: Duration = Duration::from_secs(20);
 /// How long the group may take to settle after the faults. It covers session timeouts, deferred
 /// assignments and rounds that wait for the slowest drain.
 const SETTLING: Duration = Duration::from_secs(40);
-/// How long the group must have been stable at the end.
+/// The time without a new assignment that the end of a run requires.
 const REST: Duration = Duration::from_secs(4);
-/// The interval between records in each partition.
+/// The interval between two records of a partition, in nanoseconds.
 const RECORD_INTERVAL_NS: u64 = 5_000_000;
 
 pub(super) struct World<'a> {
@@ -356,7 +356,8 @@ impl World<'_> {
         }
     }
 
-    /// The coordinator dies. Some of what it was appending is committed by its successor.
+    /// Fails the coordinator over. Its successor finds a random prefix of the appends in flight
+    /// committed.
     fn move_coordinator(&mut self) {
         let appending = std::mem::take(&mut self.broker.appending);
         let survive = self.random.disk.below(appending.len() + 1);
@@ -417,7 +418,8 @@ impl World<'_> {
         self.hosts[host].machine.is_some() && !self.hosts[host].is_leaving
     }
 
-    /// `settles`: every partition has one owner, loads differ by one at most, and no round is due.
+    /// Checks `settles`: every partition has one owner, the members' partition counts differ by at
+    /// most one, and no assignment was applied recently.
     fn settled(&self) -> Outcome {
         let staying = (0..self.hosts.len()).filter(|&host| self.is_staying(host));
         let loads: Vec<usize> = staying.map(|host| self.hosts[host].running.len()).collect();

@@ -1,5 +1,6 @@
-//! When a record is acknowledged under `acks=all`, some leader's high watermark has passed it, and
-//! min ISR replicas hold it; those that had an unclean shutdown since the append may have lost it.
+//! Checks that, when a record is acknowledged under `acks=all`, a leader's high watermark has
+//! passed it and at least min ISR replicas hold it. Replicas that had an unclean shutdown since the
+//! append still count, although they may have lost it.
 //!
 //! Source: spec/kip966.md 1.4, 1.8 (`acks = -1`).
 

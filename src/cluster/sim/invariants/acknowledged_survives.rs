@@ -1,7 +1,9 @@
-//! A record acknowledged under `acks=all` is in the log of every later leader, while fewer than min
-//! ISR replicas had an unclean shutdown since its append (a replica that rejoined the ISR since
-//! does not count: it holds the record again). With a log that is synced before it is acknowledged
-//! and the last leader remembered, whatever the number.
+//! Checks that a record acknowledged under `acks=all` is in the log of every later leader.
+//!
+//! This must hold as long as fewer than min ISR replicas had an unclean shutdown since the append.
+//! A replica that has rejoined the ISR does not count, because it holds the record again. If logs
+//! are synced before they acknowledge and the last leader is remembered, it must hold after any
+//! number of unclean shutdowns.
 //!
 //! Source: KIP-966 ("min ISR - 1 lossy crashes are tolerated"), spec/kip966.md 5.1 (4), 5.3.
 
@@ -43,8 +45,8 @@ fn is_excused(view: &View<'_>, write: &Write) -> bool {
     !view.now.promises.lossless && write.unclean.len() >= view.min_isr_of(write)
 }
 
-/// The acknowledged batches that the newest leader lacks. They form one log, so having the last
-/// implies having all.
+/// Returns the acknowledged batches that the newest leader lacks. All acknowledged batches belong
+/// to one log, so a leader that has the last one has them all.
 fn missing<'a>(view: &View<'a>) -> impl Iterator<Item = &'a Write> {
     let leader = view.newest_leader();
     let lacks = move |write: &&Write| {

@@ -1,5 +1,5 @@
-//! Below its own high watermark every replica's log is the committed log, byte for byte; and no two
-//! leaders ever call different records committed.
+//! Checks that every replica's log, below its own high watermark, equals the committed log byte for
+//! byte. No two leaders may therefore commit different records at the same offset.
 //!
 //! Source: spec/kip966.md 5.3 ("consumer-visible prefix never changes"), 1.7 (F03, F05, F06).
 

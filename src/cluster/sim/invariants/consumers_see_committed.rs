@@ -1,4 +1,5 @@
-//! What a consumer has read never changes: it is the committed log, byte for byte.
+//! Checks that the records that a consumer has read equal the committed log byte for byte, and so
+//! never change.
 //!
 //! Source: KIP-966 "Strict Min ISR"; spec/kip966.md 5.3 ("consumer-visible prefix never changes").
 

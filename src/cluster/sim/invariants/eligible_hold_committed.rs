@@ -1,5 +1,5 @@
-//! Every member of ISR and ELR holds all that is committed, unless it had an unclean shutdown that
-//! the controller has not heard of yet.
+//! Checks that every member of the ISR and the ELR holds all committed records, unless it had an
+//! unclean shutdown that the controller does not know of yet.
 //!
 //! Source: KIP-966 (ELR members "hold the log to the high watermark"), spec/kip966.md 2.5
 //! (LeaderCandidateCompleteness of the TLA+ model).

@@ -1,4 +1,5 @@
-//! The high watermark never goes back on a leader within its leader epoch. Holds in every mode.
+//! Checks that a leader's high watermark never decreases within its leader epoch. This must hold in
+//! every mode.
 //!
 //! Source: spec/kip966.md 1.4 ("never backwards on a leader").
 

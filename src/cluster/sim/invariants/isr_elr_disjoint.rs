@@ -1,4 +1,4 @@
-//! No replica is in ISR and ELR at once. Holds in every mode.
+//! Checks that no replica is in both the ISR and the ELR. This must hold in every mode.
 //!
 //! Source: KIP-966; spec/kip966.md 2.5 (ELR invariants).
 

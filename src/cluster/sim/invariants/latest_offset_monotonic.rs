@@ -1,5 +1,6 @@
-//! The latest offset that clients are told never goes back from one leader epoch to the next: a new
-//! leader says OFFSET_NOT_AVAILABLE until its high watermark has reached where its epoch began.
+//! Checks that the latest offset returned to clients never decreases from one leader epoch to the
+//! next. To ensure this, a new leader returns OFFSET_NOT_AVAILABLE until its high watermark reaches
+//! the start of its epoch.
 //!
 //! Source: spec/kip966.md 1.7 ("ListOffsets(latest)").
 

@@ -1,5 +1,5 @@
-//! While the current leader's ISR lets it commit, it waits for every possible successor: its
-//! maximal ISR contains the controller's ISR and ELR.
+//! Checks that a leader that may commit waits for every possible successor: its maximal ISR must
+//! contain the controller's ISR and ELR.
 //!
 //! Source: spec/kip966.md 2.5 (replication-quorum superset of the TLA+ model).
 

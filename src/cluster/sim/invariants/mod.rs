@@ -27,9 +27,9 @@ use crate::kafka::types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 pub struct ReplicaView<'a> {
     /// The broker that hosts the replica.
     pub broker: BrokerId,
-    /// What its log holds.
+    /// The contents of the replica's log.
     pub disk: &'a Disk,
-    /// Its machine, while its process runs and has opened the log.
+    /// The replica's state machine, while its broker is running and has opened the log.
     pub machine: Option<MachineView>,
 }
 
@@ -37,20 +37,20 @@ pub struct ReplicaView<'a> {
 /// unchanged, no invariant needs checking.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MachineView {
-    /// `None` before the first metadata.
+    /// The leader epoch that the replica knows; `None` before it has applied any metadata.
     pub leader_epoch: Option<LeaderEpoch>,
     /// The replica's own high watermark.
     pub high_watermark: Offset,
-    /// Set if the replica is a leader.
+    /// The leader's state, if the replica is a leader.
     pub leads: Option<LeaderView>,
 }
 
 /// The part of a leader's state that invariants read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderView {
-    /// Effective min ISR by the settings it has read.
+    /// The effective min ISR, according to the metadata that the leader has applied.
     pub min_isr: usize,
-    /// Whether its committed ISR lets the high watermark move.
+    /// Whether the leader's committed ISR allows the high watermark to advance.
     pub may_commit: bool,
     /// The replicas that the high watermark waits for.
     pub maximal_isr: Vec<BrokerId>,
@@ -74,21 +74,23 @@ impl MachineView {
 /// The kind of request that the controller handled in the current step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// A broker registered without the mark of a clean shutdown.
+    /// A broker registered after an unclean shutdown.
     UncleanRegistration,
-    /// Anything else.
+    /// Any other request, or none.
     Other,
 }
 
-/// What the run's settings promise.
+/// The guarantees that must hold under the run's settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Promises {
-    /// Records survive as KIP-966 says: strict min ISR, ELR on, no unclean election, min ISR fixed.
+    /// Whether KIP-966's durability guarantee is checked. It assumes strict min ISR, ELR on, no
+    /// unclean election and a fixed min ISR.
     pub kip966: bool,
     /// Acknowledged records are synced and the last leader is remembered, so no number of crashes
     /// loses them.
     pub lossless: bool,
-    /// An ELR may stay although the ISR has min ISR members (shipped Kafka).
+    /// Whether an ELR may remain although the ISR has min ISR members, as it does in released
+    /// Kafka.
     pub elr_outlives_min_isr: bool,
 }
 
@@ -99,9 +101,9 @@ pub struct Present<'a> {
     pub id: TopicPartition,
     /// The controller's metadata, including uncommitted changes.
     pub metadata: &'a ClusterMetadata,
-    /// Every replica.
+    /// The partition's replica on each broker.
     pub replicas: &'a [ReplicaView<'a>],
-    /// What the settings promise.
+    /// The guarantees that must hold under the run's settings.
     pub promises: Promises,
     /// The request that the controller has just handled.
     pub cause: Cause,
@@ -147,7 +149,7 @@ impl<'a> Present<'a> {
         self.replica(partition.leader?)
     }
 
-    /// Every replica that leads, with its machine.
+    /// Returns every replica that considers itself the leader, with its state.
     pub fn leaders(
         &self,
     ) -> impl Iterator<Item = (&'a ReplicaView<'a>, &'a MachineView, &'a LeaderView)> {
@@ -159,8 +161,8 @@ impl<'a> Present<'a> {
 }
 
 impl<'a> View<'a> {
-    /// The replica that leads, or is about to, in the newest leader epoch there has been; `None`
-    /// while that one is down.
+    /// Returns the replica that leads, or is about to lead, in the newest leader epoch so far.
+    /// Returns `None` while that replica is down.
     pub fn newest_leader(&self) -> Option<&'a ReplicaView<'a>> {
         let is_heard =
             |it: &&ReplicaView<'_>| !self.past.crash_is_unheard(it.broker, self.now.metadata);
@@ -173,13 +175,13 @@ impl<'a> View<'a> {
         })
     }
 
-    /// The lowest min ISR in use since the append. The batch must survive fewer unclean shutdowns
-    /// than this.
+    /// Returns the lowest min ISR in use since `write` was appended. The batch must survive any
+    /// smaller number of unclean shutdowns.
     pub fn min_isr_of(&self, write: &Write) -> usize {
         write.min_isr.min(self.now.lowest_min_isr())
     }
 
-    /// Whether records survive as KIP-966 promises in this run, up to now.
+    /// Returns whether KIP-966's durability guarantee still applies to the partition in this run.
     pub fn is_promised(&self) -> bool {
         self.now.promises.kip966 && !self.past.is_excused
     }
@@ -213,24 +215,24 @@ pub const ALL: [Invariant; 12] = [
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Violation {
-    /// Name of the property.
+    /// The name of the violated invariant.
     pub invariant: &'static str,
     /// A description of the violation.
     pub what: String,
 }
 
-/// Returns a violation of `invariant`.
+/// Returns a violation of `invariant`, described by `what`.
 ///
 /// # Errors
-/// Always.
+/// Always returns the violation as an error.
 pub fn broken<T>(invariant: &'static str, what: String) -> Result<T, Violation> {
     Err(Violation { invariant, what })
 }
 
-/// Checks an invariant inline. `what` describes the violation unless it `holds`.
+/// Checks an invariant inline.
 ///
 /// # Errors
-/// The violation.
+/// Unless `holds` is true, returns a violation of `invariant` that `what` describes.
 pub fn expect(
     holds: bool,
     invariant: &'static str,

@@ -1,4 +1,4 @@
-//! At most one replica ever leads under a leader epoch. Holds in every mode.
+//! Checks that at most one replica ever leads in each leader epoch. This must hold in every mode.
 //!
 //! Source: spec/kip966.md 1.1 (leader epoch as fencing token), 2.4.
 

@@ -1,8 +1,8 @@
-//! Rare situations that runs must reach. A pinned seed silently stops reaching its situation when
-//! anything changes the order of events; a count of zero is noticed.
+//! Names the rare scenarios that a batch of runs must reach, each of which is a counter in the
+//! statistics. Counters are used instead of pinned seeds, because a pinned seed silently stops
+//! reaching its scenario when the order of events changes.
 //!
-//! Some seeds are steered towards situations that random draws reach only once in thousands of
-//! runs.
+//! Some seeds are steered towards scenarios that random draws reach only once in thousands of runs.
 
 use std::time::Duration;
 
@@ -12,10 +12,11 @@ use super::retention::Limits;
 use crate::kafka::protocol::controller::{Compat, Quirks};
 use crate::kafka::types::{DurabilityMode, FetchPipeline, HwmGate, UncleanRecovery};
 
-/// This many consecutive seeds must reach every scenario of their profile.
+/// The number of consecutive seeds within which every scenario of a profile must be reached.
 pub(super) const SEEDS_NEEDED: u64 = 300;
 
-/// Such a leader must discard its followers' progress from the earlier epoch.
+/// Counts leaders that stayed leader across a leader epoch that they never saw. Such a leader must
+/// discard its followers' progress from the earlier epoch.
 pub(super) const SKIPPED_EPOCH: &str = "leaders that skipped a leader epoch";
 pub(super) const LONG_HEALING: &str = "healings that needed more time for copying";
 pub(super) const DESIGNATED_AFTER_REASSIGNMENT: &str = "designated elections after reassignments";
@@ -118,7 +119,7 @@ pub(super) fn of(profile: Profile) -> &'static [&'static str] {
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
 
-/// Makes the options of eight seeds in a hundred favour a scenario.
+/// Adjusts `options` to favour a rare scenario, for eight seeds in every hundred.
 pub(super) fn steer(seed: u64, profile: Profile, options: &mut Options) {
     if of(profile).is_empty() {
         return;
@@ -133,7 +134,7 @@ pub(super) fn steer(seed: u64, profile: Profile, options: &mut Options) {
     options.derive_promises();
 }
 
-/// Only `faults` happen, under the rules of the KIP.
+/// Restricts a run to `faults`, under the rules of KIP-966.
 fn restrict(options: &mut Options, faults: &[Fault]) {
     options.faults.weights.clear();
     options.faults.weigh(faults, 1);
@@ -142,7 +143,7 @@ fn restrict(options: &mut Options, faults: &[Fault]) {
     options.controller.quirks = Quirks::of(Compat::Kip);
 }
 
-/// Leaders change faster than brokers read the metadata log.
+/// Makes leaders change faster than brokers read the metadata log.
 fn towards_skipped_epoch(options: &mut Options) {
     restrict(options, &[Fault::Reassignment, Fault::PreferredElection]);
     options.partition_count = 3;
@@ -151,7 +152,7 @@ fn towards_skipped_epoch(options: &mut Options) {
     options.network.slow_delay_max = MS(300);
 }
 
-/// Followers fetch one batch at a time, and fall thousands behind.
+/// Makes followers fetch one batch at a time, so that they fall thousands of batches behind.
 fn towards_long_healing(options: &mut Options) {
     restrict(options, &[]);
     (options.broker_count, options.partition_count) = (3, 1);
@@ -166,7 +167,7 @@ fn towards_long_healing(options: &mut Options) {
     options.duration = MS(2_000);
 }
 
-/// Every eligible replica crashes, and recovery is left to the operator.
+/// Lets every eligible replica crash, and leaves the recovery to the operator.
 fn towards_designated_election(options: &mut Options) {
     restrict(options, &[Fault::Reassignment, Fault::Kill]);
     options.controller.elr_level = 2;

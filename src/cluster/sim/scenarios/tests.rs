@@ -6,7 +6,8 @@ use crate::cluster::sim::random::Streams;
 use crate::cluster::sim::trace::Trace;
 use crate::cluster::sim::world::World;
 
-/// Every run must keep every promise, and one must reach `scenario`.
+/// Runs seeds with the options that `steer` sets until one reaches `scenario`, and asserts that
+/// none of them violates an invariant.
 fn assert_reached(scenario: &str, steer: fn(&mut Options)) {
     let reaches = |seed: &u64| {
         let mut random = Streams::of(*seed);
@@ -23,7 +24,7 @@ fn assert_reached(scenario: &str, steer: fn(&mut Options)) {
     println!("seed {seed} has {scenario}");
 }
 
-/// One synced partition with little load, a fast network and frequent, short faults.
+/// Sets up one synced partition with little load, a fast network and frequent, short faults.
 fn quieten(options: &mut Options) {
     options.partition_count = 1;
     options.broker.log.durability = DurabilityMode::Fsync;

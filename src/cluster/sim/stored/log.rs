@@ -1,4 +1,4 @@
-//! The broker's own log, with a record of the batches that it was given.
+//! Wraps the broker's real log, and records the batches that are appended to it.
 
 use std::io;
 use std::rc::Rc;
@@ -122,7 +122,8 @@ impl Log for StoredLog {
         self.log.is_in_memory(from)
     }
 
-    /// The drive damages nothing, so a read that the log rejects is the log's own mistake.
+    /// The simulated disk corrupts nothing, so a read that the log rejects as corrupt is a bug in
+    /// the log.
     fn finish_read(
         &self,
         read: &DiskRead,
@@ -251,7 +252,8 @@ impl Log for StoredLog {
 
     fn undurable_bytes(&self) -> usize {
         if self.shared.defect == Some(Defect::FetchAfterRestart) && self.log.has_pending_cut() {
-            // The bound on memory then holds the fetch back.
+            // A huge backlog makes the follower's memory limit hold its next fetch back, which is
+            // the defect.
             return 1 << 40;
         }
         self.log.undurable_bytes()

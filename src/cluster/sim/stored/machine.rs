@@ -1,4 +1,4 @@
-//! A broker's drive and background jobs, across its processes.
+//! A simulated broker's machine: its disk and background jobs, across restarts of its process.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,21 +33,24 @@ pub(crate) enum End {
     PowerLoss,
 }
 
-/// What a replica has told others about its log since that was last truncated or restarted.
+/// The offsets that a replica has reported to other nodes since its log was last truncated or
+/// restarted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reported {
     pub(super) start: Offset,
-    /// `None` unless it has fetched.
+    /// The highest end offset that the replica has reported as durable; `None` unless it has
+    /// fetched.
     pub(super) end: Option<Offset>,
 }
 
-/// What the logs of a broker share.
+/// The state that all real logs of a simulated broker share.
 pub(crate) struct Shared {
     pub(super) drive: Drive,
     pub(super) archive: Archive,
     pub(super) defect: Option<Defect>,
     pub(super) splices_batches: bool,
-    /// Small files still fit, but logs refuse records, as while a broker's reserve is in use.
+    /// Whether the disk is nearly full, as while a real broker's space reserve is in use: small
+    /// files still fit, but logs refuse records.
     pub(super) is_on_reserve: Cell<bool>,
     /// Logs as they were before a truncation, restart, deletion or crash. The files are updated in
     /// the background, so a crash can restore any of these states.
@@ -66,7 +69,7 @@ impl Shared {
         self.superseded.borrow_mut().entry(id).or_default().push(disk);
     }
 
-    /// The first violation ends the run, after the current event.
+    /// Records a violation. The first one ends the run after the current event.
     pub(super) fn report(&self, invariant: &'static str, what: String) {
         self.violation.borrow_mut().get_or_insert(Violation { invariant, what });
     }
@@ -83,7 +86,7 @@ pub(crate) struct Machine {
     jobs: Option<Jobs>,
     /// The running process's open files, by shard.
     pub(crate) loops: Vec<LoopFiles>,
-    /// What the running process's logs wait for.
+    /// The disk operations that the running process's logs are waiting for.
     activity: Arc<DiskActivity>,
     watch: DiskWatch,
     /// The requests that the device has completed, as the kernel would count them.
@@ -119,12 +122,14 @@ impl Machine {
         }
     }
 
-    /// Counts the operations that this thread completes from now on as the running process's.
+    /// Attributes the disk operations that this thread completes from now on to the running
+    /// process.
     pub(crate) fn attach_activity(&self) {
         Arc::clone(&self.activity).attach();
     }
 
-    /// Applies the rule for hung disks, `pause` after the last reading.
+    /// Runs the hung-disk check, `pause` after the previous reading, and returns the hang that it
+    /// finds.
     pub(crate) fn watch_disk(&mut self, has_counters: bool, pause: Duration) -> Option<Hang> {
         let count = has_counters.then_some(self.device_completions);
         self.watch.observe(&self.activity, DeviceCompletions { data: count, journal: count }, pause)
@@ -146,7 +151,7 @@ impl Machine {
         must(log_manager::earlier_run(self.drive().path(), |line| panic!("{line}")))
     }
 
-    /// What controllers would be rebuilt from.
+    /// Returns the broker's stored copy of the metadata, from which the controllers can be rebuilt.
     pub(crate) fn metadata_copy(&self) -> Option<ClusterMetadata> {
         metadata_copy::decode(&std::fs::read(self.drive().path().join(metadata_copy::FILE)).ok()?)
     }
@@ -161,7 +166,7 @@ impl Machine {
         self.shared.violation.take()
     }
 
-    /// The logs that have a directory.
+    /// Returns the partitions whose logs have a directory on the disk.
     pub(crate) fn stored(&self) -> impl Iterator<Item = TopicPartition> + use<> {
         place::identified_logs(self.drive().path())
     }
@@ -199,7 +204,7 @@ impl Machine {
     /// of batches lost.
     pub(crate) fn end(&mut self, end: End, disks: &mut BTreeMap<TopicPartition, Disk>) -> usize {
         self.jobs = None;
-        // The recovery of the copy must not count for another broker.
+        // The recovery of the copy must not count as another broker's disk activity.
         self.attach_activity();
         let mut has_recycled = false;
         for LoopFiles { files, .. } in self.loops.drain(..) {

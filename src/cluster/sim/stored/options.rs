@@ -15,31 +15,37 @@ use crate::kafka::types::{DurabilityMode, Flush, GroupCommit, LogLayout, Prepara
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
 
-/// Holds three records of [`Payloads::bytes_max`].
+/// The largest batch that a log accepts, in bytes. It holds three records of
+/// [`Payloads::bytes_max`].
 const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// A deliberate bug, to show that the simulation finds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Defect {
-    /// A log gets its files with its first batch, and not before it restarts at another offset.
+    /// A log creates its files only at its first append, even if it is restarted at another offset
+    /// before that.
     FilesAtFirstAppend,
     /// The sync of `flush.ms` does not count as in flight.
     UncountedFlush,
-    /// Recovery takes a batch in a stale value behind a recycled segment for a sign of lost writes.
+    /// Recovery mistakes a batch inside a record value, left over in a recycled segment, for a sign
+    /// of lost writes.
     StaleBatchEndsLog,
-    /// A truncation, restart or new log start counts before its background task has run.
+    /// A truncation, restart or new log start offset is reported to other nodes before its
+    /// background task has stored it.
     ReportedBeforeStored,
-    /// Brokers act on whatever metadata log the controllers have.
+    /// Brokers trust the controllers' metadata log, even if it was restored from a backup.
     TrustedRestore,
     /// A replica that cannot append keeps its leadership.
     NoHandover,
-    /// A full leader offers its partition to any in-sync replica, without hearing from it.
+    /// A leader with a full disk offers its partition to any in-sync replica, without waiting for a
+    /// fetch from it.
     BlindHandover,
-    /// A follower fetches only once its restart is stored.
+    /// A follower does not fetch until the restart of its log is stored.
     FetchAfterRestart,
     /// A broker that has missed a rebuild sets a log aside if another replica seems eligible.
     EarlyYield,
-    /// The rule for hung disks sees only the broker's own operations, and never the device's.
+    /// The hung-disk check sees only the broker's own operations, and never reads the device's
+    /// counters.
     UnreadDeviceCounters,
     /// A broker whose disk is hung keeps sending heartbeats.
     HeartbeatsDespiteHang,
@@ -48,19 +54,20 @@ pub(crate) enum Defect {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StorageRun {
     pub(crate) defect: Option<Defect>,
-    /// Seeds the drives' random streams.
+    /// The seed of the simulated disks' random streams.
     pub(crate) seed: u64,
-    /// Alignment of direct writes.
+    /// The alignment of direct writes, in bytes.
     pub(crate) block_bytes: usize,
-    /// Longest time of a write or a sync, while there are faults.
+    /// The longest duration of a write or a sync while faults are injected.
     pub(crate) write_delay_max: Duration,
-    /// Longest time until a background task runs, while there are faults.
+    /// The longest delay before a background task runs while faults are injected.
     pub(crate) job_delay_max: Duration,
-    /// Faults go on for this long after the load has ended.
+    /// The time for which faults continue after the load has ended.
     pub(crate) idle: Duration,
     /// Whether brokers are killed while a log waits for a background task.
     pub(crate) kills_before_tasks: bool,
-    /// Whether logs treat every batch as a large one that stays where it was received.
+    /// Whether logs treat every batch as a large one, which they keep in its receive buffer instead
+    /// of copying it.
     pub(crate) splices_batches: bool,
 }
 
@@ -76,7 +83,8 @@ impl StorageRun {
         let flush = PageCacheFlush(Flush { messages: random.pick(&[20, u64::MAX]), interval });
         // The modes with the most states come up most often.
         let modes = [PageCache, flush, flush, Fsync, Direct, Direct, DirectFsync, DirectDsync];
-        // A tenth of the runs each is steered towards a scenario that few plain draws reach.
+        // Some values of `focus`, each a tenth of the runs, steer towards scenarios that plain
+        // draws seldom reach.
         let focus = random.below(10);
         let (has_stale_values, has_empty_replica) = (focus == 0, focus == 1);
         let has_late_brokers = focus == 2;
@@ -103,7 +111,7 @@ impl StorageRun {
         if has_stale_values || has_empty_replica {
             (broker.storage.layout, broker.storage.preparation) = (LogLayout::Segments, None);
         } else if broker.storage.group_commit == GroupCommit::Whole && random.chance(200) {
-            // A group has several writes where a segment spans chunks of memory.
+            // A commit group takes several writes only if a segment spans several chunks of memory.
             broker.log.segment_bytes = 80 << 10;
         }
 
@@ -116,7 +124,8 @@ impl StorageRun {
         options.clients.produce_pause_max = random.between(MS(10), MS(40));
         options.clients.payloads =
             Some(Payloads { bytes_max: 1200, forged_per_mille: random.pick(&[0, 500, 1000]) });
-        // Two brokers can miss a rebuild of the controllers only among five.
+        // A rebuild of the controllers needs a majority, so two brokers can miss it only in a
+        // cluster of five.
         options.broker_count = if has_late_brokers { 5 } else { options.broker_count.min(4) };
         options.partition_count = options.partition_count.min(2);
         options.duration = random.between(MS(2_000), MS(4_000));
@@ -159,11 +168,11 @@ impl StorageRun {
             kills_before_tasks: options.faults.level_min > 0 && random.chance(500),
         };
         if focus >= 6 {
-            // Only the KIP's rules promise to survive reassignments.
+            // Only KIP-966's own rules guarantee that records survive reassignments.
             options.controller.quirks = Quirks::of(Compat::Kip);
             options.partition_count = 2;
             options.faults.weigh(&[Fault::Reassignment], random.pick(&[4, 12]));
-            // Long enough for a reassignment to complete before a task has run.
+            // The longer delay lets a reassignment complete before a background task has run.
             run.job_delay_max = MS(random.pick(&[5, 40]));
         }
         options.derive_promises();

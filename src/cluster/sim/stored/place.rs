@@ -20,7 +20,7 @@ use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::{BrokerId, Offset, PartitionId, TopicId, TopicPartition};
 use crate::runtime::engine::{Io, Waker};
 
-/// What an event loop needs for real logs. Clones share it.
+/// The open files and the waker that a simulated event loop needs for real logs. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct LoopFiles {
     pub(crate) files: Rc<RefCell<OpenFiles>>,
@@ -43,9 +43,10 @@ pub(crate) struct StoredPlace {
     pub(crate) logs: LogManager,
     pub(crate) files: LoopFiles,
     pub(super) shared: Rc<Shared>,
-    /// Logs that a full disk has kept from being opened.
+    /// The logs that could not be opened because the disk was full.
     pub(super) unserved: BTreeSet<TopicPartition>,
-    /// Set from the marking of superseded logs until the copy of the metadata is replaced.
+    /// Whether superseded logs have been marked, and the copy of the metadata has not been replaced
+    /// yet.
     pub(super) is_yielding: bool,
 }
 
@@ -104,7 +105,7 @@ impl StoredPlace {
         self.logs.yield_logs(keeps)
     }
 
-    /// See [`Defect::EarlyYield`].
+    /// Injects [`Defect::EarlyYield`], if the run has that defect.
     pub(crate) fn yield_early_if_defective(&mut self, metadata: &ClusterMetadata, own: BrokerId) {
         if self.is_yielding && self.shared.defect == Some(Defect::EarlyYield) {
             let is_sole_candidate =
@@ -133,7 +134,8 @@ pub(super) fn directory(root: &Path, partition: PartitionId) -> PathBuf {
     root.join(format!("{TOPIC_NAME}-{partition}"))
 }
 
-/// The partitions that have a directory, in order, with the topic that each names.
+/// Returns the partitions that have a directory in `root`, each with the topic id stored there, if
+/// any.
 pub(super) fn log_directories(root: &Path) -> BTreeMap<PartitionId, Option<TopicId>> {
     let identify = |entry: fs::DirEntry| {
         let name = entry.file_name().into_string().ok()?;

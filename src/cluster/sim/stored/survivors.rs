@@ -1,5 +1,5 @@
-//! Checks what survives a broker's process: recovers a copy of its drive and compares the logs with
-//! the batches that were appended.
+//! Checks what survives the end of a broker's process, by recovering a copy of its disk and
+//! comparing the logs with the batches that were appended.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ use crate::runtime::engine::OperationId;
 
 /// A log as recovery finds it.
 struct Recovered {
-    /// `None` if the directory has no topic id.
+    /// The log's topic id; `None` if its directory has none.
     topic: Option<TopicId>,
     start: Offset,
     end: Offset,
@@ -156,7 +156,7 @@ fn survivor(
     };
     after.truncate(log.end);
     after.restarted_at = after.restarted_at.min(log.end);
-    // After a kill the rest may still be in the page cache only.
+    // After a kill, the batches beyond the durable offset may still be only in the page cache.
     after.set_flushed_end(match end {
         End::Killed => durable.unwrap_or(Offset::ZERO),
         End::Clean | End::PowerLoss => log.end,

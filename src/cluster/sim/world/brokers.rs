@@ -97,7 +97,7 @@ impl World<'_> {
         }
     }
 
-    /// The process ends, and with it its connections. Returns the number of batches lost.
+    /// Ends a broker's process and closes its connections. Returns the number of batches lost.
     pub(super) fn end_process(&mut self, index: usize, end: End) -> usize {
         let broker = &mut self.cluster.brokers[index];
         let lost_count = broker.end_process(end, &mut self.random.disk);
@@ -105,7 +105,7 @@ impl World<'_> {
         lost_count
     }
 
-    /// Starts every broker that does not run.
+    /// Starts every broker that is not running.
     pub(super) fn start_brokers(&mut self) {
         for broker in &self.cluster.brokers {
             self.agenda.add(Duration::ZERO, Event::StartBroker(broker.id()));

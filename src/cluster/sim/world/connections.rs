@@ -15,11 +15,12 @@ use crate::kafka::types::DurabilityMode;
 use crate::kafka::wire::{self, ApiKey};
 use crate::runtime::engine::{CloseReason, ConnectionId, Event as NodeEvent};
 
-/// Longest time a read of old records takes.
+/// The longest simulated duration of a disk read of old records.
 const READ_DELAY_MAX: Duration = Duration::from_millis(20);
-/// Longest time a flush takes.
+/// The longest simulated duration of a flush.
 const FLUSH_DELAY_MAX: Duration = Duration::from_millis(6);
-/// In page-cache mode the operating system writes back within this.
+/// The longest simulated time until the operating system writes dirty pages back, in page-cache
+/// mode.
 const WRITE_BACK_DELAY_MAX: Duration = Duration::from_millis(300);
 
 impl World<'_> {

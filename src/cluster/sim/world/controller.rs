@@ -10,7 +10,7 @@ use crate::cluster::sim::options::VOTERS;
 use crate::kafka::protocol::controller::Request;
 use crate::kafka::types::Offset;
 
-/// Time between an append to the metadata log and its commit.
+/// The longest simulated time between an append to the metadata log and its commit.
 const COMMIT_DELAY_MAX: Duration = Duration::from_millis(30);
 
 impl World<'_> {
@@ -34,7 +34,7 @@ impl World<'_> {
         self.check(cause)
     }
 
-    /// The operator's request, straight to the active controller.
+    /// Passes an operator's request directly to the active controller, bypassing the network.
     pub(super) fn administer(&mut self, request: Request) -> Outcome {
         self.with_controllers(|controllers, out| controllers.ask(request, None, out))
     }

@@ -1,4 +1,5 @@
-//! Real storage in the world: when transfers complete and background jobs run, and a full drive.
+//! Drives real storage in the simulation: completes file operations, runs background jobs, and
+//! fills disks.
 
 use std::io;
 use std::time::Duration;
@@ -13,17 +14,19 @@ use crate::cluster::storage::simulated::{Completion, Transfer};
 use crate::kafka::types::BrokerId;
 use crate::runtime::engine::Event as NodeEvent;
 
-/// Longest time of a disk operation once the faults have ended.
+/// The longest simulated duration of a disk operation once the faults have ended.
 pub(super) const CALM_DELAY_MAX: Duration = Duration::from_millis(2);
-/// The longest time until a shard learns that a call failed on a full drive.
+/// The longest time until a shard learns that a call failed on a full disk. A broker may still fail
+/// for lack of space for this time after space was freed.
 const REPORT_WITHIN: Duration = Duration::from_millis(100);
-/// Time a broker has to stop cleanly.
+/// The time within which a broker must complete a clean shutdown.
 const STOP_WITHIN: Duration = Duration::from_secs(6);
-/// About the most syncs that one background task makes.
+/// Roughly the most syncs that one background task makes. A power failure in a task strikes after a
+/// random number of syncs below this.
 const TASK_SYNCS_MAX: usize = 4;
 
 impl World<'_> {
-    /// The broker and its machine, if the process of `node` still runs.
+    /// Returns the broker's index and its machine, if the process of `node` is still running.
     pub(super) fn machine(&mut self, node: Node) -> Option<(usize, &mut Machine)> {
         let Address::Broker(id) = node.address else { return None };
         let index = self.cluster.index_of(id)?;
@@ -71,7 +74,8 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Draws whether a broker is killed now, while its files lack a change that its logs have made.
+    /// Draws whether a broker is killed now, while a truncation, restart or new start offset of one
+    /// of its logs has not reached its files.
     fn kills_before_task(&mut self, index: usize) -> bool {
         if !self.injects_faults || !self.storage.is_some_and(|storage| storage.kills_before_tasks) {
             return false;
@@ -184,8 +188,8 @@ impl World<'_> {
         })
     }
 
-    /// Stops and starts the brokers of a healed cluster in turn, so that every run compares all files
-    /// with what the logs were given.
+    /// Restarts the brokers of a healed cluster one by one, so that every run compares all files
+    /// with the batches that were appended.
     pub(super) fn restart_cleanly(&mut self) -> Outcome {
         for index in 0..self.cluster.brokers.len() {
             self.stop_cleanly(index)?;

@@ -1,9 +1,9 @@
-//! Runs the brokers' rule for hung disks, and tests it on a leader whose disk operations get stuck.
+//! Runs the brokers' hung-disk check, and tests it on a leader whose disk operations get stuck.
 //!
 //! | property | what must hold |
 //! |---|---|
-//! | `hung_disk_is_given_up` | a broker whose records stay undurable is fenced: after the lag limit on a stopped device, and after ten on a busy one |
-//! | `working_disk_is_kept` | no broker declares its disk hung any earlier, or while no record waits for it |
+//! | `hung_disk_is_given_up` | a broker whose records stay undurable is fenced: after `replica.lag.time.max.ms` on a stopped device, and after ten times that on a busy one |
+//! | `working_disk_is_kept` | no broker declares its disk hung any earlier, or while no record waits for the disk |
 
 use std::time::Duration;
 
@@ -16,10 +16,11 @@ use crate::kafka::types::{
     BrokerId, CommitRoute, DurabilityMode, LogLayout, MonotonicTime, Offset, TopicPartition,
 };
 
-/// The load ends after this time, if no record has had to wait for the stuck disk by then.
+/// The longest time for which the load runs on a stuck disk. It ends earlier if the broker is
+/// fenced.
 const LOAD_DURATION: Duration = Duration::from_secs(2);
 
-/// What the device shows while the broker's operations are stuck.
+/// What the device's counters show while the broker's operations are stuck.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Device {
     /// The device completes nothing.
@@ -42,7 +43,7 @@ pub(super) struct StuckDisk {
 }
 
 impl World<'_> {
-    /// Takes one reading, as the heartbeat thread of a real broker does.
+    /// Runs the hung-disk check once, as the heartbeat thread of a real broker does.
     pub(super) fn watch_disk(&mut self, node: Node) -> Outcome {
         let interval = self.options.broker.heartbeat_interval;
         let defect = self.storage.and_then(|storage| storage.defect);
@@ -103,7 +104,8 @@ impl World<'_> {
         Some(event)
     }
 
-    /// Has the disk of a leader get stuck under load, and then recover.
+    /// Makes the disk of a leader get stuck under load and then recover, and checks that the
+    /// cluster copes.
     pub(super) fn survive_stuck_disk(&mut self) -> Outcome {
         let config = &self.options.broker;
         // A simulated event loop cannot block in an inline sync.
@@ -147,7 +149,8 @@ impl World<'_> {
     fn require_progress_or_fencing(&mut self, index: usize, wait_max: Duration) -> Outcome {
         let Some(waiting) = self.waiting_logs(index).next() else { return Ok(()) };
         let broker = self.cluster.brokers[index].id();
-        // The rule is up to two readings late, and a heartbeat may have been sent just before.
+        // The check may be up to two readings late, and a heartbeat may have been sent just before
+        // it.
         let fencing =
             3 * self.options.broker.heartbeat_interval + self.options.controller.session_timeout;
         self.run_until("hung_disk_is_given_up", wait_max + fencing, |world| {

@@ -1,11 +1,12 @@
-//! The brokers of a cluster with fewer replicas than brokers stop or fail under load, and
-//! the controllers are lost. The operator follows the manual, but any set of brokers starts late.
+//! Tests a rebuild of the controllers that some brokers miss. In a cluster with fewer replicas than
+//! brokers, the brokers stop or fail under load, and the controllers are lost. The operator follows
+//! the manual, but a random set of brokers starts late.
 //!
 //! | property | what must hold under clean elections |
 //! |---|---|
-//! | `yields_only_to_leader` | a replica gives up committed records only while another leads with them |
-//! | `rebuild_ends_waits` | once all brokers run, the manual's steps make every partition whole |
-//! | `restore_destroys_nothing` | every replica then has all that was committed |
+//! | `yields_only_to_leader` | a replica gives up committed records only while the partition's leader holds them |
+//! | `rebuild_ends_waits` | once all brokers are running, the manual's steps heal every partition |
+//! | `restore_destroys_nothing` | every replica then has all records that were committed |
 
 use std::time::Duration;
 
@@ -17,14 +18,16 @@ use crate::cluster::sim::stored::End;
 use crate::kafka::protocol::controller::ElectionKind;
 use crate::kafka::types::{Acks, BrokerId, UncleanRecovery};
 
-/// Derived: three session timeouts, so that a step may come before or after the fencing of a broker.
+/// The longest pause between two steps. It is three session timeouts, so that a step may come
+/// before or after the fencing of a broker.
 const PAUSE_MAX: Duration = Duration::from_millis(1_500);
-/// Derived: the first tick may only connect.
+/// The number of ticks of load between two brokers' stops. Several are needed, because the first
+/// tick may only open a connection.
 const TICKS_BETWEEN_STOPS: usize = 4;
 
 impl World<'_> {
-    /// Whether no setting trades records for availability. Feature level 0 tolerates no unclean
-    /// shutdown.
+    /// Returns whether the run has at least three brokers and no setting that trades durability for
+    /// availability. Feature level 0 is excluded, because it tolerates no unclean shutdown.
     pub(super) fn elects_cleanly(&self) -> bool {
         self.options.faults.level_min > 0
             && self.cluster.brokers.len() >= 3
@@ -36,13 +39,14 @@ impl World<'_> {
         self.gather_brokers()?;
         self.restored = Some(Vec::new());
         if self.random.faults.chance(300) {
-            // A late broker can then have committed records by itself.
+            // With min ISR 1, a late broker can be the only one that holds some committed records.
             self.administer(operator::change_min_isr(1))?;
         }
         let order = self.shuffled_brokers();
         self.move_to_fewer_replicas(&order)?;
         let mut committed = self.committed();
-        // A majority that fails at once is unfenced in its own copies, so it suffices for a rebuild.
+        // A majority of brokers that fail at once are still unfenced in their own copies of the
+        // metadata, so they suffice for a rebuild.
         let together = if self.random.faults.chance(700) { order.len() / 2 + 1 } else { 0 };
         order[..together].iter().for_each(|&id| self.kill_and_hold(id));
         self.pause()?;
@@ -72,7 +76,8 @@ impl World<'_> {
         }
         let was_clean = self.elect_as_the_manual_says()?;
         if !was_clean && !self.options.controller.unclean_recovery_manager {
-            // That election takes any replica, and so promises nothing.
+            // An unclean election without the recovery manager picks any replica, so records may be
+            // lost.
             return Ok(());
         }
         restore::check(&committed, &self.cluster)?;
@@ -87,9 +92,10 @@ impl World<'_> {
         ids
     }
 
-    /// Most partitions go to the brokers at the end of `order`.
+    /// Reassigns each partition to fewer replicas, usually on the brokers at the end of `order`.
     fn move_to_fewer_replicas(&mut self, order: &[BrokerId]) -> Outcome {
-        // Shipped Kafka leaves removed replicas in the ELR of a partition that ends under min ISR.
+        // Released Kafka leaves removed replicas in the ELR of a partition that ends up below min
+        // ISR.
         let least = match self.options.controller.quirks.removed_replica_stays_in_elr {
             true => self.cluster.metadata().topic_config(TOPIC_NAME).min_isr.min(order.len()),
             false => 1,
@@ -148,8 +154,8 @@ impl World<'_> {
         self.reaches_within(pause, |_| false).map(drop)
     }
 
-    /// Starts the brokers that are not held down, and runs for a while. Removes from `kept` what a
-    /// replica has given up to its leader.
+    /// Starts the brokers that are not held down, and runs for a random time. Removes from `kept`
+    /// the records that a replica gives up, after checking that its leader holds them.
     fn start_and_watch(&mut self, kept: &mut Vec<&Committed>) -> Outcome {
         self.start_brokers();
         let end = self.agenda.now().plus(self.random.faults.between(TICK, PAUSE_MAX));
@@ -173,8 +179,9 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Some settings leave the election to the operator. Without the recovery manager, the controller
-    /// refuses to compare logs. Returns whether no unclean election was needed.
+    /// Waits for the cluster to heal, and runs the operator's elections if the settings need them:
+    /// first by longest log, then unclean, since the controller compares logs only with the
+    /// recovery manager. Returns whether no unclean election was needed.
     fn elect_as_the_manual_says(&mut self) -> Result<bool, Violation> {
         let mut elections = [ElectionKind::LongestLogBalanced, ElectionKind::Unclean].into_iter();
         while !self.heals()? {

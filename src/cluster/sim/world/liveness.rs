@@ -1,9 +1,9 @@
-//! One fault stays, in a cluster that is healthy otherwise. Healing after all faults have ended says
-//! nothing about a replica that is stuck for as long as one lasts.
+//! Tests that an otherwise healthy cluster makes progress while one fault lasts. The check that a
+//! cluster heals after all faults would miss a replica that is stuck only during a fault.
 //!
 //! | property | what must hold in a partition with enough healthy replicas |
 //! |---|---|
-//! | `writes_despite_fault` | it commits new records |
+//! | `writes_despite_fault` | the partition commits new records |
 //! | `joins_despite_fault` | a healthy replica that was stopped gets back into the ISR |
 
 use std::collections::BTreeMap;
@@ -15,21 +15,24 @@ use crate::cluster::sim::clients::TOPIC_NAME;
 use crate::cluster::sim::scenarios;
 use crate::kafka::types::{Acks, BrokerId, Offset, TopicPartition};
 
-/// Each partition gets a record this often. Derived: it exceeds two round trips on a calm network.
+/// The interval at which each partition gets a record. It exceeds two round trips on a network
+/// without faults.
 pub(super) const TICK: Duration = Duration::from_millis(30);
-/// Derived: 12 s exceed the longest pause between handovers that the earlier faults can build up.
+/// The most ticks of load before a liveness check fails. They last 12 s, which exceeds the longest
+/// pause between leader handovers that the earlier faults can build up.
 const TICKS_MAX: usize = 400;
-/// The delay that slow syncs add to a write or a task. Derived: the log start moves at least once
-/// meanwhile.
+/// The delay that a lasting fault adds to a write or a background task. It is two ticks, so that
+/// the log start offset moves at least once meanwhile.
 const SLOW: Duration = TICK.saturating_mul(2);
-/// The records that count as progress, and those that a deletion leaves.
+/// The number of new records that count as progress, and also the number that each DeleteRecords
+/// leaves in the log.
 const RECORDS: i64 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lasting {
-    /// A broker's logs refuse records.
+    /// A broker's disk is nearly full, so its logs refuse records.
     DiskOnReserve,
-    /// A broker's drive refuses everything that needs space, which may end the process.
+    /// A broker's disk fails every operation that needs space, which may end the process.
     DiskFull,
     /// A broker's writes are slow.
     SlowSyncs,
@@ -75,7 +78,8 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Min ISR replicas are healthy, and at least two, so that one can be stopped.
+    /// Returns whether partition `id` has at least min ISR replicas besides `unhealthy`, and at
+    /// least two, so that one can be stopped.
     pub(super) fn has_enough_replicas(
         &self,
         id: TopicPartition,
@@ -140,7 +144,7 @@ impl World<'_> {
         let leader = self.cluster.metadata().partition(id).and_then(|partition| partition.leader);
         let Some(index) = leader.and_then(|leader| self.cluster.index_of(leader)) else { return };
         let (leader, old) = (&self.cluster.brokers[index], self.high_watermark(id).plus(-RECORDS));
-        // The invariants compare logs where batches end.
+        // Delete only up to a batch boundary, because the invariants compare logs there.
         let disk =
             leader.disk(id).filter(|_| matches!(self.lasting, Some((Lasting::Deletions, _))));
         let last = disk.and_then(|disk| disk.batches(Offset::ZERO, old).next_back());

@@ -47,7 +47,7 @@ const EVENTS_MAX: u64 = 400_000;
 
 pub(super) struct World<'t> {
     options: Options,
-    /// Set if the run uses real storage.
+    /// The storage options, if the run uses real storage.
     storage: Option<StorageRun>,
     random: Streams,
     agenda: Agenda,
@@ -59,10 +59,11 @@ pub(super) struct World<'t> {
     injects_faults: bool,
     has_load: bool,
     has_reassigned: bool,
-    /// The fault that stays, and the broker that has it.
+    /// The lasting fault of the liveness check, and the broker that has it.
     lasting: Option<(liveness::Lasting, BrokerId)>,
     stuck_disk: Option<hung_disks::StuckDisk>,
-    /// While the controllers run on a backup: what the replicas must keep.
+    /// The committed records that replicas must keep, while the controllers run on restored or
+    /// rebuilt metadata.
     restored: Option<Vec<restore::Committed>>,
     /// Brokers that the operator has not started again yet.
     held_down: Vec<BrokerId>,
@@ -118,7 +119,7 @@ impl<'t> World<'t> {
         }
     }
 
-    /// Counts so far.
+    /// Returns the statistics of the run so far.
     pub fn stats(&self) -> Stats {
         let mut stats = self.stats.clone();
         stats.add("events", self.trace.events());
@@ -136,10 +137,10 @@ impl<'t> World<'t> {
         stats.plus(self.witness.stats()).plus(self.cluster.controllers.stats())
     }
 
-    /// Starts the cluster, injects faults under load, and then requires it to heal.
+    /// Starts the cluster, injects faults under load, and then requires the cluster to heal.
     ///
     /// # Errors
-    /// The broken property.
+    /// Returns the first violation of an invariant.
     pub fn run(&mut self) -> Outcome {
         self.with_controllers(|controllers, out| controllers.take_over(0, out))?;
         self.start_brokers();
@@ -166,7 +167,8 @@ impl<'t> World<'t> {
             false
         })?;
         self.recover()?;
-        // That defect also keeps followers from running ahead, which a lasting fault would find first.
+        // Skip the later phases for `ReportedBeforeStored`. That defect also keeps followers from
+        // running ahead of their files, so a lasting fault would fail on that side effect first.
         if self.storage.is_none_or(|run| run.defect == Some(Defect::ReportedBeforeStored)) {
             return Ok(());
         }
@@ -294,14 +296,14 @@ impl<'t> World<'t> {
     /// Checks the invariants. This is called after every event.
     fn check(&mut self, cause: Cause) -> Outcome {
         if let Some(committed) = &self.restored {
-            // The other invariants take the controllers' metadata for the truth.
+            // Skip the other invariants, which assume that the controllers' metadata is complete.
             return restore::check(committed, &self.cluster);
         }
         self.witness.look(cause, &self.cluster, &mut self.clients)
     }
 }
 
-/// All clients are one node.
+/// The single node that stands for all clients.
 const CLIENT: Node = Node { address: Address::Client, life: 0, shard: 0 };
 
 fn not_in_time(invariant: &'static str, cluster: &Cluster) -> Outcome {

@@ -33,7 +33,8 @@ impl World<'_> {
         self.check(Cause::Other)
     }
 
-    /// The broker's next registration will be an unclean one.
+    /// Records that broker `id` has stopped uncleanly, so that its next registration is an unclean
+    /// one.
     pub(super) fn note_unclean_end(&mut self, id: BrokerId) {
         let registered = self.cluster.metadata().broker(id).map(|broker| broker.epoch);
         self.stats.add("unclean ends of brokers", 1);
@@ -123,8 +124,8 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Reassigns one partition to any number of brokers from the one at `first` on, or cancels its
-    /// reassignment.
+    /// Reassigns one partition to a random number of consecutive brokers, starting at index
+    /// `first`, or cancels its reassignment.
     fn move_partition(&mut self, first: usize) -> Outcome {
         let id = self.random.faults.pick(&self.witness.partitions());
         // Do not cancel if that would drop an eligible replica: the protocol does not protect

@@ -1,11 +1,12 @@
-//! The controllers fail together with a broker that alone has fetched their last changes. They are
-//! rebuilt without it, perhaps once more when it is back, and it returns. This may repeat.
+//! Tests rebuilds of the controllers from a broker's copy of the metadata. The controllers fail
+//! together with the only broker that has fetched their last changes. They are rebuilt without that
+//! broker, perhaps twice, and then it returns. This may repeat.
 //!
 //! | property | what must hold |
 //! |---|---|
-//! | `rebuild_keeps_history` | a copy is accepted, and never one from before the last rebuild |
+//! | `rebuild_keeps_history` | some copy is accepted, and never one from before the last rebuild |
 //! | `brokers_rejoin` | the absent broker is unfenced again, on the rebuilt metadata |
-//! | `restore_destroys_nothing` | once the cluster has healed, every replica has what it had committed |
+//! | `restore_destroys_nothing` | once the cluster has healed, every replica has the records that it had committed |
 
 use std::time::Duration;
 
@@ -16,9 +17,11 @@ use crate::kafka::protocol::controller::{CopyCheck, CopyVerdict};
 use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::{BrokerId, MonotonicTime};
 
-/// Derived: three session timeouts, in which the absent broker is fenced and others lead.
+/// The time for which the broker stays absent. It is three session timeouts, enough for it to be
+/// fenced and for others to lead.
 const ABSENT_FOR: Duration = Duration::from_millis(1_500);
-/// As long as the first start may take.
+/// The time within which all brokers must be unfenced and have current metadata. It equals the
+/// limit for the cluster's first start.
 const REJOIN_WITHIN: Duration = Duration::from_secs(10);
 
 impl World<'_> {
@@ -48,7 +51,8 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Healing does not wait for a broker without replicas, but a rebuild's majority may need it.
+    /// Starts all brokers, and waits until each is unfenced and has current metadata. `heal` does
+    /// not wait for a broker without replicas, but a rebuild may need it for a majority.
     pub(super) fn gather_brokers(&mut self) -> Outcome {
         self.start_brokers();
         self.run_until("brokers_rejoin", REJOIN_WITHIN, |world| {
@@ -93,8 +97,9 @@ impl World<'_> {
         })
     }
 
-    /// The operator begins with any broker's copy, and follows a refusal. Returns false if the
-    /// controllers need more brokers.
+    /// Rebuilds the controllers without the `silent` brokers. The operator begins with a random
+    /// broker's copy, and switches to the copy that a refusal names. Returns false if too few
+    /// brokers are running.
     pub(super) fn rebuilds_without(&mut self, silent: &[BrokerId]) -> Result<bool, Violation> {
         let heard = self.cluster.brokers.iter().filter(|broker| !silent.contains(&broker.id()));
         let copies =

@@ -1,5 +1,6 @@
-//! The end of a run: faults and load stop, everybody is started, and the cluster must heal by
-//! itself. Where the rules leave recovery to the operator, the operator steps in after a while.
+//! The final phase of a run: faults and load stop, all brokers are started, and the cluster must
+//! heal by itself. Where the rules leave recovery to the operator, the operator steps in after a
+//! while.
 //!
 //! Source of the property: spec/kip966.md 5.2 (U, E3, R1 end), 1.5 (followers rejoin), 2.9.
 
@@ -13,13 +14,14 @@ use crate::kafka::types::{Acks, TopicPartition};
 /// How long the cluster may take to heal: sessions expire, brokers register and followers catch up.
 /// It is extended while followers make progress, since the backlog and the fetch size are random.
 const HEAL_WITHIN: Duration = Duration::from_secs(6);
-/// Time producers have, once the cluster is healed, until their last batches are acknowledged.
+/// The time within which producers' last batches must be acknowledged, once the cluster has healed.
 const RETRY_WITHIN: Duration = Duration::from_secs(20);
-/// The last write must be acknowledged and read within this time.
+/// The time within which the last write must be acknowledged and consumed.
 const WRITE_WITHIN: Duration = Duration::from_secs(2);
-/// Time until all that was stored is deleted. The last leader may first store its whole log again.
+/// The time within which all WAL objects must be deleted. It allows for the last leader storing its
+/// whole log again first.
 const DELETE_WITHIN: Duration = Duration::from_secs(20);
-/// Time until retention has caught up with the last write.
+/// The time within which retention must catch up with the last write.
 const EXPIRE_WITHIN: Duration = Duration::from_secs(4);
 const WRITE_ATTEMPTS: usize = 3;
 
@@ -43,7 +45,8 @@ impl World<'_> {
         expect(all_go, "no_object_stays", || self.store.names())
     }
 
-    /// Starts all brokers, and requires every partition to become whole.
+    /// Starts all brokers, and requires every partition to heal. If necessary, the operator elects
+    /// leaders for the partitions that have none.
     pub(super) fn heal(&mut self) -> Outcome {
         self.start_brokers();
         if !self.heals()? {

@@ -1,4 +1,4 @@
-//! Things that are replaced under the same name: a broker's disk, and the topic.
+//! Injects the faults that replace something under the same name: a broker's disk, or the topic.
 
 use std::time::Duration;
 
@@ -26,8 +26,9 @@ impl World<'_> {
         self.check(Cause::Other)
     }
 
-    /// A registration that was under way when the disk was replaced does not tell the controller
-    /// of the loss, although it raises the broker epoch.
+    /// Counts a broker as uncleanly stopped until it has registered its new disk. A registration
+    /// that was in flight during the replacement raises the broker epoch, but does not tell the
+    /// controller of the loss.
     pub(super) fn note_unregistered_disks(&mut self) {
         for broker in &self.cluster.brokers {
             let known = self.cluster.metadata().broker(broker.id());
@@ -38,7 +39,8 @@ impl World<'_> {
         }
     }
 
-    /// Clients and histories start over with the new topic; brokers learn of it when they can.
+    /// Deletes the topic and creates another of the same name. Clients and histories start over at
+    /// once, while brokers learn of the change from the metadata log.
     pub(super) fn recreate_topic(&mut self) -> Outcome {
         let metadata = self.cluster.metadata();
         let brokers: Vec<BrokerId> = self.cluster.brokers.iter().map(Broker::id).collect();

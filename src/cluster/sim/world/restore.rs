@@ -1,10 +1,11 @@
-//! The controllers are restored from a backup, run on it for a while, and are rebuilt from a broker.
+//! Tests a restore: the controllers are restored from a backup, run on it for a while, and are then
+//! rebuilt from a broker's copy of the metadata.
 //!
 //! | property | what must hold |
 //! |---|---|
-//! | `restore_destroys_nothing` | every replica keeps what it had committed |
-//! | `restore_is_ignored` | no broker registers with the restored controllers, or ends |
-//! | `copy_is_current` | a broker's copy of the metadata is what the controllers had |
+//! | `restore_destroys_nothing` | every replica keeps the records that it had committed |
+//! | `restore_is_ignored` | no broker registers with the restored controllers, and none exits |
+//! | `copy_is_current` | each broker's copy of the metadata equals the controllers' before the restore |
 
 use std::time::Duration;
 
@@ -15,10 +16,11 @@ use crate::cluster::sim::scenarios;
 use crate::cluster::sim::stored::{End, Machine};
 use crate::kafka::types::{Offset, TopicPartition};
 
-/// Derived: three session timeouts, in which brokers could register, be elected and truncate.
+/// The time for which the controllers run on the backup. It is three session timeouts, in which
+/// brokers could register, be elected and truncate.
 const RESTORED_FOR: Duration = Duration::from_millis(1_500);
 
-/// The committed part of a replica.
+/// The committed prefix of one replica's log, as its end offset and digest.
 pub(super) struct Committed {
     pub(super) broker: usize,
     pub(super) id: TopicPartition,
@@ -53,7 +55,8 @@ impl World<'_> {
     pub(super) fn survive_restore(&mut self) -> Outcome {
         self.spread_metadata()?;
         let (metadata, committed) = (self.cluster.metadata().clone(), self.committed());
-        // The others run on. Feature level 0 tolerates no unclean shutdown.
+        // Kill none, some or all of the brokers, except at feature level 0, which tolerates no
+        // unclean shutdown.
         let killed_per_mille = self.random.faults.pick(&[0, 500, 1000]);
         for index in 0..self.cluster.brokers.len() {
             if self.options.faults.level_min > 0 && self.random.faults.chance(killed_per_mille) {
@@ -117,7 +120,8 @@ impl World<'_> {
         committed
     }
 
-    /// The restored log grows past `end` before any broker connects, and may become a snapshot.
+    /// Grows the restored metadata log past `end` before any broker connects, and sometimes
+    /// replaces it by a snapshot.
     fn outgrow(&mut self, end: Offset) -> Outcome {
         for number in self.cluster.metadata().end_offset().0..=end.0 + 1 {
             self.administer(operator::change_min_isr(1 + number as usize % 2))?;

@@ -3,10 +3,10 @@
 //!
 //! | property | what must hold | source |
 //! |---|---|---|
-//! | `told_is_stored` | an object that a follower hears of from whoever stored it is there, and for as long as reading it may take; others may hear late that it went | spec/remote-wal.md 9 |
-//! | `deleted_is_replicated` | what a leader deletes of what it knows it stored, under the same epoch, every replica had | spec/remote-wal.md 9 |
-//! | `no_object_stays` | at peace every object goes, those of earlier lives and of PUTs given up too; but for the slow tier's | spec/remote-wal.md 9 |
-//! | `tier_is_the_log` | what has a name in the slow tier never changes, and is what every log has that ends its last record alike | spec/remote-wal.md 12 |
+//! | `told_is_stored` | an object that its writer announces to a follower exists, and stays for as long as a read may take; other brokers may announce an object that is already deleted | spec/remote-wal.md 9 |
+//! | `deleted_is_replicated` | a leader deletes an object that it stored in its current epoch only after every replica has had its batches | spec/remote-wal.md 9 |
+//! | `no_object_stays` | once faults and load stop, every object outside the slow tier is deleted, including those of earlier broker epochs and abandoned PUTs | spec/remote-wal.md 9 |
+//! | `tier_is_the_log` | an object in the slow tier never changes, and equals its writer's log if their last batches have the same leader epoch | spec/remote-wal.md 12 |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,14 +32,14 @@ use crate::kafka::types::{
 use crate::kafka::wire::{self, ApiKey, Response};
 use crate::runtime::engine::ConnectionId;
 
-/// Longest time a request takes.
+/// The longest simulated duration of a request to the store.
 pub(super) const STORE_DELAY_MAX: Duration = Duration::from_millis(40);
 /// The longest that reading an object may take: three attempts of half a second.
 const READING_MAX: Duration = Duration::from_millis(1_500);
 /// The Fetch version that followers use.
 const FETCH_VERSION: i16 = 17;
 
-/// Objects, and what brokers know of them.
+/// The simulated store's objects, and which of them brokers have announced.
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     /// The objects by key, in a single bucket.
@@ -48,14 +48,15 @@ pub(super) struct Buckets {
     stored: BTreeSet<String>,
     /// When each object was last announced to a follower.
     told: BTreeMap<String, MonotonicTime>,
-    /// The furthest end of each replica's log.
+    /// The highest end offset that each replica's log has ever had.
     reached: BTreeMap<(BrokerId, TopicPartition), Offset>,
-    /// Objects with batches of an earlier leader than the one that stored them.
+    /// The number of objects with batches that were appended in an earlier leader epoch than the
+    /// one in which they were stored.
     pub(super) stored_again: u64,
 }
 
 impl Buckets {
-    /// Whether no object is left but those of the slow tier.
+    /// Returns whether no object is left outside the slow tier.
     pub(super) fn is_empty(&self) -> bool {
         self.objects.keys().all(|key| is_of_tier(key))
     }
@@ -247,7 +248,8 @@ fn damaged(random: &mut Random, part: &Bytes) -> Bytes {
     bytes.into()
 }
 
-/// Whether some of its batches were appended under an epoch before the publisher's.
+/// Returns whether `object` has batches that were appended in a leader epoch before the
+/// publisher's.
 fn is_stored_again(key: &str, object: &Bytes) -> bool {
     // The leader epoch follows the batch's base offset and length.
     let appended_under =

@@ -1,10 +1,11 @@
-//! Two faults stay at once: a leader's disk fills while followers are already full or silent. No
-//! process ends and the leader is not fenced, so any change of leader is the brokers' own choice.
+//! Tests two lasting faults at once: a leader's disk fills while followers are already full or
+//! unreachable (silent). No process ends and the leader is not fenced, so any change of leader is
+//! the brokers' own choice.
 //!
 //! | property | what must hold |
 //! |---|---|
 //! | `successor_is_alive` | leadership does not go to a silent broker |
-//! | `successor_holds_records` | the next leader has the whole log of the last |
+//! | `successor_holds_records` | the next leader has the previous leader's whole log |
 //! | `writes_despite_fault` | with min ISR healthy replicas, the partition commits new records |
 
 use super::liveness::TICK;
@@ -15,9 +16,11 @@ use crate::cluster::sim::scenarios;
 use crate::kafka::protocol::controller::{AlterPartition, Notice, Request};
 use crate::kafka::types::{Acks, BrokerId, TopicPartition};
 
-/// Derived: the first tick may only connect, and the followers' last requests have arrived by then.
+/// The number of ticks between the followers' fault and the leader's. The first tick may only open
+/// a connection, and by the end of the second the followers' last requests have arrived.
 const TICKS_BETWEEN_FAULTS: usize = 2;
-/// Derived: 600 ms exceed the session timeout, after which a silent broker cannot be chosen.
+/// The number of ticks for which both faults last. They take 600 ms, which exceeds the session
+/// timeout, after which a silent broker cannot be chosen.
 const TICKS_WITH_BOTH: usize = 20;
 
 impl World<'_> {
@@ -48,7 +51,8 @@ impl World<'_> {
         let links = self.links_of(silent);
         self.agenda.cut(&links);
         self.set_on_reserve(full, true);
-        // Without records, a silent follower looks like a perfect successor.
+        // Write nothing while followers are silent, so that they still look like fully caught-up
+        // successors.
         if silent.is_empty() {
             self.watch_successors(id, silent, TICKS_BETWEEN_FAULTS)?;
         } else {
@@ -83,7 +87,8 @@ impl World<'_> {
         }
     }
 
-    /// The request that a leader sends only as a negative control.
+    /// Returns the handover request that `broker` sends under `Defect::BlindHandover`, a negative
+    /// control. Returns `None` without that defect.
     fn blind_offer(&self, id: TopicPartition, broker: BrokerId) -> Option<Request> {
         let machine = self.cluster.brokers[self.cluster.index_of(broker)?].machine.as_ref()?;
         if !machine.hands_over_blindly() {
