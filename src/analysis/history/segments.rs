@@ -16,34 +16,41 @@ use super::changes::{SEGMENT_MIN, median};
 use super::noise::{self, NOISE_MIN};
 use crate::kafka::types::cold::ColdSort;
 
-/// Fewest runs of a linear segment. Fitted.
+/// The minimum number of runs in a linear segment. The value was tuned empirically.
 const SLOPE_RUNS_MIN: usize = 12;
-/// Cost of a jump, of a bend without a jump and of a slope, in units of `ln(runs)`. All are fitted.
+/// The penalties for a jump, for a bend without a jump and for a slope, in units of `ln(runs)`. All
+/// three were tuned empirically.
 const BOUNDARY_COST: f64 = 3.4;
 const BEND_COST: f64 = 1.4;
 const SLOPE_COST: f64 = 1.8;
-/// The cost of a jump when choosing between a staircase and a drift. Fitted.
+/// The penalty for a jump when choosing between a staircase and a drift, in units of `ln(runs)`.
+/// The value was tuned empirically.
 const STAIR_COST: f64 = 1.0;
-/// The least median jump of a staircase, in standard deviations. Lower stairs also fit a drift.
-/// Fitted.
+/// The smallest median jump, in standard deviations, at which a staircase may replace a drift.
+/// Lower stairs also fit a drift. The value was tuned empirically.
 const STAIR_DEVIATIONS: f64 = 2.5;
-/// Fewest runs of a ramp. A shorter one is hard to tell from a step in noise. Fitted.
+/// The minimum number of runs in a ramp, because a shorter one is hard to tell from a step in
+/// noise. The value was tuned empirically.
 const RAMP_RUNS_MIN: usize = 20;
-/// Most segments that one ramp replaces. Fitted.
+/// The maximum number of segments that one ramp replaces. The value was tuned empirically.
 const RAMP_SEGMENTS_MAX: usize = 4;
-/// Short series are charged as this many runs, because their noise is poorly known. Fitted.
+/// A shorter series gets the penalties of a series with this many runs, because its noise is poorly
+/// known. The value was tuned empirically.
 const CHARGED_RUNS_MIN: usize = 60;
-/// Multiples of the penalty for independent noise. Fitted.
+/// The penalties for which a candidate partition is computed, as multiples of the penalty that
+/// suits independent noise. The values were tuned empirically.
 const PENALTIES: [f64; 7] = [0.5, 1.0, 2.0, 4.0, 10.0, 30.0, 200.0];
-/// Distance of a spike from the running median, in standard deviations. Fitted.
+/// A run counts as a spike if it is more than this many standard deviations from the running
+/// median. The value was tuned empirically.
 const SPIKE_DEVIATIONS: f64 = 3.5;
-/// In a period's noise, that of the whole series weighs as much as this many runs. Fitted.
+/// The weight, in runs, that the whole series' noise gets in the noise estimate of one period. The
+/// value was tuned empirically.
 const POOLED_RUNS: f64 = 2.0;
 const CORRELATION_MAX: f64 = 0.95;
-/// Partitioning is quadratic in the candidate boundaries; longer series use a selection. A plain
-/// choice, which bounds the running time.
+/// The maximum number of candidate boundaries. Partitioning takes quadratic time in their number,
+/// so a longer series uses a selection of its runs.
 const BOUNDARIES_MAX: usize = 600;
-/// The 95 % quantile of the likelihood ratio of a change point's position. Cited: Siegmund 1988.
+/// The 95 % quantile of the likelihood ratio of a change point's position (Siegmund 1988).
 const POSITION_QUANTILE: f64 = 7.35;
 
 /// A least-squares line through consecutive runs.
@@ -53,11 +60,11 @@ pub(super) struct Segment {
     /// The line passes through `mean` at the run `centre`.
     mean: f64,
     centre: f64,
-    /// The sum of its runs' weights.
+    /// The sum of the weights of the segment's runs.
     weight: f64,
-    /// The change per run; `None` for a constant level.
+    /// The change of the logarithm per run; `None` for a constant segment.
     pub(super) slope: Option<f64>,
-    /// Whether it continues the previous segment without a jump.
+    /// Whether this segment continues the previous one without a jump.
     pub(super) is_joined: bool,
 }
 
@@ -80,15 +87,17 @@ impl Segment {
 pub(super) struct Fit {
     /// The segments, which cover the series in order.
     pub(super) segments: Vec<Segment>,
-    /// The variance of each weighted residual, raised by the correlation to that which governs a mean.
+    /// The long-run variance of each weighted residual: inflated for the autocorrelation, as the
+    /// variance of a mean requires.
     variances: Vec<f64>,
     logs: Vec<f64>,
-    /// 1 for the quietest runs.
+    /// The weight of each run, which is inversely proportional to its noise variance and 1 for the
+    /// quietest runs.
     weights: Vec<f64>,
 }
 
 impl Fit {
-    /// `logs` has at least [`SEGMENT_MIN`] values.
+    /// Finds the best segmentation of `logs`, which must have at least [`SEGMENT_MIN`] values.
     pub(super) fn of(logs: &[f64]) -> Fit {
         let deviations = noise::deviations(logs);
         let noise = deviations.iter().copied().fold(f64::INFINITY, f64::min);
@@ -136,14 +145,15 @@ impl Fit {
         Fit { segments, variances, logs, weights }
     }
 
-    /// The variance of the fit at either end of `segment`.
+    /// Returns the variance of the fitted value at either end of `segment`.
     pub(super) fn end_variance(&self, segment: &Segment) -> f64 {
         let weighted = segment.runs.clone().map(|run| self.weights[run] * self.variances[run]);
         let of_mean = weighted.sum::<f64>() / segment.weight.powi(2);
         if segment.slope.is_some() { 4.0 * of_mean } else { of_mean }
     }
 
-    /// The earliest and latest run at which `after` may begin, with 95 % confidence.
+    /// Returns the earliest and the latest run at which the segment `after` may begin, with 95 %
+    /// confidence.
     pub(super) fn position(&self, before: &Segment, after: &Segment) -> (usize, usize) {
         let excess = |run: usize| {
             let square = |segment: &Segment| (self.logs[run] - segment.at(run as f64)).powi(2);
@@ -167,7 +177,7 @@ impl Fit {
     }
 }
 
-/// The median jump between constant segments, scaled to the noise of the quietest runs.
+/// Returns the median jump between constant segments, scaled to the noise of the quietest runs.
 fn median_jump(segments: &[Segment]) -> f64 {
     let jump = |pair: &[Segment]| {
         let weight =
@@ -177,7 +187,8 @@ fn median_jump(segments: &[Segment]) -> f64 {
     median(&Vec::from_iter(segments.windows(2).map(jump)))
 }
 
-/// The window is as wide as possible without erasing a level of [`SEGMENT_MIN`] runs.
+/// Replaces spikes with the running median. The median's window is as wide as possible without
+/// erasing a segment of [`SEGMENT_MIN`] runs.
 fn without_spikes(logs: &[f64], deviations: &[f64]) -> Vec<f64> {
     let width = (2 * SEGMENT_MIN - 1).min(logs.len());
     let cleaned = |(run, log): (usize, &f64)| {
@@ -188,7 +199,8 @@ fn without_spikes(logs: &[f64], deviations: &[f64]) -> Vec<f64> {
     logs.iter().enumerate().map(cleaned).collect()
 }
 
-/// Candidate boundaries with both ends: all runs, or a grid and the runs of the sharpest contrast.
+/// Returns the candidate boundaries, including both ends. They are all runs or, in a long series, a
+/// regular grid plus the runs at which the mean changes most.
 fn boundaries(logs: &[f64], deviations: &[f64]) -> Vec<usize> {
     if logs.len() <= BOUNDARIES_MAX {
         return (0..=logs.len()).collect();
@@ -248,8 +260,8 @@ impl Sums {
         Segment { runs, mean, centre, weight, slope: is_linear.then_some(slope), is_joined: false }
     }
 
-    /// The best fit of `runs` by a level, a slope and another level, without jumps. Either level may
-    /// be absent.
+    /// Returns the best fit of `runs` by a constant segment, a slope and another constant segment,
+    /// without jumps. Either constant segment may be absent.
     fn ramp(&self, runs: Range<usize>, boundaries: &[usize]) -> Option<Vec<Segment>> {
         let Range { start, end } = runs;
         let is_inside = |at: &usize| (start + SEGMENT_MIN..=end - SEGMENT_MIN).contains(at);
@@ -288,7 +300,8 @@ impl Sums {
     }
 }
 
-/// Minimises the residual sum of squares plus `unit` times the cost of boundaries and slopes.
+/// Returns the segments that minimise the residual sum of squares plus `unit` times the penalties
+/// for boundaries and slopes.
 fn partition(sums: &Sums, boundaries: &[usize], unit: f64, slopes: bool) -> Vec<Segment> {
     // For each boundary: the lowest cost up to it, and the start and kind of the last segment.
     let mut best = vec![(0.0, 0, false)];
@@ -321,7 +334,8 @@ fn partition(sums: &Sums, boundaries: &[usize], unit: f64, slopes: bool) -> Vec<
     segments
 }
 
-/// Each way to replace some neighbours by a ramp that leaves earlier ramps whole.
+/// Returns every segmentation that results from replacing some neighbouring segments with a ramp.
+/// Existing ramps are left whole.
 fn with_ramp(segments: &[Segment], sums: &Sums, boundaries: &[usize]) -> Vec<Vec<Segment>> {
     let mut candidates = Vec::new();
     for first in 0..segments.len() {
@@ -342,13 +356,13 @@ fn with_ramp(segments: &[Segment], sums: &Sums, boundaries: &[usize]) -> Vec<Vec
 /// The AR(1) noise of the residuals in consecutive runs of one weight.
 struct Period {
     runs: usize,
-    /// The variance that the previous run does not predict.
+    /// The variance of the part of a residual that the previous run does not predict.
     innovation: f64,
     correlation: f64,
 }
 
-/// Each period has its own noise, so that wandering in a quiet one does not explain a step into a
-/// noisy one.
+/// Estimates the residuals' noise separately for each period of equal weight, so that slow
+/// wandering in a quiet period does not explain a step into a noisy one.
 fn residual_noise(logs: &[f64], weights: &[f64], segments: &[Segment]) -> Vec<Period> {
     let residuals = Vec::from_iter(segments.iter().flat_map(|segment| {
         segment.runs.clone().map(move |run| {

@@ -1,4 +1,5 @@
-//! A history as series: one figure of one cell on one machine, run after run.
+//! Splits a history into series. A series holds one metric of one cell on one machine, run after
+//! run.
 
 use serde::Serialize;
 
@@ -9,11 +10,11 @@ use super::entry::{Entry, Figure};
 use super::run::Run;
 use super::{environment, trend};
 
-/// Figures that are followed over time. Deeper percentiles of a short run say more about its noise
-/// than about its level; every export has them all.
+/// The percentiles that are tracked over time. Higher percentiles of a short run are mostly noise,
+/// and appear only in exports.
 const FOLLOWED: [&str; 2] = ["p50", "p99"];
 
-/// One run's figure.
+/// One run's value in a series.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Point {
     /// When the run began.
@@ -22,49 +23,49 @@ pub struct Point {
     pub commit: String,
     /// The version of ackmark.
     pub version: String,
-    /// The figure.
+    /// The metric's value, in the series' unit.
     pub value: f64,
-    /// Its 95 % confidence interval.
+    /// The value's 95 % confidence interval.
     pub interval: Option<(f64, f64)>,
 }
 
-/// A change of level, with what changed.
+/// A lasting change of a metric's value, with the commits between which it happened.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Step {
-    /// Index of the first run at the new level.
+    /// The index of the first run after the step.
     pub at: usize,
-    /// The last commit at the old level.
+    /// The last commit before the step.
     pub last_before: String,
-    /// The first commit at the new one.
+    /// The first commit after the step.
     pub first_after: String,
-    /// Median before.
+    /// The median value before the step.
     pub before: f64,
-    /// Median after.
+    /// The median value after the step.
     pub after: f64,
-    /// `after / before`.
+    /// The value after the step divided by the value before it.
     pub ratio: f64,
     /// The p-value of the step.
     pub probability: f64,
-    /// Whether the new level is the worse one.
+    /// Whether the step made the metric worse.
     pub is_worse: bool,
 }
 
-/// One figure of one cell on one machine.
+/// The values over time of one metric of one cell on one machine.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Series {
-    /// Tells machines apart.
+    /// The digest that identifies the machine.
     pub machine: String,
     /// The machine's display name.
     pub machine_name: String,
-    /// The cell.
+    /// The cell's name.
     pub cell: String,
-    /// Tells cells of one name and different settings apart.
+    /// The digest of the cell's settings, which distinguishes cells of the same name.
     pub settings: String,
-    /// The figure's name, such as `acknowledged p50`.
+    /// The metric's name, such as `acknowledged p50`.
     pub figure: String,
-    /// `ns` or `records/s`.
+    /// The unit of the values: `ns` or `records/s`.
     pub unit: String,
-    /// Whether more is better.
+    /// Whether a higher value is better.
     pub bigger_is_better: bool,
     /// The points, oldest first.
     pub points: Vec<Point>,
@@ -75,37 +76,38 @@ pub struct Series {
     pub method_changes: Vec<MethodChange>,
 }
 
-/// A change of log layout or segment preparation.
+/// A change in how a cell was measured, such as its log layout or segment preparation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct MethodChange {
-    /// Index of the first run with the new method.
+    /// The index of the first run with the new method.
     pub at: usize,
     /// The old method.
     pub before: String,
-    /// The new one.
+    /// The new method.
     pub after: String,
 }
 
 impl Series {
-    /// Whether there are enough runs to look for changes.
+    /// Returns whether the series has enough runs to be searched for changes.
     pub fn is_long_enough(&self) -> bool {
         self.points.len() >= RUNS_MIN
     }
 }
 
-/// The followed series of `entries`, in the order in which they first appear, with their steps. The
-/// search is deterministic and ignores the seed.
+/// Returns the tracked series of `entries` with their steps, in the order in which they first
+/// appear. The search is deterministic and ignores the seed.
 pub fn of(entries: &[Entry], same_within: f64, _seed: u64) -> Vec<Series> {
     let runs = Vec::from_iter(entries.iter().cloned().map(Run::from));
     trend::of(&runs, same_within).into_iter().map(|trend| trend.series).collect()
 }
 
-/// The followed series without their steps, each with the run behind every point.
+/// Returns the tracked series of `runs` without searching for steps, each with the run that every
+/// point came from.
 pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
     let hosts = environment::hosts(&Vec::from_iter(runs));
     let mut all: Vec<(Series, Vec<&Run>)> = Vec::new();
-    // The latest of each series.
+    // The method of each series' latest run.
     let mut methods: Vec<&str> = Vec::new();
     for run in runs {
         let entry = &run.entry;

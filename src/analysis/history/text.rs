@@ -1,4 +1,4 @@
-//! A history's events in words, for the terminal and the top of the page.
+//! Describes a history's events in words, for the terminal and for the top of the HTML report.
 
 use crate::analysis::report::document::{self, Block, UNLIMITED};
 use crate::analysis::report::numbers;
@@ -11,21 +11,22 @@ use super::series::{Series, Step};
 use super::titles;
 use super::trend::{StepRange, Trend};
 
-/// Digits of a commit id that are shown.
+/// The number of digits of a commit id that are shown.
 const COMMIT_WIDTH: usize = 12;
-/// Digits of a full commit id, at least.
+/// The minimum number of hex digits of a full commit id, which is the length of a SHA-1 hash.
 const COMMIT_ID_DIGITS: usize = 40;
-/// The most metrics and cells that an event's line names. Its details have all of them.
+/// The maximum numbers of metrics and of cells that an event's line names. The event's details list
+/// all of them.
 const METRICS_NAMED_MAX: usize = 6;
 const CELLS_NAMED_MAX: usize = 3;
 
-/// The series with their changes, lines ended with `\n`.
+/// Renders the changes that were found in `series`. Each line ends with `\n`.
 pub fn render(workload: &str, series: &[Series]) -> String {
     let trends: Vec<Trend> = series.iter().cloned().map(Trend::from).collect();
     render_trends(workload, &trends)
 }
 
-/// As [`render`], with drifts and changes of environment.
+/// Renders the changes as [`render`] does, including drifts and changes of environment.
 pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
     let overview = Overview::of(trends);
     let mut summary = vec![Block::Paragraph(format!("{workload}: {}", headline(&overview)))];
@@ -42,7 +43,7 @@ pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
     document::text(&details, UNLIMITED)
 }
 
-/// `2 changes in 36 series of up to 14 runs`
+/// Returns the headline, such as `2 changes in 36 series of up to 14 runs`.
 pub(super) fn headline(overview: &Overview<'_>) -> String {
     let trends = overview.trends;
     let runs = trends.iter().map(|trend| trend.series.points.len()).max().unwrap_or(0);
@@ -54,7 +55,8 @@ pub(super) fn headline(overview: &Overview<'_>) -> String {
     }
 }
 
-/// Says which series were searched in vain or not at all, and where they were measured.
+/// Returns lines that say how many series had no change or were too short to search, and on which
+/// machines they were measured.
 pub(super) fn scope(trends: &[Trend]) -> Vec<String> {
     let (long, short): (Vec<&Trend>, Vec<&Trend>) =
         trends.iter().partition(|trend| trend.series.is_long_enough());
@@ -75,7 +77,7 @@ pub(super) fn scope(trends: &[Trend]) -> Vec<String> {
     lines
 }
 
-/// Says where an event lies: a range of commits for a step, and dates for anything else.
+/// Describes when an event happened: a range of commits for a step, and dates for anything else.
 pub(super) fn when(overview: &Overview<'_>, event: &Event<'_>) -> String {
     let first = &event.findings[0];
     let day = |slot: usize| date(&overview.timeline.slots[slot].started_at);
@@ -97,7 +99,8 @@ pub(super) fn when(overview: &Overview<'_>, event: &Event<'_>) -> String {
     }
 }
 
-/// `worse by 48 to 55 % in acknowledged p50 and consumed p50, for acks=all fsync`
+/// Describes an event's effect, as in `worse by 48 to 55 % in acknowledged p50 and consumed p50,
+/// for acks=all fsync`.
 pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
     let in_direction = |is_worse: bool| {
         let (mut findings, percents): (Vec<&Finding<'_>>, Vec<f64>) = (event.movements())
@@ -130,7 +133,7 @@ pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
     }
 }
 
-/// Gives a line to each series that moved, or to each cell whose method changed.
+/// Returns a line for each series that moved in `event`, or for each cell whose method changed.
 pub(super) fn detail_lines(overview: &Overview<'_>, event: &Event<'_>) -> Vec<String> {
     let mut lines = Vec::new();
     for (finding, movement) in in_order_of_series(event) {
@@ -156,7 +159,7 @@ fn in_order_of_series<'a>(event: &'a Event<'a>) -> Vec<(&'a Finding<'a>, Movemen
     movements
 }
 
-/// Says where a step or a drift lies, judged by its own series alone.
+/// Describes when a step or a drift happened, judged by its own series alone.
 fn position(overview: &Overview<'_>, finding: &Finding<'_>) -> Option<String> {
     match finding.kind {
         Kind::Step(step, range) => {
@@ -180,7 +183,7 @@ fn stolen_time(finding: &Finding<'_>) -> Option<String> {
     range.steal.map(|steal| format!("but {steal}"))
 }
 
-/// Names all commits that may have caused a step.
+/// Describes the range of commits that may have caused a step.
 fn commits(step: &Step, range: &StepRange) -> String {
     let (from, to) = (commit(&range.last_before), commit(&range.first_after));
     match range.latest - range.earliest + 1 {
@@ -193,7 +196,8 @@ fn commits(step: &Step, range: &StepRange) -> String {
     }
 }
 
-/// Joins the distinct `names`, and counts those beyond `most` if they are several.
+/// Joins the distinct `names` into a list. If two or more exceed `most`, they are counted instead
+/// of named.
 fn listed<'a>(names: impl Iterator<Item = &'a String>, most: usize, noun: &str) -> String {
     let mut distinct: Vec<&str> = Vec::new();
     for name in names {
@@ -208,7 +212,7 @@ fn listed<'a>(names: impl Iterator<Item = &'a String>, most: usize, noun: &str) 
     }
 }
 
-/// `worse by 15 %: 66.4 us -> 76.1 us, between 1f3a… and 9c2b…`
+/// Describes a step, as in `worse by 15 %: 66.4 us -> 76.1 us, between 1f3a… and 9c2b…`.
 pub fn described(series: &Series, step: &Step) -> String {
     let size =
         size(series, Movement { before: step.before, after: step.after, is_worse: step.is_worse });
@@ -229,18 +233,19 @@ fn direction(is_worse: bool) -> &'static str {
     if is_worse { "worse" } else { "better" }
 }
 
-/// A figure of `series` with its unit.
+/// Formats a value of `series` with its unit.
 pub fn value(series: &Series, value: f64) -> String {
     numbers::rate_or_latency(value, series.bigger_is_better)
 }
 
-/// A full commit id is abbreviated. Any other label stays whole, since its end may tell it apart.
+/// Abbreviates a full commit id. Any other label is returned whole, since its end may be what
+/// distinguishes it.
 pub fn commit(commit: &str) -> &str {
     let is_id = commit.len() >= COMMIT_ID_DIGITS && commit.bytes().all(|it| it.is_ascii_hexdigit());
     if is_id { &commit[..COMMIT_WIDTH] } else { commit }
 }
 
-/// The day of an RFC 3339 time.
+/// Returns the date part of an RFC 3339 time.
 pub(super) fn date(time: &str) -> &str {
     time.split_once('T').map_or(time, |(day, _)| day)
 }

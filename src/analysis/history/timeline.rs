@@ -17,7 +17,8 @@ pub(super) struct Timeline<'a> {
 
 impl<'a> Timeline<'a> {
     pub(super) fn of(trends: &'a [Trend]) -> Timeline<'a> {
-        // A run is known by its start and, among those of the same second, by its rank.
+        // A run is identified by its start time, its rank among the runs of the same second, and
+        // its commit.
         let mut points: Vec<((&str, usize, &str), usize, usize)> = Vec::new();
         for (series, trend) in trends.iter().enumerate() {
             let seconds = trend.series.points.chunk_by(|a, b| a.started_at == b.started_at);

@@ -1,4 +1,5 @@
-//! Names each series by its cell and by the settings and the machine that tell it from the others.
+//! Gives each series a title: its cell's name, plus the settings and the machine that distinguish
+//! it from the other series.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,14 +12,14 @@ use super::trend::Trend;
 pub(super) const MODES: [&str; 6] =
     ["page-cache", "fsync", "direct-dsync", "direct-fsync", "direct", "page-cache-flush"];
 
-/// The most keys that only one of two series may have for those keys to be named. More than these
-/// were added by a release, not by the user. It is a plain choice.
+/// The maximum number of settings that are named in a title when only one of two series has them. A
+/// larger number is assumed to have been added by a release, not by the user.
 const ONE_SIDED_KEYS_MAX: usize = 3;
 
 /// The name of a series, without its metric.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Title {
-    /// `acks=all fsync (load.linger=5ms, machine 2)`
+    /// The complete title, such as `acks=all fsync (load.linger=5ms, machine 2)`.
     pub(super) whole: String,
     /// The title without the durability mode. Series that agree in it can share a chart.
     pub(super) without_mode: String,
@@ -26,7 +27,7 @@ pub(super) struct Title {
     pub(super) mode: Option<usize>,
 }
 
-/// The title of each series.
+/// Returns the title of each series.
 pub(super) fn of(trends: &[Trend]) -> Vec<Title> {
     let keys = differing_keys(trends);
     let machines = first_of_each_machine(trends);
@@ -48,8 +49,8 @@ pub(super) fn of(trends: &[Trend]) -> Vec<Title> {
     trends.iter().zip(&settings).map(title).collect()
 }
 
-/// Describes the machines in the order of their numbers. Machines of one name get the facts in which
-/// they differ.
+/// Describes the machines in the order of their numbers. Machines with the same name are followed
+/// by the facts in which they differ.
 pub(super) fn machines(trends: &[Trend]) -> Vec<String> {
     let machines = first_of_each_machine(trends);
     let describe = |machine: &&Trend| {
@@ -87,13 +88,13 @@ fn first_of_each_machine(trends: &[Trend]) -> Vec<&Trend> {
     trends.iter().filter(|trend| seen.insert(trend.series.machine.as_str())).collect()
 }
 
-/// Whether only their settings tell two series' cells apart.
+/// Returns whether two series have the same machine and cell name, but different settings.
 fn are_namesakes(one: &Trend, other: &Trend) -> bool {
     let (one, other) = (&one.series, &other.series);
     one.machine == other.machine && one.cell == other.cell && one.settings != other.settings
 }
 
-/// When the cell of `trend` first ran with its settings.
+/// Returns the time at which the cell of `trend` first ran with its settings.
 fn first_start<'a>(trend: &Trend, trends: &'a [Trend]) -> &'a str {
     let own = &trend.series;
     let of_cell = trends.iter().map(|other| &other.series).filter(|other| {
@@ -103,8 +104,8 @@ fn first_start<'a>(trend: &Trend, trends: &'a [Trend]) -> &'a str {
     starts.min().unwrap_or_default()
 }
 
-/// The keys of the settings in which the series differ. The value says whether a series that lacks
-/// the key must say so, because nothing else tells it from a namesake.
+/// Returns the keys of the settings in which the series differ. A key maps to `true` if a title
+/// must also mention its absence, because nothing else distinguishes two series of the same name.
 fn differing_keys(trends: &[Trend]) -> BTreeMap<&str, bool> {
     let mut first_values = BTreeMap::new();
     let mut keys = BTreeMap::new();

@@ -13,12 +13,12 @@ use super::environment;
 use super::run::Run;
 use super::series::{self, Series, Step};
 
-/// What `trend --json` prints for each series.
+/// A series with the changes found in it, as `trend --json` prints it.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Trend {
     #[serde(flatten)]
     pub(super) series: Series,
-    /// One for each of the steps.
+    /// The range of runs in which each of the series' steps may lie.
     pub(super) step_ranges: Vec<StepRange>,
     pub(super) drifts: Vec<Drift>,
     pub(super) environment_changes: Vec<EnvironmentChange>,
@@ -32,17 +32,17 @@ pub(crate) struct Trend {
     pub(super) machine_facts: Facts,
 }
 
-/// Where a step lies, with 95 % confidence.
+/// The range of runs in which a step lies, with 95 % confidence.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct StepRange {
-    /// Bounds of [`Step::at`].
+    /// The lower and the upper bound of [`Step::at`].
     pub(super) earliest: usize,
     pub(super) latest: usize,
-    /// The last commit that is clearly at the old level.
+    /// The last commit that is clearly before the step.
     pub(super) last_before: String,
-    /// The first commit that is clearly at the new level.
+    /// The first commit that is clearly after the step.
     pub(super) first_after: String,
-    /// The stolen CPU time before and after a step for the worse, if it may explain the step.
+    /// The CPU steal before and after a step for the worse, if its rise may explain the step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) steal: Option<Rise>,
 }
@@ -50,7 +50,7 @@ pub(super) struct StepRange {
 /// A gradual change, for which no commit is named.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Drift {
-    /// Indices of its first and last run.
+    /// The indexes of the drift's first and last run.
     pub(super) first: usize,
     pub(super) last: usize,
     pub(super) before: f64,
@@ -60,10 +60,11 @@ pub(super) struct Drift {
 
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct EnvironmentChange {
-    /// Index of the first run in the new environment.
+    /// The index of the first run in the new environment.
     pub(super) at: usize,
     pub(super) what: String,
-    /// The step that coincides with it. It is not among the series' steps.
+    /// The step that coincides with the change of environment. This step is not listed among the
+    /// series' steps.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) step: Option<Step>,
 }
@@ -82,7 +83,8 @@ impl From<Series> for Trend {
     }
 }
 
-/// The followed series of `runs`, in the order in which they first appear.
+/// Returns the tracked series of `runs` with their changes, in the order in which they first
+/// appear.
 pub(crate) fn of(runs: &[Run], same_within: f64) -> Vec<Trend> {
     let analysed = |(series, runs): (Series, Vec<&Run>)| {
         let mut trend = Trend::from(series);
@@ -104,14 +106,14 @@ pub(crate) fn of(runs: &[Run], same_within: f64) -> Vec<Trend> {
 }
 
 impl Trend {
-    /// Whether no step or drift was found.
+    /// Returns whether no step or drift was found.
     pub(super) fn is_steady(&self) -> bool {
         self.series.steps.is_empty()
             && self.drifts.is_empty()
             && self.environment_changes.iter().all(|change| change.step.is_none())
     }
 
-    /// Searches between the changes of method.
+    /// Finds the steps and drifts, separately in each stretch between changes of method.
     fn analyse(&mut self, same_within: f64) {
         let values = Vec::from_iter(self.series.points.iter().map(|point| point.value));
         let methods = self.series.method_changes.iter().map(|change| change.at);
@@ -136,7 +138,7 @@ impl Trend {
         }
     }
 
-    /// Compares the stolen CPU time of the runs next to each step. `runs` are those of the points.
+    /// Marks each step for the worse at which CPU steal rose. `runs` has the run of each point.
     fn mark_steal(&mut self, runs: &[&Run]) {
         let stolen = |run: &&Run| run.steal_percent(&self.series.cell);
         for (step, range) in self.series.steps.iter().zip(&mut self.step_ranges) {

@@ -1,11 +1,12 @@
-//! The rules for a history that is too short to show its metric's noise.
+//! The regression gate's rules for a *young* history: one that is too short to show its metric's
+//! noise.
 //!
-//! Student's t errs both ways on a few runs. If they happen to agree, it fails the first spike, and if
-//! they scatter, its few degrees of freedom excuse a tenfold slowdown. A young history therefore fails
-//! every gross slowdown ([`gross_cost`]), and uses the t-test only if its runs agree closely
+//! Student's t errs both ways on a few runs. If they happen to agree, it fails the first spike, and
+//! if they scatter, its few degrees of freedom excuse a tenfold slowdown. A young history therefore
+//! fails every gross slowdown ([`gross_cost`]), and uses the t-test only if its runs agree closely
 //! ([`knows_enough`]).
 //!
-//! Thresholds marked as fitted were fitted on the public histories that [`level`](super::level)
+//! The empirically tuned thresholds were tuned on the public histories that [`level`](super::level)
 //! names, and on generated noise. `tests/young.rs` checks them on other generated noise.
 
 use std::f64::consts::LN_2;
@@ -13,36 +14,42 @@ use std::f64::consts::LN_2;
 use super::baseline::{Baseline, Recorded, Rules, Sample, WINDOW};
 use super::changes::RUNS_MIN;
 
-/// A slowdown by this factor is to fail in nine of ten cases. It is a plain choice.
+/// The slowdown factor that a young history is designed to fail in nine of ten cases.
 const GROSS_FACTOR: f64 = 3.0;
-/// The standard normal distribution's quantile for those nine of ten cases.
+/// The standard normal distribution's 90 % quantile, which gives that detection rate of nine in
+/// ten.
 const POWER_QUANTILE: f64 = 1.28;
-/// The prior for the noise between runs, and its weight in degrees of freedom. Both are fitted. The
-/// weight is small, so that the second run already outweighs the prior.
+/// The prior for the standard deviation between runs, and its weight in degrees of freedom. Both
+/// were tuned empirically. The weight is small, so that the second run already outweighs the prior.
 const PRIOR_NOISE: f64 = 0.26;
 const PRIOR_FREEDOM: f64 = 0.3;
-/// However noisy the metric is, a gross slowdown is at least this multiple of the median. Fitted: a lower
-/// threshold fails over 3 % of the unchanged runs, and a higher one passes over 10 % of the tripled ones.
+/// The lowest multiple of the baseline's median that can count as a gross slowdown. The value was
+/// tuned: a lower threshold fails over 3 % of the unchanged runs, and a higher one passes over 10 %
+/// of the tripled ones.
 const FACTOR_MIN: f64 = 1.9;
-/// However steady the metric is, a slowdown by this factor is gross. Fitted: few spikes are higher.
+/// The cap on the slowdown factor that is derived from `GROSS_FACTOR`, which a very steady metric
+/// would otherwise raise to nearly 3. The value was tuned so that few spikes are higher.
 const FACTOR_MAX: f64 = 2.6;
-/// A gross slowdown exceeds this many standard errors within a run. Fitted.
+/// A gross slowdown must exceed this many within-run standard errors. The value was tuned
+/// empirically.
 const ERRORS_MIN: f64 = 1.5;
-/// A gross slowdown of a tail exceeds this many of the run's own standard errors. Derived: the 95 %
-/// interval of five repeats then excludes the baseline, so one stalled repeat does not explain it.
+/// A gross slowdown of a tail percentile must exceed this many of the run's own standard errors.
+/// The 95 % interval of five repeats then excludes the baseline, so one stalled repeat does not
+/// explain it.
 const TAIL_ERRORS_MIN: f64 = 2.78;
-/// A gross slowdown is at least this multiple of the slowest ordinary run. Fitted.
+/// A gross slowdown must be at least this multiple of the slowest ordinary run (see
+/// `slowest_ordinary_cost`). The value was tuned empirically.
 const SLOWEST_FACTOR_MIN: f64 = 1.2;
-/// After [`FIRST_RUNS`], that multiple grows from 1 and doubles every [`DOUBLING_RUNS`], so that the
-/// t-test takes over gradually. Both are plain choices.
+/// After [`FIRST_RUNS`] runs, the required multiple of the slowest ordinary run grows from 1 and
+/// doubles every [`DOUBLING_RUNS`] runs, so that the t-test takes over gradually.
 const FIRST_RUNS: usize = 5;
 const DOUBLING_RUNS: f64 = 10.0;
-/// The range within which a quiet history's runs lie, for each run after the second, as a multiple of
-/// [`Rules::assumed_noise`]. Fitted.
+/// A history counts as quiet if the range of its costs is below this multiple of
+/// [`Rules::assumed_noise`] for each run after the second. The value was tuned empirically.
 const QUIET_RANGE_PER_RUN: f64 = 0.45;
 
-/// Returns the cost above which a slow run as precise as `sample` fails, whatever the t-test says. It is
-/// infinite once the history has [`WINDOW`] runs.
+/// Returns the cost above which a slow run with the standard error of `sample` fails, whatever the
+/// t-test says. The cost is infinite once the history has [`WINDOW`] runs.
 pub(super) fn gross_cost<'a>(
     baseline: &Baseline<'a>,
     pending: &[Recorded<'a>],
@@ -52,7 +59,8 @@ pub(super) fn gross_cost<'a>(
     if baseline.ranked.len() >= WINDOW {
         return f64::INFINITY;
     }
-    // Without the pending runs, a first run that was fast by chance would stay the whole history.
+    // The pending runs are included, or a first run that was fast by chance would remain the only
+    // run in the baseline.
     let mut known = baseline.clone();
     if !pending.iter().any(|run| run.has_failed) {
         known.extend(pending, rules);
@@ -97,8 +105,8 @@ fn undisturbed_level(baseline: &Baseline<'_>) -> f64 {
     costs.get(costs.len().saturating_sub(1) / 3).copied().unwrap_or(baseline.level)
 }
 
-/// Returns the highest cost of a run that did not fail, or that two separate series of slow runs have
-/// reached. A failure that happened once may have been a regression that was fixed.
+/// Returns the highest cost of a run that did not fail, or that two separate streaks of slow runs
+/// have reached. A failure that happened once may have been a regression that was fixed.
 fn slowest_ordinary_cost(baseline: &Baseline<'_>, rules: &Rules) -> f64 {
     let is_slow = |cost: &f64| cost - baseline.level > rules.allowed;
     let series = baseline.ranked.chunk_by(|one, next| is_slow(one) && is_slow(next));
@@ -108,7 +116,8 @@ fn slowest_ordinary_cost(baseline: &Baseline<'_>, rules: &Rules) -> f64 {
     extremes(baseline.runs.iter().map(|run| run.cost).chain(repeated)).1
 }
 
-/// Returns the lowest and the highest of `costs`. Without any, their difference is negative.
+/// Returns the lowest and the highest of `costs`. If there are none, the lowest is infinity and the
+/// highest is negative infinity.
 fn extremes(costs: impl Iterator<Item = f64>) -> (f64, f64) {
     let widen = |(low, high): (f64, f64), cost: f64| (low.min(cost), high.max(cost));
     costs.fold((f64::INFINITY, f64::NEG_INFINITY), widen)

@@ -1,4 +1,5 @@
-//! An experiment's targets (bars): the expectation, the measurement, and whether it was met.
+//! The outcome of an experiment's targets. A [`Bar`] holds what was expected, what was measured,
+//! and whether the target was met.
 
 use super::document::{self, Table, WIDTH};
 use crate::analysis::results::schema::Cell;
@@ -8,21 +9,22 @@ use crate::analysis::results::schema::Cell;
 pub struct Bar {
     /// The name of the cell, and of the event if the target concerns one.
     pub of: String,
-    /// What is expected, with its limit.
+    /// A description of the target, including its limit.
     pub expected: String,
-    /// What was measured.
+    /// A description of the measurement.
     pub measured: String,
-    /// Whether it is met.
+    /// Whether the target is met.
     pub is_met: bool,
 }
 
-/// Builds a cell's target, wrapped in `Some` for callers that return `None` when a figure is
+/// Builds a cell's target, wrapped in `Some` for callers that return `None` when a measurement is
 /// missing.
 pub fn bar(cell: &Cell, expected: String, measured: String, is_met: bool) -> Option<Bar> {
     Some(Bar { of: cell.name.clone(), expected, measured, is_met })
 }
 
-/// A row for each, lines ended with `\n`; empty without any.
+/// Renders a table with a row for each target. Each line ends with `\n`, and the text is empty if
+/// there are no targets.
 pub fn table(bars: &[Bar]) -> String {
     let mut table = Table::new(&[""]).words(&["expected", "measured", "of"]);
     for Bar { of, expected, measured, is_met } in bars {

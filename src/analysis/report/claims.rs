@@ -3,10 +3,11 @@
 use super::numbers;
 use crate::analysis::results::schema::Cell;
 
-/// An interval whose ends are further apart than this factor says less than the single values.
+/// The largest ratio between the ends of a confidence interval that is still printed. A wider
+/// interval says less than the values of the individual repeats.
 const WIDTH_MAX: f64 = 10.0;
 
-/// Whether the interval of a ratio is worth printing.
+/// Returns whether the confidence interval of a ratio is narrow enough to be worth printing.
 pub(crate) fn is_informative((low, high): (f64, f64)) -> bool {
     high <= WIDTH_MAX * low
 }
@@ -21,8 +22,8 @@ pub(crate) fn share(share: f64) -> String {
     format!("{} %", (1e3 * share).round() / 10.0)
 }
 
-/// `figure` of `cell` and `twin` for each pair of repeats. `figure` is given cells reduced to one
-/// repeat and its acknowledgement latency.
+/// Evaluates `figure` on each pair of repeats of `cell` and `twin`. `figure` receives copies of the
+/// cells that hold only one repeat and its acknowledgement latency.
 pub(crate) fn paired(
     cell: &Cell,
     twin: &Cell,

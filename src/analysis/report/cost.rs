@@ -1,5 +1,5 @@
-//! What a month of replication costs by list prices (spec/remote-wal.md 8): from what was counted, and by
-//! a model of the same load. Pure arithmetic; the prices are data.
+//! Computes what a month of replication costs at list prices (spec/remote-wal.md 8), both from the
+//! measured requests and bytes and from a model of the same load. The prices are in `prices.toml`.
 
 use std::time::Duration;
 
@@ -16,18 +16,18 @@ const PRICES: &str = include_str!("prices.toml");
 const GIB: f64 = (1 << 30) as f64;
 const MIB_PER_GIB: f64 = 1024.0;
 const MONTH_S: f64 = 30.0 * 24.0 * 3600.0;
-/// The inter-broker bytes that announce one object to one broker.
+/// The assumed size, in bytes, of the message that announces one object to one broker.
 const EVENT_BYTES: f64 = 400.0;
-/// The longest lifetime of an object.
+/// The longest time for which an object is stored, in seconds.
 const OBJECT_LIFE_S: f64 = 60.0;
 
-/// Prices in dollars, and where they are from.
+/// List prices in dollars, with their date and source.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PriceList {
-    /// The day from which on they hold.
+    /// The date from which the prices apply.
     pub since: String,
-    /// Where they are published.
+    /// Where the prices are published.
     pub source: String,
     express: Prices,
     standard: Prices,
@@ -46,34 +46,35 @@ pub struct Prices {
 }
 
 impl PriceList {
-    /// The one this program knows.
+    /// Returns the price list that is built into the program.
     pub fn known() -> Option<PriceList> {
         toml::from_str(PRICES).ok()
     }
 
-    /// A store without injected latency counts as one of a zone.
+    /// Returns the prices for the store `profile`. Every profile except `standard` is priced as a
+    /// single-zone express store.
     fn of(&self, profile: &str) -> &Prices {
         if profile == StoreProfile::Standard.name() { &self.standard } else { &self.express }
     }
 }
 
-/// What is replicated, and how.
+/// The inputs of the cost model: the load, and how it is replicated.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Load {
-    /// The ingest rate of all leaders together.
+    /// The ingest rate of all leaders together, in MiB/s.
     ingest_mib_s: f64,
     /// The replication factor.
     rf: f64,
     /// The number of brokers that lead partitions.
     brokers: f64,
-    /// The upload interval.
+    /// The upload interval, in milliseconds.
     interval_ms: f64,
-    /// The largest object size.
+    /// The largest object size, in MiB.
     object_mib: f64,
     /// The number of brokers that read part of each object.
     follower_brokers: f64,
-    /// Whether each reads all of it.
+    /// Whether each of those brokers reads the whole object instead of only its part.
     #[serde(default)]
     whole_object: bool,
 }
@@ -102,7 +103,7 @@ impl Bill {
     }
 }
 
-/// Requests and bytes per second.
+/// The billed usage per second: requests, and GiB uploaded, retrieved and sent across zones.
 #[derive(Clone, Copy, Debug)]
 struct Use {
     puts: f64,
@@ -113,7 +114,7 @@ struct Use {
 }
 
 impl Use {
-    /// The modelled usage of a load that is replicated through an object store.
+    /// Returns the modelled usage of a load that is replicated through an object store.
     fn expected(load: &Load) -> Use {
         let by_size = load.ingest_mib_s / load.brokers / load.object_mib;
         let puts = load.brokers * (1000.0 / load.interval_ms).max(by_size);
@@ -129,7 +130,7 @@ impl Use {
         }
     }
 
-    /// The measured usage per second of a cell that ran for `seconds`.
+    /// Returns the measured usage per second of a cell that ran for `seconds`.
     fn counted(cell: &Cell, seconds: f64) -> Use {
         let gib = |bytes: u64| bytes as f64 / GIB / seconds;
         Use {
@@ -141,7 +142,7 @@ impl Use {
         }
     }
 
-    /// The bill for a month at this usage.
+    /// Returns the bill for a month at this usage.
     fn bill(&self, prices: &Prices) -> Bill {
         Bill {
             put: MONTH_S * self.puts / 1000.0 * prices.put_per_1000,
@@ -154,31 +155,33 @@ impl Use {
     }
 }
 
-/// What a month costs if every follower fetches from its leader in another zone.
+/// Returns the monthly cost in dollars if every follower fetches from its leader in another zone.
 fn direct(load: &Load, prices: &Prices) -> f64 {
     let copies = load.rf - 1.0;
     MONTH_S * load.ingest_mib_s / MIB_PER_GIB * copies * prices.cross_zone_per_gib
 }
 
-/// A month of a cell's replication at the rate of the run.
+/// The cost of a month of a cell's replication, at the rate that the run achieved.
 #[derive(Clone, Copy, Debug)]
 pub struct Month {
     /// The bill from the measured requests and bytes.
     pub counted: Bill,
-    /// The modelled cost of the same load.
+    /// The modelled cost of the same load, in dollars.
     pub modelled: f64,
-    /// The modelled cost if followers fetch from their leaders.
+    /// The modelled cost if followers fetch from their leaders, in dollars.
     pub direct: f64,
 }
 
-/// The cell's monthly cost; `None` if its cross-zone traffic or its actual settings are unknown.
+/// Returns the cell's monthly cost, or `None` if its cross-zone traffic or its actual settings are
+/// unknown.
 pub fn month(result: &RunResult, cell: &Cell, list: &PriceList) -> Option<Month> {
     let (cluster, factors) = (&result.workload.cluster, &cell.factors);
     let number = |key: &str| cluster.get(key)?.as_f64();
     let warmup = result.workload.load.get("warmup")?.as_str()?;
     let warmup_s = cell.warmup_s().unwrap_or(units::duration_from_str(warmup).ok()?.as_secs_f64());
     let seconds: f64 = cell.repeats.iter().map(|repeat| warmup_s + repeat.measured_s).sum();
-    // What is in a slow tier stays there, and costs more with each month.
+    // Objects that are republished to a slower tier are kept, so their cost grows with each month
+    // and no single monthly cost exists.
     let is_tiered = factors.republish == Republish::Optimized.name();
     if !has_zones(cell) || seconds <= 0.0 || is_tiered || cell.differs_in("replication") {
         return None;
@@ -222,7 +225,7 @@ impl Month {
     }
 }
 
-/// States the assumptions behind the cost figures.
+/// States the assumptions behind the monthly costs.
 pub fn premise(list: &PriceList) -> String {
     format!(
         "what a month of replication costs at the rate of the run, by list prices since {} ({}); \

@@ -1,11 +1,11 @@
-//! Table entries for the numbers of a result. `path` is where result.json has the number, from the
-//! pointer of the entry's row.
+//! Builds table entries for the numbers of a result. Each function's `path` is the number's
+//! location in `result.json`, relative to the JSON pointer of the entry's row.
 
 use super::document::Entry;
 use super::numbers;
 use crate::analysis::results::schema::{Cell, Latency};
 
-/// The JSON pointer of `cell`.
+/// Returns the JSON pointer of `cell` in `result.json`.
 pub(super) fn pointer(cell: &Cell) -> String {
     format!("/cells/{}", cell.index)
 }
@@ -30,8 +30,9 @@ pub(super) fn decimal(value: Option<f64>, path: &str) -> Entry {
     value.map_or_else(Entry::missing, |it| Entry::stored(format!("{it:.2}"), path, it))
 }
 
-/// The `samples`, `mean`, `max` or a percentile of the distribution at `path`. A percentile that
-/// would need ten thousand independent events reads `n/a (10k)`.
+/// Returns the entry for `name`, which is `samples`, `mean`, `max` or a percentile of the
+/// distribution at `path`. A percentile with too few independent events shows how many it needs, as
+/// in `n/a (10k)`.
 pub(super) fn statistic(of: &Latency, name: &str, path: &str) -> Entry {
     let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
     match (name, of.percentiles_ns.get(name), of.events_needed(name)) {
@@ -47,12 +48,13 @@ pub(super) fn statistic(of: &Latency, name: &str, path: &str) -> Entry {
     }
 }
 
-/// `label`, then a [`statistic`] for each of `names`.
+/// Returns a row of `label` followed by a [`statistic`] for each of `names`.
 pub(super) fn statistics(label: Entry, of: &Latency, names: &[&str], path: &str) -> Vec<Entry> {
     [label].into_iter().chain(names.iter().map(|name| statistic(of, name, path))).collect()
 }
 
-/// A [`statistic`] of the acknowledgement latency, for a row that points to `cell`.
+/// Returns a [`statistic`] of the acknowledgement latency, for a row whose JSON pointer is that of
+/// `cell`.
 pub(super) fn acknowledged(cell: &Cell, name: &str) -> Entry {
     statistic(&cell.latency.acknowledged, name, "latency/acknowledged")
 }

@@ -1,15 +1,15 @@
-//! What faults cost a cell, in words: how long no leader answered, and what was lost.
+//! Describes the effect of faults on a cell: how long a failover took, and which records were lost.
 
 use crate::analysis::results::schema::{Cell, Check};
 use crate::analysis::statistics::median::middle_pair;
 
 use super::numbers;
 
-/// The parts of the time to the first acknowledgement, in order.
+/// The consecutive phases from the loss of a leader to the first acknowledgement.
 const PARTS: [&str; 5] = ["detection", "election", "propagation", "client", "answer"];
 
-/// What the losses of its leader cost, each interval with its p50, or the median sample where the
-/// p50 needs more of them.
+/// Describes the cell's leader failovers: where the new leaders came from, and the median and
+/// maximum time of each phase. Returns `None` if no leader was lost.
 pub fn failover(cell: &Cell) -> Option<String> {
     let losses: Vec<_> = cell.repeats.iter().flat_map(|repeat| &repeat.failovers).collect();
     if losses.is_empty() {
@@ -49,7 +49,8 @@ pub fn failover(cell: &Cell) -> Option<String> {
     Some(text)
 }
 
-/// What the checker counted, all repeats together.
+/// Describes the lost, duplicated and otherwise anomalous records that the checker counted over all
+/// repeats. Returns `None` if the cell was not checked.
 pub fn kept(cell: &Cell) -> Option<String> {
     let checks: Vec<&Check> =
         cell.repeats.iter().filter_map(|repeat| repeat.check.as_ref()).collect();

@@ -1,4 +1,4 @@
-//! How figures grow with the number of partitions, connections or event loops.
+//! Estimates how metrics grow with the number of partitions, connections or event loops.
 //!
 //! Growth is the exponent of the best-fitting power law (least squares of logarithms): 0 is
 //! constant, and 1 is linear.
@@ -10,7 +10,7 @@ use crate::kafka::types::cold::ColdSort;
 use super::document::{self, Block, Table, WIDTH};
 use super::scale::{cpu_us, memory_bytes};
 
-/// The fewest values to which a curve is fitted.
+/// The minimum number of cells to which a power law is fitted.
 const VALUES_MIN: usize = 3;
 
 /// A quantity that an experiment scales.
@@ -40,14 +40,14 @@ const AXES: [Axis; 3] = [
     },
 ];
 
-/// A figure that may grow.
+/// A metric whose growth is estimated.
 pub struct Measure {
     /// The two lines of the column heading.
     pub heading: [&'static str; 2],
     of: fn(&RunResult, &Cell) -> Option<f64>,
 }
 
-/// All of them, in the order of [`Growth::exponents`].
+/// All metrics whose growth is estimated, in the order of [`Growth::exponents`].
 pub const MEASURES: [Measure; 4] = [
     Measure { heading: ["ack", "p50"], of: |_, cell| percentile(cell, "p50") },
     Measure { heading: ["ack", "p99"], of: |_, cell| percentile(cell, "p99") },
@@ -63,7 +63,7 @@ pub struct Growth<'a> {
     pub name: String,
     /// At least three cells, each with its quantity, in ascending order.
     pub cells: Vec<(f64, &'a Cell)>,
-    /// The exponent for each of [`MEASURES`]; `None` where a cell lacks the figure.
+    /// The exponent for each of [`MEASURES`]; `None` if a cell lacks the metric.
     pub exponents: [Option<f64>; MEASURES.len()],
 }
 
@@ -86,7 +86,8 @@ fn along<'a>(result: &'a RunResult, axis: &'static Axis) -> Vec<Growth<'a>> {
         let mut others = cell.factors.clone();
         (axis.drop)(&mut others);
         if others.rate_percent.is_some() {
-            // The rate is a share of each cell's own saturation, so it may differ.
+            // The rate is a percentage of each cell's own saturation rate, so it may differ between
+            // the cells.
             others.rate_per_s = None;
         }
         match rows.iter_mut().find(|(known, _)| *known == others) {
@@ -111,7 +112,7 @@ fn name(cell: &Cell, axis: &Axis) -> String {
     cell.name.split(' ').filter(is_other).collect::<Vec<_>>().join(" ")
 }
 
-/// The exponent of the power law fitted to `points`, which must be positive.
+/// Returns the exponent of the power law fitted to `points`, whose coordinates must be positive.
 fn exponent(points: &[(f64, f64)]) -> Option<f64> {
     let logs: Vec<(f64, f64)> = points.iter().map(|(x, y)| (x.ln(), y.ln())).collect();
     let count = logs.len() as f64;
@@ -130,7 +131,8 @@ pub fn shown(exponent: Option<f64>) -> String {
     exponent.map_or("-".to_owned(), |value| format!("{:.2}", (100.0 * value).round() / 100.0 + 0.0))
 }
 
-/// Renders the section as text; empty if nothing varies enough.
+/// Renders the table of growth exponents as text. The text is empty if no quantity takes three or
+/// more values.
 pub fn text(result: &RunResult) -> String {
     document::text(&[section(result)], WIDTH)
 }
@@ -156,7 +158,7 @@ mod tests {
     const STORED: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/results/v2/paced.json"));
 
-    /// A result whose p50 grows with partitions as their `power`.
+    /// Builds a result whose p50 is proportional to the number of partitions raised to `power`.
     fn result(partitions: &[u32], power: f64) -> RunResult {
         let mut result: RunResult = serde_json::from_str(STORED).expect("a result");
         let known = result.cells[0].clone();

@@ -1,4 +1,4 @@
-//! Peak memory of each process.
+//! Collects the peak memory use of each process for reports.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use serde_json::Value;
 use super::numbers;
 use crate::analysis::results::schema::RunResult;
 
-/// Each process and its largest peak over all repeats. Where several systems ran, nodes are named
-/// with theirs.
+/// Returns each process's name and its formatted peak memory over all repeats. If several systems
+/// ran, each node's name is prefixed with its system.
 pub(super) fn peaks(result: &RunResult) -> Vec<(String, String)> {
     let is_mixed =
         result.cells.windows(2).any(|two| two[0].factors.system != two[1].factors.system);

@@ -1,7 +1,8 @@
-//! Formats numbers: three significant digits, the unit that fits, the divisor stated by the unit's
-//! name (`MB` is 10^6 bytes, `MiB` 2^20).
+//! Formats numbers with three significant digits and a suitable unit. `MB` is 10^6 bytes and `MiB`
+//! is 2^20 bytes.
 
-/// A part in the unit that fits `whole_ns`, without the unit: for sums that state it once.
+/// Formats `part_ns` in the unit that suits `whole_ns`, but omits the unit. This serves sums that
+/// state their unit only once.
 pub fn part_of(whole_ns: u64, part_ns: u64) -> String {
     let divisor = match whole_ns {
         0..1_000 => 1.0,
@@ -12,7 +13,7 @@ pub fn part_of(whole_ns: u64, part_ns: u64) -> String {
     significant(part_ns as f64 / divisor)
 }
 
-/// Nanoseconds in the unit that fits: `850 ns`, `7.40 us`, `74.0 us`, `1.23 ms`, `12.3 s`.
+/// Formats nanoseconds in a suitable unit: `850 ns`, `7.40 us`, `74.0 us`, `1.23 ms`, `12.3 s`.
 pub fn latency(value_ns: u64) -> String {
     let value = value_ns as f64;
     match value_ns {
@@ -23,7 +24,7 @@ pub fn latency(value_ns: u64) -> String {
     }
 }
 
-/// `value unit`, or the next larger unit if rounding reaches 1000.
+/// Formats `value` with `unit`, or `larger` with `larger_unit` if `value` would round to 1000.
 fn unit_of(value: f64, unit: &str, larger: f64, larger_unit: &str) -> String {
     if value >= 999.5 {
         format!("{} {larger_unit}", significant(larger))
@@ -32,7 +33,8 @@ fn unit_of(value: f64, unit: &str, larger: f64, larger_unit: &str) -> String {
     }
 }
 
-/// A rate (bigger is better) or a latency in nanoseconds, with its unit.
+/// Formats `value` with its unit: as records per second if `is_rate`, and otherwise as a latency in
+/// nanoseconds.
 pub fn rate_or_latency(value: f64, is_rate: bool) -> String {
     match is_rate {
         true => format!("{} records/s", count(value)),
@@ -40,7 +42,7 @@ pub fn rate_or_latency(value: f64, is_rate: bool) -> String {
     }
 }
 
-/// Per-second counts: `500`, `2000`, `61.2k`, `1.50M`.
+/// Formats a count or a rate compactly: `500`, `2000`, `61.2k`, `1.50M`.
 pub fn count(value: f64) -> String {
     if value < 9_999.5 {
         format!("{value:.0}")
@@ -51,17 +53,17 @@ pub fn count(value: f64) -> String {
     }
 }
 
-/// Decimal megabytes: `62.7 MB`.
+/// Formats bytes as decimal megabytes, such as `62.7 MB`.
 pub fn megabytes(bytes: f64) -> String {
     format!("{} MB", significant(bytes / 1e6))
 }
 
-/// Binary mebibytes: `93.1 MiB`.
+/// Formats bytes as mebibytes, such as `93.1 MiB`.
 pub fn mebibytes(bytes: f64) -> String {
     format!("{} MiB", significant(bytes / f64::from(1 << 20)))
 }
 
-/// Three significant digits, at most two decimals.
+/// Formats `value` with three significant digits, but at most two decimals.
 pub fn significant(value: f64) -> String {
     if value < 9.995 {
         format!("{value:.2}")

@@ -1,11 +1,12 @@
-//! Where a result was measured, in one line.
+//! Describes in one line where a result was measured.
 
 use serde_json::Value;
 
 use crate::analysis::results::schema::RunResult;
 
-/// Processor, kernel, file system, device and build; `unknown` where the result does not say.
-/// With `--hosts`, those of each kind of host, and then the driver's processor.
+/// Describes the processor, kernel, file system, device and build, with `unknown` for whatever the
+/// result lacks. For a run with `--hosts`, describes each kind of host and then the load
+/// generator's processor.
 pub fn host(result: &RunResult) -> String {
     let environment = &result.environment;
     let machines = match environment["hosts"].as_array() {

@@ -1,8 +1,9 @@
-//! How the time that a rule adds is written, wherever it is shown.
+//! Formats the latency that a replication rule adds, in the same way for all reports.
 
 use crate::analysis::results::rule_costs::{Added, Finding};
 
-/// Returns the decimals with which a time of `ms` is worth showing.
+/// Returns the number of decimals to show for `ms` milliseconds: none from 50, one from 1, and two
+/// below that.
 fn decimals(ms: f64) -> usize {
     [49.95, 0.995].iter().filter(|bound| ms.abs() < **bound).count()
 }

@@ -1,5 +1,5 @@
-//! What partitions cost: the bars of the experiment on scale, each cell against its twin with fewer, and
-//! the losses of a broker that has many.
+//! Checks the targets of the scale experiment: a cell with many or idle partitions against the
+//! matching cell with fewer, and the restart and election times of a broker with many partitions.
 
 use serde_json::Value;
 
@@ -9,8 +9,8 @@ use super::{claims, numbers};
 use crate::analysis::results::schema::{Cell, Factors, RunResult};
 use crate::config::keys::units;
 
-/// All targets that the result has figures for; none where no cell has many partitions or idle
-/// ones.
+/// Judges every scale target for which `result` has measurements. The list is empty if no cell has
+/// many partitions or idle ones.
 pub fn bars(result: &RunResult) -> Vec<Bar> {
     let of_cell = |cell: &Cell| {
         let twin = |factors: Factors| result.cells.iter().find(|other| other.factors == factors);
@@ -54,7 +54,8 @@ fn cpu(result: &RunResult, cell: &Cell, quiet: &Cell) -> Option<Bar> {
     Some(TARGETS.scale.idle_cpu.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
-/// All brokers' CPU time for one record of a cell, the warm-up's included, in microseconds.
+/// Returns the CPU time of all brokers per record, in microseconds. The CPU time and the records
+/// both include the warm-up.
 pub(super) fn cpu_us(result: &RunResult, cell: &Cell) -> Option<f64> {
     let warmup = result.workload.load.get("warmup")?.as_str()?;
     let warmup_s = cell.warmup_s().unwrap_or(units::duration_from_str(warmup).ok()?.as_secs_f64());
@@ -80,13 +81,14 @@ fn memory(cell: &Cell, quiet: &Cell) -> Option<Bar> {
     ))
 }
 
-/// The brokers' mean memory use at the end of a repeat.
+/// Returns the brokers' mean memory use at the end of a repeat, in bytes.
 pub(super) fn memory_bytes(cell: &Cell) -> Option<f64> {
     let all = of_brokers(cell, "memory_bytes")?;
     Some(all.iter().sum::<f64>() / all.len() as f64)
 }
 
-/// A figure of every broker's process at the end of each repeat; `None` if one is missing.
+/// Returns the process statistic `figure` of every broker at the end of each repeat, or `None` if
+/// any lacks it.
 fn of_brokers(cell: &Cell, figure: &str) -> Option<Vec<f64>> {
     let nodes = cell.repeats.iter().flat_map(|repeat| &repeat.nodes);
     let brokers = nodes.filter(|node| node.name.starts_with("broker"));
@@ -134,7 +136,8 @@ mod tests {
     const STORED: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/results/v2/paced.json"));
 
-    /// A cell of one partition and its twin, which `change` makes.
+    /// Builds a result with a cell of one partition, and a copy of that cell that `change`
+    /// modifies.
     fn twins(change: impl FnOnce(&mut Cell)) -> RunResult {
         let mut result: RunResult = serde_json::from_str(STORED).expect("a result");
         result.cells.truncate(1);
@@ -157,7 +160,7 @@ mod tests {
         cell.repeats[0].nodes = vec![Node { name: "broker-1".to_owned(), process }];
     }
 
-    /// Whether each target is met, in order.
+    /// Returns whether each target is met, in order.
     fn met(result: &RunResult) -> Vec<bool> {
         bars(result).iter().map(|bar| bar.is_met).collect()
     }

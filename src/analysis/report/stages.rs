@@ -1,28 +1,28 @@
-//! The stages in a reader's words: short labels, and what kind of work each is.
+//! Gives each latency stage a short label and a kind of work, for reports.
 
 use crate::analysis::results::schema::Cell;
 
 /// What a stage's time is spent on, coarsely: few enough kinds for a colour each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// The driver: late, lingering, or out of window.
+    /// Time in the load generator: schedule lag, linger, or waiting for the in-flight window.
     Driver,
-    /// Bytes on their way between processes.
+    /// Time for transferring bytes between processes.
     Network,
     /// A broker's own work.
     Broker,
     /// Waiting for another replica's progress.
     Waiting,
-    /// The durability mode on the device.
+    /// Time for the disk writes and syncs that the durability mode requires.
     Disk,
 }
 
 impl Kind {
-    /// All of them, in the order in which a batch first meets them.
+    /// All kinds, in the order in which a batch first meets them.
     pub const ALL: [Kind; 5] =
         [Kind::Driver, Kind::Network, Kind::Broker, Kind::Waiting, Kind::Disk];
 
-    /// The display name.
+    /// Returns the kind's display name.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Driver => "driver",
@@ -34,7 +34,7 @@ impl Kind {
     }
 }
 
-/// Stage name in results, label short enough for one line, kind.
+/// For each stage: its name in results, its short label and its kind.
 const STAGES: [(&str, &str, Kind); 16] = [
     ("linger", "linger", Kind::Driver),
     ("schedule_lag", "schedule lag", Kind::Driver),
@@ -54,17 +54,20 @@ const STAGES: [(&str, &str, Kind); 16] = [
     ("event_loop_stall", "loop stall", Kind::Broker),
 ];
 
-/// The label; a stage of a later release keeps its name.
+/// Returns the short label of `stage`. An unknown stage, such as one of a later release, is
+/// labelled with its name.
 pub fn label(stage: &str) -> &str {
     STAGES.iter().find(|(name, _, _)| *name == stage).map_or(stage, |(_, label, _)| label)
 }
 
-/// The most that a stage of `cell` can be off, where two hosts' clocks measured it.
+/// Returns the largest possible error of `stage` in nanoseconds, if its start and end were timed by
+/// the clocks of two hosts.
 pub fn uncertainty_ns(cell: &Cell, stage: &str) -> Option<u64> {
     cell.stages.iter().find(|known| known.name == stage)?.uncertainty_ns
 }
 
-/// The kind; a stage of a later release counts as waiting.
+/// Returns the kind of `stage`. An unknown stage, such as one of a later release, counts as
+/// waiting.
 pub fn kind(stage: &str) -> Kind {
     STAGES.iter().find(|(name, _, _)| *name == stage).map_or(Kind::Waiting, |(_, _, kind)| *kind)
 }

@@ -1,4 +1,5 @@
-//! The worst stalls and their causes, as a table and as flags on latency over time.
+//! Reports the worst latency stalls and their causes, as a table and as flags on the chart of
+//! latency over time.
 
 use std::cmp::Reverse;
 
@@ -9,15 +10,17 @@ use crate::analysis::results::schema::{Cell, RunResult};
 use crate::analysis::results::stalls::{Cause, PauseCost, Shares, Stall};
 use crate::kafka::types::cold::ColdSort;
 
-/// The flags of a cell's worst stalls. Faults have numbers.
+/// The labels of the flags that mark a cell's worst stalls. They are letters, because faults are
+/// marked with numbers.
 const FLAGS: [&str; 5] = ["A", "B", "C", "D", "E"];
 const RUN_ROWS: usize = 5;
-/// Names the records in stalls. Those over a verdict's limit are others.
+/// The term for the records that were delayed by a stall. These are not the same as the records
+/// that exceed a verdict's latency limit.
 const LATE_RECORDS: &str = "late records";
-/// The room for the shares beside a label.
+/// The maximum length, in characters, of the list of causes and percentages that follows a label.
 const SHARES_WIDTH: usize = 69;
 
-/// The stalls that a cell's chart marks, worst first.
+/// Returns the stalls that a cell's chart marks, worst first, each with its flag.
 pub(super) fn flagged(cell: &Cell) -> impl Iterator<Item = (&'static str, &Stall)> {
     worst(&[("", cell)], FLAGS.len()).into_iter().map(|row| (row.flag, row.stall))
 }
@@ -43,13 +46,15 @@ fn worst<'a>(cells: &[(&'a str, &'a Cell)], count: usize) -> Vec<Row<'a>> {
     rows
 }
 
-/// The causes of a run's late records, and its worst stalls; empty without any.
+/// Returns the section with the causes of a run's late records and its worst stalls. It is empty if
+/// there were none.
 pub(super) fn section(result: &RunResult) -> Block {
     let cells = Vec::from_iter(result.cells.iter().map(|cell| (cell.name.as_str(), cell)));
     Block::section("Stalls", blocks(&cells, RUN_ROWS))
 }
 
-/// The late records and pauses of each labelled cell, and then the `rows` worst stalls of all.
+/// Returns lines about the late records and machine pauses of each labelled cell, followed by a
+/// table of the `rows` worst stalls of all cells.
 pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize) -> Vec<Block> {
     let mut lines = Vec::new();
     for &(label, cell) in cells {
@@ -61,11 +66,12 @@ pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize) -> Vec<Block> {
     lines.into_iter().chain(table(cells, rows).map(Block::from)).collect()
 }
 
-/// The largest shares of `records` that fit in one line, and the rest of 100 %. `None` without any.
+/// Lists the percentage of `records` due to each cause, as far as fits in one line, and the
+/// remainder as "other". Returns `None` if no cause reaches 1 %.
 pub(crate) fn shares_text(records: &str, shares: &Shares) -> Option<String> {
     let (mut parts, mut sum, mut line) = (Vec::new(), 0.0_f64, None);
     for (cause, share) in shares.0.iter().filter(|(_, share)| *share >= 0.01) {
-        // Rounding the sums keeps the total exact.
+        // Rounding the running sums, instead of each part, makes the parts add up to 100 %.
         let before = sum.round();
         sum += 100.0 * share;
         parts.push(format!("{} % {}", sum.round() - before, cause.label()));
@@ -88,14 +94,16 @@ fn pauses_text(cost: PauseCost) -> String {
     };
     let p99 = cost.p99_ns.map(|both| {
         let [all, rest] = both.map(|ns| short(ns as f64 / 1e6));
-        // The second is from a sample, so it can come out higher.
+        // The p99 without pauses is estimated from a sample, so it can come out higher than the
+        // overall p99.
         let rest = if both[1] < both[0] { rest } else { "also".to_owned() };
         format!("; p99 {all} ms, {rest} without pauses")
     });
     format!("paused {} % of the time{}", short(100.0 * cost.time_share), p99.unwrap_or_default())
 }
 
-/// The `rows` worst stalls of the labelled cells, with what to try; `None` without any.
+/// Returns a table of the `rows` worst stalls of the labelled cells, with advice for each cause, or
+/// `None` if there are no stalls.
 fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
     let rows = Some(worst(cells, rows)).filter(|rows| !rows.is_empty())?;
     let mut table = Table::new(&["stall"])
@@ -130,7 +138,8 @@ fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
     Some(table.titled(title).with_note(advice.join("\n")))
 }
 
-/// Whether a fault of the workload stopped the broker.
+/// Returns whether `stall` was caused by a `pause` fault that the workload injected into the
+/// broker.
 fn is_planned(cell: &Cell, stall: &Stall) -> bool {
     let Some(repeat) = cell.repeats.iter().find(|it| it.repeat == stall.repeat) else {
         return false;
@@ -146,8 +155,8 @@ fn is_planned(cell: &Cell, stall: &Stall) -> bool {
         })
 }
 
-/// Latency by the second, with the flags of [`table`]; `None` below two seconds. The charts of
-/// all `compared` cells have the same latency axis.
+/// Returns the chart of latency per second, with the flags of [`table`], or `None` for a run of
+/// under two seconds. The charts of all `compared` cells have the same latency axis.
 pub(crate) fn chart(cell: &Cell, compared: &[&Cell], limit_ns: Option<u64>) -> Option<Picture> {
     let view = timeline::view_beside(cell, 1, compared, limit_ns)?;
     let lines = [("p50", "p50"), ("p99", "p99"), ("point max", "slowest record")];

@@ -2,8 +2,8 @@
 
 use comfy_table::{CellAlignment, ContentArrangement, Row, Table};
 
-/// `rows` below `header`, lines ended with `\n`. Columns that hold numbers, by index, are aligned to
-/// the right.
+/// Lays out `rows` below `header`, and ends each line with `\n`. The columns whose index satisfies
+/// `is_number` are aligned to the right.
 pub fn laid_out<R: Into<Row>>(
     header: impl Into<Row>,
     rows: impl IntoIterator<Item = R>,

@@ -1,5 +1,5 @@
-//! The project's own targets, read from `targets.toml`, and the one rule that judges them: an
-//! estimate meets a target only if its whole interval does.
+//! The project's own performance targets, read from `targets.toml`, and the rule that judges them:
+//! an estimate meets a target only if its whole confidence interval does.
 
 use std::sync::LazyLock;
 
@@ -92,7 +92,7 @@ enum Limit {
 pub(crate) enum Measured<'a> {
     /// A fact about this run, not an estimate: a count, a sum or the worst case.
     Exact(f64),
-    /// An estimate, and the same figure from each repeat.
+    /// An estimate, and the same quantity as measured in each repeat.
     Repeats(f64, &'a [f64]),
     /// An estimate and its interval, if it has one.
     Interval(f64, Option<(f64, f64)>),
@@ -106,7 +106,8 @@ impl Target {
         limit
     }
 
-    /// The verdict for the cell or event named `of`; `shown` describes the measurement.
+    /// Judges `measured` against this target for the cell or event named `of`. `shown` is the text
+    /// that describes the measurement.
     pub(crate) fn judge(&self, of: &str, measured: Measured<'_>, shown: String) -> Bar {
         let (is_allowed, doubt) = match measured {
             Measured::Missing => (false, None),
@@ -136,7 +137,8 @@ impl Target {
         }
     }
 
-    /// Why `interval` does not support the claim.
+    /// Returns the reason why `interval` does not show that the target is met, or `None` if it
+    /// does.
     fn doubt(&self, interval: Option<(f64, f64)>, repeats: &[f64]) -> Option<String> {
         match interval {
             Some((low, high)) if self.allows(low) && self.allows(high) => None,

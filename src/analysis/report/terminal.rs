@@ -8,7 +8,8 @@ use crate::analysis::results::schema::RunResult;
 
 const COLUMNS: &str = "ack: until the response; commit: until the ISR has it; x: times the page cache's p50, and the hardware's";
 
-/// One table of the outages of all `results`, and what limits its figures; empty without outages.
+/// Renders one table of the outages of all `results`, followed by caveats about its values. The
+/// text is empty if there were no outages.
 pub(crate) fn events(results: &[RunResult]) -> String {
     let section = outages::section(&Vec::from_iter(results));
     let mut doubts = Vec::new();
@@ -20,7 +21,7 @@ pub(crate) fn events(results: &[RunResult]) -> String {
             doubts.extend(marked.map(|it| format!("{name}, {}: {}", cell.name, it.warning())));
         }
     }
-    // Long lower bounds must not split the table.
+    // The extra width keeps entries with long lower bounds from splitting the table.
     document::text(&[section, Block::Warnings(doubts)], WIDTH + 10)
 }
 
@@ -29,14 +30,16 @@ pub(crate) fn of_set(name: &str, results: &[RunResult]) -> String {
     titled_conclusion(name, conclusion::of_set(results)) + &events(results)
 }
 
-/// The whole report, lines ended with `\n`.
+/// Renders the whole report of `result`. Each line ends with `\n`.
 pub fn render(result: &RunResult) -> String {
     let mut topics = vec![outages::section(&[result])];
     topics.extend(topics::details(result));
     around_table(result, topics, warnings::of(result))
 }
 
-/// The answer alone, for a terminal on which the whole report would scroll it away.
+/// Renders a short report that has only the conclusion, the main table, the injected events and the
+/// warnings about the values. On a terminal, the whole report would scroll the conclusion out of
+/// view.
 pub(crate) fn brief(result: &RunResult) -> String {
     let mut topics = vec![outages::section(&[result])];
     topics.extend(topics::of_events(result));

@@ -1,4 +1,4 @@
-//! Small changes to words, which the sentences of several reports need.
+//! Capitalises and pluralises words for the reports.
 
 /// Returns `text` with its first letter in upper case.
 pub(crate) fn capitalised(text: &str) -> String {

@@ -1,4 +1,5 @@
-//! Judges a run against the accepted level of its history (spec/measurement.md M23).
+//! The regression gate against a history, which judges a run against each metric's accepted
+//! baseline (spec/measurement.md M23).
 
 mod output;
 
@@ -20,20 +21,21 @@ use super::level::{Assessment, Level};
 use super::run::Run;
 use super::{environment, mismatch, text};
 
-/// The significance level of a single run, shared among its figures. A plain choice: the
+/// The significance level for a whole run, which is divided among its metrics. It is the
 /// conventional 1 %.
 const SIGNIFICANCE: f64 = 0.01;
-/// Run-to-run noise assumed of a short history: of a median or a rate, and of a tail or an outage.
-/// Fitted, on data that was not recorded; `make history-calibration` checks it.
+/// The relative run-to-run noise that is assumed while a history is short: first for a median or a
+/// rate, then for a tail percentile or an outage. The values were tuned on data that was not kept,
+/// and `make history-calibration` checks them.
 const ASSUMED_NOISE: (f64, f64) = (0.05, 0.15);
-/// The repeats assumed for lines that do not record theirs. It is a plain choice.
+/// The number of repeats that is assumed for history lines that do not record theirs.
 const ASSUMED_REPEATS: usize = 5;
 
 pub(crate) struct Options<'a> {
     pub(crate) limits: Limits,
     pub(crate) same_within: f64,
     pub(crate) percentiles: &'a [&'static Percentile],
-    /// Differences that do not keep an earlier run out of the level.
+    /// The kinds of difference that do not exclude an earlier run from the baseline.
     pub(crate) allow: &'a [Kind],
 }
 
@@ -42,23 +44,24 @@ pub(crate) struct Options<'a> {
 pub(crate) enum Outcome {
     /// The history has no run of this machine, cluster and settings.
     NotCompared,
-    /// The figures that changed begin a new level.
+    /// The user accepted the run, and the metrics that changed start a new baseline.
     Accepted,
     #[serde(untagged)]
     Judged(Decision),
 }
 
-/// What `gate --history --json` prints.
+/// The regression gate's result, as `gate --history --json` prints it.
 #[derive(Debug, Serialize)]
 pub(crate) struct Judgement {
     pub(crate) decision: Outcome,
     limits: Limits,
     workload: String,
-    /// Comparable runs in the history.
+    /// The number of comparable runs in the history.
     runs: usize,
     pub(super) figures: Vec<Row>,
     notes: Vec<String>,
-    /// What differs, if the history has runs of the workload but none that is comparable.
+    /// A description of what differs, if the history has runs of the workload but none that is
+    /// comparable.
     #[serde(skip)]
     pub(crate) warning: Option<String>,
 }
@@ -76,16 +79,16 @@ struct Change {
     unit: String,
     #[serde(skip)]
     is_rate: bool,
-    /// The accepted level.
+    /// The accepted baseline's value, in `unit`.
     base: f64,
     new: f64,
-    /// Runs at that level.
+    /// The number of runs in the baseline.
     runs: usize,
-    /// Standard deviation between runs, a share.
+    /// The standard deviation between runs, as a fraction of the value.
     noise: Option<f64>,
-    /// The smallest regression that would fail a single run, a share like the limit.
+    /// The smallest regression that would fail a single run, as a fraction.
     detectable: f64,
-    /// Whether the run was accepted as this figure's new level.
+    /// Whether the run was accepted as this metric's new baseline.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     accepted: bool,
     /// Whether a change of the load excuses the run.
@@ -94,26 +97,27 @@ struct Change {
     /// Whether the run is slower than the noise seen so far explains.
     #[serde(skip)]
     exceeds_noise: bool,
-    /// The stolen CPU time of the level and of this run, if it may explain that the run is slow.
+    /// The CPU steal of the baseline and of this run, if the rise may explain why the run is slow.
     #[serde(skip_serializing_if = "Option::is_none")]
     steal: Option<Rise>,
 }
 
-/// A figure to judge.
+/// A metric that the regression gate judges, with its thresholds.
 struct Guarded {
     name: String,
     limit: f64,
     assumed_noise: f64,
     is_tail: bool,
-    /// Consumers' latency mostly varies with the acknowledgements', so it adds few false alarms and
-    /// takes no share of [`SIGNIFICANCE`].
+    /// Whether this is a consumer latency of a cell that also has acknowledgement latencies. The
+    /// two mostly vary together, so this metric adds few false alarms and is not counted when
+    /// [`SIGNIFICANCE`] is divided.
     shares_noise: bool,
 }
 
 /// One cell's earlier runs, oldest first.
 type Earlier<'a> = [(&'a Run, &'a EntryCell)];
 
-/// `history` is in order of time and does not contain `run`.
+/// Judges `run` against `history`, which must be sorted by time and must not contain `run`.
 pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgement {
     let allows = |kind| options.allow.contains(&kind);
     let are_twins = |earlier: &Run, one: &EntryCell, other: &EntryCell| {
@@ -165,7 +169,8 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         let missing = latest.entry.cells.iter().filter(|cell| !is_measured(latest, cell));
         let judged = missing.map(|cell| Judged::missing(&cell.name, &options.limits));
         figures.extend(judged.map(|judged| Row { judged, change: None }));
-        // A failure may go back to an earlier change.
+        // A failure may stem from an earlier change of environment, so more runs are searched for
+        // one.
         let has_failed = figures.iter().any(|row| row.judged.decision == Decision::Regression);
         let from = comparable.len().saturating_sub(if has_failed { WINDOW } else { 1 });
         let recent = Vec::from_iter(comparable[from..].iter().copied().chain([run]));
@@ -198,7 +203,8 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     Judgement { decision, limits, workload, runs: comparable.len(), figures, notes, warning }
 }
 
-/// The latencies that clients feel, the rate and the costs of outages, as far as `cell` has them.
+/// Returns the metrics of `cell` that are judged: the latencies that clients observe, the rate and
+/// the costs of outages.
 fn guarded(cell: &EntryCell, options: &Options<'_>) -> Vec<Guarded> {
     let has = |it: &Endpoint| find(cell, &format!("{} p50", it.name())).is_some();
     let endpoints = [Endpoint::Acknowledged, Endpoint::Consumed, Endpoint::Paused];
@@ -326,7 +332,7 @@ fn covers(excuse: &Excuse, figure: &Figure, assessment: &Assessment<'_>) -> bool
     excuse.covers(value(figure, assessment.level), figure.value, figure.bigger_is_better)
 }
 
-/// Converts a cost back to the unit of `figure`.
+/// Converts a cost (a signed logarithm) back to a value in the unit of `figure`.
 fn value(figure: &Figure, cost: f64) -> f64 {
     (sign(figure) * cost).exp()
 }
@@ -346,7 +352,7 @@ fn sample<'a>(run: &'a Run, cell: &EntryCell, figure: &Figure) -> Sample<'a> {
         (high / figure.value).ln() / quantile
     });
     Sample {
-        // Figures have three decimals.
+        // Values are stored with three decimals, so 0.001 is the smallest positive one.
         cost: sign(figure) * figure.value.max(1e-3).ln(),
         error: error.filter(|error| error.is_finite()),
         steal_percent: run.steal_percent(&cell.name),

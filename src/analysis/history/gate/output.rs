@@ -8,7 +8,8 @@ use crate::analysis::report::numbers;
 
 use super::{Change, Judgement, Outcome, Row};
 
-/// A larger detectable regression is printed as a bound, since its digits help nobody. A plain choice.
+/// The largest detectable regression that is printed exactly, as a fraction (1000 %). A larger one
+/// is printed as "over" this value.
 const DETECTABLE_SHOWN_MAX: f64 = 10.0;
 
 impl Judgement {
@@ -137,7 +138,7 @@ impl Row {
 }
 
 impl Change {
-    /// `66.4 us -> 76.1 us, +15 % (noise 3.0 %, baseline of 12 runs)`
+    /// Formats the change, as in `66.4 us -> 76.1 us, +15 % (noise 3.0 %, baseline of 12 runs)`.
     fn text(&self) -> String {
         let [base, new] =
             [self.base, self.new].map(|value| numbers::rate_or_latency(value, self.is_rate));

@@ -13,13 +13,15 @@ use crate::analysis::report::html::chart::{
 use crate::analysis::report::numbers;
 use crate::kafka::types::cold::ColdSort;
 
-/// The most commits that label the axis. So many slanted labels fit on a phone.
+/// The maximum number of commit labels on the axis, which is as many slanted labels as fit on a
+/// phone.
 const LABELS_MAX: usize = 14;
-/// The digits of a commit id on the axis, as git abbreviates it.
+/// The number of digits of a commit id on the axis, as in git's abbreviation.
 const ID_DIGITS: usize = 7;
-/// Any other label keeps this many of its last characters.
+/// The maximum length of an axis label that is not a commit id. A longer one is cut at its start.
 const LABEL_CHARACTERS_MAX: usize = 12;
-/// With more runs than this, dots are small and have no confidence intervals, which would hide them.
+/// The maximum number of runs for which confidence intervals are drawn. With more runs the dots are
+/// small, and the intervals would hide them.
 pub(super) const SPARSE_RUNS_MAX: usize = 100;
 /// Values that span more than this ratio get a logarithmic axis, on which the lowest stay readable.
 const LINEAR_RATIO_MAX: f64 = 10.0;
@@ -36,10 +38,10 @@ struct Chart<'a> {
     x_title: String,
     y_ticks: Vec<Tick>,
     x_ticks: Vec<Tick>,
-    /// SVG path data.
+    /// The grid lines, as SVG path data.
     grid: String,
     curves: Vec<Curve<'a>>,
-    /// Each is labelled with the number of its event.
+    /// The markers of the events, each labelled with its event's number.
     marks: Vec<Mark>,
     is_dense: bool,
 }
@@ -47,7 +49,7 @@ struct Chart<'a> {
 /// One series in a chart.
 struct Curve<'a> {
     name: &'a str,
-    /// The CSS class of its colour.
+    /// The CSS class that gives the curve its colour.
     class: String,
     dots: Vec<Dot>,
     /// SVG path data of the confidence intervals.
@@ -57,7 +59,7 @@ struct Curve<'a> {
 }
 
 struct Dot {
-    /// Percentages of the plot, from its left and its top.
+    /// The dot's position, in percent of the plot's size from its left and its top edge.
     x: String,
     y: String,
     hover: String,
@@ -69,7 +71,8 @@ enum Scale {
     Logarithmic(LogScale),
 }
 
-/// Draws the series of `metric`, of which none is empty, over the slots of `axis`.
+/// Draws the series whose indexes are in `metric` over the timeline slots in `axis`. None of the
+/// series may be empty.
 pub(super) fn render(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) -> String {
     let first = &overview.trends[metric[0]].series;
     let points = metric.iter().flat_map(|&series| &overview.trends[series].series.points);
@@ -106,7 +109,7 @@ pub(super) fn render(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) 
     chart.to_string()
 }
 
-/// The name of a series within its chart: its durability mode, or else its cell.
+/// Returns the name of a series within its chart: its durability mode, or else its cell.
 pub(super) fn name<'a>(overview: &Overview<'a>, series: usize) -> &'a str {
     let cell = overview.trends[series].series.cell.as_str();
     overview.titles[series].mode.map_or(cell, |mode| MODES[mode])
@@ -149,7 +152,8 @@ fn curve<'a>(
     }
 }
 
-/// Where `slot`, or the next slot that `axis` has, begins, as a fraction of the plot's width.
+/// Returns the left edge of `slot` as a fraction of the plot's width. If `axis` lacks the slot, the
+/// next one is used.
 fn left_edge(axis: &[usize], slot: usize) -> f64 {
     axis.partition_point(|&earlier| earlier < slot) as f64 / axis.len() as f64
 }
@@ -174,13 +178,15 @@ fn abbreviated(commit: &str) -> String {
     }
 }
 
-/// Marks each event that concerns a series of `metric` once, where that event's best finding is.
+/// Returns one marker for each event that affects a series of `metric`, at the position of the
+/// event's most precise finding in those series.
 fn marks(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) -> Vec<Mark> {
     let marks = overview.newest_first().filter_map(|(number, event)| {
         let finding = event.findings.iter().find(|finding| metric.contains(&finding.series))?;
         let (first, last) = match finding.kind {
             Kind::Step(..) => (*finding.slots.start(), *finding.slots.end()),
-            // This drift is a blurred step, which the event's other series place.
+            // This drift is a step blurred by noise, so its position is taken from the event's
+            // other series.
             Kind::Drift(_) if matches!(event.findings[0].kind, Kind::Step(..)) => {
                 (event.findings[0].slot, event.findings[0].slot)
             }
@@ -213,12 +219,12 @@ impl Scale {
         let is_wide = lowest > 0.0 && highest > LINEAR_RATIO_MAX * lowest;
         match LogScale::of([lowest, highest]).filter(|_| is_wide && highest < u64::MAX as f64) {
             Some(scale) => Scale::Logarithmic(scale),
-            // From 6 on, ticks are whole numbers.
+            // An axis that reaches at least 6 has only whole numbers as ticks.
             None => Scale::Linear(LinearScale { high: (1.1 * highest).max(6.0) }),
         }
     }
 
-    /// The height of `value` as a fraction of the plot's.
+    /// Returns the height of `value` as a fraction of the plot's height.
     fn height(&self, value: f64) -> f64 {
         match self {
             Scale::Linear(scale) => scale.share(value),
@@ -226,7 +232,7 @@ impl Scale {
         }
     }
 
-    /// The ticks, placed from the top.
+    /// Returns the ticks of the value axis, with their positions measured from the top.
     fn ticks(&self, series: &Series) -> Vec<Tick> {
         let label = |value: f64| match series.bigger_is_better {
             true => numbers::count(value),

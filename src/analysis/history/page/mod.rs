@@ -1,5 +1,5 @@
-//! A history as one HTML file, without a script or a request to the network. It opens with a line
-//! for each event, and then has a chart for each metric with a colour for each durability mode.
+//! Renders a history as one HTML file, without scripts or network requests. The report opens with a
+//! line for each event, followed by a chart for each metric with a colour for each durability mode.
 
 mod chart;
 
@@ -14,16 +14,16 @@ use super::series::Series;
 use super::text;
 use super::trend::Trend;
 
-/// How many of the latest runs the table below a chart has. `--export csv` has all runs.
+/// The number of latest runs in the table below a chart. `--export csv` has all runs.
 const TABLE_RUNS_MAX: usize = 20;
 
-/// The page.
+/// Renders `series` as a self-contained HTML report.
 pub fn render(workload: &str, series: &[Series]) -> String {
     let trends: Vec<Trend> = series.iter().cloned().map(Trend::from).collect();
     render_trends(workload, &trends)
 }
 
-/// As [`render`], with drifts and changes of environment.
+/// Renders the report as [`render`] does, including drifts and changes of environment.
 pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
     let overview = Overview::of(trends);
     let mut blocks = vec![Block::Headline(capitalised(&text::headline(&overview)))];
@@ -56,8 +56,8 @@ fn legend() -> Block {
     ))
 }
 
-/// An event's line, which opens to the series that moved. The style sheet colours the line of an
-/// event whose details are warnings.
+/// Returns an event's line, which unfolds to list the series that moved. The style sheet colours
+/// the line if its details are warnings.
 fn line(overview: &Overview<'_>, number: usize, event: &Event<'_>) -> Block {
     let mut details = text::detail_lines(overview, event);
     if details.is_empty() {
@@ -75,7 +75,8 @@ fn line(overview: &Overview<'_>, number: usize, event: &Event<'_>) -> Block {
     })
 }
 
-/// The charts of the series of `cell`, which differ only in their metric and their durability mode.
+/// Returns the section with the charts of the series in `cell`, which differ only in their metric
+/// and their durability mode.
 fn section(overview: &Overview<'_>, number: usize, cell: &[usize]) -> Section {
     let axis = slots(overview, cell);
     let figure = |mut metric: Vec<usize>| {
@@ -92,7 +93,8 @@ fn section(overview: &Overview<'_>, number: usize, cell: &[usize]) -> Section {
     }
 }
 
-/// The values of a chart's latest runs, for readers without a mouse.
+/// Returns a table of the values of a chart's latest runs, for readers who cannot hover over the
+/// dots.
 fn latest_runs(overview: &Overview<'_>, metric: &[usize]) -> Block {
     let names: Vec<&str> = metric.iter().map(|&series| chart::name(overview, series)).collect();
     let mut table = Table::new(&["commit"]).numbers(&names).numbers(&["started", "ackmark"]);
@@ -112,7 +114,7 @@ fn latest_runs(overview: &Overview<'_>, metric: &[usize]) -> Block {
     Block::folded("Latest runs", vec![table.into()])
 }
 
-/// The slots of the timeline in which any of `series` has a point, ascending.
+/// Returns the slots of the timeline in which any of `series` has a point, in ascending order.
 fn slots(overview: &Overview<'_>, series: &[usize]) -> Vec<usize> {
     let mut is_used = vec![false; overview.timeline.slots.len()];
     for &slot in series.iter().flat_map(|&series| &overview.timeline.slots_of[series]) {

@@ -1,4 +1,5 @@
-//! Error rates of the trend and the gate on generated histories. `--nocapture` prints them.
+//! Measures the error rates of change detection and of the regression gate on generated histories.
+//! `--nocapture` prints them.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -14,7 +15,8 @@ const HISTORIES: usize = 40;
 /// A step counts as found within this many runs of its true position.
 const TOLERANCE: usize = 2;
 
-/// Logarithmic noise with a standard deviation and a lag-one correlation.
+/// Returns a generator of AR(1) noise in the logarithm, with the standard deviation `deviation` and
+/// the lag-one `correlation`.
 pub(super) fn noise(
     deviation: f64,
     correlation: f64,
@@ -28,21 +30,23 @@ pub(super) fn noise(
     }
 }
 
-/// Each begins with a standard deviation.
+/// A kind of run-to-run noise. The first field of each variant is the standard deviation.
 #[derive(Clone, Copy, Debug)]
 enum Noise {
-    /// With a lag-one correlation.
+    /// Normal noise. The second field is its lag-one correlation.
     Normal(f64, f64),
-    /// Becomes another deviation at some run of the second quarter.
+    /// Noise whose standard deviation changes to the second field at some run in the second quarter
+    /// of the history.
     Changing(f64, f64),
-    /// With a mode that is 40 % slower: the probabilities of entering it and of staying in it.
+    /// Noise with a second mode that is 40 % slower. The last two fields are the probabilities of
+    /// entering that mode and of staying in it.
     TwoModes(f64, f64, f64),
     /// Student's distribution with three degrees of freedom.
     HeavyTails(f64),
 }
 
 impl Noise {
-    /// The logarithmic noise of each run.
+    /// Draws the noise in the logarithm of each run's value.
     fn draw(self, random: &mut ChaCha8Rng) -> Vec<f64> {
         match self {
             Noise::Normal(deviation, correlation) => {
@@ -75,18 +79,19 @@ enum Shape {
     /// A temporary change: its factor and its length in runs.
     Episode(f64, usize),
     Step(f64),
-    /// A factor for the last five runs.
+    /// A step by this factor that affects only the last five runs.
     Recent(f64),
     Drift(f64),
     DriftAndStep(f64, f64),
     /// A drift that begins at some run.
     LateDrift(f64),
-    /// A factor at each of these runs.
+    /// A staircase with a step by the factor at each of the listed runs.
     Stairs(f64, &'static [usize]),
 }
 
 impl Shape {
-    /// The true levels and steps.
+    /// Draws the noise-free value of each run, and returns these values and the positions of the
+    /// true steps.
     fn draw(self, random: &mut ChaCha8Rng) -> (Vec<f64>, Vec<usize>) {
         let at = random.random_range(20..RUNS - 30);
         let (drift, factor, runs) = match self {
@@ -204,7 +209,7 @@ fn an_episode_is_found_in_a_long_history() {
     assert_eq!(Vec::from_iter(found.steps.iter().map(|(change, _)| change.at)), [1_201, 1_208]);
 }
 
-/// Which runs fail a gate that judges this figure as one of ten.
+/// Returns whether each run fails a regression gate that judges this metric as one of ten.
 fn failures(costs: &[f64]) -> Vec<bool> {
     let commits = Vec::from_iter((0..costs.len()).map(|run| run.to_string()));
     let rules =

@@ -8,7 +8,8 @@ use crate::analysis::history::{page, series, text};
 
 const NOISE: f64 = 0.08;
 
-/// Runs at the levels given, each with its noise, one in twenty an outlier.
+/// Generates noisy runs from pairs of a run count and a true value. One run in twenty is an
+/// outlier.
 fn runs(levels: &[(usize, f64)], random: &mut ChaCha8Rng) -> Vec<f64> {
     let mut values = Vec::new();
     for (count, level) in levels {

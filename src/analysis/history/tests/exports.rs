@@ -1,4 +1,4 @@
-//! Every export against the field list its reader publishes.
+//! Checks every export format against the list of fields that its consumer publishes.
 
 use std::collections::BTreeSet;
 
@@ -19,10 +19,12 @@ fn object<'a>(value: &'a Value, keys: &[&str]) -> &'a Map<String, Value> {
     object
 }
 
-/// benchmark-action/github-action-benchmark, `src/extract.ts`: an array of `BenchmarkResult`, with
-/// `name: string`, `value: number`, `unit: string` and optionally `range: string`, `extra: string`.
-/// Its README says which direction each `tool` takes; a file has one direction. `null` would be read
-/// as 0, and names are what joins runs, so there is no `null` and no name twice.
+/// Checks the format against `BenchmarkResult` in `src/extract.ts` of
+/// benchmark-action/github-action-benchmark: an array of objects with `name: string`, `value:
+/// number`, `unit: string` and optionally `range: string` and `extra: string`.
+///
+/// A file holds metrics of one direction only. The action reads `null` as 0 and matches runs by
+/// name, so there must be no `null` and no duplicate name.
 #[test]
 fn github_action_benchmark() {
     for (format, expected) in [(Format::GithubSmaller, 3), (Format::GithubBigger, 1)] {
@@ -48,11 +50,13 @@ fn github_action_benchmark() {
     assert_eq!((&bigger[0]["value"], &bigger[0]["unit"]), (&2_000.0.into(), &"records/s".into()));
 }
 
-/// Bencher's reference "Bencher Metric Format (BMF)", JSON Schema `bmf.json`: object of objects of
-/// objects with numbers `value` (required), `lower_value`, `upper_value`. A benchmark's name has at
-/// most 1024 characters, a measure's 64; the suffix `-bencher-ignore` would mute alerts. Built-in
-/// measures ("track custom benchmarks"): `latency` in nanoseconds, `throughput` in operations per
-/// second.
+/// Checks the format against Bencher's reference "Bencher Metric Format (BMF)" and its JSON Schema
+/// `bmf.json`: benchmarks contain measures, which contain the numbers `value` (required),
+/// `lower_value` and `upper_value`.
+///
+/// A benchmark's name has at most 1024 characters and a measure's 64, and the suffix
+/// `-bencher-ignore` would mute alerts. The built-in measures ("track custom benchmarks") are
+/// `latency` in nanoseconds and `throughput` in operations per second.
 #[test]
 fn bencher_metric_format() {
     let value: Value = serde_json::from_str(&Format::Bencher.write(&two_runs())).unwrap();
@@ -90,9 +94,10 @@ fn bencher_metric_format_version_1_has_the_benchmarks_of_version_0_in_arrays() {
     assert_eq!(p50["measures"]["latency"]["value"], 120_000.0);
 }
 
-/// Prometheus documentation, "Exposition formats", text format 0.0.4: `# HELP` and `# TYPE` once per
-/// metric and before its samples, which stand in one group; label values escape backslash, double
-/// quote and line feed; each name with its labels once; the last line ends with a line feed.
+/// Checks the text format 0.0.4 of the Prometheus documentation, "Exposition formats". `# HELP` and
+/// `# TYPE` appear once per metric, before its samples, which form one group. Label values escape
+/// backslash, double quote and line feed. No combination of name and labels repeats, and the last
+/// line ends with a line feed.
 #[test]
 fn prometheus_text() {
     let mut odd = entry(0, 100.0);
@@ -129,8 +134,8 @@ fn prometheus_text() {
     assert!(text.contains("ackmark_run_info{"), "{text}");
 }
 
-/// RFC 4180: a header, CRLF, fields with a quote in quotes and the quote doubled; every row with as
-/// many fields as the header.
+/// Checks RFC 4180: there is a header, lines end with CRLF, a field with a quote is quoted and has
+/// the quote doubled, and every row has as many fields as the header.
 #[test]
 fn csv() {
     let text = Format::Csv.write(&two_runs());

@@ -28,7 +28,7 @@ pub(super) fn steady(runs: usize) -> Vec<Run> {
     (0..runs).map(|index| run(index, 100.0 + (index % 3) as f64)).collect()
 }
 
-/// Judges and records one job after the other.
+/// Judges and records one run for each p50 in `levels`, in order, and returns the decisions.
 pub(super) fn jobs(history: &mut Vec<Run>, levels: &[f64]) -> Vec<Decision> {
     let judge = |level: &f64| {
         let run = run(history.len(), *level);
@@ -106,7 +106,7 @@ fn another_machine_or_setting_is_not_compared() {
     }
 }
 
-/// Each of 100 histories has 30 unchanged jobs, and then a slowed one and its rerun.
+/// Each of 100 histories has 30 unchanged runs, followed by a slowed run and its rerun.
 #[test]
 fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
     let mut random = ChaCha8Rng::seed_from_u64(1);
@@ -235,7 +235,8 @@ fn the_text_has_the_result_and_the_failed_metrics_first_and_one_line_for_the_und
     assert!(text.lines().zip(expected).all(|(line, start)| line.starts_with(start)), "{text}");
 }
 
-/// The p99 is accepted at three times its level, while the p50 has a usual run, a fast one or a spike.
+/// The p99 is accepted at three times its baseline, while the p50 of that run is ordinary, fast or
+/// a spike.
 #[test]
 fn an_acceptance_changes_no_later_decision_on_another_figure() {
     let p50_us = |at: usize| match at % 10 {

@@ -11,7 +11,8 @@ use crate::analysis::results::schema::RunResult;
 
 const RELEASE: &str = "fixtures/releases/e2c5aed";
 
-/// The release's run, repeated after a reboot that renamed the drive and reserved more memory.
+/// Returns the release's run as if repeated after a reboot that renamed the device to `drive` and
+/// reserved `reserved_pages` more pages of memory.
 fn rebooted(drive: &str, reserved_pages: u64) -> RunResult {
     let mut result = folder::load(&Path::new(RELEASE).join("result.json.gz")).unwrap();
     result.run_id = format!("{drive}-{reserved_pages}");

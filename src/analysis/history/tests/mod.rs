@@ -13,7 +13,7 @@ mod young;
 
 use crate::analysis::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION};
 
-/// A run of one cell whose ack p50 is `p50_us`.
+/// Builds the entry of a run with one cell, whose acknowledgement p50 is `p50_us` microseconds.
 fn entry(index: usize, p50_us: f64) -> Entry {
     let figure = |name: &str, value: f64| Figure {
         name: name.to_owned(),

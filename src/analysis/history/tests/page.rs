@@ -1,4 +1,4 @@
-//! The events, titles and charts of the trend page.
+//! Tests the events, titles and charts of the HTML trend report.
 
 use super::entry;
 use crate::analysis::history::entry::{Entry, EntryCell};
@@ -19,7 +19,8 @@ fn run(index: usize, modes: &[(&str, f64)]) -> Run {
     Entry { commit: format!("c{index}"), started_at, cells, ..entry(index, 0.0) }.into()
 }
 
-/// The same run as another job, whose cells have the digest `job`.
+/// Turns `run` into a run of another CI job with `settings`, by appending `job` to its cells'
+/// digests and its start time.
 fn job(mut run: Run, job: &str, settings: &[(&str, &str)]) -> Run {
     run.entry.cells.iter_mut().for_each(|cell| cell.settings.push_str(job));
     run.entry.started_at.push_str(job);

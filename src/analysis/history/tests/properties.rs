@@ -1,4 +1,4 @@
-//! What the gate guarantees after any history.
+//! Tests the guarantees that the regression gate gives after any history.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -14,8 +14,8 @@ fn sample(cost: f64, random: &mut ChaCha8Rng) -> Sample<'static> {
     Sample { cost, error, steal_percent: None, commit: "" }
 }
 
-/// Replays periods that differ in level, drift, noise and second mode, with a few accepted runs.
-/// Returns the gate, its accepted level and its limit.
+/// Replays periods that differ in their mean, drift, noise and second mode, with a few accepted
+/// runs. Returns the regression gate, its accepted baseline and its limit.
 fn after_any_history(random: &mut ChaCha8Rng) -> (Level<'static>, f64, f64) {
     let allowed = random.random_range(0.03..0.3);
     let significance = 0.01 / random.random_range(1.0..40.0);

@@ -4,7 +4,7 @@ use crate::analysis::compare::summary::Detail::EveryMetric;
 use crate::analysis::history::run::Run;
 use crate::analysis::history::{text, trend};
 
-/// A job's p50, and the percentage of the CPU time that was stolen from it.
+/// A run's p50 in microseconds, and its CPU steal in percent.
 type Job = (f64, f64);
 
 const QUIET: Job = (100.0, 1.0);
@@ -19,7 +19,7 @@ fn runs(jobs: &[&[Job]]) -> Vec<Run> {
     jobs.concat().into_iter().enumerate().map(each).collect()
 }
 
-/// The decision on the p50 of the last job, and the gate's output.
+/// Returns the decision on the p50 of the last run, and the regression gate's output.
 fn last(jobs: &[&[Job]]) -> (Decision, String) {
     let runs = runs(jobs);
     let (run, history) = runs.split_last().unwrap();

@@ -9,7 +9,7 @@ use crate::analysis::history::{entry::Entry, page, text, trend};
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;
 
-/// Twenty recorded runs, each with a level and a value of the fact `key`.
+/// Records twenty runs. `each` gives a run's p50 and its value of the machine fact `key`.
 fn history(key: &str, each: impl Fn(usize) -> (f64, &'static str)) -> Vec<Run> {
     let folder = tempfile::tempdir().unwrap();
     for index in 0..20 {

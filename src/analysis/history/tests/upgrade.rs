@@ -1,4 +1,4 @@
-//! What a change of the load excuses against a history.
+//! Tests how much of a slowdown against a history is excused when an upgrade changed the load.
 
 use super::gate::{job, jobs, judged, run, steady};
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
@@ -6,7 +6,8 @@ use crate::analysis::compare::summary::Detail;
 use crate::analysis::history::run::Run;
 use crate::analysis::results::sent_load::SentLoad;
 
-/// Returns a history of about 101 us from a release that stored one thread only among its settings.
+/// Returns a history with a p50 of about 101 us, from a release that recorded its single thread in
+/// the settings but not the load that was sent.
 fn with_one_thread(runs: usize) -> Vec<Run> {
     let workload_settings = || [("load.threads".to_owned(), "1".to_owned())].into();
     steady(runs)

@@ -6,10 +6,11 @@ use super::table::{Bar, Entry, Kind, MISSING, Table};
 use super::{Block, Picture, Section};
 use crate::analysis::report::html::chart::percent;
 
-/// Longer texts in a table wrap, but keep a readable width.
+/// The length in bytes above which a table entry's text may wrap. Such an entry keeps a readable
+/// minimum width.
 const SHORT_TEXT_BYTES_MAX: usize = 24;
 
-/// Both fields are markup.
+/// The template of an HTML report. Both fields hold markup that is already escaped.
 #[derive(Template)]
 #[template(path = "document.html")]
 struct Page {
@@ -17,23 +18,26 @@ struct Page {
     body: String,
 }
 
-/// A whole page, with `title` as its first heading.
+/// Renders a whole HTML page, with `title` as its first heading.
 pub(crate) fn page(title: &str, blocks: &[Block]) -> String {
     Page { title: escaped(title), body: plain("h1", "", title) + &fragment(blocks, 2) }.to_string()
 }
 
-/// A whole page whose `blocks` bring their own first headings, as an [`article`] does.
+/// Renders a whole HTML page whose `blocks` have their own top-level headings, as an [`article`]
+/// does.
 pub(crate) fn page_of_articles(title: &str, blocks: &[Block]) -> String {
     Page { title: escaped(title), body: fragment(blocks, 2) }.to_string()
 }
 
-/// Markup for [`Block::Html`]: a report whose stored entries point into the file `source`.
+/// Renders one run's report as markup for [`Block::Html`]. The JSON pointers of its table entries
+/// refer to the file `source`.
 pub(crate) fn article(id: &str, source: &str, title: &str, blocks: &[Block]) -> String {
     let content = plain("h1", "", title) + &fragment(blocks, 2);
     element("article", &[("class", "run"), ("id", id), ("data-run", source)], &content)
 }
 
-/// The outermost sections get headings of `level`.
+/// Renders `blocks` as markup. The outermost sections get the heading level `level`, such as 2 for
+/// `h2`.
 fn fragment(blocks: &[Block], level: usize) -> String {
     blocks.iter().filter(|it| !it.is_empty()).map(|it| block(it, level) + "\n").collect()
 }
@@ -98,7 +102,7 @@ fn legend(keys: &[(String, String)]) -> String {
     element("p", &[("class", "legend")], &String::from_iter(keys))
 }
 
-/// A sample of the line or the dots that are drawn with `class`.
+/// Renders a legend symbol: a sample of the line or the dots that are drawn with `class`.
 fn key(class: &str) -> String {
     let shape = if class.contains("point") || class.contains("box") { "" } else { "swatch " };
     element("i", &[("class", &format!("{shape}{class}"))], "")
@@ -197,12 +201,12 @@ fn bar(bar: &Bar) -> String {
     }
 }
 
-/// An element around `text`, or nothing if that is empty.
+/// Renders an element around the escaped `text`, or nothing if `text` is empty.
 fn plain(name: &str, class: &str, text: &str) -> String {
     if text.is_empty() { String::new() } else { element(name, &[("class", class)], &escaped(text)) }
 }
 
-/// An element around `markup`. Attributes with an empty value are left out.
+/// Renders an element around `markup`. Attributes with an empty value are left out.
 fn element(name: &str, attributes: &[(&str, &str)], markup: &str) -> String {
     let given = attributes.iter().filter(|(_, value)| !value.is_empty());
     let given = String::from_iter(given.map(|(key, it)| format!(" {key}=\"{}\"", escaped(it))));

@@ -1,8 +1,8 @@
-//! What a report says, apart from how it is shown.
+//! The document model of the reports, which separates their content from its rendering.
 //!
-//! A topic returns [`Block`]s. [`text()`] lays them out for a terminal, and [`page`] as an HTML page.
-//! All strings are plain text, which the renderers wrap and escape. Both leave out empty blocks, so
-//! a topic need not check whether it has anything to say.
+//! A topic returns [`Block`]s. [`text()`] lays them out for a terminal, and [`page`] as an HTML
+//! report. All strings are plain text, which the renderers wrap and escape. Both leave out empty
+//! blocks, so a topic need not check whether it has anything to say.
 
 mod html;
 mod table;
@@ -18,10 +18,10 @@ use super::html::chart::Chart;
 #[derive(Debug)]
 pub(crate) enum Block {
     Section(Section),
-    /// The main finding, which a page prints large.
+    /// The main finding, which the HTML report prints in large type.
     Headline(String),
     Paragraph(String),
-    /// A legend or a method, which a page prints small.
+    /// A legend or a note on the method, which the HTML report prints in small type.
     Note(String),
     /// Paragraphs that each stand beside a label.
     Labelled(Vec<(String, String)>),
@@ -29,16 +29,16 @@ pub(crate) enum Block {
     Warnings(Vec<String>),
     /// Lines that are never wrapped, such as those that scripts read.
     Verbatim(String),
-    /// The id of a section and the text of a link to it. Shown on pages only.
+    /// Links to sections, each with the section's id and the link's text. They appear only in HTML.
     Links(Vec<(String, String)>),
-    /// The key to a table's bars, in the form of [`Picture::legend`]. Shown on pages only.
+    /// The legend of a table's bars, in the form of [`Picture::legend`]. It appears only in HTML.
     Legend(Vec<(String, String)>),
     Table(Table),
-    /// Shown on pages only.
+    /// A chart, which appears only in HTML.
     Picture(Box<Picture>),
-    /// Blocks that a wide page shows side by side.
+    /// Blocks that the HTML report shows side by side in a wide window.
     Gallery(Vec<Block>),
-    /// Markup from a template, which has escaped it. Shown on pages only.
+    /// Markup that a template has already escaped. It appears only in HTML.
     Html(String),
 }
 
@@ -46,17 +46,17 @@ pub(crate) enum Block {
 #[derive(Debug, Default)]
 pub(crate) struct Section {
     pub(crate) title: String,
-    /// The anchor on a page.
+    /// The section's anchor in the HTML report.
     pub(crate) id: String,
     pub(crate) fold: Option<Fold>,
     pub(crate) blocks: Vec<Block>,
 }
 
-/// Lets the reader of a page open and close a section.
+/// Makes a section collapsible in the HTML report.
 #[derive(Debug, Default)]
 pub(crate) struct Fold {
     pub(crate) is_open: bool,
-    /// Stays visible beside the title.
+    /// A short summary that stays visible beside the title while the section is collapsed.
     pub(crate) gist: String,
 }
 
@@ -73,12 +73,12 @@ impl Block {
         Block::Section(Section { title: title.into(), blocks, ..Section::default() })
     }
 
-    /// A section without a title.
+    /// Returns a section without a title.
     pub(crate) fn group(blocks: Vec<Block>) -> Block {
         Block::section("", blocks)
     }
 
-    /// A section that a page shows closed.
+    /// Returns a section that the HTML report shows collapsed.
     pub(crate) fn folded(title: impl Into<String>, blocks: Vec<Block>) -> Block {
         let fold = Some(Fold::default());
         Block::Section(Section { title: title.into(), fold, blocks, ..Section::default() })

@@ -10,13 +10,13 @@ pub(crate) struct Table {
     pub(super) note: String,
     pub(super) columns: Vec<Column>,
     pub(super) rows: Vec<Row>,
-    /// Lines across all columns, each with the index of the row below it.
+    /// Subheadings that span all columns, each with the index of the row below it.
     headings: Vec<(usize, String)>,
 }
 
 #[derive(Debug)]
 pub(super) struct Column {
-    /// May have several lines.
+    /// The column's heading, which may have several lines.
     pub(super) heading: String,
     /// A heading that spans the neighbouring columns that share it.
     pub(super) group: String,
@@ -34,7 +34,7 @@ pub(super) enum Kind {
 pub(super) struct Row {
     /// The JSON pointer to which the paths of stored entries are relative.
     pub(super) at: String,
-    /// One for each column.
+    /// The row's entries, one for each column.
     pub(super) entries: Vec<Entry>,
 }
 
@@ -42,20 +42,22 @@ pub(super) struct Row {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Entry {
     pub(crate) text: String,
-    /// Follows the text with less emphasis, as a range follows its figure.
+    /// A remark that follows the text with less emphasis, such as a range after a value.
     pub(crate) aside: String,
-    /// The number's path in result.json, from the pointer of its row, and its value there.
+    /// The number's path in `result.json`, relative to the JSON pointer of its row, and its exact
+    /// value there.
     pub(crate) source: Option<(String, String)>,
-    /// A tooltip.
+    /// The text of the entry's tooltip.
     pub(crate) hint: String,
     /// The id of the section that the text links to.
     pub(crate) link: String,
-    /// The CSS classes of the line that stands for this row in a chart.
+    /// The CSS classes of the chart line that this row describes, of which the entry shows a
+    /// sample.
     pub(crate) swatch: String,
     pub(crate) bar: Option<Bar>,
 }
 
-/// Lengths are shares of the column's width.
+/// A bar that is drawn in a table entry. Its lengths are fractions of the column's width.
 #[derive(Clone, Debug)]
 pub(crate) enum Bar {
     Range {
@@ -63,9 +65,9 @@ pub(crate) enum Bar {
         low: f64,
         high: f64,
     },
-    /// The CSS classes and the length of each part.
+    /// A stacked bar, with the CSS classes and the length of each part.
     Stacked(Vec<(String, f64)>),
-    /// One step of a waterfall.
+    /// One step of a waterfall chart: a bar that begins at `start`.
     Span {
         class: String,
         start: f64,
@@ -105,17 +107,17 @@ impl Table {
         Table { title: title.into(), ..self }
     }
 
-    /// Adds a legend, which is left out with the table if that has no rows.
+    /// Adds a note below the table. An empty table is left out together with its note.
     pub(crate) fn with_note(self, note: impl Into<String>) -> Table {
         Table { note: note.into(), ..self }
     }
 
-    /// Sets the anchor on a page.
+    /// Sets the table's anchor in the HTML report.
     pub(crate) fn with_id(self, id: impl Into<String>) -> Table {
         Table { id: id.into(), ..self }
     }
 
-    /// Adds a line across all columns that introduces the next rows.
+    /// Adds a subheading that spans all columns, above the next row.
     pub(crate) fn push_heading(&mut self, text: String) {
         self.headings.push((self.rows.len(), text));
     }
@@ -142,7 +144,8 @@ impl Entry {
         MISSING.into()
     }
 
-    /// A number that result.json holds at `path`, from the pointer of its row.
+    /// Returns an entry for a number that `result.json` holds at `path`, relative to the JSON
+    /// pointer of the entry's row.
     pub(crate) fn stored(text: String, path: &str, value: impl ToString) -> Entry {
         Entry { source: Some((path.to_owned(), value.to_string())), ..text.into() }
     }

@@ -3,19 +3,19 @@
 use super::Block;
 use super::table::{Column, Entry, Kind, Table};
 
-/// The width of most reports.
+/// The width of most terminal reports, in characters.
 pub(crate) const WIDTH: usize = 120;
 
-/// The width for output that scripts read by the line.
+/// A width that disables wrapping, for output that scripts read line by line.
 pub(crate) const UNLIMITED: usize = usize::MAX;
 
-/// Blanks between columns.
+/// The number of spaces between columns.
 const GAP: usize = 2;
 
-/// Columns of text are not wrapped to less than this.
+/// The narrowest width, in characters, to which a column of text is wrapped.
 const WRAPPED_WIDTH_MIN: usize = 24;
 
-/// Words that stay on the line of the number before them.
+/// The units that are kept on the same line as the number before them.
 const UNITS: [&str; 15] =
     ["ns", "us", "ms", "s", "min", "h", "%", "B", "kB", "MB", "GB", "TB", "KiB", "MiB", "GiB"];
 
@@ -32,7 +32,7 @@ fn parts(blocks: &[Block], indent: &str, width: usize) -> Vec<String> {
     parts.filter(|part| !part.is_empty()).collect()
 }
 
-/// `indent` sets lists off from the title above them.
+/// Lays out one block. `indent` is the prefix that sets lists off from the title above them.
 fn block(block: &Block, indent: &str, width: usize) -> String {
     let list = |bullet: char, items: &[String]| -> String {
         items.iter().map(|item| hanging(&format!("{indent}{bullet} "), item, width)).collect()
@@ -58,7 +58,8 @@ fn block(block: &Block, indent: &str, width: usize) -> String {
     }
 }
 
-/// A label that would take more than half of the width gets a line of its own.
+/// Lays out labels and their texts in two columns. A label that would take more than half of the
+/// width gets a line of its own.
 fn labelled(items: &[(String, String)], indent: &str, width: usize) -> String {
     let lengths = items.iter().map(|(label, _)| length(label));
     let column = lengths.filter(|length| *length <= width / 2).max().unwrap_or(0) + GAP;
@@ -70,7 +71,8 @@ fn labelled(items: &[(String, String)], indent: &str, width: usize) -> String {
     items.iter().map(item).collect()
 }
 
-/// Wraps `text` behind `prefix`, and indents the later lines as far as the first.
+/// Wraps `text` with a hanging indent: the first line starts with `prefix`, and later lines are
+/// indented by its length.
 pub(crate) fn hanging(prefix: &str, text: &str, width: usize) -> String {
     let indent = length(prefix);
     let mut prefix = prefix;
@@ -78,7 +80,8 @@ pub(crate) fn hanging(prefix: &str, text: &str, width: usize) -> String {
     lines.iter().map(|line| format!("{:indent$}{line}\n", std::mem::take(&mut prefix))).collect()
 }
 
-/// Breaks `text` at its line ends and at blanks, but not between a number and its unit.
+/// Breaks `text` into lines of at most `width` characters, at line ends and spaces, but not between
+/// a number and its unit.
 fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for paragraph in text.lines() {
@@ -128,7 +131,8 @@ fn span(strips: &[Strip<'_>]) -> usize {
     strips.iter().map(|strip| strip.width + GAP).sum::<usize>().saturating_sub(GAP)
 }
 
-/// Columns that do not fit continue below, behind the same labels.
+/// Lays out a table. Columns that do not fit into `width` continue in a second table below, which
+/// repeats the row labels.
 fn table(table: &Table, width: usize) -> String {
     let strips = strips(table, width);
     let labels = strips.iter().take_while(|strip| strip.column.kind == Kind::Label).count();

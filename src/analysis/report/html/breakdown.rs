@@ -1,8 +1,10 @@
-//! Where the time went: the stages of one cell as a waterfall, and of a slice's cells as bars.
+//! Draws the breakdown of latency into stages: a waterfall for one cell, and stacked bars for the
+//! cells at one rate.
 //!
-//! Drawn from the means over the records around a percentile, which add up. Results of releases
-//! that did not keep them have the stages' own percentiles: at p50 they nearly add up, at p99 they do
-//! not, so those stand side by side and the page says so.
+//! The charts use each stage's mean over the records around a percentile, because these means add
+//! up to the total. Results of earlier releases have only each stage's own percentiles. Those
+//! nearly add up at p50 but not at p99, so at p99 they are drawn side by side and the report says
+//! so.
 
 use crate::analysis::report::document::{Bar, Block, Entry, Table};
 use crate::analysis::report::entries;
@@ -14,10 +16,11 @@ use super::figure::micros;
 use super::groups::Slice;
 use super::ladder::p;
 
-/// The percentiles that are taken apart.
+/// The percentiles whose latency is broken down into stages.
 const TAKEN_APART: [&str; 2] = ["p50", "p99"];
 
-/// The time per stage of one cell around one percentile, in path order.
+/// Returns the nanoseconds that the records around `percentile` spent in each stage, in the order
+/// of the stages.
 fn parts(cell: &Cell, percentile: &str) -> Option<Vec<(String, u64)>> {
     if let Some((_, band)) = band(cell, percentile) {
         let in_order = cell
@@ -40,7 +43,8 @@ fn band<'a>(cell: &'a Cell, percentile: &str) -> Option<(usize, &'a StageBand)> 
     cell.stage_bands.iter().enumerate().find(|(_, band)| band.percentile == percentile)
 }
 
-/// The largest stages around the median, largest first, each with its share of all.
+/// Returns the `count` longest stages around the median, longest first. Each has its label, its
+/// nanoseconds and its fraction of the total.
 pub fn largest(cell: &Cell, count: usize) -> Vec<(String, u64, f64)> {
     let mut parts = parts(cell, "p50").unwrap_or_default();
     let whole: u64 = parts.iter().map(|(_, part)| part).sum();
@@ -50,8 +54,8 @@ pub fn largest(cell: &Cell, count: usize) -> Vec<(String, u64, f64)> {
     parts.into_iter().take(count).map(named).collect()
 }
 
-/// A sync is timed from the append until its call returns, and the thread that makes it may be on a
-/// run queue for part of that time.
+/// Returns the legend text of `kind`. A sync is timed from the append until its call returns, so
+/// the disk's part includes time that the syncing thread spends on a run queue.
 fn legend(kind: Kind) -> &'static str {
     match kind {
         Kind::Disk => "sync (disk and waits for a CPU)",
@@ -59,7 +63,7 @@ fn legend(kind: Kind) -> &'static str {
     }
 }
 
-/// The bars of a slice; `None` if no cell was traced.
+/// Returns the stacked bars of the cells of `slice`, or `None` if no cell has stage timings.
 pub fn stacks(slice: &Slice<'_>) -> Option<Block> {
     let mut blocks =
         Vec::from_iter(TAKEN_APART.into_iter().filter_map(|it| stack_table(slice, it)));
@@ -99,7 +103,8 @@ fn stack(parts: &[(String, u64)], longest: u64) -> Entry {
     Entry { hint, ..Bar::Stacked(parts.collect()).into() }
 }
 
-/// The label and description of each stage that occurs, in path order.
+/// Returns the label and description of each stage that occurs in `cells`, in the order of the
+/// stages.
 pub fn meanings(cells: &[Cell]) -> Vec<(String, String)> {
     let mut meanings: Vec<(String, String)> = Vec::new();
     for stage in cells.iter().flat_map(|cell| &cell.stages) {
@@ -115,7 +120,8 @@ fn class(kind: Kind) -> String {
     format!("k{}", kind as usize)
 }
 
-/// The waterfalls of one cell, shallow to deep; none if it was not traced.
+/// Returns the waterfall charts of one cell, for p50 and then p99. The list is empty if the cell
+/// has no stage timings.
 pub fn waterfalls(cell: &Cell) -> Vec<Block> {
     TAKEN_APART.into_iter().filter_map(|percentile| waterfall(cell, percentile)).collect()
 }

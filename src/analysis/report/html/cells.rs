@@ -1,4 +1,4 @@
-//! The details of one cell.
+//! Renders the HTML report's section with the details of one cell.
 
 use askama::Template;
 
@@ -11,7 +11,8 @@ use crate::analysis::report::topics::{isr, traffic};
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::kafka::types::cold::ColdSort;
 
-/// This percentile stays in result.json: it adds little to p90 and p99.
+/// The percentile that the table omits, because it adds little to p90 and p99. It is still in
+/// `result.json`.
 const LEFT_OUT: &str = "p95";
 
 #[derive(Template)]
@@ -20,7 +21,7 @@ struct Timeline {
     timeline: TimelineView,
 }
 
-/// Links to the cells that have events.
+/// Returns links to the cells that have faults or other events.
 pub(super) fn eventful(run: &str, result: &RunResult) -> Block {
     let links = result.cells.iter().filter_map(|cell| {
         let events: usize = cell.repeats.iter().map(|repeat| repeat.events.len()).sum();
@@ -54,7 +55,7 @@ pub(super) fn section(run: &str, result: &RunResult, cell: &Cell) -> Block {
     Block::Section(Section { title: cell.name.clone(), id: id(run, cell), fold, blocks })
 }
 
-/// `p99.9` → 99.9.
+/// Parses a percentile's name into a number for sorting: `p99.9` becomes 99.9.
 fn depth(name: &str) -> f64 {
     name.trim_start_matches('p').parse().unwrap_or(f64::MAX)
 }

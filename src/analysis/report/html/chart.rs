@@ -1,24 +1,27 @@
-//! A line chart that fits any width and theme: the plot is an SVG stretched to its box with lines
-//! that keep their thickness; text is HTML placed by percent, so it keeps its size; colours are
-//! classes. No chart crate does that, and a drawing with fixed text is unreadable on a phone.
+//! Draws line charts that fit any width and colour theme. The module knows nothing about results.
 //!
-//! Knows nothing of results. Coordinates are thousandths of the plot, y downwards.
+//! The plot is an SVG that is stretched to its box, with lines that keep their thickness. Text is
+//! HTML that is positioned in percent, so it keeps its size on a phone, and colours are CSS
+//! classes. No chart crate draws in this way. Coordinates are thousandths of the plot, and y points
+//! downwards.
 
 use std::fmt::Write;
 
 use askama::Template;
 
-/// Width and height of the SVG's own coordinates.
+/// The width and the height of the SVG's coordinate system.
 const SIDE: f64 = 1000.0;
 
-/// Labels closer than this share of the plot's width are left out.
+/// The minimum distance between labels of the x axis, as a fraction of the plot's width. Closer
+/// labels are left out.
 const X_LABELS_APART: f64 = 0.13;
 
-/// The least distance between the labels of marks in one row.
+/// The minimum distance between the labels of marks in one row, as a fraction of the plot's width.
 const FLAGS_APART: f64 = 0.09;
 const FLAG_LEVELS: usize = 3;
 
-/// On an axis of at most this many decades, the ticks at 2 and 5 are labelled too.
+/// The longest logarithmic axis, in decades, on which the ticks at 2 and 5 times a power of ten are
+/// labelled too.
 const DECADES_FINE_MAX: f64 = 2.4;
 
 /// A chart, ready to be drawn.
@@ -27,15 +30,15 @@ const DECADES_FINE_MAX: f64 = 2.4;
 pub struct Chart {
     /// The chart's alternative text for screen readers.
     pub description: String,
-    /// Above the y axis, with the unit.
+    /// The title above the y axis, including the unit.
     pub y_title: String,
-    /// Below the x axis, with the unit.
+    /// The title below the x axis, including the unit.
     pub x_title: String,
-    /// Labels and grid lines.
+    /// The labels and grid lines of the y axis.
     pub y_ticks: Vec<Tick>,
-    /// Labels and grid lines.
+    /// The labels and grid lines of the x axis.
     pub x_ticks: Vec<Tick>,
-    /// Drawn in order, later ones above.
+    /// The lines, in drawing order, so that later ones cover earlier ones.
     pub lines: Vec<Line>,
     /// The events marked along the x axis.
     pub marks: Vec<Mark>,
@@ -44,38 +47,39 @@ pub struct Chart {
 /// A labelled place on an axis.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tick {
-    /// Share of the axis from left or from top.
+    /// The position as a fraction of the axis, measured from the left or from the top.
     pub at: f64,
-    /// Empty for a grid line only.
+    /// The label. It is empty if only a grid line is drawn.
     pub label: String,
 }
 
-/// One series.
+/// One line of a chart.
 #[derive(Debug)]
 pub struct Line {
-    /// CSS classes: colour and dash.
+    /// The CSS classes that give the line its colour and dash pattern.
     pub class: String,
-    /// SVG path data.
+    /// The line's shape, as SVG path data.
     pub path: String,
-    /// The numbers it was drawn from, for machines; may be empty.
+    /// The numbers from which the line was drawn, for programs that read the report. The text may
+    /// be empty.
     pub values: String,
 }
 
 /// A highlighted instant or period.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mark {
-    /// Share of the x axis.
+    /// The start, as a fraction of the x axis.
     pub from: f64,
-    /// Share of the x axis; equal to `from` for an instant.
+    /// The end, as a fraction of the x axis. It equals `from` for an instant.
     pub to: f64,
-    /// Short; the text below the chart explains it. Empty for a mere divider.
+    /// A short label, which the text below the chart explains. It is empty for a mere divider.
     pub label: String,
     /// The label's row, from 0 to 2; see [`stagger`].
     pub level: usize,
 }
 
 impl Chart {
-    /// The grid as one path.
+    /// Returns all grid lines as one SVG path.
     fn grid(&self) -> String {
         let mut path = String::new();
         for tick in &self.y_ticks {
@@ -108,7 +112,7 @@ impl Mark {
     }
 }
 
-/// A logarithmic axis, its ends on 1, 2 or 5 times a power of ten.
+/// A logarithmic axis whose ends are 1, 2 or 5 times a power of ten.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LogScale {
     low: f64,
@@ -116,7 +120,7 @@ pub struct LogScale {
 }
 
 impl LogScale {
-    /// The smallest one that holds `values`; `None` if none of them is positive.
+    /// Returns the shortest axis that contains the positive `values`, or `None` if there are none.
     pub fn of(values: impl IntoIterator<Item = f64>) -> Option<LogScale> {
         let (low, high) = values
             .into_iter()
@@ -128,13 +132,15 @@ impl LogScale {
         })
     }
 
-    /// Share of the axis from its low end, held within it.
+    /// Returns the position of `value` as a fraction of the axis from its low end, clamped to 0 to
+    /// 1.
     pub fn share(&self, value: f64) -> f64 {
         let value = value.max(self.low);
         ((value / self.low).ln() / (self.high / self.low).ln()).clamp(0.0, 1.0)
     }
 
-    /// Ticks from the top for a y axis: powers of ten, and 2 and 5 between them on a short axis.
+    /// Returns the ticks for a y axis, positioned from the top. They are at the powers of ten and,
+    /// on a short axis, also at 2 and 5 times those.
     pub fn y_ticks(&self, label: impl Fn(f64) -> String) -> Vec<Tick> {
         let fine = (self.high / self.low).log10() <= DECADES_FINE_MAX;
         let tick = |value: f64| {
@@ -149,7 +155,7 @@ impl LogScale {
             .collect()
     }
 
-    /// The round values from end to end.
+    /// Returns all values on the axis that are 1, 2 or 5 times a power of ten, in ascending order.
     pub fn round_values(&self) -> Vec<f64> {
         let mut values = vec![self.low];
         let mut value = self.low;
@@ -161,14 +167,14 @@ impl LogScale {
     }
 }
 
-/// 1, 2 or 5 times a power of ten, not above `value`.
+/// Rounds `value` down to 1, 2 or 5 times a power of ten.
 fn round_down(value: f64) -> f64 {
     let power = 10_f64.powf((value * (1.0 + 1e-9)).log10().floor());
     let factor = [5.0, 2.0].into_iter().find(|factor| factor * power <= value * (1.0 + 1e-9));
     power * factor.unwrap_or(1.0)
 }
 
-/// 1, 2 or 5 times a power of ten, not below `value`.
+/// Rounds `value` up to 1, 2 or 5 times a power of ten.
 fn round_up(value: f64) -> f64 {
     let power = 10_f64.powf((value * (1.0 - 1e-9)).log10().floor());
     let factor = [1.0, 2.0, 5.0].into_iter().find(|factor| factor * power >= value * (1.0 - 1e-9));
@@ -188,17 +194,17 @@ pub fn between(low: f64, high: f64) -> impl Fn(f64) -> f64 {
 /// A linear axis from zero.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LinearScale {
-    /// Its end; above zero.
+    /// The value at the axis's end, which must be above zero.
     pub high: f64,
 }
 
 impl LinearScale {
-    /// Share of the axis.
+    /// Returns the position of `value` as a fraction of the axis, clamped to 0 to 1.
     pub fn share(&self, value: f64) -> f64 {
         (value / self.high).clamp(0.0, 1.0)
     }
 
-    /// About six steps of a round size.
+    /// Returns up to seven ticks for an x axis, at multiples of a round step.
     pub fn x_ticks(&self, label: impl Fn(f64) -> String) -> Vec<Tick> {
         let step = round_up(self.high / 6.0);
         let count = (self.high / step * (1.0 + 1e-9)).floor() as u32;
@@ -209,7 +215,7 @@ impl LinearScale {
     }
 }
 
-/// Blanks labels that would touch the one before.
+/// Clears the label of each tick that is too close to the previous label.
 pub fn thin_labels(mut ticks: Vec<Tick>) -> Vec<Tick> {
     let mut last = f64::MIN;
     for tick in ticks.iter_mut().filter(|tick| !tick.label.is_empty()) {
@@ -222,7 +228,8 @@ pub fn thin_labels(mut ticks: Vec<Tick>) -> Vec<Tick> {
     ticks
 }
 
-/// Puts each label on the first level where it does not touch the one before; marks ascend.
+/// Puts each mark's label into the first row in which it does not touch the previous label. `marks`
+/// must be sorted by position.
 pub fn stagger(marks: &mut [Mark]) {
     let mut last = [f64::MIN; FLAG_LEVELS];
     for mark in marks.iter_mut().filter(|mark| !mark.label.is_empty()) {
@@ -232,8 +239,8 @@ pub fn stagger(marks: &mut [Mark]) {
     }
 }
 
-/// A line through points given as shares from left and from *bottom*; `None` breaks it. A point
-/// without neighbours becomes a dot.
+/// Returns the SVG path of a line through `points`, which are fractions of the plot from the left
+/// and from the *bottom*. `None` breaks the line, and a point without neighbours becomes a dot.
 pub fn path(points: impl IntoIterator<Item = Option<(f64, f64)>>) -> String {
     let mut path = String::new();
     let mut drawn = 0;
@@ -254,7 +261,8 @@ pub fn path(points: impl IntoIterator<Item = Option<(f64, f64)>>) -> String {
     path
 }
 
-/// Dots at the points: sub-paths without length that round caps make visible.
+/// Returns an SVG path with a dot at each of `points`. Each dot is a sub-path of zero length, which
+/// round line caps make visible.
 pub fn dots(points: impl IntoIterator<Item = (f64, f64)>) -> String {
     let mut path = String::new();
     for (x, y) in points {
@@ -273,13 +281,13 @@ fn place(share: f64) -> i64 {
     (share * SIDE).round() as i64
 }
 
-/// A share as CSS wants it: `12.3%`.
+/// Formats a fraction as a CSS percentage, such as `12.3%`.
 pub fn percent(share: f64) -> String {
     let tenths = (share * SIDE).round() / 10.0;
     format!("{tenths}%")
 }
 
-/// A round latency for an axis: `500 ns`, `20 µs`, `1 s`.
+/// Formats a round latency as an axis label, such as `500 ns`, `20 µs` or `1 s`.
 pub fn round_latency(value_ns: f64) -> String {
     let (divisor, unit) = match value_ns {
         value if value < 999.5 => (1.0, "ns"),

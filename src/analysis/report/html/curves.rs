@@ -9,11 +9,11 @@ use super::cells;
 use super::chart::{Chart, Line, LogScale, Tick, path, round_latency};
 use super::groups::{Entry, Slice};
 
-/// The percentile axis is at least this long: up to p99.
+/// The minimum length of the percentile axis in decades. Two decades reach p99.
 const DECADES_MIN: f64 = 2.0;
 
-/// One latency axis for all of a run's curves, so that charts can be compared at a glance; `None`
-/// without samples.
+/// Returns one latency axis for all of a run's curves, so that its charts can be compared at a
+/// glance, or `None` if there are no samples.
 pub fn scale(cells: &[Cell]) -> Option<LogScale> {
     let ends = |cell: &Cell| {
         let points = points(cell);
@@ -23,12 +23,14 @@ pub fn scale(cells: &[Cell]) -> Option<LogScale> {
     LogScale::of(cells.iter().flat_map(ends))
 }
 
-/// A damaged histogram was refused when the result was loaded; here it is a missing line.
+/// Returns the points of the cell's acknowledgement latency curve. Loading a result rejects damaged
+/// histograms, so a decoding error here only leaves out the line.
 fn points(cell: &Cell) -> Vec<Point> {
     curve::points(&cell.latency.acknowledged).unwrap_or_default()
 }
 
-/// The curves of a slice; `None` if none of its cells has samples enough.
+/// Returns the chart of latency by percentile for the cells of `slice`, or `None` if none has
+/// enough samples.
 pub fn block(run: &str, slice: &Slice<'_>, scale: &LogScale) -> Option<Block> {
     let curves: Vec<(&Entry<'_>, Vec<Point>)> =
         slice.entries.iter().map(|entry| (entry, points(entry.cell))).collect();
@@ -64,7 +66,7 @@ pub fn block(run: &str, slice: &Slice<'_>, scale: &LogScale) -> Option<Block> {
     Some(Block::group(vec![picture.into(), key(run, slice)]))
 }
 
-/// The name and the numbers of each line.
+/// Returns the table below the chart, with the name and the percentiles of each line.
 fn key(run: &str, slice: &Slice<'_>) -> Block {
     let names = ["p50", "p99", "p99.9", "max", "samples"];
     let mut table = Table::new(&["line"]).numbers(&names);
@@ -78,7 +80,7 @@ fn key(run: &str, slice: &Slice<'_>) -> Block {
     table.with_note("A line ends where fewer than ten independent events lie beyond it.").into()
 }
 
-/// The x axis: tenfold steps towards 100 %.
+/// Returns the position of `quantile` on the x axis in decades: 1 for p90, 2 for p99 and so on.
 fn decades(quantile: f64) -> f64 {
     -(1.0 - quantile).log10()
 }

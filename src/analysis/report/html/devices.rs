@@ -1,4 +1,5 @@
-//! Dirty pages and devices over time, on the axis of the latency timeline.
+//! Draws charts of dirty pages and device activity over time, with the same time axis as the
+//! latency timeline.
 
 use std::collections::BTreeSet;
 
@@ -11,18 +12,21 @@ use crate::analysis::results::devices::{
 use crate::analysis::results::schema::Cell;
 use crate::kafka::types::cold::ColdCollect;
 
-/// Metric, title, unit and the factor to that unit.
+/// For each chart: the metric, the title, the unit, and the factor that converts the metric to that
+/// unit.
 const CHARTS: [(&str, &str, &str, f64); 4] = [
     (DIRTY, "Dirty pages", "MB", 1e-6),
     (WRITTEN, "Device writes", "MB/s", 1e-6),
     (UTILISATION, "Device utilisation", "% of the time busy", 100.0),
     (TEMPERATURE, "Drive temperature", "°C", 1.0),
 ];
-/// Points per line, and per line over all cells.
+/// The maximum number of points in one line, and in the same line summed over all cells. Both limit
+/// the size of the report.
 const POINTS_MAX: usize = 120;
 const POINTS_OF_ALL_MAX: usize = 2_000;
 
-/// The charts of a cell, one of `cells`. A metric without two seconds in a repeat has none.
+/// Returns the device charts of `cell`, which is one of `cells` cells in the report. A metric gets
+/// no chart unless some repeat has at least two seconds of it.
 pub fn pictures(cell: &Cell, cells: usize) -> Vec<Block> {
     CHARTS.into_iter().filter_map(|chart| picture(cell, cells, chart)).collect()
 }
@@ -39,7 +43,7 @@ fn picture(
     let of = |metric: &'static str| {
         cell.timeline.iter().filter(move |it| it.metric == metric && it.values.len() > 1)
     };
-    // Each is the mean of `step` seconds.
+    // Each point is the mean of `step` seconds.
     let points = |series: &TimeSeries| -> Vec<(f64, f64)> {
         let index = cell.repeats.iter().position(|it| it.repeat == series.repeat);
         let point = |(number, chunk): (usize, &[Option<f64>])| {

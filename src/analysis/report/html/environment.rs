@@ -1,4 +1,4 @@
-//! The page's sections on the environment and the workload.
+//! Renders the HTML report's sections on the environment and the workload.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,8 @@ use crate::analysis::report::document::Block;
 use crate::analysis::report::topics::overview::shown;
 use crate::analysis::results::schema::RunResult;
 
-/// Facts of the host that a reader asks for first: label, JSON pointer below `environment`.
+/// The facts about the host that are shown first, each with its label and its JSON pointer below
+/// `environment`.
 const FACTS: [(&str, &str); 16] = [
     ("CPU", "/cpu/model"),
     ("CPUs allowed", "/cpu/allowed_count"),

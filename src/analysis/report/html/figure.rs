@@ -1,13 +1,13 @@
-//! Latencies within the sentences of a page.
+//! Formats latencies for the sentences of the HTML report.
 
 use crate::analysis::report::numbers;
 
-/// As [`numbers::latency`], with the micro sign.
+/// Formats a latency as [`numbers::latency`] does, but with the micro sign and a no-break space.
 pub fn micros(value_ns: u64) -> String {
     numbers::latency(value_ns).replace(" us", "\u{a0}µs").replace(' ', "\u{a0}")
 }
 
-/// A difference of two latencies, signed.
+/// Formats `value_ns` minus `base_ns` with its sign.
 pub fn difference(value_ns: u64, base_ns: u64) -> String {
     let sign = if value_ns < base_ns { '−' } else { '+' };
     format!("{sign}{}", micros(value_ns.abs_diff(base_ns)))

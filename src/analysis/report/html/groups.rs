@@ -10,13 +10,14 @@ use crate::config::keys::replication::factors::Factors;
 /// A factor that distinguishes cells.
 type Factor = crate::config::keys::factor::Factor<Factors>;
 
-/// Cells that differ in rate and series only.
+/// The cells that share a set of charts, because they differ only in their rate and in the factor
+/// that distinguishes the lines.
 pub struct Group<'a> {
-    /// Its factors in words: `acks=all, 12 partitions`.
+    /// The group's factors in words, such as `acks=all, 12 partitions`.
     pub label: String,
-    /// Line names, in the order of first appearance.
+    /// The lines of the group's charts, in the order of their first cells.
     pub series: Vec<Series>,
-    /// In matrix order.
+    /// The group's cells, in matrix order.
     pub entries: Vec<Entry<'a>>,
 }
 
@@ -24,29 +25,31 @@ pub struct Group<'a> {
 pub struct Series {
     /// The display name.
     pub name: String,
-    /// CSS classes of its colour and dash; the same for a durability mode on every page.
+    /// The CSS classes of the line's colour and dash pattern. A durability mode has the same
+    /// classes in every report.
     pub class: String,
 }
 
-/// One cell on its line.
+/// A cell, and the line on which it is drawn.
 #[derive(Clone, Copy)]
 pub struct Entry<'a> {
     /// The cell.
     pub cell: &'a Cell,
-    /// Position in [`Group::series`].
+    /// The index of the cell's line in [`Group::series`].
     pub series: usize,
 }
 
 /// The cells of a group at one rate.
 pub struct Slice<'a> {
-    /// The group's lines.
+    /// The group that the cells belong to.
     pub group: &'a Group<'a>,
     offered: Offered,
-    /// At most one per series.
+    /// The cells at this rate, at most one for each line.
     pub entries: Vec<Entry<'a>>,
 }
 
-/// The load that cells of a slice have in common, in the order of slices.
+/// The offered load that the cells of a slice have in common. The variants are in the order in
+/// which slices are shown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Offered {
     Unpaced,
@@ -134,7 +137,7 @@ impl<'a> Group<'a> {
         self.entries.push(Entry { cell, series });
     }
 
-    /// Its cells by offered load, ascending; unpaced ones first.
+    /// Splits the group's cells by offered load, in ascending order with the unpaced cells first.
     pub fn slices(&'a self) -> Vec<Slice<'a>> {
         let mut loads: Vec<Offered> =
             self.entries.iter().map(|entry| Offered::to(entry.cell)).collect();
@@ -150,7 +153,7 @@ impl<'a> Group<'a> {
 }
 
 impl Slice<'_> {
-    /// The rate in words.
+    /// Describes the offered load, such as `1000 records/s offered`.
     pub fn label(&self) -> String {
         let mode = self.entries.first().map_or("", |entry| entry.cell.factors.load_mode.as_str());
         match (self.offered, mode) {
@@ -161,14 +164,15 @@ impl Slice<'_> {
         }
     }
 
-    /// Whether its cells ran at the same rate, so that they can be set against each other.
+    /// Returns whether all cells of the slice ran at the same rate, so that their latencies can be
+    /// compared.
     pub fn is_of_one_rate(&self) -> bool {
         let mut rates = self.entries.iter().map(|entry| entry.cell.factors.rate_per_s);
         let first = rates.next();
         rates.all(|rate| Some(rate) == first)
     }
 
-    /// An entry's line.
+    /// Returns the line on which `entry` is drawn.
     pub fn series(&self, entry: &Entry<'_>) -> &Series {
         &self.group.series[entry.series]
     }

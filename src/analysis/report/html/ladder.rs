@@ -1,4 +1,5 @@
-//! What each durability mode adds over the one below it: modes ordered by what they promise.
+//! Renders the durability ladder: a table that orders the durability modes by their guarantee, and
+//! shows the latency that each adds over the next weaker one.
 
 use crate::analysis::report::document::{Bar, Block, Entry, Table};
 use crate::analysis::report::entries;
@@ -8,7 +9,8 @@ use crate::kafka::types::cold::ColdSort;
 use super::figure::difference;
 use super::groups::Slice;
 
-/// A mode's rung. Modes that promise the same share one: they differ in how the promise is kept.
+/// Each mode's rung on the ladder, from the weakest guarantee upwards. Modes with the same
+/// guarantee share a rung.
 const RUNGS: [(&str, u8); 6] = [
     ("page-cache", 0),
     ("page-cache-flush", 1),
@@ -18,7 +20,7 @@ const RUNGS: [(&str, u8); 6] = [
     ("direct-dsync", SYNCED),
 ];
 
-/// The rung whose modes have been through a device flush before they acknowledge.
+/// The rung of the modes that flush the device before they acknowledge.
 const SYNCED: u8 = 3;
 
 const TITLE: &str = "Durability ladder: what each promise adds to the one below";
@@ -27,18 +29,19 @@ const LEGEND: &str = "Modes are grouped by durability guarantee and compared wit
     of the next weaker group. Grey: that mode's p50. ≈: single repeats of the two modes overlap, so \
     the difference may be noise.";
 
-/// The rung of a mode; a mode of a later release has none.
+/// Returns the rung of the mode `durability`, or `None` for an unknown mode, such as one of a later
+/// release.
 pub fn rung(durability: &str) -> Option<u8> {
     RUNGS.iter().find(|(name, _)| *name == durability).map(|(_, rung)| *rung)
 }
 
-/// Whether an acknowledgement under this mode has been through a device flush.
+/// Returns whether the mode `durability` flushes the device before it acknowledges.
 pub fn is_synced(durability: &str) -> bool {
     rung(durability) == Some(SYNCED)
 }
 
-/// The ladder of a slice; `None` if it has fewer than two modes with a median, or they ran at
-/// different rates.
+/// Returns the ladder of `slice`, or `None` if it has fewer than two modes with a median or they
+/// ran at different rates.
 pub fn table(slice: &Slice<'_>) -> Option<Block> {
     if !slice.is_of_one_rate() {
         return None;
@@ -93,12 +96,13 @@ fn row(cell: &Cell, class: &str, below: Option<&Cell>, longest_ns: u64) -> Vec<E
     ]
 }
 
-/// The acknowledgement latency at a percentile.
+/// Returns the percentile `name` of the cell's acknowledgement latency, in nanoseconds.
 pub fn p(cell: &Cell, name: &str) -> Option<u64> {
     cell.latency.acknowledged.percentiles_ns.get(name).copied()
 }
 
-/// A percentile in the single repeats, least and largest; `None` with fewer than two.
+/// Returns the lowest and the highest value of the percentile `name` among the cell's repeats, or
+/// `None` with fewer than two repeats.
 fn range(cell: &Cell, name: &str) -> Option<(u64, u64)> {
     let of = |repeat: &Repeat| repeat.acknowledged.percentiles_ns.get(name).copied();
     let values: Vec<u64> = cell.repeats.iter().filter_map(of).collect();

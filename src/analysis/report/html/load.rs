@@ -10,10 +10,11 @@ use super::chart::{Chart, Line, LogScale, Tick, between, dots, path, round_laten
 use super::groups::Group;
 use super::ladder::p;
 
-/// With more rates than this, round values mark the axis instead of the rates.
+/// The largest number of rates that are labelled individually on the axis. With more, round values
+/// are labelled instead.
 const RATE_TICKS_MAX: usize = 10;
 
-/// One rate of one series.
+/// The latency percentiles of one line at one offered rate.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Point {
     offered: f64,
@@ -22,8 +23,8 @@ struct Point {
     p99: Option<u64>,
 }
 
-/// The load curves of a group of the result that has these `sweeps`; `None` with fewer than two
-/// rates.
+/// Returns the charts of latency against offered rate for `group`, or `None` if it has fewer than
+/// two rates. The result's `sweeps` supply the knees.
 pub fn section(group: &Group<'_>, sweeps: &[Sweep]) -> Option<Block> {
     let series: Vec<Vec<Point>> =
         (0..group.series.len()).map(|series| points(group, series)).collect();
@@ -45,7 +46,7 @@ pub fn section(group: &Group<'_>, sweeps: &[Sweep]) -> Option<Block> {
     Some(Block::section("Latency against offered rate", vec![Block::Gallery(pictures.collect())]))
 }
 
-/// The name of each series that has a knee, and the rate there.
+/// Returns the name of each line that has a knee, with the rate at the knee in records per second.
 pub fn knees<'a>(group: &'a Group<'_>, sweeps: &[Sweep]) -> Vec<(&'a str, u64)> {
     let knees = group.series.iter().enumerate().filter_map(|(index, series)| {
         Some((series.name.as_str(), sweep_of(&points(group, index), sweeps)?.knee?.rate_per_s))
@@ -58,7 +59,7 @@ fn sweep_of<'s>(points: &[Point], sweeps: &'s [Sweep]) -> Option<&'s Sweep> {
     sweeps.iter().find(|sweep| sweep.cells.contains(&cell))
 }
 
-/// A series by rate, ascending.
+/// Returns the points of the line with the index `series`, by ascending rate.
 fn points(group: &Group<'_>, series: usize) -> Vec<Point> {
     let point = |cell: &Cell| {
         let offered = cell.rate.asked_per_s.filter(|_| !cell.repeats.is_empty())?;

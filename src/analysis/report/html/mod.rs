@@ -1,10 +1,11 @@
-//! One HTML file that shows results to a colleague: no script, no network, no second file.
+//! Renders results as one self-contained HTML file, without scripts or network requests.
 //!
-//! The page has the topics of the terminal report, and adds a summary, charts and the details of each
-//! cell. `groups` decides which cells share a chart, and [`chart`] draws axes and lines.
+//! The HTML report has the topics of the terminal report, and adds a summary, charts and the
+//! details of each cell. `groups` decides which cells share a chart, and [`chart`] draws axes and
+//! lines.
 //!
-//! Every figure names its place in result.json: the JSON pointer is the nearest `data-at` plus
-//! `data-of`, and `data-value` is the number found there. `make report-check` follows them all.
+//! Every number names its location in `result.json`: the JSON pointer is the nearest `data-at` plus
+//! `data-of`, and `data-value` is the number found there. `make report-check` verifies them all.
 
 mod breakdown;
 mod cells;
@@ -37,11 +38,11 @@ pub struct Source<'a> {
     pub result: &'a RunResult,
 }
 
-/// Slices of one group that are shown unfolded; of a long row of rates a reader wants the first, and
-/// the load curve.
+/// The largest number of rates in a group for which all sections start expanded. With more rates,
+/// only the first section does.
 const SLICES_OPEN_MAX: usize = 2;
 
-/// With more cells than this, the topics start folded.
+/// The largest number of cells for which the topics under "Details" start expanded.
 const CELLS_OPEN_MAX: usize = 24;
 
 const COLUMNS: &str = "ack: from the intended send time to the acknowledgement. commit: until the \
@@ -51,7 +52,7 @@ const COLUMNS: &str = "ack: from the intended send time to the acknowledgement. 
 const FOOTER: &str = "Made by ackmark from result files alone. Numbers carry their place in \
     result.json in the attributes data-at and data-of.";
 
-/// The whole page.
+/// Renders the HTML report of all `sources`.
 pub fn render(sources: &[Source<'_>]) -> String {
     let names = Vec::from_iter(sources.iter().map(|source| source.result.workload.name.as_str()));
     let link = |(index, source): (usize, &Source<'_>)| {
@@ -67,7 +68,8 @@ pub fn render(sources: &[Source<'_>]) -> String {
     document::page_of_articles(&format!("ackmark: {}", names.join(", ")), &blocks)
 }
 
-/// The report of one result, for a page that has the style sheet; `index` keeps its ids apart.
+/// Renders the report of one result, to be embedded in a page that has the style sheet. `index`
+/// makes its element ids unique within the page.
 pub(crate) fn article(index: usize, source: &Source<'_>) -> String {
     let (result, run) = (source.result, format!("r{index}"));
     let sections = sections(&run, result);
@@ -99,7 +101,8 @@ fn sections(run: &str, result: &RunResult) -> Vec<Section> {
         let text = summary::sentences(group, &load::knees(group, &result.sweeps)).join(" ");
         Block::section(&group.label, vec![Block::Paragraph(text)])
     });
-    // The summaries of the groups describe a steady load, and say little about faults.
+    // The summaries of the groups describe a steady load, so a run with faults also gets its
+    // conclusion.
     let mut summary = conclusion::of(result);
     summary.retain(|_| !result.workload.fault.is_empty());
     summary.extend(summaries.chain([cells::eventful(run, result)]));
@@ -137,7 +140,7 @@ fn details(result: &RunResult) -> Vec<Block> {
     topics
 }
 
-/// A section for each rate of `group`.
+/// Returns a section for each offered rate of `group`.
 fn slices(run: &str, group: &Group<'_>, scale: Option<&chart::LogScale>) -> Vec<Block> {
     let slices = group.slices();
     let section = |(index, slice): (usize, &groups::Slice<'_>)| {

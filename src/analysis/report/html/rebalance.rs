@@ -1,20 +1,20 @@
-//! A chart of which group member had which partition when.
+//! Draws a chart of which consumer group member owned which partition over time.
 
 use crate::analysis::report::document::{Block, Picture};
 use crate::analysis::results::schema::{Cell, GroupRepeat, PartitionTimeline};
 
 use super::chart::{Chart, Line, LinearScale, LogScale, Mark, Tick, path, stagger, thin_labels};
 
-/// Partitions that one chart can tell apart.
+/// The maximum number of partitions in the chart, beyond which the rows could not be told apart.
 const PARTITIONS_MAX: usize = 32;
-/// Colours of members.
+/// The number of distinct colours for members.
 const COLOURS: u32 = 8;
-/// The share of a partition's row height that its delay curve may use.
+/// The fraction of a partition's row height that its delay curve may use.
 const DELAY_ROOM: f64 = 0.45;
 /// The interval between samples of a partition's delay, in seconds.
 const DELAY_STEP_S: f64 = 0.25;
 
-/// The first repeat of `cell` that has one.
+/// Returns the ownership chart of the first repeat of `cell` that ran a consumer group.
 pub fn owners(cell: &Cell) -> Option<Block> {
     let (repeat, group) =
         cell.repeats.iter().find_map(|one| Some((one.repeat, one.group.as_ref()?)))?;
@@ -50,7 +50,8 @@ fn colour(member: u32) -> String {
     format!("m{}", member % COLOURS)
 }
 
-/// The times of one member; `row` is a partition's place from the top.
+/// Returns the bands that show when `member` owned each partition. `row` gives a partition's
+/// position from the top.
 fn bands(
     partitions: &[PartitionTimeline],
     member: u32,
@@ -73,7 +74,8 @@ fn pauses(partitions: &[PartitionTimeline], x: &LinearScale, row: impl Fn(usize)
     Line { class: "pause".to_owned(), path: path(paused), values: String::new() }
 }
 
-/// One line over each row; `None` if nothing was late at all.
+/// Returns the delay curve of each partition, drawn above its row, or `None` if no partition had
+/// any delay.
 fn delays(
     partitions: &[PartitionTimeline],
     x: &LinearScale,
