@@ -1,7 +1,8 @@
-//! Divides a survey's time and bytes between its unbroken runs and its rounds of slices.
+//! Divides a survey's time (`--budget`) and bytes (`--max-write`) between its long, unbroken runs
+//! and its rounds of short slices.
 //!
-//! The lengths follow from the request alone, so that equal requests give comparable results. Only
-//! a cap on writes or very slow syncs make them depend on the drive.
+//! Run lengths are computed from the command line alone, so that equal commands give comparable
+//! results. They depend on the disk only if the write cap binds or syncs are very slow.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,54 +11,66 @@ use super::need::Need;
 use super::schedule::{Cost, LARGE_BUDGET, Step};
 use super::stored::Record;
 
-/// A verdict needs a run of at least this length. The value is a convention.
+/// The shortest run, in seconds, on which a verdict may be based. The value is a convention.
 pub(super) const VERDICT_S_MIN: f64 = 10.0;
-/// A shorter run says no more about a tail than a slice does. The value is a convention.
+/// The shortest unbroken run for tail latency, in seconds. A shorter run says no more about the
+/// tail than a slice does. The value is a convention.
 const TAIL_S_MIN: f64 = 2.0;
-/// The shares of the budget and of the cap on writes that go to the runs that decide a verdict.
+/// The fractions of the time budget and of the write cap that go to the runs that decide a verdict.
 const VERDICT_SHARE: f64 = 2.0 / 3.0;
 const VERDICT_BYTES_SHARE: f64 = 0.8;
-/// The time for the first probes and for storing the results. Fitted on a virtual disk.
+/// The seconds reserved for the initial disk probes and for storing the results. Fitted on a
+/// virtual disk.
 const FIXED_S: f64 = 4.0;
-/// The CPU time of a round of throughput outside its loads, which a quota stretches. Fitted likewise.
+/// The CPU seconds that one round of throughput runs uses outside its loads. A CPU quota stretches
+/// this time. Fitted on a virtual disk.
 const ROUND_CPU_S: f64 = 0.5;
-/// The time to start a cluster, create its topic and collect the evidence of one run. Fitted on a
-/// virtual disk.
+/// The seconds that each run needs to start a cluster, create its topic and collect its results.
+/// Fitted on a virtual disk.
 pub(super) const RUN_OVERHEAD_S: f64 = 0.5;
-/// On a slow drive the overhead is the time of so many syncs instead, the final write-back
-/// included. Fitted to flushes of 10 ms; the part `limits` of `make calibrate` checks it.
+/// The overhead of one run on a slow disk, as a number of syncs, including the final write-back.
+/// This replaces `RUN_OVERHEAD_S` when it is longer.
+///
+/// Fitted to flushes of 10 ms, and checked by the `limits` part of `make calibrate`.
 const RUN_OVERHEAD_SYNCS: f64 = 150.0;
-/// The time kept for the first round of slices before the tails get their share. Fitted on a
-/// virtual disk.
+/// The seconds reserved for the first round of slices, before the tail-latency runs get their
+/// fraction of the budget. Fitted on a virtual disk.
 const FIRST_ROUND_S: f64 = 20.0;
-/// A survey of throughput alone has a round of all modes for every so many seconds.
+/// A survey that measures only throughput runs one round of all durability modes for each period of
+/// this many seconds in its budget.
 const THROUGHPUT_ROUND_S: f64 = 90.0;
 const WARM_UP_SHARE: f64 = 0.1;
 const WARM_UP_S_MAX: f64 = 2.0;
-/// The time that the steady state takes for starting, warming up and deleting. Fitted on a virtual
-/// disk.
+/// The seconds that the steady-state run needs for starting, warming up and deleting its data.
+/// Fitted on a virtual disk.
 const STEADY_OVERHEAD_S: f64 = 5.0;
 const STEADY_S_MIN: f64 = 5.0;
-/// A steady run writes this multiple of the drives' caches. Derived: they must be full before its
-/// last window begins, which may be after half of it, and its rate is only estimated.
+/// The bytes that a steady-state run writes, as a multiple of the disks' cache size.
+///
+/// The caches must be full before the run's last measurement window begins, which may be halfway
+/// through. That gives a factor of 2, and the remainder allows for an error in the estimated rate.
 const STEADY_CACHE_FILLS: f64 = 2.5;
 
-/// Each step's share of the time. Tails get the most, since only a long run meets rare stalls, and the
-/// rounds of slices get what is left. The values are conventions.
+/// The fraction of the time budget that each step gets. Tail-latency runs get the most, because
+/// only a long run meets rare stalls. The rounds of slices get what is left. The values are
+/// conventions.
 mod time_share {
     pub(super) const TAILS: f64 = 0.39;
     pub(super) const SECOND_TAILS: f64 = 0.12;
     pub(super) const PRESET: f64 = 0.065;
     pub(super) const OTHER_MODES: f64 = 0.07;
     pub(super) const STEADY: f64 = 0.28;
-    /// The other shares shrink to this part of themselves to make room for the steady state.
+    /// When the steady-state step also runs, the fractions of the other steps are multiplied by
+    /// this factor to make room for it.
     pub(super) const BESIDE_STEADY: f64 = 0.7;
-    /// A step that runs alone leaves time for the probes and for deleting.
+    /// The fractions for a step that is the survey's only one. The remainder is for the disk probes
+    /// and for deleting data.
     pub(super) const STEADY_ALONE: f64 = 0.95;
     pub(super) const THROUGHPUT_ALONE: f64 = 0.75;
 }
 
-/// Each step's share of the cap on writes, which follows its rate and its length. These are conventions too.
+/// The fraction of the write cap that each step gets, in line with its rate and its length. The
+/// values are conventions.
 mod bytes_share {
     pub(super) const HALF_TAILS: f64 = 0.35;
     pub(super) const THROUGHPUT: f64 = 0.3;
@@ -70,17 +83,19 @@ mod bytes_share {
 #[derive(Clone, Debug)]
 pub(super) struct Budget {
     pub(super) total: Cost,
-    /// The steps asked for, and the unbroken runs that give their tails.
+    /// The steps that were requested, plus the unbroken runs that measure their tail latency.
     pub(super) steps: Vec<Step>,
-    /// The part of the total that is set aside for the steady state alone.
+    /// The bytes of `total` that are set aside for the steady-state step, on top of its usual
+    /// fraction.
     steady_extra_bytes: f64,
-    /// How many tenths of their usual bytes the unbroken runs may write.
+    /// The bytes that the unbroken runs may write, in tenths of their usual allowance.
     run_tenths: u8,
-    /// How long one sync takes on the slowest drive.
+    /// The duration of one sync on the slowest disk, in seconds.
     pub(super) sync_s: f64,
-    /// The share of one CPU that a quota leaves to the survey, up to 1.
+    /// The fraction of one CPU that a CPU quota leaves to the survey, at most 1.
     pub(super) cpu_share: f64,
-    /// The cap on writes that would reach steady state, if the present one cannot.
+    /// The write cap, in bytes, that would be enough to reach steady state. `None` if the present
+    /// cap is enough, or a higher one would not help.
     pub(super) cap_for_steady_state: Option<f64>,
 }
 
@@ -88,9 +103,9 @@ pub(super) struct Budget {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct WriteCap {
     pub(super) bytes: f64,
-    /// What all replicas are planned to write in a second of such a run.
+    /// The bytes per second that all replicas together are planned to write during a verdict's run.
     pub(super) run_bytes_per_s: f64,
-    /// What those runs write whatever their length is.
+    /// The bytes that a verdict's runs write regardless of their length.
     #[serde(default)]
     pub(super) fixed_bytes: f64,
 }
@@ -99,32 +114,35 @@ pub(super) fn warm_up_s(run_s: f64) -> f64 {
     (WARM_UP_SHARE * run_s).min(WARM_UP_S_MAX)
 }
 
-/// The measured part of a load of `load_s`.
+/// Returns the measured seconds of a load that lasts `load_s` including its warm-up.
 fn measured_s(load_s: f64) -> f64 {
     (load_s / (1.0 + WARM_UP_SHARE)).max(load_s - WARM_UP_S_MAX)
 }
 
-/// The length of each of the `runs` of a verdict. If they are `alone`, they fill the budget.
+/// Returns the measured seconds of each of a verdict's `runs`. If `alone` is set, the survey has no
+/// other steps, so the runs fill the budget.
 fn each_run_s(budget_s: f64, runs: usize, alone: bool) -> f64 {
     let fitting = measured_s((budget_s - FIXED_S) / runs as f64 - RUN_OVERHEAD_S);
     let share = if alone { 1.0 } else { VERDICT_SHARE };
     (share * budget_s / runs as f64 + 1e-6).min(fitting).floor()
 }
 
-/// The length of the run of each deciding mode.
+/// Returns the measured seconds of the run for each durability mode that decides the verdict.
 pub(super) fn verdict_s(budget_s: f64, need: &Need) -> f64 {
     each_run_s(budget_s, need.runs(), !need.system.profile().has_own_brokers)
 }
 
-/// The length of each of the `runs` that try a change after a failed verdict. They write `bytes_per_s`,
-/// and take a part of what is `left`. `None` if they would be too short to decide.
+/// Returns the measured seconds of each of the `runs` that test the advice after a failed verdict,
+/// or `None` if they would be too short to decide anything.
+///
+/// The runs write `bytes_per_s`, and may use a part of the time and bytes in `left`.
 pub(super) fn trial_s(
     need: &Need,
     budget_s: f64,
     left: Cost,
     (runs, bytes_per_s): (usize, f64),
 ) -> Option<f64> {
-    // Only ackmark's brokers have further steps, which get the rest.
+    // Only a survey of ackmark's own brokers has further steps, for which time must be left.
     let shared_s = (left.seconds / 3.0).max(budget_s / 10.0);
     let wanted_s = if need.system.profile().has_own_brokers { shared_s } else { left.seconds };
     let all_s =
@@ -134,13 +152,13 @@ pub(super) fn trial_s(
     (runs > 0 && run_s >= need.run_s_min()).then_some(run_s)
 }
 
-/// The flag for a cap of at least `bytes`.
+/// Returns the `--max-write` flag that allows at least `bytes`.
 pub(super) fn max_write(bytes: f64) -> String {
     format!("--max-write {}GB", (bytes / 1e9).ceil())
 }
 
-/// The flags that the survey of `record` must raise for each deciding mode to run for `run_s`.
-/// `None` if that takes more than two hours.
+/// Returns the `--budget` and `--max-write` flags that the survey of `record` needs in order to run
+/// each deciding mode for `run_s`. Returns `None` if the budget would exceed two hours.
 pub(super) fn flags_for_run(record: &Record, need: &Need, run_s: f64) -> Option<String> {
     let run_s = run_s.ceil();
     let mut budgets = (10..120).step_by(10).chain((120..=7_200).step_by(60));
@@ -176,8 +194,10 @@ impl Budget {
         }
     }
 
-    /// Gives the steady state what the cap allows beyond `default_bytes`, until it outlasts caches of
-    /// `cache_bytes`. Does nothing if its time would not suffice for that at `bytes_per_s`.
+    /// Gives the steady-state step the bytes that the cap allows beyond `default_bytes`, until it
+    /// writes enough to overflow disk caches of `cache_bytes`.
+    ///
+    /// Does nothing if the step is too short to write that much at `bytes_per_s`.
     pub(super) fn favour_steady_state(
         &mut self,
         default_bytes: f64,
@@ -197,7 +217,8 @@ impl Budget {
         self.cap_for_steady_state = (sufficient > total).then_some(sufficient);
     }
 
-    /// Gives the unbroken runs fewer bytes, and returns whether they had any left.
+    /// Cuts the bytes of the unbroken runs by a tenth of their usual allowance. Returns `false` if
+    /// nothing was left to cut.
     pub(super) fn shorten_runs(&mut self) -> bool {
         let had_bytes = self.run_tenths > 0;
         self.run_tenths = self.run_tenths.saturating_sub(1);
@@ -218,7 +239,7 @@ impl Budget {
         self.steps.iter().all(|own| *own == step)
     }
 
-    /// What one repeat of a step of unbroken runs may write.
+    /// Returns the bytes that one repeat of `step`, which consists of unbroken runs, may write.
     pub(super) fn bytes(&self, step: Step) -> f64 {
         let beside_steady = if self.has(Step::Steady) { bytes_share::BESIDE_STEADY } else { 1.0 };
         let share = match step {
@@ -234,8 +255,10 @@ impl Budget {
             + extra
     }
 
-    /// The length of each of the `runs` of `step`, which write `bytes_per_s` beyond the `fixed_bytes` of
-    /// all. `None` if the step has no unbroken runs, or they would be too short to tell anything.
+    /// Returns the measured seconds of each of the `runs` of `step`. Each run writes `bytes_per_s`,
+    /// and together they write another `fixed_bytes`.
+    ///
+    /// Returns `None` if the step has no unbroken runs, or if they would be too short to be useful.
     pub(super) fn run_s(
         &self,
         step: Step,
@@ -257,7 +280,8 @@ impl Budget {
             Step::HalfTails | Step::LightTails => each(time_share::TAILS * for_tails),
             Step::Throughput if self.has(Step::Need) => budget_s / 60.0,
             Step::Throughput if self.is_only(step) => {
-                // These runs fill the budget, so the last would be broken off if each took longer.
+                // These runs fill the budget. Allow for slow syncs and a CPU quota, or the last run
+                // would be cut short.
                 let slow_s = runs as f64
                     * (RUN_OVERHEAD_SYNCS * self.sync_s - RUN_OVERHEAD_S).max(0.0)
                     + ROUND_CPU_S * (1.0 / self.cpu_share - 1.0);

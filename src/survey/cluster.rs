@@ -1,4 +1,5 @@
-//! An existing cluster as it was found, and the sentences on what a client saw of its brokers.
+//! Records the state in which `ackmark drive` found an existing cluster, and words what the client
+//! observed of its brokers.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,7 @@ use crate::kafka::types::striping::Stripe;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Cluster {
-    /// The servers as the user named them.
+    /// The bootstrap servers, as the user gave them.
     pub(crate) bootstrap: String,
     /// The number of brokers that responded.
     pub(crate) brokers: u32,
@@ -31,72 +32,86 @@ pub(crate) struct Cluster {
     /// The brokers that were not fenced, but did not respond.
     pub(crate) unreachable: Vec<i32>,
     pub(crate) under_replicated_partitions: usize,
-    /// The round trip from the client to the farthest broker, before the load.
+    /// The round-trip time from the client to the farthest broker, in milliseconds, measured before
+    /// the load.
     pub(crate) round_trip_ms: Option<f64>,
-    /// These two are the topic's. Earlier releases derived them from the number of brokers. The
-    /// min ISR of a given topic is null if that hides it.
+    /// The topic's replication factor; `min_isr` is likewise the topic's. Earlier releases derived
+    /// both from the number of brokers. `min_isr` is null if an existing topic does not reveal it.
     pub(crate) replication_factor: Option<u32>,
     pub(crate) min_isr: Option<u32>,
-    /// Set if a broker answered too few connections for the clients that the load would have had.
+    /// Set if a broker accepted too few connections for the clients that were planned.
     pub(crate) connection_limit: Option<ConnectionLimit>,
-    /// Set if fewer producers ran for that reason.
+    /// The number to which the producers were reduced because of the connection limit, if they
+    /// were.
     pub(crate) producers_max: Option<u32>,
-    /// Set if fewer threads ran for that reason.
+    /// The number to which the load generator's threads were reduced because of the connection
+    /// limit, if they were.
     pub(crate) threads_max: Option<u32>,
-    /// The consumers' connections to each broker, and the number that its distance asks for.
+    /// The number of consumer connections to each broker. `fetch_connections_wanted` is the number
+    /// that the round-trip time calls for.
     pub(crate) fetch_connections: u32,
     pub(crate) fetch_connections_wanted: u32,
-    /// The quotas on the load by Kafka's key; null if the cluster did not show them.
+    /// The client quotas that apply to the load, by Kafka's name for each; null if the cluster did
+    /// not reveal them.
     pub(crate) quotas: Option<BTreeMap<String, f64>>,
-    /// Why the load was ended for the sake of other clients.
+    /// Why the load was stopped to protect the cluster's other clients, if it was.
     pub(crate) stop: Option<Sign>,
-    /// The topic that got the load, if the run did not create it.
+    /// The name of the existing topic that received the load; null if the run created its own
+    /// topic.
     pub(crate) given_topic: Option<String>,
-    /// Those of `--topic-config`, or the given topic's own as far as it shows them.
+    /// The settings from `--topic-config`, or the existing topic's own settings as far as the
+    /// cluster reveals them.
     pub(crate) topic_settings: BTreeMap<String, String>,
-    /// The brokers that hold no replica of the given topic.
+    /// The brokers that hold no replica of the existing topic.
     pub(crate) unreached: Vec<i32>,
-    /// Whether no consumer ran, since the login may not read the topic.
+    /// Whether the load ran without a consumer because the user lacks the Read permission on the
+    /// topic.
     pub(crate) lacks_read: bool,
     pub(crate) blind_spots: Vec<BlindSpot>,
-    /// Set if other processes ran the rest of the load.
+    /// This process's share of the load (`--share`), if other processes ran the remainder.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<Share>,
     /// The load of all shares together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) whole_need: Option<Need>,
-    /// The least and the most by which a share began late on the controller's clock, if that was shown.
+    /// The lower and upper bound, in milliseconds, of how late this share started by the
+    /// controller's clock, if the cluster revealed that clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) start_offset_ms: Option<[i64; 2]>,
-    /// Whether a share on an existing topic wrote to all partitions, and not only to those that it read.
+    /// Whether this share of a load on an existing topic wrote to all partitions, and not only to
+    /// those that it read.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) shares_all_partitions: bool,
-    /// What such a share wrote to each partition, and what it read of all shares' records.
+    /// For a share on an existing topic, what it wrote to each partition and what it read of all
+    /// shares' records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ledger: Option<Ledger>,
-    /// How such a share saw the topic grow, if the controller's clock was hidden.
+    /// For a share on an existing topic, its readings of the topic's end offsets over time. Present
+    /// only if the controller's clock was not available.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) end_readings: Vec<EndReading>,
-    /// In a survey that was joined from shares, what their ledgers leave over.
+    /// In a survey that was merged from shares, the difference between what their ledgers say was
+    /// written and read.
     #[serde(skip)]
     pub(crate) balance: Balance,
-    /// Empty unless the survey was joined from shares.
+    /// The results of each share. Empty unless the survey was merged from shares.
     #[serde(skip)]
     pub(crate) shares: Vec<ShareFigures>,
 }
 
 impl Cluster {
-    /// The number of processes that load it together.
+    /// Returns the number of processes that load the cluster together.
     pub(super) fn share_count(&self) -> u32 {
         self.share.map_or(1, |share| share.count)
     }
 
-    /// The partitions of its topic that this process reads.
+    /// Returns the partitions of the topic that this process reads.
     pub(super) fn read_partitions(&self) -> Stripe {
         self.share.filter(|_| self.given_topic.is_some()).map(Share::stripe).unwrap_or_default()
     }
 
-    /// The given topic's name and the topic's settings; `None` if the user chose neither.
+    /// Returns the existing topic's name followed by the topic settings, or `None` if the user
+    /// chose neither.
     pub(crate) fn topic_description(&self) -> Option<String> {
         let settings = self.topic_settings.iter().map(|(key, value)| format!("{key}={value}"));
         let words = self.given_topic.iter().cloned().chain(settings);
@@ -112,7 +127,7 @@ impl Cluster {
         blind::in_words(&self.blind_spots).map(|words| format!("the guards could not see {words}"))
     }
 
-    /// What was wrong before the load; `None` if nothing was.
+    /// Describes what was wrong with the cluster before the load. Returns `None` if it was healthy.
     pub(crate) fn health(&self) -> Option<String> {
         let brokers = |ids: &[i32], state: &str| {
             (!ids.is_empty()).then(|| format!("{} {state}", broker_names(ids)))
@@ -126,7 +141,8 @@ impl Cluster {
     }
 }
 
-/// What *Tested* says of a given topic, and of another number of consumers than one.
+/// Returns the items that the summary's *Tested* line adds for an existing topic, and for a number
+/// of consumers other than one.
 pub(super) fn tested(survey: &Survey) -> Vec<String> {
     let cluster = survey.record.cluster.as_ref();
     let given = cluster.and_then(|it| it.given_topic.as_ref()).map(|name| format!("topic {name}"));
@@ -138,7 +154,7 @@ pub(super) fn tested(survey: &Survey) -> Vec<String> {
     given.into_iter().chain(consumers).collect()
 }
 
-/// The topic as the cluster reported it.
+/// Describes the topic as the cluster reported it: partitions, replicas, min ISR and durability.
 pub(super) fn topic(survey: &Survey) -> Option<String> {
     let cell = survey.cells(Part::Need).first()?;
     let observed = |factor| cell.observation(factor)?.observed.as_deref();
@@ -151,7 +167,7 @@ pub(super) fn topic(survey: &Survey) -> Option<String> {
     ))
 }
 
-/// The most frequent error, in the broker's own words.
+/// Describes the most frequent produce error, with the broker's own message.
 pub(super) fn refusal(view: &ClientView) -> Option<String> {
     let refusal = view.main_refusal()?;
     let message = refusal.message.as_ref().map(|text| format!(": {}", text.trim_end_matches('.')));
@@ -174,7 +190,8 @@ pub(super) fn quota(view: &ClientView) -> Option<String> {
     ])
 }
 
-/// `leader change: broker 2 at 14 s; shrunken ISR: broker 2 at 14 s and 1 more`
+/// Describes the leader changes and ISR shrinks, as in `leader change: broker 2 at 14 s; shrunken
+/// ISR: broker 2 at 14 s and 1 more`.
 pub(super) fn changes(view: &ClientView) -> Option<String> {
     let clause = |(kind, events): (&str, &Vec<BrokerEvent>)| {
         let BrokerEvent { broker, second } = events.iter().min_by_key(|event| event.second)?;

@@ -1,4 +1,5 @@
-//! Two surveys side by side: two drives, two file systems, or one of them twice.
+//! Compares two surveys side by side, such as those of two disks, of two file systems, or of the
+//! same one twice.
 
 use std::path::Path;
 
@@ -27,7 +28,7 @@ const LEGEND: &str = "A change is marked if each figure lies outside the other's
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Comparison {
-    /// Host and setup of each survey.
+    /// The host and setup of the base survey. `new` has those of the new survey.
     base: String,
     new: String,
     conditions: Vec<Condition>,
@@ -40,14 +41,15 @@ pub(crate) struct Comparison {
     /// The directory whose disk each survey measured. A survey of a running cluster has none.
     #[serde(skip)]
     directories: [Option<String>; 2],
-    /// How many of the `cautions`, at their start, say why the two surveys are hard to compare.
+    /// The number of leading entries of `cautions` that say why the two surveys are hard to
+    /// compare.
     #[serde(skip)]
     difference_count: usize,
     #[serde(skip)]
     findings: [Findings; 2],
 }
 
-/// A fact about the drive or the load of each survey.
+/// One fact about the disk or the load, with its value in each survey.
 #[derive(Debug, Serialize)]
 struct Condition {
     name: &'static str,
@@ -61,7 +63,7 @@ impl Condition {
     }
 }
 
-/// The figures of one table that both surveys have.
+/// The paired values of one table that both surveys have.
 #[derive(Debug, Serialize)]
 struct Figures {
     id: &'static str,
@@ -75,17 +77,20 @@ struct Pair {
     column: Column,
     base: Entry,
     new: Entry,
-    /// New over base; null for text, and where lower bounds leave open which is higher.
+    /// The new value divided by the base value. Null for text, and where lower bounds leave open
+    /// which value is higher.
     ratio: Option<f64>,
     differs: bool,
-    /// Why the two figures are not of the same thing; then they never count as different.
+    /// Why the two values are not comparable, if they are not. Such a pair is never marked as a
+    /// change.
     unlike: Option<&'static str>,
     /// Whether the new survey is the slower one, if the pair shows that either is.
     #[serde(skip)]
     is_slower: Option<bool>,
 }
 
-/// Ratios within `same_within` of 1 are no change.
+/// Compares `new` with `base`. A ratio that differs from 1 by no more than `same_within` does not
+/// count as a change.
 pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparison {
     let [one, other] = [base, new].map(answer);
     let shared = |(question, table): (&'static str, &Table)| {
@@ -94,7 +99,7 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         (!figures.is_empty()).then_some(Figures { id: table.id, question, figures })
     };
     let capacities = base.record.capacity.as_ref().zip(new.record.capacity.as_ref());
-    // The stored runs of two searches have different loads.
+    // Two capacity searches store runs at different loads, so their tables cannot be compared.
     let tables = if capacities.is_some() {
         Vec::new()
     } else {
@@ -201,7 +206,8 @@ fn measured_directory(survey: &Survey) -> Option<String> {
         return None;
     }
     let path = Path::new(drive::environment(survey)["filesystem"]["directory"].as_str()?);
-    // A survey that ran no load knows only the temporary folder of its probes.
+    // A survey that ran no load recorded only the temporary folder of its disk probes, so use that
+    // folder's parent.
     let is_scratch = path
         .file_name()
         .is_some_and(|name| name.to_string_lossy().starts_with(scratch::NAME_PREFIX));
@@ -251,13 +257,15 @@ fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
     });
     let both =
         base.into_iter().zip(new).map(|((name, base), (_, new))| Condition { name, base, new });
-    // Scripts find this entry wherever syncs were probed, although older surveys have no value for it.
+    // Scripts expect the `one sync` entry whenever syncs were probed, even if an older survey has
+    // no value for it.
     let has_syncs = sides.iter().any(|(survey, _)| survey.record.drive.syncs_per_s.is_some());
     both.filter(|condition| condition.has_value() || (has_syncs && condition.name == ONE_SYNC))
         .collect()
 }
 
-/// The rate of `part` in each survey, and whether the loads are otherwise equal.
+/// Returns the record rate of `part` in each survey, and whether the two loads are equal apart from
+/// their rates.
 fn rates(surveys: [&Survey; 2], part: Part) -> Option<([Option<u64>; 2], bool)> {
     let [base, new] = surveys.map(|survey| Some(&survey.cells(part).first()?.factors));
     let [base, new] = [base?, new?].map(|factors| {
@@ -268,7 +276,8 @@ fn rates(surveys: [&Survey; 2], part: Part) -> Option<([Option<u64>; 2], bool)> 
     Some(([base.0, new.0], base.1 == new.1 && has_same_linger))
 }
 
-/// Whether the figures of `column` come from slices in only one of the surveys.
+/// Returns whether only one of the surveys took the values of `column` from slices, and the other
+/// from unbroken runs.
 fn has_other_method([base, new]: [&Survey; 2], column: Column) -> bool {
     let is_unbroken = matches!(
         column.basis,
@@ -309,7 +318,7 @@ impl Pair {
         }
         let (metric, part) = column.basis?;
         let both = base.figure().zip(new.figure()).filter(|(base, new)| {
-            // A lower bound says nothing against a figure that may be above it.
+            // A lower bound cannot be ranked against a value that may lie above it.
             let is_open = |bound: &Figure, other: &Figure| {
                 bound.lower_bound && (other.lower_bound || other.value() > bound.value())
             };
@@ -332,7 +341,8 @@ impl Pair {
             true => has_other_method.then_some("other method"),
             false => Some(UNEQUAL_LOADS),
         };
-        // Unequal rates do not explain a higher latency on the side with the lower rate.
+        // With unequal rates, a side counts as slower only if it had the lower rate, since its load
+        // cannot explain that.
         let is_slower = change.map(|ratio| (ratio > 1.0) != (metric == Metric::Throughput)).filter(
             |is_slower| {
                 is_alike
@@ -348,7 +358,8 @@ impl Pair {
     }
 }
 
-/// Says in which kinds of figure the new survey is slower or faster, and by how much at most.
+/// Writes the conclusion: the metrics in which the new survey is slower or faster, and the largest
+/// factor for each.
 fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
     const KINDS: [(Metric, &str); 5] = [
         (Metric::P50, "p50s"),
@@ -423,7 +434,8 @@ impl Comparison {
         document::page("Two surveys compared", &self.blocks(charts))
     }
 
-    /// Gives the conclusion first, then what was compared and what limits the conclusion.
+    /// Builds the report: the conclusion first, then what was compared and the warnings that limit
+    /// the conclusion.
     fn blocks(&self, charts: Option<Block>) -> Vec<Block> {
         let mut conditions = document::Table::new(&[""]).words(&["base", "new"]);
         for Condition { name, base, new } in
@@ -447,7 +459,7 @@ impl Comparison {
         blocks
     }
 
-    /// Says where each survey is stored, and which directory it measured.
+    /// Builds the lines that say where each survey is stored, and which directory it measured.
     fn names(&self) -> Block {
         let sides = ["base:", "new:"].into_iter().zip(self.folders.iter().flatten());
         let lines = sides.zip(&self.directories).map(|((side, folder), directory)| {

@@ -1,4 +1,5 @@
-//! What the drives do without brokers, and whether they slowed down during the survey.
+//! Holds the results of the disk probes, which write without brokers, and detects whether a disk
+//! slowed down during the survey.
 
 use std::collections::BTreeMap;
 
@@ -11,66 +12,78 @@ use crate::analysis::statistics::chance_difference;
 use crate::analysis::statistics::median::{lower_median, median};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
 
-/// A short probe may be off by this factor, either way. The value is a convention.
+/// The factor by which a short probe may overstate or understate a disk's speed. The value is a
+/// convention.
 pub(super) const PROBE_ERROR: f64 = 3.0;
-/// The size of a probe's writes, which is what a follower fetches of a partition at once.
+/// The size of each write of a probe, in bytes. A follower fetches this much of one partition at a
+/// time.
 pub(super) const WRITE_BYTES: u64 = 1 << 20;
 pub(super) const WRITERS_PER_REPLICA: u64 = 2;
-/// The size of the deep probe's writes, of which even a slow drive affords many.
+/// The size of each write of the deep-queue probe, in bytes. Writes are small, so that even a slow
+/// disk completes many.
 pub(super) const DEEP_WRITE_BYTES: u64 = 128 << 10;
-/// A drive has slowed down if so many samples in a row are slow.
+/// The number of consecutive slow samples after which a disk counts as having slowed down.
 pub(super) const SLOW_SAMPLES: usize = 4;
-/// Two speeds differ only if one is below this share of the other. Derived from the 10 % within
-/// which `make calibrate` requires each to be right.
+/// One speed counts as slower than another only if it is below this fraction of it. `make
+/// calibrate` requires each speed to be right within 10 %, so a smaller difference may be error.
 const SLOW_SHARE: f64 = 0.8;
-/// A drive is named for its syncs if they take this multiple of another drive's. The value is a
-/// convention; two readings that are each within 20 % differ by 1.5 at most.
+/// A disk is reported as slow if its syncs take more than this multiple of another disk's.
+///
+/// The value is a convention. Two readings of the same time that are each right within 20 % differ
+/// by a factor of 1.5 at most.
 const SLOW_SYNC_FACTOR: f64 = 2.0;
 
-/// Speeds are those of the slowest replica while all three write.
+/// What the disk probes measured. Each speed is that of the slowest replica while all three
+/// replicas write.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct Drive {
-    /// The first broker's host, as a result describes it.
+    /// The description of the first broker's host, in the same form as in a result file.
     pub(super) environment: Value,
-    /// Whether a data directory is memory, so that no disk was measured.
+    /// Whether a data directory is on a RAM-backed file system, so that no disk was measured.
     pub(super) is_memory: bool,
-    /// Sequential writes with one flush at the end, in the order of time.
+    /// The probes of sequential writes with one flush at the end, in chronological order.
     pub(super) probes: Vec<Sample>,
-    /// The same with a deep queue, if the need may be beyond those probes.
+    /// The speed of sequential writes with a deep I/O queue, in bytes per second. Measured only if
+    /// the required load may exceed what `probes` reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) deep_bytes_per_s: Option<f64>,
-    /// Sequential writes with each mode's syncs, in each round of the throughput workloads.
+    /// For each durability mode, the bytes per second of sequential writes with that mode's syncs,
+    /// in each round of the throughput workloads.
     pub(super) synced_bytes_per_s: BTreeMap<String, Vec<f64>>,
-    /// Small synced appends of each replica, one at a time.
+    /// The small synced appends per second that each replica completes, one at a time.
     pub(super) syncs_per_s: Option<f64>,
-    /// The bytes that the survey had written when a run at full speed slowed down.
+    /// For each run at maximum throughput that slowed down, the bytes that the survey had written
+    /// by then.
     pub(super) slowed_at_bytes: Vec<f64>,
-    /// Each drive by itself. Earlier releases did not store them.
+    /// The measurements of each device separately. Earlier releases did not store them.
     pub(super) devices: Vec<Device>,
-    /// How often the file system stores each byte, if its counters showed that.
+    /// The number of times that the file system writes each byte to its devices, if its counters
+    /// showed that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) data_copies: Option<f64>,
 }
 
-/// One drive under the brokers.
+/// One block device that holds brokers' data.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Device {
-    /// The kernel's name for it, if it has one.
+    /// The kernel's name for the device, if it has one.
     pub(super) name: Option<String>,
-    /// The replicas on it, from 0.
+    /// The replicas on this device, numbered from 0.
     pub(super) replicas: Vec<usize>,
-    /// What it wrote for all of them together, in each of [`Drive::probes`].
+    /// The bytes per second that the device wrote for all its replicas together, in each of
+    /// [`Drive::probes`].
     pub(super) bytes_per_s: Vec<f64>,
-    /// A small write and its fdatasync, with no other writer on the drive.
+    /// The milliseconds that a small write and its fdatasync take, with no other writer on the
+    /// device.
     pub(super) sync_ms: f64,
-    /// What the brokers' control groups let them write to it.
+    /// The limits that the brokers' control groups put on writes to this device.
     #[serde(default)]
     pub(super) write_limits: WriteLimits,
 }
 
 impl Device {
-    /// `nvme2n1 (broker 3)`
+    /// Names the device and its brokers, as in `nvme2n1 (broker 3)`.
     pub(super) fn label(&self) -> String {
         let ids = Vec::from_iter(self.replicas.iter().map(|replica| (replica + 1).to_string()));
         let noun = if ids.len() == 1 { "broker" } else { "brokers" };
@@ -84,7 +97,7 @@ impl Device {
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Sample {
-    /// What the whole survey had written until then.
+    /// The bytes that the whole survey had written when this sample was taken.
     pub(super) written_bytes: f64,
     pub(super) bytes_per_s: f64,
 }
@@ -93,9 +106,9 @@ pub(super) struct Sample {
 pub(super) struct Slowdown {
     pub(super) from_bytes_per_s: f64,
     pub(super) to_bytes_per_s: f64,
-    /// The change lies between these amounts written.
+    /// The slowdown began between these two totals of bytes written.
     pub(super) between_bytes: (f64, f64),
-    /// Whether it was fast again later.
+    /// Whether the disk became fast again later.
     pub(super) has_recovered: bool,
 }
 
@@ -104,15 +117,19 @@ impl Drive {
         self.data_copies.unwrap_or(1.0)
     }
 
-    /// Whether `bytes_per_s` for each replica is a cap on requests. Volumes count 256 KiB as one, so the deep
-    /// probe's requests of half that size then carry half as much as the other probes, and as the load.
+    /// Returns whether an IOPS limit explains a speed of `bytes_per_s` for each replica.
+    ///
+    /// Cloud volumes count up to 256 KiB as one request. Under an IOPS limit, the deep-queue
+    /// probe's writes of 128 KiB therefore reach half the speed of the other probes and of the
+    /// load.
     pub(super) fn is_capped_by_requests(&self, bytes_per_s: f64) -> bool {
         let Some(capped) = self.deep_bytes_per_s.map(|deep| 2.0 * deep) else { return false };
         let fastest = self.fastest_bytes_per_s();
         fastest.min(bytes_per_s) > SLOW_SHARE * capped && capped > SLOW_SHARE * fastest
     }
 
-    /// Whether a replica's writes levelled off at the deep probe's rate of requests, whatever their size.
+    /// Returns whether a replica's writes per second levelled off at the IOPS that the deep-queue
+    /// probe reached, regardless of their size.
     pub(super) fn is_at_request_cap(&self, bytes_per_s: f64, writes_per_s: f64) -> bool {
         let Some(deep) = self.deep_bytes_per_s else { return false };
         let ratio = writes_per_s * DEEP_WRITE_BYTES as f64 / deep;
@@ -130,20 +147,21 @@ impl Drive {
         }
     }
 
-    /// The drive that leaves each of its replicas the least.
+    /// Returns the device with the lowest speed per replica.
     pub(super) fn limiting(&self) -> Option<&Device> {
         let each = |device: &&Device| device.speed() / device.replicas.len() as f64;
         self.devices.iter().min_by(|a, b| each(a).total_cmp(&each(b)))
     }
 
-    /// How many replicas share that drive, of `devices` drives in all.
+    /// Returns the number of replicas on the limiting device. Without per-device results, assumes
+    /// that they are spread evenly over `devices`.
     pub(super) fn copies(&self, devices: usize) -> usize {
         self.limiting()
             .map_or((REPLICAS as usize).div_ceil(devices.max(1)), |device| device.replicas.len())
     }
 
-    /// Whether the probes found a control group's limit, and not the drive's own speed. A limit that
-    /// they far exceeded does not bind.
+    /// Returns whether the probes hit a control group's write limit instead of the disk's own
+    /// speed. A limit that the probes far exceeded is not in effect.
     pub(super) fn is_throttled(&self) -> bool {
         self.limiting().is_some_and(|device| {
             let WriteLimits { bytes_per_s, writes_per_s } = device.write_limits;
@@ -153,18 +171,18 @@ impl Drive {
         })
     }
 
-    /// How long each write of the fastest probe took.
+    /// Returns the milliseconds that each write of the fastest probe took.
     pub(super) fn write_ms(&self) -> f64 {
         1e3 * (WRITERS_PER_REPLICA * WRITE_BYTES) as f64 / self.fastest_bytes_per_s()
     }
 
-    /// One writer's sync on the drive where it takes longest.
+    /// Returns the milliseconds that a single writer's sync takes on the slowest device.
     pub(super) fn sync_ms(&self) -> Option<f64> {
         self.devices.iter().map(|device| device.sync_ms).reduce(f64::max)
     }
 
-    /// Each drive that syncs far more slowly than another, or wrote less than it in each of the
-    /// latest probes, together with that other drive.
+    /// Yields each slow device together with a faster one. A device is slow if it syncs far more
+    /// slowly than the other, or wrote less than the other in each of the latest probes.
     pub(super) fn slow_devices(&self) -> impl Iterator<Item = (&Device, &Device)> {
         self.devices.iter().filter_map(|slow| {
             let is_faster = |fast: &&Device| {
@@ -177,7 +195,8 @@ impl Drive {
         })
     }
 
-    /// The median speed before any slowdown, or that with a deep queue if the drive needs one.
+    /// Returns the median probe speed before any slowdown, or the deep-queue speed if that is
+    /// clearly higher.
     pub(super) fn bytes_per_s(&self) -> Option<f64> {
         let deep =
             self.deep_bytes_per_s.filter(|deep| SLOW_SHARE * deep > self.fastest_bytes_per_s());
@@ -188,12 +207,12 @@ impl Drive {
         self.probes.iter().map(|probe| probe.bytes_per_s).fold(0.0, f64::max)
     }
 
-    /// The most that any probe has seen.
+    /// Returns the highest speed that any probe reached.
     pub(super) fn ceiling_bytes_per_s(&self) -> f64 {
         self.fastest_bytes_per_s().max(self.deep_bytes_per_s.unwrap_or(0.0))
     }
 
-    /// Whether further probes must tell if the last one was slow by chance.
+    /// Returns whether the latest probes were slow, but are too few to tell a slowdown from chance.
     pub(super) fn is_in_doubt(&self) -> bool {
         let stays_slow = |at: usize| {
             let (before, after) = self.probes.split_at(at);
@@ -218,8 +237,8 @@ impl Drive {
     }
 }
 
-/// The first lasting fall in `samples` that their spread does not explain. Deleting data may let a
-/// drive recover, so it need not last to the end.
+/// Finds the first lasting drop in speed that the spread of `samples` does not explain. The drop
+/// need not last until the final sample, because deleting data may let a disk recover.
 pub(super) fn slowdown(samples: &[Sample]) -> Option<Slowdown> {
     (2..samples.len()).find_map(|at| {
         let (before, after) = samples.split_at(at);
@@ -229,7 +248,7 @@ pub(super) fn slowdown(samples: &[Sample]) -> Option<Slowdown> {
         }
         let to_bytes_per_s = speed(slow)?;
         let from_bytes_per_s = speed(before)?;
-        // The change may lie within the first slow sample.
+        // Skip the first slow sample, because the slowdown may have begun partway through it.
         let [fast_logs, slow_logs] = [before, &slow[1..]]
             .map(|group| Vec::from_iter(group.iter().map(|sample| sample.bytes_per_s.ln())));
         let by_chance = chance_difference(&[&fast_logs, &slow_logs])?;

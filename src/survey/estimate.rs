@@ -1,4 +1,5 @@
-//! A figure from its rounds, and the range in which another survey's figure is expected.
+//! Estimates a metric from its value in each round, with the range in which another survey's value
+//! is expected.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,13 +8,14 @@ pub(super) use crate::analysis::statistics::biweight::ROUNDS_MIN;
 use crate::analysis::statistics::biweight::biweight;
 use crate::analysis::statistics::{in_quadrature, repeat_factor};
 
-/// A figure whose range is wider than this factor is marked as uncertain. It is a convention
-/// that `too_noisy` in `survey.json` follows.
+/// An estimate is marked as too noisy if the top of its range exceeds the bottom by more than this
+/// factor. The value is a convention, and decides `too_noisy` in `survey.json`.
 pub(super) const SPAN_MAX: f64 = 3.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Estimate {
-    /// A biweight mean of rounds, a mean or a quantile.
+    /// The estimated value. Depending on the metric, this is a biweight (outlier-resistant) mean of
+    /// the rounds, a mean or a quantile.
     #[serde(rename = "median")]
     pub(super) value: f64,
     pub(super) range: Option<(f64, f64)>,
@@ -30,8 +32,8 @@ impl Estimate {
         Some(Estimate::signed(&logs)?.map(f64::exp))
     }
 
-    /// `None` unless more than half of the rounds have a value: rounds lack one for a reason, so
-    /// the rest would be a biased sample.
+    /// Estimates a quantity of either sign. Returns `None` unless more than half of the rounds have
+    /// a value: values are not missing at random, so the remaining ones would be a biased sample.
     fn signed(rounds: &[Option<f64>]) -> Option<Estimate> {
         let values: Vec<f64> =
             rounds.iter().flatten().copied().filter(|value| value.is_finite()).collect();
@@ -42,7 +44,8 @@ impl Estimate {
         Some(Estimate { value, range, rounds: values.len() })
     }
 
-    /// A `mean` that counts every stall, with a range from the spread of the `parts` of its run.
+    /// Builds an estimate from a run's `mean`, which includes every stall. The range comes from the
+    /// spread of the run's `parts`.
     pub(super) fn of_mean(mean: f64, parts: &[f64]) -> Estimate {
         let factor = if parts.len() >= ROUNDS_MIN { repeat_factor(parts) } else { None };
         let range = factor.map(|factor| (mean / factor, mean * factor));
@@ -54,7 +57,7 @@ impl Estimate {
         Estimate { value: change(self.value), range, ..self }
     }
 
-    /// The ratio to an independent figure.
+    /// Returns the ratio of this estimate to `other`, treating their errors as independent.
     pub(super) fn over(self, other: Estimate) -> Estimate {
         let value = self.value / other.value;
         let range = self.range.zip(other.range).map(|(own, theirs)| {
@@ -65,7 +68,8 @@ impl Estimate {
         Estimate { value, range, rounds: self.rounds.min(other.rounds) }
     }
 
-    /// With an independent error of ±`half_width`, a natural logarithm, in its range.
+    /// Widens the range by an independent error of ±`half_width`, which is on the scale of natural
+    /// logarithms.
     pub(super) fn widened(self, half_width: f64) -> Estimate {
         let factor = |bound: f64| in_quadrature((bound / self.value).ln(), half_width).exp();
         let widen = |(low, high)| (self.value / factor(low), self.value * factor(high));
@@ -80,7 +84,7 @@ impl Estimate {
     }
 }
 
-/// Combines two figures round by round, so that what affected both cancels.
+/// Combines two series round by round, so that a disturbance that affected both cancels out.
 pub(super) fn paired(
     one: &[Option<f64>],
     other: &[Option<f64>],

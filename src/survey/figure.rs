@@ -6,7 +6,8 @@ use serde::Serialize;
 use super::estimate::Estimate;
 use super::summary::number;
 
-/// A reader ranks two figures that differ by this factor. The value is a convention.
+/// The ratio from which a reader is assumed to take one value as better than another. The value is
+/// a convention.
 const RANKED_FROM: f64 = 1.25;
 
 #[derive(Clone, Copy, Debug, Serialize, JsonSchema)]
@@ -15,13 +16,14 @@ pub(super) struct Figure {
     pub(super) estimate: Estimate,
     #[schemars(default)]
     pub(super) too_noisy: bool,
-    /// Whether its cell ran otherwise than its label says.
+    /// Whether the cell did not run as its label says.
     #[schemars(default)]
     pub(super) marked: bool,
-    /// Whether one or two stalls decide it. Only the tail of an unbroken run has this.
+    /// Whether one or two stalls decide the value. Present only for the tail latency of an unbroken
+    /// run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) few_stalls: Option<bool>,
-    /// Whether the true value is higher, because records were never acknowledged.
+    /// Whether the value is only a lower bound, because some records were never acknowledged.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(default)]
     pub(super) lower_bound: bool,
@@ -52,18 +54,18 @@ impl Figure {
         Figure { marked, ..self }
     }
 
-    /// See [`Estimate::widened`].
+    /// Widens the range as [`Estimate::widened`] does, and updates `too_noisy`.
     pub(super) fn widened(self, half_width: f64) -> Figure {
         let estimate = self.estimate.widened(half_width);
         Figure { estimate, too_noisy: estimate.is_too_noisy(), ..self }
     }
 
-    /// The ratio to an independent figure.
+    /// Returns the ratio of this value to `other`, treating their errors as independent.
     pub(super) fn over(self, other: Figure) -> Figure {
         Figure::from(self.estimate.over(other.estimate)).marked_if(self.marked || other.marked)
     }
 
-    /// The value with its marks.
+    /// Formats the value, followed by any of the marks `+`, `~`, `?` and `*`.
     pub(super) fn text(self) -> String {
         let doubt = match self.few_stalls {
             _ if self.lower_bound => "+",
@@ -74,7 +76,8 @@ impl Figure {
         format!("{}{doubt}{}", number(self.value()), if self.marked { "*" } else { "" })
     }
 
-    /// The value for a screen, which has no legend.
+    /// Formats the value for the summary, which has no legend, so "over" and "roughly" replace the
+    /// marks.
     pub(super) fn in_words(self) -> String {
         let is_uncertain = self.few_stalls.unwrap_or(self.too_noisy) || self.marked;
         let doubt = match (self.lower_bound, is_uncertain) {
@@ -85,8 +88,11 @@ impl Figure {
         format!("{doubt}{}", number(self.value()))
     }
 
-    /// As [`Figure::in_words`], but the range of a tail that few stalls decide, if its value would rank
-    /// it against one of `others` whose range overlaps.
+    /// Formats the value as [`Figure::in_words`] does, but shows the range instead where the value
+    /// would mislead.
+    ///
+    /// That is the case if a few stalls decide the value, and it looks clearly different from one
+    /// of `others` although their ranges overlap.
     pub(super) fn among(self, others: &[Option<Figure>]) -> String {
         let is_by_chance = self.few_stalls == Some(true) && !self.lower_bound;
         let Some((low, high)) = self.estimate.range.filter(|_| is_by_chance) else {
@@ -101,7 +107,7 @@ impl Figure {
         if misleads { format!("{}-{}", number(low), number(high)) } else { self.in_words() }
     }
 
-    /// Explains the marks of doubt that any of `figures` has.
+    /// Yields the legend entry of each uncertainty mark that occurs in `figures`.
     pub(super) fn legend(figures: &[Figure]) -> impl Iterator<Item = &'static str> {
         // A no-break space keeps each mark on the line of its meaning.
         let meanings = ["~\u{a0}decided by few stalls", "?\u{a0}very noisy", "+\u{a0}or more"];
@@ -110,7 +116,7 @@ impl Figure {
             .filter(|meaning| figures.iter().any(|figure| figure.text().contains(&meaning[..1])))
     }
 
-    /// `(0.9-1.6)`
+    /// Formats the range as `(0.9-1.6)`, or as `(?)` if it is unknown.
     pub(super) fn range_text(self) -> String {
         match self.estimate.range {
             Some((low, high)) if !self.lower_bound => format!("({}-{})", number(low), number(high)),
@@ -118,7 +124,7 @@ impl Figure {
         }
     }
 
-    /// `1.2 ms (0.9-1.6)`, for a `unit` of `" ms"`.
+    /// Formats the value with its unit and range: `1.2 ms (0.9-1.6)` for a `unit` of `" ms"`.
     pub(super) fn quantity(self, unit: &str) -> String {
         let mark = if self.marked { "*" } else { "" };
         format!("{}{unit}{mark} {}", number(self.value()), self.range_text())

@@ -1,4 +1,5 @@
-//! The one estimate of what a replica writes for a load. Plans, announcements and caps all use it.
+//! Estimates the bytes that one replica writes to disk for a load. Planning, the announcement
+//! before a run and the write cap all use this estimate.
 
 use super::workloads::BLOCK_BYTES;
 use crate::config::cells::Cell;
@@ -6,30 +7,32 @@ use crate::config::setup::producers::{BATCH_HEADER_BYTES, FRAMING_BYTES};
 use crate::config::workload::Workload;
 use crate::kafka::types::{DurabilityMode, LogLayout, Preparation};
 
-/// Zero-fill prepares a log's active segment and the next.
+/// The number of segments per log that zero-fill prepares: the active one and the next.
 const SEGMENTS_AHEAD: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Footprint {
-    /// What each batch is padded by or rewrites, if it is committed by itself.
+    /// The extra bytes that are written for a batch that is committed by itself, as padding or as a
+    /// rewritten block.
     padding_bytes: f64,
     pub(super) writes_per_byte: f64,
-    /// The journals and segments that are filled with zeros whatever the load is.
+    /// The bytes of journals and segments that are filled with zeros regardless of the load.
     pub(super) fixed_bytes: f64,
 }
 
-/// The size of so many `records` in so many `batches`, before compression.
+/// Returns the uncompressed size of `records` records in `batches` batches, including framing and
+/// batch headers.
 pub(super) fn batch_bytes(records: f64, record_bytes: f64, batches: f64) -> f64 {
     records * (record_bytes + FRAMING_BYTES) + batches.min(records) * BATCH_HEADER_BYTES
 }
 
-/// A journal and zero-fill each have every byte written once more.
+/// Returns how many times each byte is written. A journal and zero-fill each add one write.
 pub(super) fn writes_per_byte(has_journal: bool, is_zero_filled: bool) -> f64 {
     1.0 + f64::from(has_journal) + f64::from(is_zero_filled)
 }
 
 impl Footprint {
-    /// That of a file which is only appended to.
+    /// Returns the footprint of a plain append-only file, without a journal or zero-fill.
     pub(super) fn plain(mode: DurabilityMode) -> Footprint {
         let padding_bytes = if mode == DurabilityMode::PageCache { 0.0 } else { BLOCK_BYTES };
         Footprint { padding_bytes, writes_per_byte: 1.0, fixed_bytes: 0.0 }
@@ -59,12 +62,14 @@ impl Footprint {
         footprint
     }
 
-    /// What is written for so many `batches` of `batch_bytes` in all, beyond the fixed part.
+    /// Returns the bytes written for `batches` batches that total `batch_bytes`, excluding
+    /// `fixed_bytes`.
     pub(super) fn bytes(self, batch_bytes: f64, batches: f64) -> f64 {
         self.writes_per_byte * batch_bytes + batches * self.padding_bytes
     }
 
-    /// The same for a second of a load on so many `logs`, whose batches are sent after `linger_s`.
+    /// Returns the bytes written per second for a load that is spread over `logs` logs, each of
+    /// which gets at most one batch per `linger_s`.
     pub(super) fn bytes_per_s(
         self,
         records_per_s: f64,

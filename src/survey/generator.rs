@@ -1,7 +1,7 @@
-//! How many producer threads the load generator needs on a machine that runs no brokers.
+//! Estimates how many producer threads the load generator needs on a machine that runs no brokers.
 //!
-//! The costs are seconds of a producer thread's CPU time. They are estimates for a CPU of 2 GHz and
-//! JSON samples, and no benchmark checks them.
+//! The cost constants are seconds of a producer thread's CPU time per request, batch, record and
+//! byte. They are estimates for a 2 GHz CPU and JSON records, and no benchmark checks them.
 
 use super::need::Need;
 use super::stored::Record;
@@ -11,13 +11,15 @@ const REQUEST_S: f64 = 20e-6;
 const BATCH_S: f64 = 4e-6;
 const RECORD_S: f64 = 0.3e-6;
 const BYTE_S: f64 = 1e-9;
-/// A thread is planned to be busy for this share of the time, so that it catches up after a stall.
+/// The fraction of the time that a thread is planned to be busy. The remainder lets it catch up
+/// after a stall.
 const BUSY_SHARE: f64 = 0.5;
-/// Reading a larger request back would hold up the sends of its thread for too long.
+/// The largest mean request size, in bytes, at which one thread may both produce and consume.
+/// Reading back a larger request would delay the thread's sends for too long.
 const SMALL_REQUEST_BYTES: f64 = 65_536.0;
 const THREADS_MAX: f64 = 64.0;
 
-/// A load, in units per second.
+/// The work that a load gives the load generator. All counts are per second.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Work {
     requests: f64,
@@ -29,11 +31,11 @@ pub(super) struct Work {
 }
 
 impl Work {
-    /// That of so many `producers`.
+    /// Estimates the work of sending `need` from `producers` producers.
     pub(super) fn of(record: &Record, need: &Need, producers: u32) -> Work {
         let is_sticky = record.settings.get("partitioner").is_none_or(|name| name == "sticky");
         let open_batches = if is_sticky { 1 } else { record.partitions() };
-        // Java sends a request to each broker, and librdkafka to each partition.
+        // The Java client sends one request per broker, whereas librdkafka sends one per partition.
         let destinations = match need.setup.producers.client {
             Client::Java => record.brokers(),
             Client::Librdkafka => open_batches,
@@ -52,14 +54,15 @@ impl Work {
         }
     }
 
-    /// The threads for it on so many `cpus`. Their spare time lets them compress every batch, in case
-    /// no prepared body fits.
+    /// Returns the number of threads for this work, at most `cpus`. They have enough spare time to
+    /// compress every batch, in case no pre-compressed body can be reused.
     pub(super) fn threads(self, cpus: f64) -> u8 {
         let wanted = self.sending_cpus() / BUSY_SHARE + self.bytes * self.compressing_s();
         wanted.ceil().min(cpus.floor()).clamp(1.0, THREADS_MAX) as u8
     }
 
-    /// Whether one thread has the time to consume it too, which takes no longer than to send it.
+    /// Returns whether a single thread has the time to both send and consume this load. Consuming
+    /// is assumed to cost no more than sending.
     pub(super) fn leaves_time_to_consume(self) -> bool {
         2.0 * self.sending_cpus() / BUSY_SHARE + self.bytes * self.compressing_s() <= 1.0
             && self.bytes <= SMALL_REQUEST_BYTES * self.requests
@@ -72,11 +75,12 @@ impl Work {
             + self.bytes * BYTE_S
     }
 
-    /// What the codec takes for a byte.
+    /// Returns the CPU seconds that the codec needs per byte.
     fn compressing_s(self) -> f64 {
         match self.codec {
             Codec::None => 0.0,
-            // Every codec soon gives up on random values.
+            // Every codec quickly gives up on incompressible values, so they all cost about the
+            // same.
             _ if !self.is_compressible => 2e-9,
             Codec::Lz4 | Codec::Snappy => 6e-9,
             Codec::Zstd => 12e-9,

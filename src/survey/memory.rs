@@ -1,7 +1,8 @@
-//! Fits the brokers' memory for recent batches to a host or a container that has little.
+//! Sizes the brokers' memory pools for recent batches, so that a survey fits a host or a container
+//! with little memory.
 //!
-//! The constants are fitted to the anonymous memory of each process during a survey on two CPUs.
-//! To check them, run a default survey in a control group with the least memory that it accepts.
+//! The constants are fitted to the anonymous memory of each process during a survey on two CPUs. To
+//! check them, run a default survey in a control group with the least memory that it accepts.
 
 use super::plan::REPLICAS;
 use super::segments::{MIB, rounded_down};
@@ -10,21 +11,24 @@ use super::workloads::Part;
 use crate::config::workload::Workload;
 use crate::kafka::types::SystemKind;
 
-/// Fitted: the driver with its results, the requests in flight and the program's code.
+/// The memory that a survey needs once: for the load generator and its results, the requests in
+/// flight, and the program's code. The value is fitted.
 const SHARED_BYTES: u64 = 160 * MIB;
-/// Fitted to a survey of three minutes, which [`SHARED_BYTES`] covers, and extrapolated: what the
-/// slices of each further minute add to the results.
+/// The memory that the results grow by for each minute of budget beyond `COVERED_MINUTES`.
+/// Extrapolated from a survey of three minutes, whose results [`SHARED_BYTES`] already covers.
 const RESULT_BYTES_PER_MINUTE: f64 = 20.0 * MIB as f64;
 const COVERED_MINUTES: f64 = 3.0;
-/// Derived: beyond this budget slices get longer instead of more.
+/// The budget, in minutes, beyond which the results stop growing, because slices then get longer
+/// instead of more numerous.
 const GROWING_MINUTES_MAX: f64 = 20.0;
-/// Fitted: a controller, or a broker's shard without its pool.
+/// The memory of a controller, or of one broker shard without its pool. The value is fitted.
 const EVENT_LOOP_BYTES: u64 = 12 * MIB;
-/// Derived: every log keeps one chunk of its tail.
+/// The memory of each log, which always keeps one chunk of its most recent data.
 const LOG_BYTES: u64 = 64 << 10;
-/// Derived: a pool of this size holds a whole fetch for each of a shard's three logs.
+/// The smallest pool of a shard. This size holds one whole fetch for each of the shard's three
+/// logs.
 const POOL_BYTES_MIN: u64 = 4 * MIB;
-/// Derived: a broker touches no more than this as it starts.
+/// The most pool memory that a broker touches as it starts, over all its shards.
 const BROKER_POOLS_BYTES_MAX: u64 = 2048 * MIB;
 
 /// The clusters that run at once while a workload is measured.
@@ -39,7 +43,8 @@ impl Clusters {
     pub(super) fn of(part: Part, modes: usize, shards: u64, partitions: &[u32]) -> Clusters {
         let count = match part {
             Part::Preset => 2,
-            // The cluster of the outage starts beside those of the latencies.
+            // The cluster for the outage test starts while those for the latency slices are still
+            // running.
             Part::Distant | Part::DistantGate => modes + 1,
             _ if part.method(0.0).keeps_clusters => modes,
             _ => 1,
@@ -66,14 +71,16 @@ impl Clusters {
     }
 }
 
-/// What the driver needs in addition for the results of a long survey. A verdict keeps few.
+/// Returns the additional memory that the load generator needs for the results of a long survey. A
+/// verdict keeps few results, and needs none.
 pub(super) fn result_bytes(record: &Record) -> u64 {
     let minutes = (record.budget_s / 60.0).clamp(COVERED_MINUTES, GROWING_MINUTES_MAX);
     let bytes = (minutes - COVERED_MINUTES) * RESULT_BYTES_PER_MINUTE;
     if record.need.is_some() { 0 } else { bytes as u64 }
 }
 
-/// The memory without which the `workload` of `part` cannot run on disks with so many `modes`.
+/// Returns the least memory in which the `workload` of `part` can run on disks, given that it has
+/// `modes` durability modes.
 pub(super) fn needed_bytes(part: Part, modes: usize, workload: &Workload) -> u64 {
     let Workload { cluster, matrix, .. } = workload;
     let shards = matrix.shards[0] as u64;

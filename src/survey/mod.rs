@@ -1,17 +1,25 @@
-//! `ackmark survey`: ordinary workloads sized to the host, run in turns within a time budget, and
-//! summarised as answers to four questions, as a verdict on one load, or as a [`capacity`].
+//! Implements `ackmark survey`, which sizes ordinary workloads to the host and runs them
+//! interleaved within a time budget.
 //!
-//! [`plan`] sizes the load, [`workloads`] writes it as TOML, [`budget`] sets the length of the
-//! unbroken runs and [`schedule`] fills the rest with rounds. [`run`] measures and [`stored`] saves;
-//! only these two do I/O, with [`existing`] and [`shares`], which load a running cluster.
-//! [`findings`] computes every [`figure`] once. Medians are an [`estimate`] of
-//! the undisturbed [`slices`]; a [`tail`], a throughput and the [`judge`]'s verdict
-//! on a [`need`] come from unbroken runs. [`questions`] arranges the findings in the tables of a
-//! [`summary`], and [`screen`], [`page`] and [`compare`] format both. [`isr_cost`] answers one question on
-//! the same machinery.
+//! The output is one of three things: answers to four standard questions, a verdict on whether the
+//! system sustains one load (the [`need`], from `--need`), or the highest load that it sustains
+//! (its [`capacity`]).
 //!
-//! A threshold is derived, cited, fitted, or a convention that no data chose. After changing a fitted
-//! one, rerun `make calibrate`, and `make survey-agreement` if it estimates a time.
+//! A survey measures in two ways. A *slice* is one short repeat of a workload; medians are an
+//! [`estimate`] from the undisturbed [`slices`]. An *unbroken run* is one long, continuous load; a
+//! [`tail`] latency, a throughput and the [`judge`]'s verdict come from those.
+//!
+//! [`plan`] sizes the load, and [`workloads`] writes it as TOML. [`budget`] sets the length of the
+//! unbroken runs, and [`schedule`] fills the remaining time with rounds of slices. [`run`] measures
+//! and [`stored`] saves the results. Only these two do I/O, apart from [`existing`] and [`shares`],
+//! which load a running cluster. [`findings`] computes each reported value (a [`figure`]) once.
+//! [`questions`] arranges the findings in the tables of a [`summary`], which [`terminal_summary`],
+//! [`page`] (the HTML report) and [`compare`] format. [`isr_cost`] implements `ackmark isr-cost`
+//! with the same machinery.
+//!
+//! The comment on a threshold says whether it is derived, cited from a source, fitted to
+//! measurements, or a convention that no data chose. After changing a fitted one, rerun `make
+//! calibrate`, and also `make survey-agreement` if it estimates a time.
 
 mod budget;
 pub(crate) mod capacity;

@@ -1,4 +1,5 @@
-//! The load that a user needs, and the outcomes of a verdict on it.
+//! Defines the load that the user requires (the *need*, from `--need` and related flags), and the
+//! possible outcomes of a verdict on it.
 
 use std::time::Duration;
 
@@ -15,35 +16,42 @@ use crate::config::setup::producers::{
 use crate::harness::runner::session::Overload;
 use crate::kafka::types::DurabilityMode::PageCache;
 
-/// Derived: after 30 s, Kafka's requests time out and its followers leave the ISR.
+/// The longest stall that a segment roll may cause without ending the run. The value stays below
+/// the 30 s after which Kafka's requests time out and its followers leave the ISR.
 const ROLL_STALL_MAX: Duration = Duration::from_secs(25);
-/// A run is planned for this multiple of the batches that it needs, since their number varies.
+/// A run is planned to produce this multiple of `BATCHES_MIN`, because the actual number of batches
+/// varies.
 const BATCHES_MARGIN: f64 = 1.05;
-/// A linger that the user did not choose must not decide the verdict. The value is a convention.
+/// The default linger is at most the latency limit divided by this number, so that a linger that
+/// the user did not choose cannot decide the verdict. The value is a convention.
 const LINGERS_PER_LIMIT: f64 = 10.0;
 
-/// The lowest rate that `--need` takes. Below it, a slice has too few records for a percentile.
+/// The lowest rate, in records per second, that `--need` accepts. Below it, a slice has too few
+/// records for a percentile.
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
-/// A p99 needs so many batches. Derived: ten then lie beyond it.
+/// The fewest batches from which a p99 is computed, so that ten batches lie beyond it.
 const BATCHES_MIN: f64 = 1_000.0;
-/// Up to this rate every record is a request of its own.
+/// Up to this rate, in records per second, the default linger on ackmark's brokers is zero, so each
+/// record is sent in its own request.
 const UNBATCHED_PER_S_MAX: u64 = 2_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Need {
-    /// It counts the value of each record once, before compression.
+    /// The required throughput in bytes per second, counting each record's value once, before
+    /// compression.
     pub(crate) bytes_per_s: f64,
     pub(crate) p99_ms: Option<f64>,
-    /// The limit on the time from a record's due time until a consumer has it.
+    /// The limit, in milliseconds, on the p99 of the time from a record's scheduled send until a
+    /// consumer has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) end_to_end_p99_ms: Option<f64>,
     pub(crate) partitions: Option<u32>,
     pub(crate) record_bytes: u32,
     pub(crate) acks: String,
-    /// `load.linger`, if the user set it.
+    /// The producers' linger in microseconds (`load.linger`), if the user set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) linger_us: Option<u64>,
-    /// The modes that decide the exit status.
+    /// The durability modes that decide the verdict and the exit status.
     pub(crate) durability: Vec<String>,
     #[serde(default)]
     pub(crate) system: System,
@@ -51,7 +59,7 @@ pub(crate) struct Need {
     pub(crate) setup: Setup,
 }
 
-/// Outcomes are ordered from best to worst.
+/// The outcome of a verdict. The values are ordered from best to worst.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -73,7 +81,7 @@ impl Outcome {
     }
 }
 
-/// An outcome that is known without a run.
+/// An outcome that is known without running the load.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Finding {
     pub(super) outcome: Outcome,
@@ -97,12 +105,14 @@ impl Finding {
 }
 
 impl Need {
-    /// The tighter of its limits. An acknowledgement that misses either has missed it for consumers too.
+    /// Returns the tighter of the two p99 limits. The end-to-end limit applies to acknowledgements
+    /// too, because a record that is acknowledged late also reaches consumers late.
     pub(super) fn limit_ms(&self) -> Option<f64> {
         self.p99_ms.into_iter().chain(self.end_to_end_p99_ms).reduce(f64::min)
     }
 
-    /// ` with a p99 of 10 ms and an end-to-end p99 of 50 ms`, with `noun` in place of each `p99`.
+    /// Words the latency limits, as in ` with a p99 of 10 ms and an end-to-end p99 of 50 ms`, with
+    /// `noun` in place of each `p99`.
     pub(super) fn limits_in_words(&self, noun: &str) -> String {
         let limits = [("a", self.p99_ms), ("an end-to-end", self.end_to_end_p99_ms)];
         let each = limits
@@ -117,13 +127,14 @@ impl Need {
         ((self.bytes_per_s / f64::from(self.record_bytes)).round() as u64).max(1)
     }
 
-    /// Each deciding mode has one run, and on Kafka another as its control.
+    /// Returns the number of runs: one for each deciding mode, and on Kafka a control run for each
+    /// as well.
     pub(super) fn runs(&self) -> usize {
         self.durability.len() * if self.system.profile().has_control { 2 } else { 1 }
     }
 
-    /// Unless the user chose it, it is the Java producer's, or on ackmark's brokers at most a tenth of
-    /// the limit.
+    /// Returns the producers' linger. Unless the user set it, this is the Java producer's default
+    /// or, on ackmark's brokers, at most a tenth of the latency limit.
     pub(super) fn linger(&self) -> Duration {
         let most = self.limit_ms().map_or(LINGER, |ms| {
             Duration::from_secs_f64(ms / (1e3 * LINGERS_PER_LIMIT)).min(LINGER)
@@ -133,14 +144,16 @@ impl Need {
         self.linger_us.map_or(default, Duration::from_micros)
     }
 
-    /// Ends a run of a search once it has clearly failed.
+    /// Returns the rule that ends a run of a capacity search as soon as it has clearly failed.
     pub(super) fn overload(&self) -> Overload {
         Overload::new(self.limit_ms().map(|ms| Duration::from_secs_f64(ms / 1e3)))
             .allowing(self.roll_stall_max())
     }
 
-    /// How long a roll may hold the load up without ending its run. A file system can block appends to
-    /// the page cache while it writes a segment back, and only a limit on latency makes that a failure.
+    /// Returns how long a segment roll may stall the load without ending the run.
+    ///
+    /// A file system can block appends to the page cache while it writes a segment back. Such a
+    /// stall is a failure only if the user set a latency limit.
     pub(super) fn roll_stall_max(&self) -> Duration {
         let is_cached = self.is_decided_by(PageCache.name()) && self.system.profile().shows_machine;
         if is_cached && self.limit_ms().is_none() { ROLL_STALL_MAX } else { Duration::ZERO }
@@ -150,7 +163,8 @@ impl Need {
         self.limit_ms().is_none_or(|limit| p99_ms <= limit)
     }
 
-    /// The load in full, uncompressed batches.
+    /// Returns the batches per second that the load would make if every batch were full and
+    /// uncompressed.
     pub(super) fn batches_per_s(&self) -> f64 {
         let default =
             if self.system.profile().has_own_brokers { BATCH_BYTES } else { JAVA_BATCH_BYTES };
@@ -163,7 +177,8 @@ impl Need {
                 .clamp(1.0, records_max)
     }
 
-    /// The shortest run that can decide, if the load is sent in the fewest batches.
+    /// Returns the shortest run, in seconds, that can decide the verdict, assuming that the load is
+    /// sent in as few batches as possible.
     pub(super) fn run_s_min(&self) -> f64 {
         let linger_s =
             self.linger().as_secs_f64() / f64::from(self.setup.producers.count.unwrap_or(1));
@@ -180,7 +195,8 @@ impl Need {
     }
 }
 
-/// The mode of the need that a cell in `mode` stands for. A control may flush its page cache as Kafka does.
+/// Maps a cell's durability `mode` to the requested mode that it stands for. The `-flush` suffix is
+/// dropped, because a control run may flush its page cache as Kafka does.
 pub(super) fn asked_mode(mode: &str) -> &str {
     mode.trim_end_matches("-flush")
 }

@@ -1,4 +1,5 @@
-//! The outage that a survey injects, and the course of one for the page.
+//! Defines the outage that a survey injects by pausing followers, and the timeline of one such
+//! outage for the HTML report.
 
 use std::time::Duration;
 
@@ -10,19 +11,23 @@ use crate::analysis::results::measured::Measured;
 use crate::runtime::measure::around::Span;
 use crate::runtime::measure::isr::{IsrEventKind, IsrOutcome};
 
-/// The shortest pause. A leader drops a follower within 1.5 times the lag limit.
+/// The shortest pause of the followers. A leader removes a follower from the ISR within 1.5 times
+/// the lag limit, and the pause must outlast that.
 pub(crate) const AWAY_MIN: Duration = Duration::from_millis(200);
-/// The longest pause, which is well within the brokers' session timeout.
+/// The longest pause of the followers, which is well within the brokers' session timeout.
 pub(crate) const AWAY_MAX: Duration = Duration::from_secs(5);
-/// The lag limit where disks and network are fast. It is short, so that many outages fit a budget.
+/// The lag limit (`replica.lag.time.max.ms`) on fast disks and networks. The limit is short, so
+/// that many outages fit into the budget.
 pub(super) const LAG_LIMIT: Duration = Duration::from_millis(80);
-/// The longest round trip or sync that suits that lag limit. A follower needs several to rejoin.
+/// The longest round trip or sync for which `LAG_LIMIT` is long enough. A follower needs several of
+/// each to rejoin the ISR.
 pub(super) const STEP_MAX: Duration = Duration::from_millis(10);
-/// The time from the start of the measured part to the first pause.
+/// The milliseconds from the start of the measured period to the first pause.
 pub(super) const LEAD_MS: u16 = 30;
 const POINTS: u64 = 150;
 
-/// The followers' absence.
+/// The timing of the injected outage, in milliseconds: the lag limit, how long the followers are
+/// paused, and the period at which the pause repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Outage {
     pub(super) lag_ms: u16,
@@ -42,7 +47,7 @@ impl Outage {
         }
     }
 
-    /// The outage of a survey that did not store its own.
+    /// Reconstructs the outage of a stored survey that did not record it.
     pub(super) fn implied(plan: &Plan) -> Outage {
         let outage = Outage::new(plan, AWAY_MIN, Duration::ZERO);
         Outage { period_ms: outage.away_ms * 5 / 2, ..outage }
@@ -54,7 +59,7 @@ impl Outage {
 pub(super) struct Timeline {
     pub(super) paused_ms: f64,
     pub(super) resumed_ms: f64,
-    /// When the leader learned of each size of the ISR.
+    /// Each size of the ISR, as a pair of the time at which the leader learned of it and the size.
     pub(super) isr_sizes: Vec<(f64, usize)>,
     pub(super) points: Vec<Point>,
 }
@@ -62,10 +67,12 @@ pub(super) struct Timeline {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Point {
     pub(super) at_ms: f64,
-    /// Records so far.
+    /// The number of records that were acknowledged up to this point. `committed` likewise counts
+    /// the committed ones.
     pub(super) acknowledged: u64,
     pub(super) committed: u64,
-    /// The longest waits of the records that were due since the previous point.
+    /// The longest wait for an acknowledgement, in milliseconds, among the records scheduled since
+    /// the previous point. `committed_after_ms` is the longest wait for a commit.
     pub(super) acknowledged_after_ms: Option<f64>,
     pub(super) committed_after_ms: Option<f64>,
 }

@@ -9,76 +9,87 @@ use super::budget::Budget;
 use super::workloads::LINGER;
 
 pub(super) const REPLICAS: u32 = 3;
-/// The heavy load is three quarters of the throughput.
+/// The rate of heavy load as a multiple of half load. Heavy load is thus three quarters of the
+/// maximum throughput.
 const HEAVY_OVER_HALF: f64 = 1.5;
-/// However little space there is, a cell has time to warm up. The value is a convention.
+/// The shortest cell, in seconds. However little disk space there is, a cell needs time to warm up.
+/// The value is a convention.
 const CELL_S_MIN: f64 = 0.3;
-/// Rates in a plan count records of this size.
+/// The record size, in bytes, to which the rates in a plan refer.
 pub(super) const RECORD_BYTES: f64 = 1024.0;
-/// Below this speed per replica, windows are smaller and timeouts longer. Fitted on throttled
-/// disks.
+/// A disk counts as slow below this many bytes per second per replica, and then gets smaller
+/// in-flight windows and longer timeouts. Fitted on throttled disks.
 const SLOW_DISK_BYTES_PER_S: f64 = 25e6;
-/// Roughly the most that one shard copies into the page cache. Fitted on two virtual CPUs.
+/// Roughly the most bytes per second that one shard can copy into the page cache. Fitted on two
+/// virtual CPUs.
 const SHARD_BYTES_PER_S: f64 = 1e9;
-/// Derived: in this much free space, the logs of a shard get segments of 4 MiB at full speed.
+/// The free disk space, in bytes, that each shard needs. With this much, its logs still get
+/// segments of 4 MiB in a run at maximum throughput.
 const SHARD_FREE_BYTES: u64 = 1_500_000_000;
-/// The page cache is offered at most this multiple of the disk's speed, because the write-back
-/// after a run cannot be interrupted. The value is a convention.
+/// A `page-cache` run is offered at most this multiple of the disk's speed, because the write-back
+/// after the run cannot be interrupted. The value is a convention.
 const WRITE_BACK_FACTOR: f64 = 1.5;
-/// The sizes that suit a drive do not hold back one that is faster by this factor. The value is a
-/// convention.
+/// Two disks whose speeds are within this factor count as alike, because a plan that suits one does
+/// not hold the other back. The value is a convention.
 const SIMILAR_SPEED: f64 = 1.3;
-/// Light load keeps a drive with slow syncs busy for at most this share of the time. The value is a
-/// convention.
+/// The largest fraction of the time for which light load may keep a disk with slow syncs busy. The
+/// value is a convention.
 const LIGHT_SYNC_SHARE: f64 = 1.0 / 3.0;
-/// A slice lasts at least as long as so many syncs, or round trips between zones. Derived: that is
-/// twice the samples that a median needs.
+/// The shortest slice, as a number of syncs or of round trips between zones. The value is twice the
+/// 20 samples that a median needs.
 const SLICE_WAITS: f64 = 40.0;
-/// A median needs 20 batches.
+/// The fewest records in a slice at light load. A median needs 20 batches.
 const SLICE_RECORDS_MIN: u32 = 25;
 const LIGHT_PER_S: u32 = 2_000;
-/// A record that three replicas sync can cost 0.7 ms of CPU time. At a higher rate requests queue
-/// for a CPU, and the load is no longer light. Fitted on two virtual CPUs.
+/// The highest rate of light load, in records per second per CPU.
+///
+/// A record that three replicas sync can cost 0.7 ms of CPU time, so at a higher rate requests
+/// would queue for a CPU. Fitted on two virtual CPUs.
 const LIGHT_PER_CPU_S: f64 = 500.0;
-/// From so many CPUs on, batches above light load linger for [`LINGER`]; with fewer, for so much longer.
-/// Derived: a shard's three partitions then get half of [`LIGHT_PER_CPU_S`] in batches, which leaves
-/// CPU time for their bytes.
+/// The number of CPUs from which loads above light load use a linger of [`LINGER`]. With fewer
+/// CPUs, the linger is proportionally longer.
+///
+/// A shard's three partitions then get half as many batches as [`LIGHT_PER_CPU_S`] allows, which
+/// leaves CPU time for copying their bytes.
 const SHORT_LINGER_CPUS: f64 = REPLICAS as f64 / LINGER.as_secs_f64() / (LIGHT_PER_CPU_S / 2.0);
-/// Twice the default of Kafka's producer.
+/// The longest linger that a plan chooses, which is twice the default of Kafka's producer.
 const LINGER_MAX: Duration = Duration::from_millis(10);
-/// Derived: a p99 needs 1,000 batches, and a stall merges some.
+/// The fewest batches that a tail-latency run is planned to send. A p99 needs 1,000, and a stall
+/// merges some batches.
 const TAIL_BATCHES_MIN: f64 = 1_200.0;
-/// The brokers' default.
+/// The default segment size of ackmark's brokers, in MiB.
 pub(super) const DEFAULT_SEGMENT_MIB: u16 = 64;
-/// Slices differ from each other far more than their halves do, so many short ones say most.
+/// The shortest slice, in milliseconds. Latency varies far more between slices than within one, so
+/// many short slices give the best estimate.
 const SLICE_MS_MIN: u16 = 100;
-/// The guessed throughput, as a share of what the CPUs or the disk can do alone. It only sizes
-/// runs. Fitted on a virtual disk.
+/// The throughput that is assumed before it is measured, as a fraction of what the CPUs or the disk
+/// can do alone. The value is used only to size runs. Fitted on a virtual disk.
 const PEAK_SHARE: f64 = 0.7;
 
-/// What a plan depends on.
+/// The properties of the host that a plan depends on.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Host {
     /// Physical cores that this process may use.
     pub(super) cores: u32,
     /// The cores that are not the efficiency cores of a hybrid CPU.
     pub(super) fast_cores: u32,
-    /// Whether some are isolated, where only pinning spreads the threads.
+    /// Whether some cores are isolated from the scheduler. Threads are spread over those only by
+    /// pinning.
     pub(super) has_isolated: bool,
-    /// Logical CPUs, or fewer under a quota.
+    /// The number of logical CPUs, or the CPU quota if that is lower.
     pub(super) cpus: f64,
     pub(super) memory_bytes: u64,
     /// The free space in the fullest data directory.
     pub(super) free_bytes: u64,
-    /// What the disk writes for each replica.
+    /// The bytes per second that the disk writes for each replica.
     pub(super) disk_bytes_per_s: f64,
-    /// Small synced appends per replica, one at a time.
+    /// The small synced appends per second that each replica completes, one at a time.
     pub(super) syncs_per_s: f64,
-    /// Emulated between zones.
+    /// The emulated round-trip time between zones.
     pub(super) round_trip: Duration,
 }
 
-/// What the user chose instead of the plan's own sizes.
+/// The sizes that the user set, which override those that the plan would choose.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Sizes {
     pub(crate) shards: Option<u8>,
@@ -92,22 +103,25 @@ pub(crate) struct Plan {
     pub(super) driver_threads: u8,
     pub(super) pin: bool,
     pub(super) slow_disk: bool,
-    /// Measured time of a slice with many partitions.
+    /// The measured time, in milliseconds, of one slice of the workload with many partitions.
     pub(super) cell_ms: u16,
-    /// Measured time of a slice of latency.
+    /// The measured time, in milliseconds, of one slice of a latency workload.
     #[serde(default = "slice_ms_min")]
     pub(super) slice_ms: u16,
-    /// The default segment size. Earlier releases chose a smaller one for the runs at full speed.
+    /// The default segment size in MiB. Earlier releases chose a smaller one for the runs at
+    /// maximum throughput.
     #[serde(default = "default_segment_mib")]
     pub(super) segment_mib: u16,
-    /// The most that is offered to the page cache; `None` for full windows.
+    /// The highest rate, in records per second, that a `page-cache` throughput run is offered. Null
+    /// if only the producers' in-flight windows limit the rate.
     pub(super) page_cache_per_s: Option<u32>,
-    /// The most that light load may be.
+    /// The highest rate of light load, in records per second.
     #[serde(default = "light_per_s_max")]
     pub(super) light_per_s_max: u32,
-    /// Half the throughput of the slowest mode, once that is measured.
+    /// Half the maximum throughput of the slowest durability mode, in records per second, once that
+    /// is measured.
     pub(super) half_per_s: Option<u32>,
-    /// The linger of half and heavy load, unless the user has set one.
+    /// The linger at half and heavy load, in microseconds, unless the user has set one.
     #[serde(default = "shortest_linger_us")]
     pub(super) linger_us: u32,
 }
@@ -129,25 +143,30 @@ fn default_segment_mib() -> u16 {
 }
 
 impl Host {
-    /// What brokers of so many shards can copy into the page cache.
+    /// Returns the bytes per second that a broker with `shards` shards can copy into the page cache
+    /// on this host.
     fn absorbed(&self, shards: u8) -> f64 {
         SHARD_BYTES_PER_S * f64::from(shards).min(self.cpus / 6.0)
     }
 
-    /// The usual rate where every record can have a sync of its own. Otherwise it is halved until it
-    /// is light, so that most surveys of one drive choose the same rate.
+    /// Returns the highest rate of light load: the usual rate, if the disk can sync every record
+    /// separately at that rate.
+    ///
+    /// Otherwise the rate is halved until syncs take at most `LIGHT_SYNC_SHARE` of the time.
+    /// Halving makes most surveys of one disk choose the same rate.
     fn light_per_s(&self) -> u32 {
         let usual = (LIGHT_PER_CPU_S * self.cpus.max(1.0)).min(LIGHT_PER_S.into());
         let halvings = (usual / (LIGHT_SYNC_SHARE * self.syncs_per_s)).log2().ceil();
         two_digits(if usual <= self.syncs_per_s { usual } else { usual / halvings.exp2() })
     }
 
-    /// It does not depend on the drive, so that two drives in one machine get the same batches.
+    /// Returns the linger above light load. The linger depends only on the CPUs, so that two disks
+    /// in one machine get the same batches.
     fn linger(&self) -> Duration {
         (LINGER * (SHORT_LINGER_CPUS / self.cpus.max(1.0)).ceil() as u32).clamp(LINGER, LINGER_MAX)
     }
 
-    /// A guess at a mode's throughput in bytes per second, before it is measured.
+    /// Guesses a mode's maximum throughput in bytes per second, before it is measured.
     pub(super) fn peak(&self, shards: u8) -> f64 {
         PEAK_SHARE * self.absorbed(shards).min(self.disk_bytes_per_s)
     }
@@ -156,8 +175,8 @@ impl Host {
 impl Plan {
     pub(super) fn new(host: &Host, budget: &Budget, sizes: Sizes) -> Plan {
         let cores = host.cores.min(host.cpus as u32).max(1);
-        // A driver thread takes two cores with its consumer, and two are for the controller and the
-        // kernel. The shards get the rest, except efficiency cores.
+        // Each load generator thread takes two cores, including its consumer. Two more are for the
+        // controller and the kernel. The shards get the remaining cores, except efficiency cores.
         let threads = sizes.driver_threads.map_or((cores / 7).clamp(1, 32), u32::from);
         let spare = cores.saturating_sub(2 + 2 * threads).min(host.fast_cores) / REPLICAS;
         let room = (host.memory_bytes >> 31).min(host.free_bytes / SHARD_FREE_BYTES);
@@ -195,7 +214,7 @@ impl Plan {
         Duration::from_micros(self.linger_us.into())
     }
 
-    /// The shortest run at half load that has the batches for a p99.
+    /// Returns the shortest run at half load, in seconds, that sends enough batches for a p99.
     pub(super) fn loaded_tail_s_min(&self) -> f64 {
         (TAIL_BATCHES_MIN * self.linger().as_secs_f64() / f64::from(self.partitions())).ceil()
     }
@@ -204,8 +223,9 @@ impl Plan {
         Plan { linger_us: linger.as_micros().try_into().unwrap_or(u32::MAX), ..self }
     }
 
-    /// Takes the loads of an `earlier` survey, whose drive this one exceeds by the factor `speedup`.
-    /// The runs at full speed keep their own sizes unless the drives are alike.
+    /// Adopts the loads of an `earlier` survey. `speedup` is this disk's speed divided by that of
+    /// the earlier one. The runs at maximum throughput keep their own sizes unless the disks are
+    /// alike.
     pub(super) fn with_loads_of(self, earlier: Plan, speedup: Option<f64>) -> Plan {
         let Plan { slow_disk, segment_mib, page_cache_per_s, .. } = self;
         match speedup.is_some_and(|factor| factor.max(1.0 / factor) <= SIMILAR_SPEED) {
@@ -214,12 +234,14 @@ impl Plan {
         }
     }
 
-    /// Fixes the rates, unless an earlier survey did.
+    /// Sets the rate of half load from the slowest mode's throughput, unless it was adopted from an
+    /// earlier survey.
     pub(super) fn calibrate(&mut self, slowest_bytes_per_s: f64) {
         self.half_per_s.get_or_insert(two_digits(slowest_bytes_per_s / RECORD_BYTES / 2.0));
     }
 
-    /// Every shard leads one.
+    /// Returns the number of partitions, which is chosen so that every shard of every broker leads
+    /// one.
     pub(super) fn partitions(&self) -> u32 {
         REPLICAS * u32::from(self.shards)
     }
@@ -228,7 +250,7 @@ impl Plan {
         self.half_per_s.unwrap_or(LIGHT_PER_S)
     }
 
-    /// Three quarters of the slowest mode's throughput.
+    /// Returns the rate of heavy load, which is three quarters of the slowest mode's throughput.
     pub(super) fn heavy_rate(&self) -> u32 {
         two_digits(HEAVY_OVER_HALF * f64::from(self.half_rate()))
     }
@@ -241,13 +263,14 @@ impl Plan {
         self.slice_ms.max((1_000 * SLICE_RECORDS_MIN / self.light_rate()) as u16)
     }
 
-    /// Nearly every record is a batch of its own there.
+    /// Returns the rate of the workload with many partitions. The rate is low because nearly every
+    /// record is then a batch of its own.
     pub(super) fn partitions_rate(&self) -> u32 {
         (self.half_rate() / 5).clamp(1, LIGHT_PER_S) * u32::from(self.shards)
     }
 }
 
-/// Rounded down to two significant digits; at least 1.
+/// Rounds `value` down to two significant digits, but not below 1.
 pub(super) fn two_digits(value: f64) -> u32 {
     let value = (value as u32).max(1);
     value - value % 10_u32.pow(value.ilog10().saturating_sub(1))

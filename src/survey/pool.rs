@@ -1,26 +1,30 @@
-//! Percentiles of the records of many slices together, with their ranges.
+//! Computes latency percentiles, with their ranges, over the pooled records of many slices.
 //!
-//! A tail comes from a few stalls, and a stall falls into one slice. So the range is found by
-//! resampling whole slices.
+//! Tail latency comes from a few stalls, and each stall falls into one slice. The range is
+//! therefore bootstrapped by resampling whole slices.
 
 use super::estimate::{Estimate, ROUNDS_MIN};
 use super::slices::Slice;
 use crate::analysis::statistics::bootstrap;
 use crate::runtime::measure::histogram::LatencyHistogram;
 
-/// A percentile needs so many batches beyond it. Derived from `Percentile::samples_min`.
+/// The fewest batches that must lie beyond a percentile for it to be reported. Derived from
+/// `Percentile::samples_min`.
 const BEYOND_MIN: f64 = 10.0;
-/// Ranks a record that was never acknowledged behind all others.
+/// The latency that stands for a record that was never acknowledged, so that it ranks as the
+/// slowest.
 const MISSING_NS: u64 = u64::MAX;
 
 pub(super) struct Pool {
-    /// Latency, slice and records, the slowest first.
+    /// The histogram buckets of all slices, slowest first, as latency in nanoseconds, slice index
+    /// and record count.
     buckets: Vec<(u64, usize, u64)>,
-    /// Records by slice.
+    /// The number of records in each slice.
     totals: Vec<u64>,
     batches: u64,
     missing: u64,
-    /// The missing records that were still waiting at the end, and the rate at which they had become due.
+    /// The number of unacknowledged records that were still waiting when the run ended, and the
+    /// rate per second at which they had been scheduled.
     waiting: Option<(u64, f64)>,
 }
 
@@ -42,7 +46,8 @@ impl Pool {
         pool
     }
 
-    /// One unbroken run. Its missing records were still waiting at its end, except those that had failed.
+    /// Builds the pool of one unbroken run. Unacknowledged records other than the `failed_records`
+    /// count as still waiting at its end.
     pub(super) fn of_run(run: &Slice, failed_records: u64) -> Pool {
         let pool = Pool::of([run]);
         let records = (run.missing_records - failed_records).min(pool.missing);
@@ -53,7 +58,7 @@ impl Pool {
         self.batches
     }
 
-    /// The share of the records that were never acknowledged.
+    /// Returns the fraction of the records that were never acknowledged.
     pub(super) fn missing_share(&self) -> f64 {
         self.share(self.missing)
     }
@@ -67,7 +72,7 @@ impl Pool {
         records as f64 / self.totals.iter().sum::<u64>().max(1) as f64
     }
 
-    /// Whether there are batches enough to name the quantile.
+    /// Returns whether there are enough batches to report `quantile`.
     pub(super) fn supports(&self, quantile: f64) -> bool {
         (1.0 - quantile) * self.batches as f64 >= BEYOND_MIN - 1e-6
     }
@@ -77,18 +82,20 @@ impl Pool {
         self.missing_share() > 1.0 - quantile
     }
 
-    /// Where it is [unanswered](Pool::is_unanswered_at), the slowest acknowledged record and the time
-    /// that the others had waited give a lower bound.
+    /// Returns the latency at `quantile`. If that falls among the
+    /// [unacknowledged](Pool::is_unanswered_at) records, the result is a lower bound, taken from
+    /// the slowest acknowledged record and from how long the others had waited.
     pub(super) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
         let beyond = (1.0 - quantile) * self.totals.iter().sum::<u64>() as f64;
-        // At best, the waiting records were the last to become due.
+        // Assume the best case, in which the waiting records were the last to be scheduled.
         let waited_ms =
             self.waiting.map(|(records, per_s)| 1e3 * (records as f64 - beyond) / per_s);
         let answered_ms = self.weighted_ms(quantile, &vec![1; self.totals.len()]);
         answered_ms.into_iter().chain(waited_ms.filter(|ms| *ms > 0.0)).reduce(f64::max)
     }
 
-    /// With each slice counted so many times.
+    /// Returns the latency at `quantile` when each slice is counted as many times as its entry in
+    /// `weights`.
     fn weighted_ms(&self, quantile: f64, weights: &[u64]) -> Option<f64> {
         let all: u64 = self.totals.iter().zip(weights).map(|(total, weight)| total * weight).sum();
         let allowed = ((1.0 - quantile) * all as f64 + 1e-6) as u64;
@@ -100,7 +107,8 @@ impl Pool {
         Some(*ns as f64 / 1e6)
     }
 
-    /// The quantile in ms. As in [`Estimate::of`], the range is for another survey's figure.
+    /// Estimates the latency at `quantile`, in milliseconds. As in [`Estimate::of`], the range is
+    /// where another survey's value is expected.
     pub(super) fn estimate(&self, quantile: f64) -> Option<Estimate> {
         if !self.supports(quantile) {
             return None;

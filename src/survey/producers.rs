@@ -1,4 +1,4 @@
-//! How many independent producers a verdict runs, and the sentence that describes them.
+//! Chooses how many independent producers a verdict runs, and describes them for the report.
 
 use super::generator::Work;
 use super::need::Need;
@@ -13,37 +13,46 @@ use crate::config::units::show_size;
 use crate::config::workload::producers::QUEUES_MAX;
 use crate::config::workload::{Client, JAVA_SEND_BUFFER_BYTES};
 
-/// The slowest commit that is planned for. Derived: replicas 100 ms apart need two round trips, and
-/// connections that are half busy keep their queues short.
+/// The longest commit latency, in seconds, that the number of producers allows for.
+///
+/// Replicas 100 ms apart need two round trips, and that time is doubled so that connections are
+/// only half busy and their queues stay short.
 const COMMIT_S_MAX: f64 = 0.4;
-/// Further producers make smaller batches, whose requests cost the brokers CPU time. So there are more
-/// than this only while they fill their batches, or for a known distance. The value is a convention.
+/// The most producers that are chosen if they cannot fill their batches, unless a known round-trip
+/// time requires more.
+///
+/// More producers make smaller batches, whose requests cost the brokers CPU time. The value is a
+/// convention.
 const UNFILLED_MAX: f64 = 16.0;
-/// No more connections than this are opened to a broker unasked.
+/// The most producers, and thus producer connections to each broker, that are chosen automatically.
 const CHOSEN_MAX: u32 = 256;
 
 /// What the number of producers depends on. Times are in seconds.
 #[derive(Clone, Copy, Debug)]
 struct Demand {
-    /// The load in full batches.
+    /// The batches per second that the load would make if every batch were full.
     batches_per_s: f64,
     linger_s: f64,
     limit_s: Option<f64>,
     partitions: u32,
     brokers: u32,
-    /// The round trips to the brokers and between them, as far as they are known.
+    /// The round-trip time from the client to the brokers, or 0 if it is unknown. `replica_trip_s`
+    /// is that between brokers.
     client_trip_s: f64,
     replica_trip_s: f64,
 }
 
-/// The driver's threads if they divide the partitions.
+/// Returns the number of load generator threads that have work if the partitions are divided among
+/// them.
 fn threads(record: &Record) -> u32 {
     u32::from(record.plan.driver_threads).min(record.partitions())
 }
 
-/// Sizes the threads of a verdict on a running cluster to its load, and to the `cpus` that it may use.
+/// Sets the number of load generator threads for a verdict on a running cluster, from the load and
+/// the available `cpus`. Returns the estimated work.
 pub(super) fn size_threads(record: &mut Record, need: &Need, cpus: f64) -> Work {
-    // The producers that the load needs do not depend on this machine.
+    // Count the producers as if there were one thread, so that their number does not depend on this
+    // machine.
     record.plan.driver_threads = 1;
     let producers = count(record, need).unwrap_or(1);
     let work = Work::of(record, need, producers);
@@ -52,9 +61,11 @@ pub(super) fn size_threads(record: &mut Record, need: &Need, cpus: f64) -> Work 
     work
 }
 
-/// Keeps a result with threads from [`size_threads`] in the series of `by_cores`, the number that the
-/// machine's cores alone give. Every such result is marked: its consumers may have changed threads, and
-/// a mark that depended on the round trip would excuse a slower cluster.
+/// Marks a result whose threads [`size_threads`] chose, so that it continues the history series of
+/// `by_cores` threads. `by_cores` is the number that follows from the machine's cores alone.
+///
+/// Every such result is marked, because its consumers may have moved to other threads. A mark that
+/// depended on the round-trip time would make the regression gate excuse a slower cluster.
 pub(super) fn continue_unsized_series(record: &Record, by_cores: u8, result: &mut RunResult) {
     let Some(need) = &record.need else { return };
     let mut usual = record.clone();
@@ -64,14 +75,16 @@ pub(super) fn continue_unsized_series(record: &Record, by_cores: u8, result: &mu
     continue_series(&usual, result);
 }
 
-/// The round trips from the producers to the brokers and between those, as far as they are known.
+/// Returns the round-trip times, in seconds, from the producers to the brokers and between the
+/// brokers. An unknown time is 0.
 pub(super) fn round_trips_s(record: &Record) -> (f64, f64) {
     let zone_s = settings::duration(&record.settings, "zone_rtt").unwrap_or_default().as_secs_f64();
     let measured_ms = record.cluster.as_ref().and_then(|cluster| cluster.round_trip_ms);
     (measured_ms.map_or(zone_s, |ms| ms / 1e3), zone_s)
 }
 
-/// `load.producers` for `need`; `None` if the threads divide the partitions instead.
+/// Returns the value of `load.producers` for `need`, or `None` if the partitions are divided among
+/// the threads instead.
 pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
     let producers = &need.setup.producers;
     if need.system.profile().has_own_brokers {
@@ -99,7 +112,8 @@ pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
     Some(unnamed.min(QUEUES_MAX / record.partitions().max(1)))
 }
 
-/// Only `--producers` makes their number part of a history's series.
+/// Marks `result` with how its producers were configured. The number of producers starts a new
+/// history series only if `--producers` set it.
 pub(super) fn continue_series(record: &Record, result: &mut RunResult) {
     if record.need.as_ref().is_some_and(|need| need.setup.producers.has_file) {
         result.mark_producer_file();
@@ -115,7 +129,8 @@ pub(super) fn continue_series(record: &Record, result: &mut RunResult) {
     }
 }
 
-/// `6 producers; batch size 16KiB, linger 5ms, 5 in flight per broker; lz4, ratio 3.1`
+/// Describes the producers, as in `6 producers; batch size 16KiB, linger 5ms, 5 in flight per
+/// broker; lz4, ratio 3.1`.
 pub(super) fn describe(workload: &Workload, measured: Option<&Cell>) -> Option<String> {
     let count = |key: &str| workload.load.get(key)?.as_u64().filter(|count| *count > 0);
     let text =
@@ -141,8 +156,10 @@ pub(super) fn describe(workload: &Workload, measured: Option<&Cell>) -> Option<S
     Some(words)
 }
 
-/// The number whose connections do not limit `demand`. Kafka serves the requests of a connection
-/// one at a time, so each carries a batch for every commit, and a window for every round trip.
+/// Returns enough producers that their connections do not limit `demand`.
+///
+/// Kafka serves a connection's requests one at a time. Each connection therefore delivers at most
+/// one batch per commit, and one in-flight window per round trip.
 fn enough_for(producers: &Producers, demand: Demand) -> u32 {
     let per_leader = demand.batches_per_s / f64::from(demand.partitions.min(demand.brokers).max(1));
     let commit_s = demand.limit_s.map_or(COMMIT_S_MAX, |limit_s| COMMIT_S_MAX.min(limit_s / 2.0));
@@ -154,11 +171,12 @@ fn enough_for(producers: &Producers, demand: Demand) -> u32 {
     };
     let mut window = f64::from(producers.in_flight.unwrap_or(JAVA_IN_FLIGHT)).min(buffered);
     if producers.client == Client::Librdkafka && producers.idempotent == Some(true) {
-        // It has one full batch of each partition in flight.
+        // An idempotent librdkafka producer has only one full batch per partition in flight.
         window = window.min(f64::from((demand.partitions / demand.brokers.max(1)).max(1)));
     }
     let request_s = demand.client_trip_s / window + 2.0 * demand.replica_trip_s;
-    // Twice the least, as a power of two so that the noise of a measured round trip seldom changes it.
+    // Take twice the minimum, rounded up to a power of two so that noise in the measured round trip
+    // seldom changes the result.
     let for_distance =
         ((2.0 * per_leader * request_s).ceil() as u32).min(CHOSEN_MAX).next_power_of_two();
     for_commits.max(for_distance).min(CHOSEN_MAX).min(QUEUES_MAX / demand.partitions.max(1))

@@ -1,4 +1,4 @@
-//! The results of a survey that `gate` and `trend` follow.
+//! Selects the results of a survey that `ackmark gate` and `ackmark trend` track.
 
 use std::path::{Path, PathBuf};
 
@@ -6,8 +6,10 @@ use super::stored::{Record, is_survey};
 use super::system::System;
 use super::workloads::Part;
 
-/// The folders of a survey's latency results or, if `--only` left those out, of all its results.
-/// `None` if `folder` is not a survey; empty if the survey cannot be read.
+/// Returns the folders of a survey's latency results or, if `--only` left those out, of all its
+/// results.
+///
+/// Returns `None` if `folder` is not a survey, and an empty list if the survey cannot be read.
 pub(crate) fn latency_results(folder: &Path) -> Option<Vec<PathBuf>> {
     if !is_survey(folder) {
         return None;

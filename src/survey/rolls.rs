@@ -1,8 +1,9 @@
-//! Accounts for the segment rolls that a run was too short to meet at their true size and frequency.
+//! Estimates the latency cost of segment rolls that a run was too short to observe at their true
+//! size and frequency.
 //!
-//! An even load fills all logs together, so they roll together, once in every period. Rolls that a
-//! run met give their cost. Otherwise it is bounded: appends wait at most until the drive has written
-//! what the rolls flush.
+//! An even load fills all logs at the same rate, so they all roll together, once per period. If the
+//! run included rolls, their cost is measured. Otherwise it is bounded: appends wait at most until
+//! the disk has written what the rolls flush.
 
 use super::plan::REPLICAS;
 use super::segments::{self, MIB};
@@ -14,26 +15,30 @@ use crate::analysis::results::storage::{Counter, StorageMark};
 use crate::kafka::types::{DurabilityMode, LogLayout, Preparation, SystemKind};
 use crate::runtime::measure::storage_facts::dirty_s_max;
 
-/// Derived: a roll syncs the next file, both of its names, the rolled segment, its index and the
-/// recovery point, and the directory after each of the last two.
+/// The number of syncs in one segment roll: the next file, both of its names, the rolled segment,
+/// its index and the recovery point, and the directory after each of the last two.
 const SYNCS_PER_ROLL: f64 = 8.0;
-/// Derived: paced write-back starts for each MiB, and stays one behind the appends.
+/// The most dirty bytes that a log has with paced write-back, which starts for each MiB and stays
+/// one MiB behind the appends.
 const PACED_DIRTY_BYTES: f64 = 2.0 * MIB as f64;
 
-/// The rolls of one paced unbroken run.
+/// The segment rolls of one unbroken run at a fixed rate.
 #[derive(Clone, Debug)]
 pub(super) struct Rolls {
-    /// The size that the run had.
+    /// The segment size that the run used.
     pub(super) segment_bytes: u64,
-    /// That size as a share of the user's; below 1 if the segments had to shrink.
+    /// `segment_bytes` as a fraction of the user's segment size. Below 1 if the segments had to
+    /// shrink to fit the disk.
     pub(super) scale: f64,
-    /// The time in which a segment of the user's size fills.
+    /// The seconds in which the load fills one segment of the user's size.
     pub(super) period_s: f64,
-    /// How often each log rolled early enough for the run to see the whole cost.
+    /// The number of rolls per log that happened early enough for the run to measure their whole
+    /// cost.
     pub(super) met: f64,
-    /// How long a roll of the user's size can hold appends, going by the drive's speed.
+    /// The longest time, in seconds, for which a roll at the user's segment size can block appends,
+    /// estimated from the disk's speed.
     bound_s: f64,
-    /// The seconds of the run that its rolls can have affected.
+    /// The one-second intervals of the run that a roll may have affected.
     affected: Vec<Interval>,
     records_per_s: f64,
     length_s: f64,
@@ -58,7 +63,7 @@ impl Rolls {
             partitions * flushed_bytes(cell, is_paced, segment_bytes, expiring_bytes) / speed
                 + syncs_per_s.map_or(0.0, |per_s| SYNCS_PER_ROLL / per_s)
         };
-        // A mark gives only the second of its roll.
+        // A roll's time is recorded only to the second, so allow one second more.
         let lasts_s = 1.0 + bound_s(segment_bytes as f64);
         let marks = match !record.profile().has_own_brokers && cell.storage.is_none() {
             true => implied_rolls(cell, segment_bytes as f64 / log_bytes_per_s, repeat.measured_s),
@@ -72,7 +77,8 @@ impl Rolls {
             let begun = &marks[..marks.partition_point(|mark| mark.second <= interval.second)];
             begun.last().is_some_and(|mark| (interval.second as f64) < mark.second as f64 + lasts_s)
         };
-        // After a run without rolls, the final write-back flushed less than a roll would have.
+        // If no log rolled, the final write-back flushed less than a roll would have, so a roll
+        // takes at least as long.
         let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
         let flushed_s =
             if is_cached && marks.is_empty() { record.write_back_of(result) } else { None };
@@ -98,7 +104,8 @@ impl Rolls {
         self.scale < 1.0
     }
 
-    /// How long a roll of the user's size may hold appends; `None` if the run measured that.
+    /// Estimates the seconds for which a roll at the user's segment size may block appends. Returns
+    /// `None` if the run measured such a roll.
     pub(super) fn unmeasured_hold_s(&self) -> Option<f64> {
         if self.met < 1.0 {
             return Some(self.bound_s);
@@ -108,26 +115,28 @@ impl Rolls {
         self.is_shrunken().then(|| (worst_s / self.scale).min(self.bound_s.max(worst_s)))
     }
 
-    /// The share of all records that rolls may make later than `limit_ms` in the long run, beyond
-    /// the share that this run counted.
+    /// Returns the fraction of all records that rolls may delay beyond `limit_ms` in the long run,
+    /// in addition to the late records that this run counted.
     pub(super) fn unseen_late_share(&self, limit_ms: f64) -> f64 {
         if let Some(hold_s) = self.unmeasured_hold_s() {
             return ((hold_s - limit_ms / 1e3) / self.period_s).clamp(0.0, 1.0);
         }
         let late = |second: &Interval| second.records as f64 * late_share(second, limit_ms * 1e6);
         let late_s = self.affected.iter().map(late).sum::<f64>() / self.records_per_s;
-        // The run ended within a period, so it is short of one roll at most.
+        // The run ended partway through a roll period, so it missed at most one roll.
         let missed = (self.length_s / self.period_s - self.met).clamp(0.0, 1.0);
         late_s / self.met * missed / self.length_s
     }
 
-    /// The length of a run that meets two rolls of the user's size.
+    /// Returns the seconds that a run needs in order to include two rolls at the user's segment
+    /// size.
     pub(super) fn sufficient_run_s(&self) -> f64 {
         2.0 * self.period_s + self.bound_s
     }
 }
 
-/// Kafka does not report its rolls, but its logs begin empty and fill once in `period_s`.
+/// Infers when Kafka's logs rolled, which Kafka does not report. The logs start empty and fill one
+/// segment every `period_s`.
 fn implied_rolls(cell: &Cell, period_s: f64, length_s: f64) -> Vec<StorageMark> {
     let warmup_s = cell.warmup_s().unwrap_or(0.0);
     let until = |second: u64| ((warmup_s + second as f64) / period_s) as u64;
@@ -144,7 +153,7 @@ fn implied_rolls(cell: &Cell, period_s: f64, length_s: f64) -> Vec<StorageMark> 
     (0..(length_s as u64).min(SECONDS_MAX)).filter_map(mark).collect()
 }
 
-/// What a record takes in its segment, with its framing and padding.
+/// Returns the bytes that one record takes in its segment, including framing and padding.
 pub(super) fn stored_record_bytes(cell: &Cell) -> f64 {
     let count = |counter| Some(cell.storage.as_ref()?.count(counter)? as f64);
     let counted = || {
@@ -157,15 +166,16 @@ pub(super) fn stored_record_bytes(cell: &Cell) -> f64 {
     let sent = cell.repeats.first().map(|repeat| {
         repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64
     });
-    // Behind a journal, segments are written late and their counters lag.
+    // With a journal, segments are written late and their counters lag, so never go below the
+    // compressed record size.
     counted()
         .or(sent)
         .unwrap_or(0.0)
         .max(cell.factors.record_bytes as f64 / cell.compression_ratio())
 }
 
-/// The most that one log sends to the drive at once for a roll. The kernel writes it back anyway
-/// after every `expiring_bytes`.
+/// Returns the most bytes that one log writes to the disk at once when it rolls. No more than
+/// `expiring_bytes` can be dirty, because the kernel writes older pages back by itself.
 fn flushed_bytes(cell: &Cell, is_paced: bool, segment_bytes: f64, expiring_bytes: f64) -> f64 {
     let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
     let dirty = match (has_journal(cell), is_cached) {

@@ -1,14 +1,15 @@
-//! Decides which step runs next, from the time and the bytes that steps have taken so far.
+//! Decides which step of a survey runs next, from the time and the bytes that each step has used so
+//! far.
 //!
-//! In every round each step has a turn, in which it is repeated until it has had its share of the
-//! time. So each figure samples the whole survey, and a larger budget gives more of everything. A
+//! In every round, each step is repeated until it has used its fraction of the time. Each metric is
+//! thus sampled throughout the survey, and a larger budget gives more samples of everything. A
 //! round goes from the heaviest load to the lightest, which is the most easily disturbed.
 
 use std::time::Duration;
 
 use super::workloads::Part;
 
-/// From this budget on, a survey includes many partitions and steady state.
+/// The smallest budget at which a survey includes the steps `partitions` and `steady` by default.
 pub(super) const LARGE_BUDGET: Duration = Duration::from_secs(600);
 const ROUND_S: f64 = 36.0;
 /// The most repeats that a workload may have.
@@ -25,20 +26,23 @@ pub(crate) enum Step {
     Distance,
     Partitions,
     Steady,
-    /// Part of `isr`.
+    /// The comparison runs of the `isr` step: without the min-ISR gate, and without waiting for the
+    /// controller.
     #[value(skip)]
     IsrControls,
-    /// The unbroken runs of `light` and `half`.
+    /// The unbroken run that measures the tail latency of `light`. `HalfTails` does the same for
+    /// `half`.
     #[value(skip)]
     LightTails,
     #[value(skip)]
     HalfTails,
-    /// The defaults and the preset `fast`, in turns.
+    /// Interleaved runs with the default settings and with the preset `fast`.
     #[value(skip)]
     Preset,
     #[value(skip)]
     Need,
-    /// These two try what a failed verdict advises.
+    /// Tests the advice of a failed verdict with the preset `fast`. `Lowered` tests it with a
+    /// lighter load.
     #[value(skip)]
     Fast,
     #[value(skip)]
@@ -51,7 +55,7 @@ pub(crate) enum Step {
     Rebuild,
 }
 
-/// What one repeat of a step takes, or all so far.
+/// An amount of time and of bytes written, such as the cost of one repeat or of all repeats so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Cost {
     pub(super) seconds: f64,
@@ -77,7 +81,7 @@ impl Cost {
 }
 
 impl Step {
-    /// The turns of a round.
+    /// The order of the steps within a round.
     const ORDER: [Step; 10] = [
         Step::Throughput,
         Step::Rebuild,
@@ -91,16 +95,16 @@ impl Step {
         Step::Light,
     ];
 
-    /// The steps that run once, before the rounds and after them.
+    /// The steps that run once before the rounds. Those in `LAST` run once after them.
     pub(super) const FIRST: [Step; 2] = [Step::Need, Step::OtherModes];
     pub(super) const LAST: [Step; 4] =
         [Step::LightTails, Step::HalfTails, Step::Preset, Step::Steady];
 
-    /// The steps of a survey with a need.
+    /// The steps of a survey with `--need`.
     pub(crate) const OF_NEED: [Step; 5] =
         [Step::Need, Step::OtherModes, Step::Throughput, Step::Search, Step::Rebuild];
 
-    /// The steps of a survey that names none.
+    /// Returns the default steps for `budget`, which run if the user names none.
     pub(crate) fn within(budget: Duration) -> Vec<Step> {
         let mut steps = vec![
             Step::Throughput,
@@ -127,7 +131,8 @@ impl Step {
             Step::Need => &[Part::Control, Part::Need],
             Step::Fast => &[Part::Fast],
             Step::Lowered => &[Part::Lowered],
-            // Each of its repeats is a verdict of its own.
+            // Each repeat of the search is a verdict of its own, so the step has no fixed
+            // workloads.
             Step::Search => &[],
             Step::Rebuild => &[Part::Rebuild],
             Step::Partitions => &[Part::Partitions],
@@ -166,12 +171,13 @@ impl Step {
         }
     }
 
-    /// Whether its load follows from the measured throughput.
+    /// Returns whether the step's load is derived from the measured maximum throughput.
     pub(super) fn needs_rates(self) -> bool {
         !matches!(self, Step::Throughput | Step::Steady | Step::Need | Step::OtherModes)
     }
 
-    /// Its weight in the time of a round, and the repeats that it gets whatever its share.
+    /// Returns the step's weight in dividing a round's time, and the minimum number of repeats that
+    /// it gets regardless.
     fn claim(self) -> (f64, u32) {
         match self {
             Step::Throughput => (24.0, 1),
@@ -183,7 +189,7 @@ impl Step {
             Step::Distance => (6.0, 0),
             Step::Isr => (8.0, 1),
             Step::IsrControls => (3.0, 0),
-            // The others run once.
+            // The other steps run once, outside the rounds.
             _ => (0.0, 0),
         }
     }
@@ -192,12 +198,12 @@ impl Step {
 #[derive(Debug)]
 struct Account {
     step: Step,
-    /// Its share of the rounds' time.
+    /// The step's fraction of the time of all rounds.
     share: f64,
     units_min: u32,
     units: u32,
     spent: Cost,
-    /// The expected cost of one repeat, until there has been one.
+    /// The estimated cost of one repeat, which is used until a repeat has run.
     guess: Cost,
 }
 
@@ -222,13 +228,14 @@ pub(super) struct Schedule {
     accounts: Vec<Account>,
     allowed: Cost,
     round_s: f64,
-    /// Rounds count from 1.
+    /// The current round, counted from 1.
     round: usize,
     turn: usize,
 }
 
 impl Schedule {
-    /// Unless `has_rates`, throughput comes first even if it is not among `steps`.
+    /// Creates the schedule of `steps`. Unless `has_rates` is set, throughput is measured first for
+    /// the steps that need it, even if it is not among `steps`.
     pub(super) fn new(
         steps: &[Step],
         has_rates: bool,
@@ -263,7 +270,7 @@ impl Schedule {
         }
     }
 
-    /// The next step that can end within `left`, and its round.
+    /// Returns the round and the next step that can finish within `left`, or `None` if no step can.
     pub(super) fn next(&mut self, left: Duration) -> Option<(usize, Step)> {
         let level = self.level();
         let written: f64 = self.accounts.iter().map(|account| account.spent.bytes).sum();
@@ -298,7 +305,7 @@ impl Schedule {
         }
     }
 
-    /// What the next repeat of `step` is expected to cost.
+    /// Returns the expected cost of the next repeat of `step`.
     pub(super) fn unit(&self, step: Step) -> Cost {
         self.accounts
             .iter()
@@ -323,7 +330,7 @@ impl Schedule {
         self.accounts.iter().map(|account| account.step)
     }
 
-    /// The steps that have not had the repeat that they are owed.
+    /// Yields the steps that have not had their minimum number of repeats.
     pub(super) fn missed(&self) -> impl Iterator<Item = Step> {
         self.accounts
             .iter()
@@ -335,7 +342,8 @@ impl Schedule {
         self.level().is_finite()
     }
 
-    /// What all repeats of `step` will cost, if it is part of the rounds.
+    /// Returns the expected cost of all repeats of `step`, or `None` if it is not part of the
+    /// rounds.
     pub(super) fn expected(&self, step: Step) -> Option<Cost> {
         let it = self.accounts.iter().find(|account| account.step == step)?;
         let bytes =
@@ -343,26 +351,28 @@ impl Schedule {
         Some(Cost { seconds: it.unit().seconds * bytes / it.unit().bytes, bytes })
     }
 
-    /// What all rounds will write.
+    /// Returns the bytes that all rounds are expected to write.
     pub(super) fn expected_bytes(&self) -> f64 {
         let wanted = self.accounts.iter().map(|account| account.wanted_bytes(self.allowed.seconds));
         wanted.sum::<f64>().min(self.allowed.bytes)
     }
 
-    /// What the slices of one round write, which stays on the disk until the round ends.
+    /// Returns the bytes that the slices of one round write, all of which stay on the disk until
+    /// the round ends.
     pub(super) fn round_bytes(&self) -> f64 {
         let slices = self.accounts.iter().filter(|account| account.step != Step::Throughput);
         slices.map(|account| account.wanted_bytes(self.round_s)).sum()
     }
 
-    /// By how much the rounds exceed what they may write, even if every step runs as seldom as it can.
+    /// Returns the bytes by which the rounds exceed their allowance even if every step has only its
+    /// minimum number of repeats.
     pub(super) fn missing_bytes(&self) -> f64 {
         self.accounts.iter().map(|account| account.wanted_bytes(0.0)).sum::<f64>()
             - self.allowed.bytes
     }
 
-    /// The most that one step may write. Those that write little keep all they want, and the others
-    /// divide the rest equally.
+    /// Returns the most bytes that one step may write, or infinity if all steps fit. Steps that
+    /// write little get all that they want, and the others divide the remainder equally.
     fn level(&self) -> f64 {
         let mut wanted = Vec::from_iter(
             self.accounts.iter().map(|account| account.wanted_bytes(self.allowed.seconds)),

@@ -1,7 +1,7 @@
 //! Chooses the segment size and the retention of a run.
 //!
-//! A roll costs more the larger its segment is, so a run has the segments that the user would have.
-//! Where space is short, retention is cut first.
+//! A larger segment makes a roll more expensive, so a run uses the segment size that the user would
+//! have. If disk space is short, retention is cut before the segment size.
 
 use super::settings;
 use super::stored::Record;
@@ -10,9 +10,11 @@ use crate::analysis::results::schema::RunResult;
 use crate::config::setup::brokers::{PROPERTIES_KEY, SEGMENT_PROPERTY, property};
 
 pub(super) const MIB: u64 = 1 << 20;
-/// A workload may start on a volume that is half full, so its paced runs take a third of the space.
+/// A workload's fixed-rate runs may use the free space divided by this number, because the workload
+/// may start on a volume that is already half full.
 pub(super) const SPACE_DIVISOR: u64 = 3;
-/// Beside what it retains, a log has its oldest segment, its active one and the prepared next one.
+/// The number of segments that a log has in addition to its retained bytes: the oldest, the active
+/// one and the prepared next one.
 pub(super) const SPARE_SEGMENTS: u64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,29 +40,30 @@ pub(super) fn bytes_of(result: &RunResult) -> Option<u64> {
     cluster.get("segment_bytes")?.as_u64()
 }
 
-/// The free space in which so many `logs` keep the user's segment size.
+/// Returns the free space that `logs` logs need in order to keep the user's segment size.
 pub(super) fn free_bytes_needed(record: &Record, logs: u32) -> f64 {
     let log_bytes = SPARE_SEGMENTS as f64 * wanted_bytes(record) as f64 + MIB as f64;
     SPACE_DIVISOR as f64 * f64::from(logs) * log_bytes
 }
 
-/// The largest power of two within `bytes`, but at least the smallest segment.
+/// Rounds `bytes` down to a power of two, but not below 1 MiB, the smallest segment size.
 pub(super) fn rounded_down(bytes: u64) -> u64 {
     1 << bytes.max(MIB).ilog2()
 }
 
 impl LogSizes {
-    /// Cuts the sizes until a log that gets `written_bytes` in all stays within `room_bytes`.
+    /// Reduces the sizes until a log that receives `written_bytes` in total stays within
+    /// `room_bytes` on disk.
     pub(super) fn within(self, room_bytes: u64, written_bytes: f64) -> LogSizes {
         let retention_bytes = self.retention_bytes.max(MIB);
-        // A young log reserves as much again as it holds.
+        // A new log preallocates as much again as it holds, hence the factor of 2.
         if 2.0 * written_bytes <= room_bytes as f64 {
             return LogSizes { retention_bytes, ..self };
         }
         let fitting = room_bytes.saturating_sub(MIB) / SPARE_SEGMENTS;
         let segment_bytes =
             if fitting < self.segment_bytes { rounded_down(fitting) } else { self.segment_bytes };
-        // Rounding keeps the limit the same from run to run, although the free space varies.
+        // Rounding keeps the retention the same from run to run, although the free space varies.
         let left = rounded_down(room_bytes.saturating_sub(SPARE_SEGMENTS * segment_bytes));
         LogSizes { segment_bytes, retention_bytes: retention_bytes.min(left) }
     }

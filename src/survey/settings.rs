@@ -7,7 +7,8 @@ use std::time::Duration;
 use crate::config::keys::tables;
 use crate::config::units::{self, Scalar, duration_from_str};
 
-/// The keys that a survey's sizes or sentences depend on, or that have no effect in it.
+/// The keys that `--set` may not change, because a survey's sizing or wording depends on them or
+/// they have no effect in a survey.
 const RESERVED: [&str; 24] = [
     "producers",
     "compression",
@@ -38,7 +39,7 @@ const RESERVED: [&str; 24] = [
 /// The keys that have an effect only under `--system kafka`.
 pub(crate) const OF_KAFKA: [&str; 3] = ["kafka_heap_bytes", "kafka_properties", "level_window"];
 
-/// Each key of `[cluster]` and `[load]`, after the name of its table.
+/// Every key of `[cluster]` and `[load]`, as a pair of the table's name and the key.
 static KEYS: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
     let own = tables().into_iter().filter(|table| ["cluster", "load"].contains(&table.name));
     own.flat_map(|table| table.rows.into_iter().map(move |row| (table.name, row.name))).collect()
@@ -52,7 +53,8 @@ pub(crate) fn is_of_load(key: &str) -> bool {
     KEYS.as_slice().contains(&("load", key))
 }
 
-/// The duration that the user gave `key`. The workload's parser reports one that is invalid.
+/// Returns the duration that the user set for `key`. An invalid value gives `None` here, and the
+/// workload parser reports it.
 pub(crate) fn duration(settings: &BTreeMap<String, String>, key: &str) -> Option<Duration> {
     duration_from_str(settings.get(key)?).ok()
 }
@@ -62,7 +64,8 @@ pub(crate) fn size(settings: &BTreeMap<String, String>, key: &str) -> Option<u64
     units::size(&Scalar::Text(settings.get(key)?.clone())).ok()
 }
 
-/// The key that `typed` names, with or without its table; otherwise what is allowed.
+/// Returns the key that `typed` names, with or without its table prefix. If `--set` may not change
+/// that key, the error says what is allowed.
 pub(crate) fn key(typed: &str) -> Result<&'static str, String> {
     let is_it = |(table, key): &(&str, &str)| typed == *key || typed == format!("{table}.{key}");
     settable().find(is_it).map(|(_, key)| key).ok_or_else(|| match typed.rsplit('.').next() {

@@ -1,6 +1,8 @@
-//! A slice of a paced load, and the rule by which disturbed ones are set aside.
+//! Defines a slice, which is one short repeat at a fixed rate, and the rule by which disturbed
+//! slices are excluded.
 //!
-//! The rule looks only at what was seen of the host meanwhile, never at the slice's latency.
+//! The rule looks only at what else happened on the host during the slice, never at the slice's
+//! latency.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,20 +10,21 @@ use serde_json::Value;
 
 use crate::analysis::results::schema::{Cell, Counts, Latency, Repeat, Status};
 
-/// One slice in so many is kept even if all were disturbed, and at least so many slices.
+/// Even if all slices were disturbed, one in every `KEPT_MIN` is kept, and never fewer than
+/// `KEPT_MIN` slices.
 const KEPT_MIN: usize = 3;
 
-/// What a slice can be disturbed by.
+/// One kind of disturbance on the host, with the limit above which a slice counts as disturbed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cause {
-    /// Its key in a repeat's `contamination`.
+    /// The key of this disturbance's measurement in a repeat's `contamination`.
     pub(super) key: &'static str,
     pub(super) limit: f64,
-    /// The key that names the process.
+    /// The key in `contamination` that names the responsible process, if there is one.
     pub(super) culprit: Option<&'static str>,
     pub(super) words: &'static str,
-    /// Its words beside the amount, if other processes cause it. A load that uses all CPUs can bring
-    /// the rest about itself.
+    /// The description that is printed beside the measured amount, if other processes cause this
+    /// disturbance. `None` for those that a load which uses all CPUs can cause by itself.
     pub(super) foreign: Option<&'static str>,
 }
 
@@ -62,23 +65,25 @@ pub(super) const LATE_TIMER: Cause = Cause {
 };
 pub(super) const CAUSES: [Cause; 5] = [OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLED, LATE_TIMER];
 
-/// A repeat of a cell, a run of the bare writer, or a trial of the search.
+/// One short measurement: a repeat of a cell, a run of the bare writer (which writes to the disk
+/// without brokers), or a trial of the capacity search.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Slice {
     pub(super) durability: String,
     pub(super) rate_per_s: f64,
     pub(super) achieved_per_s: f64,
-    /// Due and never acknowledged.
+    /// The number of records that were scheduled but never acknowledged.
     pub(super) missing_records: u64,
     pub(super) latency: Latency,
-    /// The stage in which the records around its p99 spent most time.
+    /// The stage in which the records near the slice's p99 spent the most time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) slowest_stage: Option<String>,
     pub(super) contamination: Value,
 }
 
 impl Slice {
-    /// The repeats of a paced cell; `None` for one that did not run to its end.
+    /// Returns one slice for each repeat of a fixed-rate cell, with `None` for a repeat that did
+    /// not complete.
     pub(super) fn all(cell: Option<&Cell>) -> Vec<Option<Slice>> {
         let Some(cell) = cell else { return Vec::new() };
         let slice = |repeat: &Repeat| {
@@ -96,7 +101,8 @@ impl Slice {
             achieved_per_s: repeat.achieved_per_s,
             missing_records: match repeat.status {
                 Status::Complete => missing(&repeat.counts),
-                // Nobody waited for the records that were in flight at an interrupt.
+                // An interrupted run does not wait for its records in flight, so only those that
+                // failed count as missing.
                 _ => repeat.counts.failed_records,
             },
             latency: repeat.acknowledged.clone(),
@@ -115,7 +121,7 @@ fn missing(counts: &Counts) -> u64 {
 }
 
 impl Cause {
-    /// What was seen of it, in the unit of its key.
+    /// Returns the measured amount of this disturbance, in the unit of its key.
     pub(super) fn amount(&self, contamination: &Value) -> f64 {
         contamination[self.key].as_f64().unwrap_or(0.0)
     }
@@ -130,14 +136,15 @@ impl Cause {
     }
 }
 
-/// Above 1, a slice is disturbed.
+/// Returns the worst disturbance as a multiple of its limit. A slice is disturbed if this exceeds
+/// 1.
 pub(super) fn disturbance(contamination: &Value, is_flat_out: bool) -> f64 {
     let causes = CAUSES.iter().filter(|cause| cause.applies(is_flat_out));
     causes.map(|cause| cause.level(contamination)).fold(0.0, f64::max)
 }
 
-/// Which of a cell's slices count: the undisturbed ones or, if those are too few, the least
-/// disturbed.
+/// Returns, for each slice of a cell, whether it counts. The undisturbed slices count or, if those
+/// are too few, the least disturbed ones.
 pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_flat_out: bool) -> Vec<bool> {
     let levels = Vec::from_iter(all.map(|seen| disturbance(seen, is_flat_out)));
     let mut sorted = levels.clone();
@@ -147,7 +154,8 @@ pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_flat_out: bool) 
     levels.iter().map(|level| *level <= limit).collect()
 }
 
-/// The slices that count, in their places, so that those of one round can be paired.
+/// Replaces the slices that do not count with `None`. Positions are kept, so that slices of the
+/// same round can be paired.
 pub(super) fn undisturbed(slices: &[Option<Slice>]) -> Vec<Option<&Slice>> {
     let mut kept =
         kept(slices.iter().flatten().map(|slice| &slice.contamination), false).into_iter();

@@ -1,5 +1,5 @@
-//! A survey on disk. `OUT/survey/TIME` holds `survey.json`, the page and the workload files; the
-//! results are ordinary ones in `OUT/WORKLOAD/TIME`.
+//! Saves and loads a survey. `OUT/survey/TIME` holds `survey.json`, the HTML report and the
+//! workload files. The results are ordinary result folders in `OUT/WORKLOAD/TIME`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -38,12 +38,14 @@ use crate::runtime::measure::warning::Warning;
 pub(crate) const NAME: &str = "survey";
 pub(crate) const PAGE_FILE: &str = "survey.html";
 const RECORD_FILE: &str = "survey.json";
-/// The result of the load that fails in a search. It stays out of `OUT/WORKLOAD`, and so out of trends.
+/// The file for the result of the load that failed in a capacity search. That result is kept out of
+/// `OUT/WORKLOAD`, so that trends do not include it.
 const FAILING_RUN_FILE: &str = "failing-run.json";
 const RECORD_BYTES_MAX: u64 = 64 << 20;
 const VERSION: u32 = 1;
 
-/// A survey, a verdict or a capacity. `summary` has the answers, and the other keys what they rest on.
+/// The result of a survey, a verdict or a capacity search. `summary` has the answers, and the other
+/// keys have the data behind them.
 #[derive(Serialize, JsonSchema)]
 #[schemars(title = "ackmark survey")]
 struct Document<'a> {
@@ -58,19 +60,20 @@ pub(crate) fn json_schema() -> serde_json::Value {
     SchemaSettings::draft07().into_generator().into_root_schema_for::<Document>().to_value()
 }
 
-/// What a survey knows beyond its results.
+/// What a survey stores in addition to the results of its workloads.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Record {
     pub(super) survey_version: u32,
     pub(super) started_at: String,
     pub(super) budget_s: f64,
     pub(super) plan: Plan,
-    /// Distinct devices under the three brokers.
+    /// The number of distinct devices that hold the three brokers' data.
     pub(super) devices: usize,
-    /// What the disks wrote alone, per replica, in each round of the throughput workloads.
+    /// The bytes per second per replica that the disks wrote without brokers, in each round of the
+    /// throughput workloads.
     pub(super) disk_bytes_per_s: Vec<f64>,
     pub(super) notes: Vec<String>,
-    /// The same notes with their severities. Earlier releases did not store them.
+    /// The entries of `notes` with their severities. Earlier releases did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) typed_notes: Vec<Warning>,
     /// Result folders, relative to the survey's.
@@ -78,7 +81,7 @@ pub(crate) struct Record {
     /// Keys of `[cluster]` and `[load]` that the user set.
     #[serde(default)]
     pub(super) settings: BTreeMap<String, String>,
-    /// The command line of a survey with a need.
+    /// The command line, if the survey was run with `--need`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) command: Vec<String>,
     #[serde(default)]
@@ -87,17 +90,20 @@ pub(crate) struct Record {
     pub(super) outage: Option<Outage>,
     #[serde(default)]
     pub(super) timeline: Option<Timeline>,
-    /// How long after its load each run at full speed into the page cache was on disk.
+    /// For each `page-cache` run at maximum throughput, the seconds from the end of its load until
+    /// its data was on disk.
     #[serde(default)]
     pub(super) write_back_s: Vec<f64>,
-    /// The bare writer's slices, by the name of the workload that it ran beside.
+    /// The slices of the bare writer, which writes the load to the disk without brokers, by the
+    /// name of the workload that it is compared with.
     #[serde(default)]
     pub(super) bare: BTreeMap<String, Vec<Slice>>,
-    /// The bare writer at the needed load, after that had missed its p99.
+    /// The run of the bare writer (the disk without brokers) at the required load. This runs only
+    /// after the brokers have missed the p99 limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) control_writes: Option<ControlWrites>,
-    /// The short steps after a verdict, as they were measured and as they were judged. Earlier releases
-    /// have only the first.
+    /// The measurements of the short search steps that follow a verdict. `short_steps` has the
+    /// judgement of each, which earlier releases did not store.
     #[serde(default)]
     pub(super) trials: Vec<Slice>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -105,23 +111,24 @@ pub(crate) struct Record {
     /// The answer to `--need max`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) capacity: Option<Capacity>,
-    /// What all replicas and probes wrote.
+    /// The bytes that all replicas and disk probes wrote.
     #[serde(default)]
     pub(super) written_bytes: Option<u64>,
     #[serde(default)]
     pub(super) method: Method,
-    /// The modes that it set out to measure.
+    /// The durability modes that the survey planned to measure.
     #[serde(default)]
     pub(super) modes: Vec<String>,
     #[serde(default)]
     pub(super) drive: Drive,
-    /// How long after the needed load the page cache was on disk.
+    /// The seconds from the end of the required load until its data in the page cache was on disk.
     #[serde(default)]
     pub(super) need_write_back_s: Option<f64>,
-    /// The same for the control of a verdict on Kafka.
+    /// As `need_write_back_s`, for the control run of a verdict on Kafka.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) control_write_back_s: Option<f64>,
-    /// The same for the runs that try the advice, by the name of their workload.
+    /// As `need_write_back_s`, for the runs that test the verdict's advice, by the name of their
+    /// workload.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) advice_write_back_s: BTreeMap<String, f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -131,13 +138,15 @@ pub(crate) struct Record {
     /// The verdict, if it was known without running the load.
     #[serde(default)]
     pub(super) foregone: Option<Finding>,
-    /// The lighter load that was chosen for a trial after the need had failed.
+    /// The lighter load that was tried after the required load had failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lowered: Option<Need>,
-    /// Set in a survey with a need.
+    /// The effect of `--max-write` on the verdict's runs. Set only if the survey was run with
+    /// `--need`.
     #[serde(default)]
     pub(super) write_cap: Option<WriteCap>,
-    /// A verdict from slices is shown as it was stored, since no rule here can judge them.
+    /// The verdict as it was stored. An old verdict that was based on slices is shown unchanged,
+    /// because the current rules cannot judge slices.
     #[serde(default, skip_serializing)]
     #[schemars(skip)]
     pub(super) summary: StoredSummary,
@@ -149,11 +158,12 @@ pub(super) struct ControlWrites {
     pub(super) seconds: f64,
 }
 
-/// Where a survey's tails, throughputs and verdict come from.
+/// How a survey measured its tail latencies, its throughputs and its verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Method {
-    /// Each on a new topic, in the releases that did not record a method.
+    /// From short slices, each on a new topic. The releases that did not record a method measured
+    /// this way.
     #[default]
     Slices,
     UnbrokenRuns,
@@ -234,19 +244,22 @@ impl Record {
         self.need.as_ref().map_or(System::Ackmark, |need| need.system)
     }
 
-    /// A cluster that the survey starts has one broker for each replica.
+    /// Returns the number of brokers. A cluster that the survey starts has one broker for each
+    /// replica.
     pub(super) fn brokers(&self) -> u32 {
         self.cluster.as_ref().map_or(REPLICAS, |cluster| cluster.brokers)
     }
 
-    /// An existing cluster may have too few brokers for the usual number.
+    /// Returns the replication factor. On an existing cluster this can differ from the usual three,
+    /// for example if it has fewer brokers.
     pub(super) fn replicas(&self) -> u32 {
         self.cluster.as_ref().map_or(REPLICAS, |cluster| {
             cluster.replication_factor.unwrap_or(cluster.brokers.min(REPLICAS)).max(1)
         })
     }
 
-    /// Unless it was chosen, one of several replicas may be missing.
+    /// Returns the topic's min ISR. If none was recorded, this is one less than the replication
+    /// factor, and at least 1.
     pub(super) fn min_isr(&self) -> u32 {
         self.cluster
             .as_ref()
@@ -255,7 +268,8 @@ impl Record {
             .max(1)
     }
 
-    /// Why the load on an existing cluster was ended for the sake of its other clients.
+    /// Returns why the load on an existing cluster was stopped to protect its other clients, if it
+    /// was.
     pub(super) fn stop(&self) -> Option<&Sign> {
         self.cluster.as_ref()?.stop.as_ref()
     }
@@ -264,7 +278,7 @@ impl Record {
         self.cluster.as_ref()?.share
     }
 
-    /// The shares that it was joined from, if it was.
+    /// Returns the shares that this survey was merged from, or an empty slice.
     pub(super) fn shares(&self) -> &[ShareFigures] {
         self.cluster.as_ref().map_or(&[], |cluster| &cluster.shares)
     }
@@ -282,7 +296,8 @@ impl Record {
         if part == Part::Lowered { self.lowered.as_ref() } else { self.need.as_ref() }
     }
 
-    /// How long after the needed load of `result` the page cache was on disk.
+    /// Returns the seconds from the end of the load of `result` until its data in the page cache
+    /// was on disk.
     pub(super) fn write_back_of(&self, result: &RunResult) -> Option<f64> {
         if let Some(took_s) = self.advice_write_back_s.get(&result.workload.name) {
             return Some(*took_s);
@@ -316,14 +331,16 @@ impl Record {
         self.need.as_ref().and_then(|need| need.partitions).unwrap_or(default)
     }
 
-    /// The partitions that got records. A share of release 2afb42f6 wrote only to those that it read.
+    /// Returns the number of partitions that received records. In release 2afb42f6, a share wrote
+    /// only to the partitions that it read.
     pub(super) fn loaded_partitions(&self) -> u32 {
         let cluster = self.cluster.as_ref().filter(|cluster| !cluster.shares_all_partitions);
         let stripe = cluster.map(Cluster::read_partitions).unwrap_or_default();
         stripe.part_of(self.partitions() as usize) as u32
     }
 
-    /// What the disks write alone for each replica, without syncs.
+    /// Returns the bytes per second per replica that the disks write without brokers and without
+    /// syncs.
     pub(super) fn disk_speed(&self) -> Option<f64> {
         self.drive.bytes_per_s().or_else(|| median(self.disk_bytes_per_s.iter().copied()))
     }
@@ -334,7 +351,7 @@ impl Record {
         slowdown.map(|slowdown| slowdown.to_bytes_per_s).or(self.disk_speed())
     }
 
-    /// How many replicas share the drive that limits the cluster.
+    /// Returns the number of replicas on the device that limits the cluster.
     pub(super) fn copies(&self) -> usize {
         self.drive.copies(self.devices)
     }
@@ -356,7 +373,8 @@ impl Record {
 }
 
 impl Survey {
-    /// Keeps the command line, so that a verdict can show it with another preset or system.
+    /// Stores the command line, so that a verdict's advice can repeat it with another preset or
+    /// system.
     pub(crate) fn set_command(&mut self, words: impl Iterator<Item = String>) {
         if self.record.need.is_some() && self.record.profile().has_own_brokers {
             self.record.command = words.collect();
@@ -393,7 +411,8 @@ impl Survey {
         Ok(Survey { results: results.collect::<Result<_, _>>()?, record })
     }
 
-    /// Stores everything below `out`, with `workloads` as names and texts; returns its folder.
+    /// Stores the survey and its results below `out`, and returns the survey's folder. `workloads`
+    /// has the name and the TOML text of each workload.
     pub(crate) fn save(
         &mut self,
         out: &Path,
@@ -428,12 +447,12 @@ impl Survey {
         Ok(own)
     }
 
-    /// Whether it has neither a result nor a verdict.
+    /// Returns whether the survey has neither a result nor a verdict.
     pub(crate) fn is_empty(&self) -> bool {
         self.results.is_empty() && self.record.foregone.is_none()
     }
 
-    /// Whether the brokers ran on other machines than the driver.
+    /// Returns whether the brokers ran on other machines than the load generator.
     pub(super) fn is_on_hosts(&self) -> bool {
         self.results.first().is_some_and(|result| result.environment["hosts"].is_array())
     }

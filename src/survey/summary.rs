@@ -1,4 +1,5 @@
-//! The findings of a survey as the sentences and tables that the page shows and `survey.json` stores.
+//! Holds the findings of a survey as sentences and tables, which the HTML report shows and
+//! `survey.json` stores.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -17,16 +18,16 @@ pub(crate) struct Summary {
     pub(super) setup: String,
     pub(super) uncertainty: String,
     pub(super) sections: Vec<Section>,
-    /// What changes the meaning of the figures.
+    /// The warnings that change how the measurements should be read.
     pub(super) cautions: Vec<String>,
-    /// The runs' own warnings, for the page.
+    /// The warnings of the individual runs, which the HTML report lists.
     pub(super) warnings: Vec<String>,
     /// The verdict in a sentence, or how to get one.
     #[schemars(default)]
     pub(super) conclusion: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) verdict: Option<Verdict>,
-    /// Null if the drive kept its speed.
+    /// The disk's slowdown during the survey; null if it kept its speed.
     pub(super) slowdown: Option<Slowdown>,
     #[serde(skip)]
     pub(super) findings: Findings,
@@ -42,13 +43,14 @@ pub(super) struct Section {
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Table {
-    /// Stable between surveys, as are column and row labels.
+    /// The table's identifier. This is the same in every survey, as are the column and row labels.
     pub(super) id: &'static str,
     pub(super) title: String,
     #[schemars(with = "Vec<String>")]
     pub(super) columns: Vec<Column>,
     pub(super) rows: Vec<Row>,
-    /// The main tables come first on the page, and are compared between surveys.
+    /// Whether this is a main table. Main tables come first in the HTML report, and are compared
+    /// between surveys.
     #[serde(rename = "on_screen")]
     #[schemars(default)]
     pub(super) is_main: bool,
@@ -58,7 +60,8 @@ pub(super) struct Table {
 #[serde(transparent)]
 pub(super) struct Column {
     pub(super) heading: &'static str,
-    /// What its figures are, and the workload whose load they depend on. Main tables have this.
+    /// The column's metric, and the workload whose load it was measured at. Only the columns of
+    /// main tables have this.
     #[serde(skip)]
     pub(super) basis: Option<(Metric, Part)>,
 }
@@ -79,7 +82,7 @@ impl Column {
         Column { heading, basis: Some((metric, part)) }
     }
 
-    /// Columns that are not compared between surveys.
+    /// Creates columns that are not compared between surveys.
     pub(super) fn plain(headings: &[&'static str]) -> Vec<Column> {
         headings.iter().map(|heading| Column { heading, basis: None }).collect()
     }
@@ -117,7 +120,7 @@ impl Table {
         self.rows.iter().all(Row::is_empty)
     }
 
-    /// Leaves out the columns that have no entry.
+    /// Converts the table to a report block, leaving out the columns that have no entry.
     pub(super) fn block(&self) -> Block {
         let is_filled =
             |column: &usize| self.rows.iter().any(|row| !row.entries[*column].is_missing());
@@ -140,12 +143,12 @@ impl Table {
         table.into()
     }
 
-    /// Returns whether the figures of `column` get bars. All bars of a table have one scale, so they
-    /// are drawn only for figures of one unit.
+    /// Returns whether the values of `column` get bars. All bars of a table share one scale, so
+    /// they are drawn only for values of the same unit.
     fn has_bars(&self, column: usize) -> bool {
         let has_one_unit = ["_ms", "_ratio", "_percent"].iter().any(|unit| self.id.ends_with(unit))
             || self.id == "outage_details";
-        // The tables of verdicts and of throughputs each have one such column.
+        // The verdict table and the throughput table each have one p99 or throughput column.
         let basis = self.columns[column].basis;
         has_one_unit || matches!(basis, Some((Metric::P99 | Metric::Throughput, _)))
     }
@@ -188,7 +191,8 @@ impl Entry {
         matches!(self, Entry::Missing)
     }
 
-    /// The value, and its range or nothing.
+    /// Formats the entry as its value and its range. The range is empty unless the entry is a
+    /// measurement.
     pub(super) fn texts(&self) -> (String, String) {
         match self {
             Entry::Figure(figure) => (figure.text(), figure.range_text()),
@@ -198,7 +202,8 @@ impl Entry {
     }
 }
 
-/// Two significant digits, or all digits before the point; at most three decimals.
+/// Formats `value` with two significant digits, or with all digits before the point if there are
+/// more. At most three decimals are shown.
 pub(super) fn number(value: f64) -> String {
     if value.abs() < 0.0005 {
         return "0".to_owned();

@@ -1,4 +1,4 @@
-//! The brokers that a verdict is about.
+//! Lists the kinds of broker that a verdict can be about, and what can be observed of each.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::plan::DEFAULT_SEGMENT_MIB;
 use super::segments::MIB;
 
-/// The default of `log.segment.bytes`.
+/// The default of Kafka's `log.segment.bytes`.
 pub(crate) const KAFKA_SEGMENT_BYTES: u64 = 1 << 30;
 
 #[derive(
@@ -22,21 +22,23 @@ pub(crate) enum System {
     Existing,
 }
 
-/// What a system shows, and what a survey may set in it.
+/// What a survey can observe of a system, and what it may configure there.
 #[derive(Debug)]
 pub(super) struct Profile {
-    /// The name of the deciding workload. Histories keep the systems apart by it.
+    /// The name of the workload that decides the verdict. Histories keep the systems apart by this
+    /// name.
     pub(super) workload_name: &'static str,
     pub(super) segment_bytes: u64,
-    /// The brokers are ackmark's: they report their stages and rolls, have every mode and preset, and are
-    /// also run at other loads. Any others get the producers of Kafka's Java client.
+    /// Whether the brokers are ackmark's own. Those report their latency stages and segment rolls,
+    /// support every durability mode and preset, and are also run at other loads. All other brokers
+    /// get producers that behave like Kafka's Java client.
     pub(super) has_own_brokers: bool,
-    /// The brokers' drives and CPUs are watched.
+    /// Whether the survey can monitor the brokers' disks and CPUs.
     pub(super) shows_machine: bool,
-    /// The load also runs on ackmark's brokers.
+    /// Whether the same load also runs on ackmark's brokers, as a control.
     pub(super) has_control: bool,
     pub(super) page_title: &'static str,
-    /// What helps a late load generator beside more threads.
+    /// The advice, besides more threads, for a load generator that falls behind its schedule.
     pub(super) for_late_driver: &'static str,
 }
 

@@ -1,6 +1,8 @@
-//! The tail of an unbroken run: the share of its records over a limit, and how sure that share is.
+//! Analyses the tail latency of an unbroken run: the fraction of its records that exceeded a limit,
+//! and the confidence bounds of that fraction.
 //!
-//! Late records come in stalls, so the stalls are the independent events.
+//! Late records come in bursts, each caused by one stall. The statistics therefore treat stalls,
+//! not records, as the independent events.
 
 use std::time::Duration;
 
@@ -11,14 +13,17 @@ use super::stored::Record;
 use crate::analysis::results::schema::{Cell, Interval, Repeat};
 use crate::analysis::statistics::poisson_sum;
 
-/// The lower bound is also tried without up to so many of the largest stalls.
+/// The most stalls, starting with the largest, that `Late::at_least` leaves out while it looks for
+/// the highest lower bound.
 const DROPPED_MAX: usize = 3;
-/// The ends of a quantile's range are searched in steps of this factor.
+/// The factor between consecutive latencies that are tried in the search for the ends of a
+/// quantile's range.
 const STEP: f64 = 1.03;
-/// A quantile is decided by few stalls if they can change it by this factor. The value is a
-/// convention.
+/// A quantile is marked as decided by few stalls if one or two stalls can change it by this factor.
+/// The value is a convention.
 const DECIDING_FACTOR: f64 = 2.0;
-/// No workload runs longer, whatever a stored result claims.
+/// The most seconds of a run that are analysed. No workload runs longer, whatever a stored result
+/// claims.
 pub(super) const SECONDS_MAX: u64 = 86_400;
 
 pub(super) struct Tail<'a> {
@@ -30,21 +35,21 @@ pub(super) struct Tail<'a> {
 /// The records of a run that exceeded a limit or were never acknowledged.
 #[derive(Clone, Debug)]
 pub(super) struct Late {
-    /// Each stall's share of all records, the largest first.
+    /// The late records of each stall as a fraction of all records, largest first.
     stalls: Vec<f64>,
-    /// The share of one batch, which is the smallest possible stall.
+    /// One batch as a fraction of all records, which is the smallest possible stall.
     batch: f64,
 }
 
 impl<'a> Tail<'a> {
-    /// Takes the first repeat of a paced cell.
+    /// Builds the tail of the acknowledgement latency, from the first repeat of a fixed-rate cell.
     pub(super) fn of(cell: &'a Cell) -> Option<Tail<'a>> {
         let repeat = cell.repeats.first().filter(|repeat| repeat.counts.due_records > 0)?;
         let records = Pool::of_run(&Slice::of_repeat(cell, repeat), repeat.counts.failed_records);
         Some(Tail { records, seconds: &repeat.intervals, length_s: repeat.measured_s })
     }
 
-    /// The same for the time until a consumer had each record; `None` if none was read.
+    /// Builds the tail of the end-to-end latency. Returns `None` if no record was consumed.
     pub(super) fn of_reads(cell: &'a Cell) -> Option<Tail<'a>> {
         let repeat = cell.repeats.first().filter(|repeat| repeat.counts.consumed_records > 0)?;
         let counts = &repeat.counts;
@@ -56,8 +61,8 @@ impl<'a> Tail<'a> {
         Some(Tail { records, seconds, length_s: repeat.measured_s })
     }
 
-    /// Whether over `share` of the records exceeded `limit_ms` in each third of the run, in several stalls or
-    /// all along.
+    /// Returns whether, in each third of the run, more than the fraction `share` of the records
+    /// exceeded `limit_ms`.
     pub(super) fn is_late_throughout(&self, limit_ms: f64, share: f64) -> bool {
         (0..3).all(|third| {
             let seconds = self
@@ -71,7 +76,8 @@ impl<'a> Tail<'a> {
         })
     }
 
-    /// Takes some records of a run, which count as one stall.
+    /// Builds a tail from a subset of a run's records. Without per-second data, all its late
+    /// records count as one stall.
     pub(super) fn of_part(slice: &Slice) -> Tail<'a> {
         Tail { records: Pool::of([slice]), seconds: &[], length_s: 0.0 }
     }
@@ -80,12 +86,14 @@ impl<'a> Tail<'a> {
         self.records.quantile_ms(1.0).unwrap_or(0.0)
     }
 
-    /// The total is counted; its split into stalls is estimated from the percentiles of each second.
+    /// Returns the records that exceeded `limit_ms`. Their total is counted exactly, and their
+    /// split into stalls is estimated from each second's percentiles.
     pub(super) fn late(&self, limit_ms: f64) -> Late {
         self.late_in_stalls(limit_ms, limit_ms)
     }
 
-    /// A second whose median exceeds `backlog_ms` forms one stall with its neighbours.
+    /// Groups the records that exceeded `limit_ms` into stalls. Each second is a stall of its own,
+    /// except that a second whose median exceeds `backlog_ms` is merged with its neighbours.
     fn late_in_stalls(&self, limit_ms: f64, backlog_ms: f64) -> Late {
         let limit_ns = limit_ms * 1e6;
         let mut stalls = Vec::new();
@@ -112,17 +120,20 @@ impl<'a> Tail<'a> {
         Late { stalls, batch: 1.0 / self.records.batches().max(1) as f64 }
     }
 
-    /// The quantile in ms, with the limits that this run can neither confirm nor refute as its range.
+    /// Estimates the latency at `quantile`, in milliseconds. The range covers the latency limits
+    /// that this run can neither confirm nor refute.
     pub(super) fn bounded(&self, quantile: f64) -> Option<Estimate> {
         self.estimate(quantile, 1.0)
     }
 
-    /// The quantile in ms, with the range in which to expect another run's.
+    /// Estimates the latency at `quantile`, in milliseconds. The range is where another run's value
+    /// is expected.
     pub(super) fn predicted(&self, quantile: f64) -> Option<Estimate> {
         let late_ms = (1.0 - quantile) * self.length_s * 1e3;
         let takes_several_stalls = late_ms > 2.0 * self.worst_ms();
         let observed = takes_several_stalls.then(|| self.by_seconds(quantile)).flatten();
-        // Half the length has twice the variance: that of this run and of the other.
+        // A prediction has the variance of both runs, which equals that of one run of half the
+        // length.
         observed.or_else(|| self.estimate(quantile, 0.5))
     }
 
@@ -138,8 +149,11 @@ impl<'a> Tail<'a> {
         (!is_usual && without <= 1.0 - quantile) || with > 1.0 - quantile
     }
 
-    /// Takes the range from how much the late share differs between the seconds. Lateness that
-    /// comes in most of them varies far less than a Poisson count of those seconds would.
+    /// Estimates `quantile`, with a range from how the fraction of late records varies between
+    /// seconds. Returns `None` unless most seconds have late records.
+    ///
+    /// Lateness that occurs in most seconds varies far less than a Poisson count of those seconds
+    /// would suggest.
     fn by_seconds(&self, quantile: f64) -> Option<Estimate> {
         if !self.records.supports(quantile) {
             return None;
@@ -178,7 +192,7 @@ pub(super) fn p99_limit(record: &Record) -> Option<Duration> {
     Duration::try_from_secs_f64(record.need.as_ref()?.limit_ms()? / 1e3).ok()
 }
 
-/// The records that were acknowledged in each whole second of a run.
+/// Yields the number of records that were acknowledged in each whole second of a run.
 pub(super) fn records_by_second(repeat: &Repeat) -> impl Iterator<Item = f64> {
     (0..(repeat.measured_s as u64).min(SECONDS_MAX)).map(|second| {
         let found = repeat.intervals.binary_search_by_key(&second, |second| second.second);
@@ -186,7 +200,8 @@ pub(super) fn records_by_second(repeat: &Repeat) -> impl Iterator<Item = f64> {
     })
 }
 
-/// Estimates the share of a second's records that exceeded `limit_ns`.
+/// Estimates the fraction of one second's records that exceeded `limit_ns`, by interpolating
+/// between its percentiles.
 pub(super) fn late_share(second: &Interval, limit_ns: f64) -> f64 {
     let Some(worst) = second.max_ns.map(|ns| ns as f64).filter(|ns| *ns > limit_ns) else {
         return 0.0;
@@ -199,13 +214,14 @@ pub(super) fn late_share(second: &Interval, limit_ns: f64) -> f64 {
     let slowest = (worst, 1.0 / second.records.max(1) as f64);
     let above = known.find(|(ns, _)| *ns > limit_ns).unwrap_or(slowest);
     let position = (limit_ns / below.0).ln() / (above.0 / below.0).ln();
-    // A pause makes every record late that is due before its last `limit_ns`.
+    // A pause of `worst` makes every record late, except those that are scheduled in its last
+    // `limit_ns`.
     let paused = (worst - limit_ns) / 1e9;
     (below.1 * (above.1 / below.1).powf(position)).max(paused).min(below.1)
 }
 
 impl Late {
-    /// Half of the records, in many stalls.
+    /// Builds a test value in which half of the records are late, in many stalls.
     #[cfg(test)]
     pub(super) fn often() -> Late {
         Late { stalls: vec![0.005; 100], batch: 1e-4 }
@@ -219,15 +235,19 @@ impl Late {
         self.stalls.iter().skip(1).sum()
     }
 
-    /// The upper bound after a run like this one, `scale` times as long. It allows for one more
-    /// stall of the largest size.
+    /// Returns the upper confidence bound of the late fraction, had the run been `scale` times as
+    /// long. The bound allows for one more stall of the largest size.
     pub(super) fn at_most(&self, scale: f64) -> f64 {
         let largest = self.stalls.first().map_or(self.batch, |stall| stall.max(self.batch));
         poisson_sum::upper_bound(&self.stalls, largest, scale).min(1.0)
     }
 
-    /// The lower bound, likewise. A huge stall adds more variance than weight, and must not hide
-    /// that the others already exceed a limit.
+    /// Returns the lower confidence bound of the late fraction, had the run been `scale` times as
+    /// long.
+    ///
+    /// The bound is also computed without the largest stalls, and the highest result is used. One
+    /// huge stall widens the interval, and must not hide that the other stalls already exceed a
+    /// limit.
     pub(super) fn at_least(&self, scale: f64) -> f64 {
         let subsets = (0..=DROPPED_MAX).filter_map(|dropped| self.stalls.get(dropped..));
         subsets.map(|stalls| poisson_sum::lower_bound(stalls, scale)).fold(0.0, f64::max)

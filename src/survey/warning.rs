@@ -19,7 +19,8 @@ const HUNG_DISK: Brief =
 const COLD_KAFKA: Brief =
     Brief::Fixed("Kafka's warm-up ended before it had settled: it may get faster");
 
-/// The first phrase that a text contains decides.
+/// The phrases by which the warnings of earlier releases are rated. The first phrase that a warning
+/// contains decides its severity.
 const STORED_PHRASES: [(&str, Severity, Brief); 22] = [
     ("ended early", Severity::Failure, Brief::Whole),
     ("heartbeats, so the results may include failovers", Severity::Failure, HUNG_DISK),
@@ -45,7 +46,8 @@ const STORED_PHRASES: [(&str, Severity, Brief); 22] = [
     ("left some figures fewer rounds", Severity::Caveat, Brief::Whole),
 ];
 
-/// Finds `text` among the `typed` warnings, or else rates it by its phrases or as `otherwise`.
+/// Returns the entry of `typed` that has `text`. If there is none, the severity comes from
+/// `STORED_PHRASES`, or else is `otherwise`.
 fn read(text: &str, typed: &[Warning], otherwise: Severity) -> Warning {
     if let Some(warning) = typed.iter().find(|warning| warning.text == text) {
         return warning.clone();

@@ -1,30 +1,34 @@
-//! What a series of trials shows together.
+//! Combines the trials of a capacity search into a lower and an upper bound.
 //!
-//! A volume saves up credit while it is used less than it could be, and that credit carries
-//! a load above its limit for a while. So the last limit that a trial met counts against every other, until
-//! the trials since then have passed on more than it allows in all that time.
+//! A cloud volume earns burst credit while it is underused, and can then sustain a load above its
+//! limit for a while. A trial that passed above the most recently measured throughput limit is
+//! therefore discounted as being *on credit*. The limit stands until later trials have written more
+//! than it allows, averaged over all their time.
 
 use super::trial::Trial;
 use crate::survey::need::Outcome;
 
-/// Derived: it is the tolerance with which the judge compares a load with its drive.
+/// The factor by which a load may exceed a measured throughput limit before it counts as above it.
+/// The judge uses the same tolerance to compare a load with its disk.
 const LIMIT_ERROR: f64 = 1.05;
 
 pub(in crate::survey) struct Bracket<'a> {
-    /// The heaviest load that held in a whole run, and not on credit.
+    /// The heaviest load that held in a full-length run, without relying on burst credit.
     pub(in crate::survey) held: Option<&'a Trial>,
     /// The heaviest load below `upper` that passed, if only in a short step.
     pub(in crate::survey) lower: Option<&'a Trial>,
     /// The lightest load above `held` that did not pass.
     pub(in crate::survey) upper: Option<&'a Trial>,
     pub(in crate::survey) failed: Option<&'a Trial>,
-    /// The last limit that was met, if it stands, after the index of its trial.
+    /// The most recently measured throughput limit, as its trial's index and bytes per second,
+    /// unless later trials refuted it.
     pub(super) limit: Option<(usize, f64)>,
 }
 
 impl<'a> Bracket<'a> {
     pub(in crate::survey) fn of(trials: &'a [Trial]) -> Bracket<'a> {
-        // A later backlog is the milder one, and so was measured for longer.
+        // Prefer the latest limit: a later overload is milder, so its throughput was measured for
+        // longer.
         let latest = trials
             .iter()
             .enumerate()
@@ -35,7 +39,8 @@ impl<'a> Bracket<'a> {
         let mut passed = Vec::new();
         let mut others = Vec::new();
         for (at, trial) in trials.iter().enumerate() {
-            // Later short steps still guide the search, or one bad second would hold it down for good.
+            // Short steps that passed after the limit was measured still guide the search.
+            // Otherwise one bad second would cap it for good.
             let is_later = limit.is_some_and(|(met_at, _)| met_at < at);
             match bracket.is_on_credit(trial) {
                 true if trial.is_whole => others.push(trial),
@@ -52,7 +57,8 @@ impl<'a> Bracket<'a> {
         let whole =
             passed.iter().copied().filter(|trial| trial.is_whole && is_below(trial, failed));
         let held = whole.max_by(by_rate);
-        // A whole run that holds above a doubtful short step shows that such doubts mean nothing here.
+        // If a full-length run held above an inconclusive short step, then inconclusive short steps
+        // are no evidence on this system.
         let is_doubt = |trial: &Trial| {
             !trial.is_whole && trial.outcome != Outcome::Fails && !trial.is_driver_bound
         };
@@ -66,13 +72,15 @@ impl<'a> Bracket<'a> {
         Bracket { held, lower, upper, failed, limit }
     }
 
-    /// Whether `trial` passed a load above a limit that stands.
+    /// Returns whether `trial` passed at a load above the standing throughput limit, presumably on
+    /// burst credit.
     pub(in crate::survey) fn is_on_credit(&self, trial: &Trial) -> bool {
         trial.passes && self.limit.is_some_and(|(_, limit)| trial.bytes_per_s > LIMIT_ERROR * limit)
     }
 }
 
-/// Whether the `later` trials have at some time passed on more than `limit` allows, pauses included.
+/// Returns whether the `later` trials, at any point, had more bytes acknowledged than `limit`
+/// allows for their elapsed time, including the pauses between them.
 fn refutes(later: &[Trial], limit: f64) -> bool {
     let mut credit_bytes = 0.0;
     later.iter().any(|trial| {

@@ -1,8 +1,11 @@
-//! The search for the highest load that holds. It is a series of verdicts at different rates.
+//! Searches for the highest load that a system sustains, by running a series of verdicts at
+//! different rates.
 //!
-//! Each run becomes a [`trial`]. A [`bracket`] says what the trials show together, [`search`] chooses
-//! the next load from that, and [`series`] runs them on a machine or a cluster. The survey that is
-//! stored is the verdict on the load that held, with a [`Capacity`] in its record.
+//! Each run becomes a [`trial`]. A trial is either a *short step*, which only guides the search, or
+//! a *whole run*, which is long enough for the outcome HOLDS. A [`bracket`] combines the trials
+//! into bounds, [`search`] chooses the next load from those, and [`series`] runs the loads on a
+//! machine or a cluster. The survey that is stored is the verdict on the load that held, with a
+//! [`Capacity`] in its record.
 
 pub(super) mod bracket;
 pub(super) mod plateau;
@@ -26,10 +29,11 @@ use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
 use crate::kafka::types::cold::ColdCollect;
 
-/// An answer whose two loads are further apart than this factor is only a lower bound.
+/// If the load that failed exceeds the load that held by more than this factor, an undecided search
+/// reports its capacity only as a lower bound.
 const VAGUE: f64 = 2.0;
 
-/// `--need max`
+/// The options of a capacity search (`--need max`).
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Goal {
     pub(crate) up_to_bytes_per_s: Option<f64>,
@@ -39,31 +43,34 @@ pub(crate) struct Goal {
 pub(super) struct Capacity {
     #[serde(flatten)]
     pub(super) goal: Goal,
-    /// The highest load that held in a whole run.
+    /// The highest load, in bytes per second, that held in a full-length run.
     pub(super) holds_bytes_per_s: Option<f64>,
-    /// The lowest load that failed twice, or once at a limit that explains it.
+    /// The lowest load, in bytes per second, that failed twice, or that failed once because of an
+    /// identified limit.
     pub(super) fails_bytes_per_s: Option<f64>,
-    /// Whether something other than the brokers ended the search.
+    /// Whether the capacity is only a lower bound, because something other than the brokers ended
+    /// the search.
     pub(super) is_at_least: bool,
     pub(super) ended_by: End,
-    /// They are in the order of time.
+    /// The runs of the search, in chronological order.
     pub(super) trials: Vec<Trial>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) stops: Vec<Stop>,
-    /// The runs that fell short once and not again. They are not among the trials.
+    /// The runs that failed or stalled once, but did better when repeated. These are not listed in
+    /// `trials`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) events: Vec<Trial>,
-    /// A run that fell short, and that the search ended before repeating.
+    /// A run that failed or stalled, and that could not be repeated before the search ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) unconfirmed: Option<Trial>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) plateau: Option<Plateau>,
-    /// It is stored in a file of its own.
+    /// The result of the load that failed, which is stored in a file of its own.
     #[serde(skip)]
     pub(super) failing_run: Option<Arc<RunResult>>,
 }
 
-/// A load that was ended, or not begun, for the sake of a cluster's other clients.
+/// A load that was stopped, or not started, to protect a cluster's other clients.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Stop {
     pub(super) bytes_per_s: f64,
@@ -76,13 +83,13 @@ pub(super) struct Stop {
 pub(crate) enum End {
     /// The load that holds and the load that fails are close together.
     Settled,
-    /// The loads between them were inconclusive.
+    /// The loads between the one that holds and the one that fails were inconclusive.
     Undecided,
     /// Not even the lightest load held.
     Lightest,
-    /// Only a trickle held, which was not worth narrowing down.
+    /// Only a very light load held, so the capacity was not worth narrowing down.
     Trickle,
-    /// The driver or its network could not offer more.
+    /// The load generator or its network could not send more.
     Driver,
     UpTo,
     Budget,
@@ -91,14 +98,14 @@ pub(crate) enum End {
     Interrupt,
     /// A run could not start or did not finish.
     Error,
-    /// A heavier load was stopped twice for their sake.
+    /// A heavier load was stopped twice to protect the cluster's other clients.
     OtherClients,
     /// The cluster did not recover.
     Unhealthy,
 }
 
 impl Capacity {
-    /// Returns the load that fell short, from which the limit is named.
+    /// Returns the trial that did not pass and whose evidence names the limit.
     pub(super) fn limiting_trial(&self) -> Option<&Trial> {
         let Bracket { upper, failed, .. } = Bracket::of(&self.trials);
         if self.ended_by == End::Driver {
@@ -132,7 +139,8 @@ impl Capacity {
         }
     }
 
-    /// The trial whose run is stored: the one that held, or else the last at the lightest load.
+    /// Returns the trial whose run is stored: the heaviest that held, or else the last at the
+    /// lightest load.
     pub(super) fn stored_trial(&self) -> Option<&Trial> {
         let lightest =
             self.trials.iter().rev().min_by(|a, b| a.bytes_per_s.total_cmp(&b.bytes_per_s));
@@ -157,7 +165,8 @@ impl Capacity {
 }
 
 impl Record {
-    /// What `gate` and `trend` follow of a search, or why they cannot. `None` for any other survey.
+    /// Returns the capacity that `gate` and `trend` track, or the reason why this search has none.
+    /// Returns `None` if the survey is not a capacity search.
     pub(crate) fn capacity_figure(&self) -> Option<Result<CapacityFigure, &'static str>> {
         let capacity = self.capacity.as_ref()?;
         let need = self.need.as_ref()?;

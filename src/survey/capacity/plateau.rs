@@ -1,28 +1,33 @@
-//! Loads that differ widely and miss the limit with about the same p99. A lighter load hardly helps
-//! there, so the time is better spent on what a looser limit would allow.
+//! Detects a latency plateau: very different loads that all miss the limit with about the same p99.
+//!
+//! A lighter load hardly helps on a plateau, so the remaining time is better spent on finding the
+//! capacity under a looser limit.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::trial::Trial;
 
-/// The p99 is flat if it grows with no more than this power of the load: it doubles at most where the load
-/// grows sixteen times. The value is a convention.
+/// The largest exponent at which the p99 counts as flat, as a power of the load. At 0.25, the p99
+/// at most doubles when the load grows sixteen times. The value is a convention.
 const GROWTH_MAX: f64 = 0.25;
-/// Derived: the search descends by a factor of four, so these are two steps and one, less the rounding.
+/// The least ratio between the heaviest and the lightest load of a plateau. The search descends by
+/// a factor of 4, so `WIDE_SPAN` is two steps and `NARROW_SPAN` one, less a margin for rounding.
 pub(super) const WIDE_SPAN: f64 = 15.0;
 pub(super) const NARROW_SPAN: f64 = 3.9;
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Plateau {
-    /// The lowest and the highest value of each.
+    /// The lowest and the highest load of the plateau, in bytes per second. `p99_ms` has the lowest
+    /// and the highest p99.
     pub(in crate::survey) bytes_per_s: (f64, f64),
     pub(in crate::survey) p99_ms: (f64, f64),
-    /// Null if no time was left, and on a running cluster.
+    /// The second search, under a looser latency limit. Null if no time was left, and on a running
+    /// cluster.
     pub(in crate::survey) looser: Option<Looser>,
 }
 
-/// A second search, under a limit above the plateau.
+/// A second capacity search, with a p99 limit above the plateau.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Looser {
     pub(in crate::survey) p99_ms: f64,
@@ -32,7 +37,8 @@ pub(in crate::survey) struct Looser {
 }
 
 impl Plateau {
-    /// The widest one among `trials`, if its loads differ by the factor `span_min`.
+    /// Finds the widest plateau among `trials`, provided that its loads differ by at least the
+    /// factor `span_min`.
     pub(super) fn of(trials: &[Trial], limit_ms: Option<f64>, span_min: f64) -> Option<Plateau> {
         let limit_ms = limit_ms?;
         let late = trials.iter().filter(|trial| trial.is_level && !trial.passes);
@@ -51,7 +57,8 @@ impl Plateau {
         Some(Plateau { bytes_per_s: (lightest, points[last].0), p99_ms, looser: None })
     }
 
-    /// The first limit of the series 1, 2, 5, 10 that leaves half as much again as its highest p99.
+    /// Returns the lowest round limit (2, 5 or 10 times a power of ten) that is at least 1.5 times
+    /// the plateau's highest p99.
     pub(in crate::survey) fn looser_limit_ms(&self) -> f64 {
         let least = 1.5 * self.p99_ms.1;
         let decade = 10_f64.powi(least.log10().floor() as i32);

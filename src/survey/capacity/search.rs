@@ -1,8 +1,8 @@
-//! Chooses the next load and its length from the trials so far.
+//! Chooses the next load of a capacity search, and its length, from the trials so far.
 //!
-//! Short steps double the load until one does not pass, and then halve the gap. Whole runs go down from
-//! there until one holds, and then up until one fails; further ones halve the gap. The ratios and shares are
-//! conventions, which `make sim-capacities` checks.
+//! Short steps double the load until one does not pass, and then bisect the gap. Full-length
+//! (*whole*) runs go down from there until one holds, then up until one fails, and further ones
+//! bisect the gap. The ratios and fractions are conventions, which `make sim-capacities` checks.
 
 use super::bracket::Bracket;
 use super::plateau::{Plateau, WIDE_SPAN};
@@ -15,40 +15,52 @@ use crate::survey::schedule::Cost;
 
 /// A search is settled once the load that fails is within this factor of the load that holds.
 pub(in crate::survey) const SETTLED: f64 = 1.3;
-/// What is left of the budget then narrows it to this factor.
+/// A settled search uses its remaining budget to bring the load that fails within this factor of
+/// the load that holds.
 const CLOSE: f64 = 1.1;
-/// Whole runs are this far apart, so that two of them can settle a search.
+/// The factor between the loads of consecutive whole runs. The value is below `SETTLED`, so that
+/// two such runs can settle a search.
 const STRIDE: f64 = 1.25;
-/// A load within this factor of one that was tried would only repeat it.
+/// The least factor between two loads that are worth running separately.
 const DISTINCT: f64 = 1.03;
-/// A load that is meant to settle the search stays this far below the bound, as it is then rounded.
+/// A load that is meant to settle the search is aimed at this fraction of the `SETTLED` bound, so
+/// that rounding cannot push it beyond.
 const WITHIN_ROUNDING: f64 = 0.98;
-/// While nothing has passed, the load falls by two doublings at a time.
+/// The factor by which the load is lowered while no trial has passed.
 const DESCENT: f64 = 4.0;
-/// An undecided load is close to the limit, and a far lighter one needs a long run to meet its rolls.
+/// The largest factor by which the load is first lowered after an inconclusive whole run. The step
+/// is small, because such a load is close to the limit and a far lighter one needs a long run to
+/// include segment rolls.
 const UNDECIDED_DESCENT: f64 = 1.6;
-/// Short steps end once they are this close, since a load near its limit is inconclusive.
+/// Short steps end once the load that did not pass is within this factor of the one that did,
+/// because a load near the limit is inconclusive anyway.
 pub(super) const NARROW: f64 = 1.15;
-/// Every run is kept in memory until the search ends.
+/// The most trials in one search. The number is bounded because every run is kept in memory until
+/// the search ends.
 pub(in crate::survey) const TRIALS_MAX: usize = 18;
 const SHORT_STEPS_MAX: usize = 9;
-/// A short step is too short to hold.
+/// The shortest and the longest short step, in seconds. Even the longest is too short for the
+/// outcome HOLDS.
 pub(in crate::survey) const SHORT_S_MIN: f64 = 3.0;
 const SHORT_S_MAX: f64 = VERDICT_S_MIN - 1.0;
-/// The shares of the time and of the bytes for one short step, for all of them and for one whole run.
+/// The fractions of the time and of the bytes for one short step, for all short steps together, and
+/// for one whole run.
 const SHORT_SHARE: f64 = 0.04;
 const ALL_SHORT_SHARE: f64 = 0.4;
 const WHOLE_SHARE: f64 = 0.15;
-/// A whole run may take this share if it needs it for meeting its rolls.
+/// The fraction of the time and of the bytes that one whole run may use if it needs that much to
+/// include segment rolls.
 const ROLLS_SHARE: f64 = 0.4;
-/// Beyond the length of a default verdict, a whole run takes a smaller share. The rest buys more runs.
+/// The length of a default verdict, in seconds. With a large budget, a whole run's fraction shrinks
+/// towards `WHOLE_SHARE_MIN` so that it stays near this length, which leaves time for more runs.
 const AMPLE_S: f64 = 120.0;
 const WHOLE_SHARE_MIN: f64 = 0.1;
-/// This share of the bytes is kept for indexes, journals and the errors of the count.
+/// The fraction of the write cap that is reserved for indexes, journals and errors in the estimate.
 const UNCOUNTED_SHARE: f64 = 0.03;
-/// The time for starting, draining and storing a run.
+/// The seconds that each run needs for starting, draining and storing its result.
 const OVERHEAD_S: f64 = 5.0;
-/// Derived: at this rate, the shortest verdict has the batches for a p99.
+/// The lightest load that a search normally tries, in records per second. At this rate, the
+/// shortest verdict still has enough batches for a p99.
 const LIGHTEST_PER_S: f64 = 200.0;
 
 #[derive(Clone, Debug)]
@@ -59,11 +71,11 @@ pub(crate) struct Attempt {
 }
 
 pub(in crate::survey) struct Search<'a> {
-    /// It has the rate of the first step.
+    /// The load of the first step. Later loads differ only in their rate.
     pub(in crate::survey) first: &'a Need,
     pub(in crate::survey) up_to_bytes_per_s: f64,
     pub(in crate::survey) total: Cost,
-    /// What all replicas write in a second of a load.
+    /// Gives the bytes per second that all replicas together write under a load.
     pub(in crate::survey) written_per_s: &'a dyn Fn(&Need) -> f64,
 }
 
@@ -71,7 +83,8 @@ fn rate(trial: Option<&Trial>) -> Option<f64> {
     trial.map(|trial| trial.bytes_per_s)
 }
 
-/// The lightest and the heaviest whole run between two loads, or those two in reverse if there is none.
+/// Returns the lightest and the heaviest load of the whole runs between `held` and `failed`.
+/// Returns `(failed, held)` if there is no such run.
 fn undecided(trials: &[Trial], held: f64, failed: f64) -> (f64, f64) {
     let whole = trials.iter().filter(|trial| trial.is_whole).map(|trial| trial.bytes_per_s);
     let between = whole.filter(|rate| held < *rate && *rate < failed);
@@ -117,7 +130,8 @@ impl Search<'_> {
         self.whole_run(trials, need, left)
     }
 
-    /// The same attempt once more, if what is `left` lets it come to the same end.
+    /// Plans to repeat `attempt`, provided that enough is `left` for the repeat to reach the same
+    /// outcome as the `first` run.
     pub(super) fn repeat(
         &self,
         attempt: Attempt,
@@ -132,7 +146,8 @@ impl Search<'_> {
         self.fitted(attempt, least_s, left)
     }
 
-    /// Finds any load that holds in few and short runs, since the answer is a trickle at best.
+    /// Plans a short run at a much lower load. Below a plateau the capacity is very low at best, so
+    /// any load that holds is a good enough answer.
     fn below_plateau(
         &self,
         trials: &[Trial],
@@ -151,7 +166,8 @@ impl Search<'_> {
         self.fitted(Attempt { need, run_s, is_whole: true }, least_s, left)
     }
 
-    /// The load that halves the wider gap beside the undecided ones, unless the answer is close enough.
+    /// Returns the load that bisects the wider of the two gaps on either side of the inconclusive
+    /// loads. Returns `None` if the bounds are close enough.
     fn between(&self, trials: &[Trial], bracket: &Bracket<'_>) -> Option<Need> {
         let held = rate(bracket.held)?;
         let failed = rate(bracket.failed).filter(|failed| *failed > CLOSE * held)?;
@@ -175,7 +191,8 @@ impl Search<'_> {
         let least_s = (usual_s / 2.0).max(need.run_s_min());
         let is_new = trials.iter().all(|trial| trial.bytes_per_s != need.bytes_per_s);
         match self.fitted(Attempt { need: need.clone(), run_s, is_whole: true }, least_s, left) {
-            // What is left may still show that the load fails.
+            // Too little budget is left for a whole run, but a short step may still show that the
+            // load fails.
             Err(_) if Bracket::of(trials).held.is_some() && is_new => {
                 self.fitted(Attempt { need, run_s, is_whole: false }, SHORT_S_MIN, left)
             }
@@ -183,7 +200,8 @@ impl Search<'_> {
         }
     }
 
-    /// The load of the next short step, unless they have found the region.
+    /// Returns the load of the next short step, or `None` once the short steps have bracketed the
+    /// capacity.
     pub(in crate::survey) fn short_step(&self, trials: &[Trial]) -> Option<Need> {
         let Bracket { lower, upper, .. } = Bracket::of(trials);
         let limit = upper.and_then(|trial| trial.limit_bytes_per_s);
@@ -191,7 +209,8 @@ impl Search<'_> {
             (None, None, _) => self.first.bytes_per_s,
             (Some(lower), None, _) => 2.0 * lower,
             (Some(lower), Some(upper), _) if upper <= NARROW * lower => return None,
-            // An overloaded system shows its limit, so the steps go to either side of that.
+            // An overloaded run has measured the throughput limit, so try loads just above and
+            // below that limit.
             (lower, Some(upper), Some(limit)) if lower.is_none_or(|lower| lower < limit) => {
                 if upper > DISTINCT * NARROW * limit {
                     NARROW * limit
@@ -208,21 +227,22 @@ impl Search<'_> {
         trials.iter().all(|trial| trial.bytes_per_s != need.bytes_per_s).then_some(need)
     }
 
-    /// The load of a whole run while none has held.
+    /// Returns the load of the next whole run, while no whole run has held.
     fn below(&self, trials: &[Trial], bracket: &Bracket<'_>) -> f64 {
         let Some(upper) = bracket.upper else {
             return rate(bracket.lower).unwrap_or(self.first.bytes_per_s);
         };
         let misses = trials.iter().filter(|trial| trial.is_whole).count();
         let divisor = match upper.stalled_share {
-            // Stalls make a share of the records late that grows at least as fast as the load.
+            // The fraction of records that stalls make late grows at least as fast as the load, so
+            // lower the load in proportion.
             Some(share) if upper.is_whole => {
                 let alike =
                     trials.iter().filter(|it| it.is_whole && it.outcome == upper.outcome).count();
                 let step = if upper.outcome == Outcome::Fails { 2.0 } else { UNDECIDED_DESCENT };
                 (share / LATE_SHARE_MAX).clamp(STRIDE, step.powi(alike as i32))
             }
-            // A short step is inconclusive close to the limit, so the load that fails is still above it.
+            // A short step is inconclusive only near the limit, so a small step down is enough.
             _ if misses == 0 && upper.outcome != Outcome::Fails => NARROW,
             _ => STRIDE.powi(misses.max(1) as i32),
         };
@@ -234,7 +254,8 @@ impl Search<'_> {
         known.min(upper.bytes_per_s / divisor)
     }
 
-    /// The load of a whole run after `held` has held.
+    /// Returns the load of the next whole run, given that a load of `held` bytes per second has
+    /// held.
     fn above(&self, trials: &[Trial], bracket: &Bracket<'_>, held: f64) -> Result<Need, End> {
         let failed = rate(bracket.failed).unwrap_or(f64::INFINITY);
         if failed <= SETTLED * held {
@@ -259,16 +280,19 @@ impl Search<'_> {
         }
     }
 
-    /// The nearest load that is allowed, with three significant digits.
+    /// Returns the allowed load that is nearest to `bytes_per_s`, rounded to three significant
+    /// digits.
     fn at(&self, bytes_per_s: f64) -> Need {
         let record_bytes = f64::from(self.first.record_bytes);
         let lightest = (LIGHTEST_PER_S * record_bytes).min(self.first.bytes_per_s / DESCENT);
         let mut need = Need { bytes_per_s: bytes_per_s.max(lightest), ..self.first.clone() };
-        // The shortest whole run must fit beside the short steps.
+        // Lower the load until the shortest whole run fits into the write cap beside the short
+        // steps.
         need.bytes_per_s *=
             (self.share_s_of_bytes(&need, ALL_SHORT_SHARE) / VERDICT_S_MIN).min(1.0);
         let unit = 10_f64.powf(need.bytes_per_s.log10().floor() - 2.0);
-        // The bound itself may have more digits, and must not be run beside its own rounding.
+        // Do not round a load at the `--up-to` bound, or the search would run both the bound and
+        // its rounded value.
         let is_at_bound = need.bytes_per_s >= self.up_to_bytes_per_s;
         let rounded =
             if is_at_bound { need.bytes_per_s } else { (need.bytes_per_s / unit).round() * unit };

@@ -1,4 +1,4 @@
-//! Runs one verdict after another until the search ends, and keeps the one that is its answer.
+//! Runs the verdicts of a capacity search one after another, and keeps the one that answers it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,44 +19,49 @@ use crate::survey::questions::capacity::{megabytes, outcome_word};
 use crate::survey::run::{SurveyRun, progress};
 use crate::survey::schedule::Cost;
 
-/// Cited: by default Kafka measures a client against its quota over eleven windows of a second.
+/// The cool-down after a load that a quota throttled. By default Kafka measures a client against
+/// its quota over eleven windows of one second, and this outlasts them.
 const QUOTA_MEMORY: Duration = Duration::from_secs(12);
 
-/// A cluster gets this long to recover, within the budget. A broker restarts and catches up within it.
+/// The longest time to wait for an unhealthy cluster to recover, within the budget. A broker can
+/// restart and catch up in this time.
 const RECOVERY_MAX: Duration = Duration::from_secs(120);
 const RECOVERY_POLL: Duration = Duration::from_secs(2);
 
 /// The machine or the cluster that the loads run on.
 pub(crate) trait Rig {
     fn elapsed(&self) -> Duration;
-    /// What all replicas are planned to write in a second of `need`.
+    /// Returns the bytes per second that all replicas together are planned to write under `need`.
     fn written_per_s(&self, need: &Need) -> f64;
-    /// What each load writes whatever its length is.
+    /// Returns the bytes that each load writes regardless of its length.
     fn fixed_bytes(&self) -> f64 {
         0.0
     }
 
-    /// Runs the load on a new topic, and ends once its backlog has drained or was deleted.
+    /// Runs the load on a new topic. Returns once its backlog has drained or was deleted.
     fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End>;
     fn rest(&self, time: Duration);
-    /// What is worse for a running cluster than before the first load.
+    /// Returns the way in which a running cluster is less healthy than before the first load, if it
+    /// is.
     fn trouble(&self) -> Option<Sign> {
         None
     }
-    /// Set once no further load may run.
+    /// Returns the reason why no further load may run, if there is one.
     fn halted(&self) -> Option<End>;
 }
 
 pub(crate) struct Series<'a> {
-    /// It has the rate of the first step.
+    /// The load of the first step. Later loads differ only in their rate.
     pub(crate) first: Need,
     pub(crate) goal: Goal,
     pub(crate) budget: Duration,
     /// The part of the budget that went to an earlier series.
     pub(crate) began_at: Duration,
-    /// What all replicas may write, and what sets that bound.
+    /// The bytes that all replicas together may write, and the reason to report if that bound ends
+    /// the search.
     pub(crate) bytes_max: (f64, End),
-    /// Whether it may go beyond a load that has failed, to see what a looser limit allows.
+    /// Whether the series may run loads above one that has failed, to find the capacity under a
+    /// looser latency limit.
     pub(crate) may_loosen: bool,
     pub(crate) say: &'a dyn Fn(&str),
 }
@@ -68,21 +73,23 @@ struct Tried {
     /// The run of each trial.
     runs: Vec<SurveyRun>,
     stops: Vec<Stop>,
-    /// The last run, if it does not count: it was stopped for the first time, or measured nothing.
+    /// The last run, if it does not count because it measured nothing or was the first to be
+    /// stopped at its load.
     set_aside: Option<(Option<Trial>, SurveyRun)>,
-    /// A run that fell short, and that counts only if its attempt does so again.
+    /// A run that failed or stalled, and that counts only if the repeat of its attempt does so too.
     suspect: Option<(Attempt, Trial, SurveyRun)>,
     events: Vec<Trial>,
-    /// The lightest load that was stopped twice.
+    /// The lightest load that was stopped twice to protect other clients.
     harmful_bytes_per_s: Option<f64>,
     written_bytes: u64,
     ended_at: Duration,
-    /// The pause before the next load.
+    /// The cool-down before the next load.
     rest: Duration,
 }
 
 impl Series<'_> {
-    /// Fails only if no load was run.
+    /// Runs the search, and returns the run that answers it. Returns an error only if no load was
+    /// run.
     pub(crate) fn run(&self, rig: &mut dyn Rig) -> Result<SurveyRun, End> {
         let (tried, end) = self.search(rig);
         let Tried {
@@ -149,7 +156,7 @@ impl Series<'_> {
         }
     }
 
-    /// Spends the rest of the budget on a limit above `plateau`.
+    /// Spends the remaining budget on a second search, with a p99 limit above `plateau`.
     fn loosen(
         &self,
         rig: &mut dyn Rig,
@@ -227,7 +234,8 @@ impl Series<'_> {
         let next = match &tried.suspect {
             Some((attempt, first, _)) => {
                 search.repeat(attempt.clone(), first, left).map_err(|end| {
-                    // A search that was only being narrowed has its answer without that load.
+                    // No budget is left for the repeat. If the search was already settled and only
+                    // being narrowed, report that instead.
                     let settled = search.next(&tried.trials, Cost::default()).err();
                     settled
                         .filter(|end| matches!(end, End::Settled | End::Undecided))
@@ -254,7 +262,7 @@ impl Series<'_> {
         false
     }
 
-    /// Judges the run of `attempt`, which ended `now`.
+    /// Judges the run of `attempt`, which ended at `now`, and adds it to `tried`.
     fn count(
         &self,
         tried: &mut Tried,
@@ -271,7 +279,8 @@ impl Series<'_> {
         tried.rest = rest_after(&mode);
         let follows_stop = tried.set_aside.take().is_some();
 
-        // A quota that has failed a load would only do so again.
+        // A load that failed because of a quota would only fail again, so it counts as a trial and
+        // is not repeated.
         let is_decided = |sign: &Sign| *sign == Sign::Throttled && trial.is_some();
         if let Some(sign) = record.stop().filter(|sign| !is_decided(sign)) {
             (self.say)(&format!("            stopped: {sign}"));
@@ -284,7 +293,8 @@ impl Series<'_> {
             }
             if !is_second || trial.is_none() {
                 tried.set_aside = Some((trial, measured));
-                // A load that cannot even begin is no lighter at a lower rate.
+                // A load that twice could not even start would not start at a lower rate either, so
+                // end the search.
                 return if is_second { Err(End::OtherClients) } else { Ok(()) };
             }
         }
@@ -323,7 +333,8 @@ impl Series<'_> {
     }
 }
 
-/// A client that exceeded its quota is throttled for that, whatever its next load is.
+/// Returns the cool-down that must follow a run. Kafka keeps throttling a client for a while after
+/// it exceeded its quota, whatever its next load is.
 fn rest_after(mode: &ModeVerdict) -> Duration {
     match mode.run.as_ref().and_then(|run| run.client_view.as_ref()) {
         Some(view) if view.throttled_responses + view.throttled_fetches > 0 => QUOTA_MEMORY,

@@ -1,4 +1,4 @@
-//! What the judge made of one load, as far as the search needs it.
+//! Reduces the verdict on one load to the facts that the capacity search needs.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,42 +17,49 @@ use crate::survey::questions::reasons::Explanation;
 pub(in crate::survey) struct Trial {
     pub(in crate::survey) durability: String,
     pub(in crate::survey) bytes_per_s: f64,
-    /// Whether it was planned to be long enough to hold. Any other is a short step.
+    /// Whether the run was planned to be long enough for the outcome HOLDS. Otherwise it is a short
+    /// step, which only guides the search.
     pub(in crate::survey) is_whole: bool,
     pub(in crate::survey) measured_s: f64,
     pub(in crate::survey) outcome: Outcome,
     pub(in crate::survey) reason: String,
     pub(in crate::survey) cause: Option<String>,
     pub(in crate::survey) explanation: Option<Explanation>,
-    /// What the records around the p99 mostly waited for, if every queue was level.
+    /// The stage in which the records near the p99 spent the most time. Set only if no queue grew.
     pub(in crate::survey) slowest_stage: Option<String>,
     pub(in crate::survey) p50_ms: Option<f64>,
     pub(in crate::survey) p99_ms: Option<f64>,
     pub(in crate::survey) end_to_end_p99_ms: Option<f64>,
-    /// What the client saw of a load that failed.
+    /// What the client observed of the brokers. Set only for a load that failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::survey) client_view: Option<ClientView>,
-    /// Whether a passing disturbance may be why it did not pass.
+    /// Whether the run must be repeated, because a temporary disturbance may be why it did not
+    /// pass.
     #[serde(skip)]
     pub(super) needs_repeat: bool,
-    /// Whether every queue was level.
+    /// Whether no observed queue grew during the run.
     #[serde(skip)]
     pub(super) is_level: bool,
     /// Whether the p99 is a lower bound, because records were never acknowledged.
     pub(in crate::survey) is_p99_higher: bool,
-    /// Whether it held or, as a short step, showed nothing against its load but perhaps one stall.
+    /// Whether the load held or, in a short step, showed no sign of overload apart from at most one
+    /// stall.
     pub(in crate::survey) passes: bool,
-    /// Whether the driver or its network may have held the load back.
+    /// Whether the load generator or its network may have held the load back.
     pub(in crate::survey) is_driver_bound: bool,
-    /// What the system passed on while a queue grew.
+    /// The throughput, in bytes per second, that the system achieved while it was overloaded and a
+    /// queue grew.
     pub(in crate::survey) limit_bytes_per_s: Option<f64>,
-    /// The time since the previous trial ended, and the load that was acknowledged in it.
+    /// The seconds since the previous trial ended. `acknowledged_bytes` has the bytes that were
+    /// acknowledged in that time.
     pub(in crate::survey) took_s: f64,
     pub(in crate::survey) acknowledged_bytes: f64,
-    /// The upper bound of the share of its records that stalls and rolls make late, if they were its fault.
+    /// The upper bound of the fraction of records that stalls and segment rolls make late. Set only
+    /// if those, and not a throughput limit, are the problem.
     #[serde(skip)]
     pub(super) stalled_share: Option<f64>,
-    /// The load that a run needs for meeting its rolls, if their bound would leave it undecided.
+    /// The bytes that a run must send in order to include segment rolls, if the estimated cost of
+    /// unobserved rolls would leave it inconclusive. Otherwise 0.
     #[serde(skip)]
     pub(super) rolls_bytes: f64,
 }
@@ -71,7 +78,7 @@ impl Trial {
         }
     }
 
-    /// `None` if the load was not run.
+    /// Builds the trial from the verdict `mode`. Returns `None` if the load was not run.
     pub(in crate::survey) fn of(
         need: &Need,
         mode: &ModeVerdict,
@@ -92,7 +99,8 @@ impl Trial {
         let is_clean = is_level && is_in_time && !is_throttled && decision.excuse.is_none();
         let unseen_share = lateness.map_or(0.0, |it| it.unseen_share);
         let has_stalls = evidence.shares.main_cause().is_some() || unseen_share > LATE_SHARE_MAX;
-        // A throttled client gets less than its quota until it has made up for its burst.
+        // A throttled client gets less than its quota until it has made up for its burst, so its
+        // throughput does not show the limit.
         let has_limit = !is_throttled
             && queues.iter().any(|queue| matches!(queue, Queue::Grew(_)))
             && evidence.final_bytes_per_s > 0.0

@@ -1,4 +1,5 @@
-//! What the guards of a running cluster could not see, and so could not have stopped a load for.
+//! Collects what the safety checks could not observe on a running cluster. A problem there would
+//! not have stopped the load, so the user is told.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::culprit::broker_names;
 
-/// A guard is blind once this many of its readings in a row have failed.
+/// The number of consecutive failed readings after which a safety check is reported as not working.
 const FAILURES_MAX: u32 = 3;
 
 #[derive(
@@ -19,7 +20,7 @@ pub(crate) enum BlindSpot {
     FreeSpace {
         broker: i32,
     },
-    /// The high watermarks of this leader.
+    /// The high watermarks of this leader could not be read, so its followers' lag is unknown.
     FollowerLag {
         broker: i32,
     },
@@ -28,11 +29,13 @@ pub(crate) enum BlindSpot {
     SlowListing {
         interval_s: u64,
     },
-    /// A load ended while its consumers were behind.
+    /// A load ended before its consumers had read everything, so the remaining records were not
+    /// checked for other producers' data.
     UnreadRecords,
 }
 
-/// Completes "the guards could not see"; `None` if they saw everything.
+/// Returns the words that complete "the safety checks could not see", or `None` if `spots` is
+/// empty.
 pub(crate) fn in_words(spots: &[BlindSpot]) -> Option<String> {
     let mut of_space = Vec::new();
     let mut of_lag = Vec::new();
@@ -70,7 +73,7 @@ pub(crate) fn in_words(spots: &[BlindSpot]) -> Option<String> {
     parts.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"))
 }
 
-/// The blind spots of all loads. Clones share them.
+/// What could not be checked, over all loads. Clones share the same set.
 #[derive(Clone, Debug, Default)]
 pub(super) struct BlindSpots(Arc<Mutex<BTreeSet<BlindSpot>>>);
 
@@ -88,7 +91,7 @@ impl BlindSpots {
     }
 }
 
-/// Counts the failed readings of one guard.
+/// Counts the consecutive failed readings of one safety check.
 pub(super) struct Readings {
     spots: BlindSpots,
     spot: BlindSpot,

@@ -1,4 +1,5 @@
-//! What `drive` says of a cluster and of its own plan before it writes.
+//! Words what `ackmark drive` tells the user about the cluster and about its plan before it writes
+//! anything.
 
 use std::time::Duration;
 
@@ -23,11 +24,11 @@ use crate::survey::run::existing::PlannedVerdict;
 use crate::survey::shares::Share;
 use crate::survey::summary::number;
 
-/// Further topics of other runs are only counted.
+/// The most leftover topics of other runs that a warning names. Any further ones are only counted.
 const LEFTOVERS_NAMED: usize = 3;
 const PARTITIONS_LISTED: usize = 64;
 
-/// What every run says first, the most important at the top.
+/// Returns the warnings that every run prints first, the most important at the top.
 pub(crate) fn warnings(target: &Target<'_>, prefix: &str) -> Vec<String> {
     let Target { found, cluster, .. } = target;
     let mut lines =
@@ -56,7 +57,8 @@ pub(crate) fn warnings(target: &Target<'_>, prefix: &str) -> Vec<String> {
     lines
 }
 
-/// A proxy can serve several brokers at one address, so this is no more than a suspicion.
+/// Warns if several brokers advertise the same address. This is not an error, because a proxy can
+/// serve several brokers at one address.
 fn shared_address(found: &Inspection) -> Option<String> {
     let endpoints = || found.brokers.iter().map(|broker| &broker.endpoint);
     endpoints().filter(|it| found.unconfirmed.contains(&it.id)).find_map(|broker| {
@@ -96,7 +98,7 @@ fn leftovers(topics: &[String], prefix: &str, share: Option<Share>) -> Option<St
     })
 }
 
-/// What `share` runs of the `whole` load, and when.
+/// Describes the part of the `whole` load that `share` runs, and when it starts.
 pub(crate) fn share(share: Share, whole: &Need) -> String {
     let wait = match share.time_left() {
         Some(left) => format!("in {}", show_duration(Duration::from_secs(left.as_secs()))),
@@ -110,7 +112,7 @@ pub(crate) fn share(share: Share, whole: &Need) -> String {
     )
 }
 
-/// The brokers and the defaults, which a dry run lists.
+/// Lists the brokers and the cluster's defaults, for a dry run.
 pub(crate) fn inventory(found: &Inspection) -> Vec<String> {
     let brokers = found.brokers.iter().map(|broker| {
         let endpoint = &broker.endpoint;
@@ -132,7 +134,8 @@ pub(crate) fn inventory(found: &Inspection) -> Vec<String> {
         .collect()
 }
 
-/// The topics and the space that `scale` times their load takes, which a dry run lists.
+/// Lists the planned topic and the disk space that it needs, for a dry run. The planned space is
+/// multiplied by `scale`.
 pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     let Plan { workload, external, volumes, .. } = plan;
     let counts = &workload.matrix.partitions;
@@ -171,7 +174,8 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     lines
 }
 
-/// Names the user and its quotas. Outside a dry run it does so only if others may share one.
+/// Describes the Kafka user and its quotas. Outside a dry run, returns a line only if the user's
+/// other clients share a quota with the load.
 pub(crate) fn quotas(target: &Target<'_>, need: &Need, is_dry_run: bool) -> Option<String> {
     let user = target.remote.user();
     let who =
@@ -198,7 +202,8 @@ pub(crate) fn quotas(target: &Target<'_>, need: &Need, is_dry_run: bool) -> Opti
     }
 }
 
-/// `stored` is the most that one copy of `load` takes.
+/// Tells the user how long `load` takes, how much it writes and what stays on the cluster. `stored`
+/// is the most bytes that one replica of it occupies.
 pub(super) fn cost(
     load: TopicLoad,
     stored: f64,
@@ -258,7 +263,7 @@ pub(super) fn clients(need: &Need, verdict: &PlannedVerdict, cluster: &Cluster) 
     lines
 }
 
-/// Where a verdict's topic departs from the usual.
+/// Returns notes on the ways in which a verdict's topic differs from the usual one.
 pub(super) fn topic_notes(
     found: &Inspection,
     workload: &Workload,

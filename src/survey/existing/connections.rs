@@ -1,7 +1,9 @@
-//! How many connections a load opens to each broker, and how it keeps within the broker's limit.
+//! Counts the connections that a load opens to each broker, and keeps them within the broker's
+//! limit.
 //!
-//! No request tells how many more a broker takes, and one at its limit still completes the TCP handshake.
-//! So connections are counted before the load: each counts once it has answered a request.
+//! No Kafka request reveals how many more connections a broker accepts, and a broker at its limit
+//! still completes the TCP handshake. Test connections are therefore opened before the load, and
+//! each counts only once the broker has answered a request on it.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,29 +16,36 @@ use crate::config::workload::Workload;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::inspection::Defaults;
 
-/// These watch the free space, the broker's pauses, the topic's leaders and the other clients. The one
-/// that lists the other topics goes to a single broker, and is taken from its spare ones.
+/// The number of monitoring connections to each broker. They watch the free space, the broker's
+/// pauses, the topic's leaders and the other clients.
+///
+/// The connection that lists the other topics goes to a single broker, and comes out of that
+/// broker's spare connections.
 const WATCHING: u32 = 4;
-/// Each further subscription fetches over one connection, and reads the metadata over another.
+/// The connections of each additional subscription: one for fetching and one for metadata.
 const PER_SUBSCRIPTION: u32 = 2;
-/// A thread's producers and its consumers each read the metadata over a connection of their own.
+/// The metadata connections of each thread: one for its producers and one for its consumers.
 const METADATA_PER_THREAD: u32 = 2;
-/// This fraction of a broker's free connections is left to others. The value is a convention.
+/// A broker's free connections divided by this number are left to other clients. The value is a
+/// convention.
 const SPARE_DIVISOR: u32 = 4;
-/// Cited: Kafka's `socket.send.buffer.bytes` lets a connection deliver 100 KiB in a round trip. Half
-/// of that is planned for, so that a consumer can catch up.
+/// The bytes that one consumer connection is planned to fetch per round trip. Kafka's default
+/// `socket.send.buffer.bytes` allows 100 KiB, and half of that leaves room to catch up.
 const FETCH_BYTES_PER_TRIP: f64 = 51_200.0;
-/// No more consumers' connections than this are opened to a broker.
+/// The most consumer connections that are opened to one broker.
 const FETCH_CONNECTIONS_MAX: u32 = 256;
-/// A broker that pauses also leaves a connection unanswered, so a limit must show in two counts. The
-/// clients that waited during the first are admitted before the second.
+/// The pause between two counts of free connections. The clients that had to wait during one count
+/// are admitted during the pause.
+///
+/// A limit must show in two counts, because a broker that is briefly paused also leaves connections
+/// unanswered.
 const RECOUNT_PAUSE: Duration = Duration::from_secs(1);
 const COUNTS_MAX: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct ConnectionLimit {
     pub(crate) broker: i32,
-    /// The new connections that it answered at one time.
+    /// The number of simultaneous new connections on which the broker answered.
     pub(crate) answered: u32,
     /// Whether the limit applies to each client's address, and not to all clients together.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -53,7 +62,8 @@ impl ConnectionLimit {
     /// Returns the part of the limit that each of the `shares` has, which run on different machines.
     pub(super) fn part_for(self, shares: u32, defaults: &Defaults) -> ConnectionLimit {
         let answered = match self.is_per_address {
-            // The count ended before it could meet the broker's limit on all clients.
+            // The count hit the per-address limit first, so it says nothing about the broker's
+            // overall limit, which the shares must divide.
             true => self.answered.min(defaults.connections_max.unwrap_or(u32::MAX) / shares),
             false => self.answered / shares,
         };
@@ -77,7 +87,7 @@ pub(crate) struct Clients {
     pub(crate) producers: u32,
     pub(crate) consumers: u32,
     pub(crate) threads: u32,
-    /// `load.connections`
+    /// The connections that each producer opens to a broker (`load.connections`).
     pub(crate) per_producer: u32,
     pub(crate) further_subscriptions: u32,
 }
@@ -93,7 +103,7 @@ impl Clients {
         }
     }
 
-    /// The most that are open to one broker.
+    /// Returns the most connections that these clients have open to one broker.
     pub(crate) fn connections(self) -> u32 {
         let threads = self.threads.min(self.producers);
         let fetching = self.consumers.next_multiple_of(threads)
@@ -101,13 +111,16 @@ impl Clients {
         self.producers * self.per_producer + fetching + threads * METADATA_PER_THREAD + WATCHING
     }
 
-    /// The free connections that a broker needs for these clients and for others.
+    /// Returns the free connections that a broker needs for these clients, including the reserve
+    /// for other clients.
     pub(super) fn room_needed(self) -> u32 {
         self.connections() * SPARE_DIVISOR / (SPARE_DIVISOR - 1)
     }
 
-    /// As [`Clients::within`]. Threads take connections too, but no more than a quarter of the
-    /// producers' and consumers', without which they would have no work.
+    /// Reduces the clients as [`Clients::within`] does, and the threads as well.
+    ///
+    /// Threads need connections too. As many are kept as possible without losing more than a
+    /// quarter of the producers or of the consumers.
     pub(super) fn within_threads(
         self,
         limit: ConnectionLimit,
@@ -125,7 +138,8 @@ impl Clients {
             .find(|clients| clients.consumers >= kept(most.consumers))
     }
 
-    /// The most of these clients that fit `limit`, with no fewer than `producers_min`.
+    /// Reduces the producers and consumers until they fit `limit`. Returns `None` if even
+    /// `producers_min` producers and one consumer do not fit.
     pub(super) fn within(mut self, limit: ConnectionLimit, producers_min: u32) -> Option<Clients> {
         while self.room_needed() > limit.answered {
             if self.producers > producers_min && self.producers >= self.consumers {
@@ -140,14 +154,16 @@ impl Clients {
     }
 }
 
-/// The connections that read `bytes_per_s` from one broker.
+/// Returns the number of consumer connections that are needed to read `bytes_per_s` from one
+/// broker.
 pub(super) fn consumers_for(bytes_per_s: f64, round_trip: Duration) -> u32 {
     let least = (bytes_per_s * round_trip.as_secs_f64() / FETCH_BYTES_PER_TRIP).ceil() as u32;
-    // It is a power of two, so that the noise of a measured round trip seldom changes it.
+    // Round up to a power of two, so that noise in the measured round trip seldom changes the
+    // result.
     least.min(FETCH_CONNECTIONS_MAX).next_power_of_two()
 }
 
-/// What the counts so far have shown.
+/// What the counts of free connections have shown so far.
 #[derive(Debug, Default)]
 pub(super) struct Room {
     answered: u32,
@@ -167,7 +183,8 @@ impl Room {
     ) -> Result<Option<ConnectionLimit>, ClientError> {
         if self.limit.is_none() && wanted > self.answered {
             self.limit = confirmed_limit(wanted, remote)?;
-            // A broker that answered none may only have been away.
+            // A broker that answered on no connection may only have been down, so do not remember
+            // that as its limit.
             if let Some(absent) = self.limit.take_if(|limit| limit.answered == 0) {
                 return Ok(Some(absent));
             }

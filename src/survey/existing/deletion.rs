@@ -1,4 +1,5 @@
-//! Confirms that the topic of a load was deleted, once the load has met a broker that does not know it.
+//! Checks whether someone deleted the load's topic, after a broker has told the load that the topic
+//! is unknown.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use crate::load::client::gauges::LoadGauges;
 use crate::load::client::inspection::in_parallel;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A broker that has just started may know no topic yet, so it takes two polls in a row.
+/// The number of consecutive polls in which no broker may know the topic before it counts as
+/// deleted. One is not enough, because a broker that has just started may know no topic yet.
 const DENIALS_MIN: u32 = 2;
 
 /// What one broker says of the topic.
@@ -37,7 +39,8 @@ impl DeletionWatch {
         DeletionWatch { access, brokers, denials: 0 }
     }
 
-    /// Returns whether the topic is gone. No request is sent unless the load has missed it.
+    /// Returns whether the topic was deleted. No request is sent unless a broker has reported the
+    /// topic as unknown.
     pub(super) fn poll(&mut self, gauges: &LoadGauges, is_last: bool) -> bool {
         let is_suspected = gauges.take_topic_missing() || self.denials > 0;
         let Some(topic) = gauges.topic.get().filter(|_| is_suspected) else { return false };
@@ -60,7 +63,8 @@ impl DeletionWatch {
         }
     }
 
-    /// Counts the `answers` of one poll. No second poll can follow the last, so that decides alone.
+    /// Counts the `answers` of one poll, and returns whether the topic was deleted. The last poll
+    /// decides alone, because no other can follow it.
     fn count(&mut self, answers: &[Answer], is_last: bool) -> bool {
         // Repeating a refused login can lock the account.
         if answers.contains(&Answer::LoginRefused) {

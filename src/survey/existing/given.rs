@@ -1,7 +1,9 @@
-//! The rules for a load on a topic that the user names. They do no I/O.
+//! Decides whether a load may be written to an existing topic that the user names with `--topic`.
+//! These rules do no I/O.
 //!
-//! Generated records in a topic that an application reads cannot be taken back, and neither can records
-//! that retention deletes to make room for them. A record is foreign if no run of ackmark wrote it.
+//! Two kinds of damage cannot be undone: generated records that an application reads, and an
+//! application's records that retention deletes to make room for the load. A record is *foreign* if
+//! no run of ackmark wrote it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,28 +25,35 @@ use crate::load::client::rights::Operation;
 use crate::survey::questions::counted;
 
 const BATCH_LIMIT_KEY: &str = "max.message.bytes";
-/// Derived: a batch with one large record has a header of 61 bytes, and the record 11 of its own.
+/// The bytes that a batch with one large record adds to the record's value: 61 for the batch header
+/// and 11 for the record's own fields.
 const FRAMING_BYTES: i64 = 72;
-/// By Kafka's convention, the names of a cluster's own topics begin with this.
+/// The prefix with which, by Kafka's convention, the names of a cluster's internal topics begin.
 const INTERNAL_PREFIX: &str = "__";
-/// Before a load, records without keys are taken to bring a partition this multiple of its even part.
-/// Sticky partitioning can exceed any such multiple, so the load also counts what it sends.
+/// When a load without keys is planned, the fullest partition is assumed to get this multiple of
+/// the mean.
+///
+/// Sticky partitioning can exceed any such multiple, so the load also counts what it actually sends
+/// to each partition.
 const SKEW: f64 = 2.0;
-/// This fraction of `retention.bytes` is kept for the application's own writes. The value is a convention.
+/// The fraction of `retention.bytes` that is reserved for the application's own writes. The value
+/// is a convention.
 const APPLICATION_MARGIN: f64 = 0.1;
 
-/// On which terms a topic gets the loads of one command.
+/// The conditions under which one command may write its loads to an existing topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Terms {
-    /// It must have no foreign records.
+    /// The topic must have no foreign records.
     Exclusive,
-    /// The same in spite of `--mix-records`, since the loads may fill this `retention.bytes`.
+    /// The topic must have no foreign records despite `--mix-records`, because the loads could fill
+    /// its `retention.bytes` (the value here) and evict them.
     Evicting(u64),
     Mixed,
 }
 
 impl Terms {
-    /// `copy_bytes` is the most that all loads write to one replica of all partitions.
+    /// Chooses the terms for a run with `--mix-records`. `copy_bytes` is the most that all loads
+    /// write to one replica of each partition, summed over the partitions.
     pub(super) fn for_mixing(topic: &TopicFacts, copy_bytes: f64, has_keys: bool) -> Terms {
         let Some(limit) = retention_bytes(topic) else { return Terms::Mixed };
         let fraction = if has_keys { 1.0 } else { (SKEW / topic.partitions.len() as f64).min(1.0) };
@@ -56,7 +65,8 @@ impl Terms {
         }
     }
 
-    /// Refuses a topic that has foreign records, or in which they would go unseen.
+    /// Refuses a topic that has foreign records, or in which they could not be detected, unless
+    /// these terms allow mixing.
     pub(super) fn check(self, topic: &TopicFacts, subscriptions: usize) -> Result<(), String> {
         let (problem, remedy) = if topic.rights.lacks(Operation::Read) {
             let problem = "this user lacks the Read permission, so an application's records in it \
@@ -97,7 +107,8 @@ impl Terms {
         }
     }
 
-    /// Set if a topic that was admitted must get no further load.
+    /// Returns the reason why a topic that was accepted earlier must get no further load, if
+    /// foreign records have appeared in it.
     pub(super) fn breach(self, topic: &TopicFacts) -> Option<Sign> {
         let (partition, _, author) = foreign_batch(topic).filter(|_| self != Terms::Mixed)?;
         Some(match author {
@@ -107,32 +118,36 @@ impl Terms {
     }
 }
 
-/// Whether `topic` holds other records, or the load has no `subscriptions` that would see them.
+/// Returns whether `topic` may hold foreign records: either some were found, or the load lacks the
+/// Read permission or the `subscriptions` to detect them.
 pub(super) fn may_hold_others(topic: &TopicFacts, subscriptions: usize) -> bool {
     Terms::Exclusive.check(topic, subscriptions).is_err()
 }
 
-/// Whether `topic` was found to hold other records, or has records that the login may not read.
+/// Returns whether `topic` was found to hold foreign records, or holds records that the user may
+/// not read.
 pub(super) fn is_taken_as_shared(topic: &TopicFacts) -> bool {
     let has_records = topic.logs().any(|log| log.start < log.end);
     foreign_batch(topic).is_some() || (topic.rights.lacks(Operation::Read) && has_records)
 }
 
-/// `None` if the topic has no such limit, or hides it.
+/// Returns the topic's `retention.bytes`, or `None` if it is unlimited or not visible.
 fn retention_bytes(topic: &TopicFacts) -> Option<u64> {
     topic.number(RETENTION_KEY)?.try_into().ok()
 }
 
-/// Yields what loads may add to each partition under a `retention.bytes` of `limit`.
+/// Yields the bytes that loads may add to each partition under a `retention.bytes` of `limit`.
 fn room_bytes(topic: &TopicFacts, limit: u64) -> impl Iterator<Item = f64> {
     let usable = (1.0 - APPLICATION_MARGIN) * limit as f64;
     topic.logs().map(move |log| (usable - bytes_max(topic, log)).max(0.0))
 }
 
-/// Returns the room that each of the `shares` has in `topic`; `None` if no limit is known.
+/// Returns the bytes that each of the `shares` may add to each partition of `topic`, or `None` if
+/// no `retention.bytes` is known.
 ///
-/// The upper bound on a hidden size would count each record of an earlier load as the largest batch. So
-/// the `earlier` room, which has counted those loads, stays in use then.
+/// If the log sizes are not visible, the `earlier` value is reused, since it has counted the
+/// earlier loads exactly. A new estimate would count each of their records as a batch of the
+/// maximum size.
 pub(super) fn room(
     topic: &TopicFacts,
     shares: u32,
@@ -159,7 +174,8 @@ fn shows_sizes(topic: &TopicFacts) -> bool {
     topic.logs().all(|log| log.bytes.is_some())
 }
 
-/// The partition, the offset and the author of a batch which shows that others use `topic`.
+/// Returns the partition, offset and author of a batch which shows that others use `topic`. An
+/// application's own batch is preferred.
 fn foreign_batch(topic: &TopicFacts) -> Option<(i32, i64, Author)> {
     let batches = (0..).zip(topic.logs()).filter_map(|(partition, log)| {
         log.foreign_batch.map(|(offset, author)| (partition, offset, author))
@@ -167,7 +183,8 @@ fn foreign_batch(topic: &TopicFacts) -> Option<(i32, i64, Author)> {
     batches.min_by_key(|(_, _, author)| *author != Author::Application)
 }
 
-/// Where a log's size is hidden, or leaves out a remote tier, each record counts as the largest batch.
+/// Returns an upper bound on the size of `log`. If its size is not visible or omits a remote tier,
+/// each record counts as a batch of `max.message.bytes`.
 fn bytes_max(topic: &TopicFacts, log: LogFacts) -> f64 {
     let batch_bytes = topic.number(BATCH_LIMIT_KEY).unwrap_or(i32::MAX.into());
     match log.bytes {
@@ -176,7 +193,8 @@ fn bytes_max(topic: &TopicFacts, log: LogFacts) -> f64 {
     }
 }
 
-/// Refuses a topic that cannot answer `question`, whoever's records it holds.
+/// Refuses a topic that is unsuitable for `question` regardless of whose records it holds, for
+/// example because it is internal or compacted.
 pub(super) fn check(
     topic: &TopicFacts,
     question: &Question<'_>,
@@ -256,7 +274,8 @@ fn check_flags(topic: &TopicFacts, question: &Question<'_>) -> Result<(), String
     }
 }
 
-/// All loads of a search stay in the topic, so something must bound them.
+/// Refuses a capacity search without `--max-write` if some brokers' free space is unknown. All its
+/// loads stay in the topic, and nothing else would bound them.
 fn check_search(
     topic: &TopicFacts,
     question: &Question<'_>,
@@ -276,7 +295,8 @@ fn check_search(
     ))
 }
 
-/// The fewest replicas that a partition has. One that is being reassigned has more.
+/// Returns the replication factor, taken as the fewest replicas of any partition, because a
+/// partition has more while it is being reassigned.
 pub(super) fn replicas(topic: &TopicFacts) -> u32 {
     topic.partitions.iter().map(|it| it.replicas.len() as u32).min().unwrap_or(0).max(1)
 }
@@ -285,7 +305,7 @@ pub(super) fn min_isr(topic: &TopicFacts) -> Option<u32> {
     topic.number(MIN_ISR_KEY)?.try_into().ok()
 }
 
-/// Set if a load would have to wait for the topic's replicas.
+/// Returns [`Sign::OutOfSync`] if any partition lacks a leader or a full ISR.
 pub(super) fn out_of_sync(topic: &TopicFacts) -> Option<Sign> {
     let short =
         topic.partitions.iter().filter(|it| it.leader < 0 || it.in_sync < it.replicas.len());
@@ -293,12 +313,14 @@ pub(super) fn out_of_sync(topic: &TopicFacts) -> Option<Sign> {
     (partitions > 0).then_some(Sign::OutOfSync { partitions })
 }
 
-/// Whether only a record without a key can show that the topic is not compacted.
+/// Returns whether the topic's `cleanup.policy` is not visible. Only writing a record without a key
+/// can then show that it is not compacted.
 pub(super) fn may_be_compacted(topic: &TopicFacts) -> bool {
     !topic.settings.contains_key(CLEANUP_KEY)
 }
 
-/// Set if `error` is what a compacted topic answers to such a record. Before 2.4, Kafka calls it corrupt.
+/// Returns a message for the user if `error` is how a compacted topic refuses a record without a
+/// key. Before 2.4, Kafka reports such a record as corrupt.
 pub(super) fn compaction_shown_by(error: &ClientError) -> Option<String> {
     let ClientError::Refused {
         error: code @ (ErrorCode::InvalidRecord | ErrorCode::CorruptMessage),
@@ -313,7 +335,7 @@ pub(super) fn compaction_shown_by(error: &ClientError) -> Option<String> {
     ))
 }
 
-/// Says how much of the `bytes` on all replicas will stay, and for how long.
+/// Tells the user how long the load's `bytes`, summed over all replicas, will stay in the topic.
 pub(super) fn remains(topic: &TopicFacts, bytes: f64) -> String {
     let time = match topic.number("retention.ms") {
         None => "for a time that is unknown, since its retention is hidden".to_owned(),
@@ -328,7 +350,7 @@ pub(super) fn remains(topic: &TopicFacts, bytes: f64) -> String {
     format!("Up to {} will stay in the topic {time}{}", size(bytes), limit.unwrap_or_default())
 }
 
-/// What the user must know before the first write.
+/// Returns the notes that the user must see before the first write to `topic`.
 pub(super) fn notes(topic: &TopicFacts, terms: Terms) -> Vec<String> {
     let of_terms = match terms {
         Terms::Exclusive => "The load stops if a record arrives that is not ackmark's.",

@@ -23,7 +23,7 @@ pub(super) struct GrowthWatch {
     readings: Receiver<EndReading>,
 }
 
-/// A leader of the topic. A connection that has failed is not opened again.
+/// A broker that leads partitions of the topic. If its connection fails, it is not reopened.
 struct Leader {
     endpoint: Endpoint,
     partitions: Vec<i32>,
@@ -31,7 +31,8 @@ struct Leader {
 }
 
 impl GrowthWatch {
-    /// `start` is the share's `--start-at` on this machine's monotonic clock.
+    /// Starts the thread that reads the end offsets. `start` is the share's `--start-at` on this
+    /// machine's monotonic clock.
     pub(super) fn start(
         access: &Access,
         brokers: &[LiveBroker],
@@ -46,7 +47,8 @@ impl GrowthWatch {
         let (mut thread, mut due_ms) = (Periodic::default(), 0);
         thread.add("topic-growth", POLL, move |is_last| {
             if let Some(access) = unused_access.take().filter(|_| !is_last) {
-                // Without a connection there is no reading, and the report says what went untested.
+                // A failed connection only means that there are no readings, and the report then
+                // says what was not checked.
                 let _ = in_parallel(leaders.iter_mut().collect(), |leader: &mut Leader| {
                     leader.client = leader.endpoint.connect(&access, TIMEOUT).ok();
                 });
@@ -60,7 +62,7 @@ impl GrowthWatch {
                 in_parallel(leaders.iter_mut().collect(), |leader: &mut Leader| leader.read(&name));
             if let Some(records) = sums.ok().and_then(|sums| sums.into_iter().sum::<Option<i64>>())
             {
-                // The receiver outlives this thread.
+                // Sending cannot fail, because the receiver outlives this thread.
                 let _ = sender.send(EndReading { sent_ms, answered_ms: elapsed_ms() + 1, records });
             }
         })?;
@@ -74,7 +76,7 @@ impl GrowthWatch {
 }
 
 impl Leader {
-    /// `None` if `broker` leads no partition of `topic`.
+    /// Returns `None` if `broker` leads no partition of `topic`.
     fn of(broker: &Endpoint, topic: &TopicFacts) -> Option<Leader> {
         let led = (0..).zip(&topic.partitions).filter(|(_, facts)| facts.leader == broker.id);
         let partitions: Vec<i32> = led.map(|(index, _)| index).collect();
@@ -85,7 +87,8 @@ impl Leader {
         })
     }
 
-    /// Returns the sum of its partitions' high watermarks; `None` unless it gave all of them.
+    /// Returns the sum of the high watermarks of this leader's partitions, or `None` if any is
+    /// missing.
     fn read(&mut self, topic: &str) -> Option<i64> {
         let mut client = self.client.take()?;
         let ends = client.offsets(topic, self.partitions.iter().copied(), LogEdge::Latest).ok()?;

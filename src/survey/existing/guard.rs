@@ -1,7 +1,9 @@
-//! Stops a run once a broker's volume has lost half of its free space, whoever wrote to it.
+//! Stops a run once a broker's volume has lost half of the free space that it had at the start,
+//! whoever wrote to it.
 //!
-//! Each reading of a volume allows the producers to send what still fits. They count their own
-//! bytes, so neither a fast load nor a broker that stops responding can outrun the readings.
+//! Each reading of a volume's free space sets an allowance: the bytes that the producers may still
+//! send. The producers count their own bytes against it, so neither a fast load nor a broker that
+//! stops responding can overfill a volume between readings.
 
 use std::io;
 use std::sync::atomic::AtomicBool;
@@ -27,9 +29,10 @@ pub(super) struct SpaceGuard {
 
 struct Allowances {
     limit: Arc<WriteLimit>,
-    /// The number of processes that divide each allowance.
+    /// The number of load generator processes (`--share`) among which each allowance is divided.
     shares: u64,
-    /// Each volume, with the count of sent bytes at which it may reach its reserve.
+    /// Each volume, with the total of sent bytes at which it could be down to its reserved free
+    /// space.
     volumes: Mutex<Vec<(Volume, u64)>>,
 }
 
@@ -43,7 +46,8 @@ impl Allowances {
         Allowances { limit, shares, volumes: Mutex::new(volumes) }
     }
 
-    /// Takes a reading that was requested when the producers had sent `sent_bytes`.
+    /// Updates a volume's allowance from a `reading` that was requested when the producers had sent
+    /// `sent_bytes`.
     fn update(&self, broker: i32, reading: LogDir, sent_bytes: u64) {
         let mut volumes = self.volumes.lock().unwrap_or_else(PoisonError::into_inner);
         let directory = (broker, reading.path);
@@ -66,7 +70,7 @@ impl Allowances {
     }
 }
 
-/// What the producers may still send while `volume` has `free_bytes`.
+/// Returns the bytes that the producers may still send while `volume` has `free_bytes` free.
 fn room(volume: &Volume, free_bytes: u64) -> u64 {
     free_bytes.saturating_sub(volume.reserved_bytes()) / volume.copies_max
 }
@@ -108,7 +112,8 @@ impl SpaceGuard {
                             allowances.update(endpoint.id, reading, sent_bytes);
                         }
                     }
-                    // The last allowance stays in force. Repeating a refused login can lock the account.
+                    // After a failed reading, the last allowance stays in force. A refused login is
+                    // not repeated, because that can lock the account.
                     Err(error) => is_denied = matches!(error, ClientError::Login { .. }),
                 }
             })?;
@@ -120,7 +125,7 @@ impl SpaceGuard {
         Arc::clone(&self.allowances.limit)
     }
 
-    /// Why it stopped the run, if it did.
+    /// Returns the message that explains the stop, if this check stopped the run.
     pub(super) fn reason(&self) -> Option<String> {
         self.allowances.reason()
     }
@@ -134,7 +139,8 @@ mod tests {
 
     #[test]
     fn a_run_stops_at_half_of_the_free_space_with_or_without_readings() {
-        // Each step sends bytes, and may then read the free space. Only the last one stops the run.
+        // Each step sends some bytes and may then read the free space. Only the last step stops the
+        // run.
         let silent: &[(u64, Option<u64>)] = &[(249, None), (1, None)];
         let with_retention = &[(200, Some(900)), (199, Some(900)), (199, None), (1, Some(900))];
         let with_neighbour = &[(1, Some(600)), (1, Some(500))];

@@ -1,6 +1,8 @@
-//! The signs that a cluster's other clients suffer, and how long each must last to end a load.
+//! Defines the signs that a load is harming a cluster's other clients, and how long each must last
+//! before the load is stopped.
 //!
-//! These rules do no I/O. Times are in seconds, and backlogs in seconds of load.
+//! These rules do no I/O. Times are in seconds. A backlog is in seconds of load, that is, its size
+//! divided by the load's rate.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -10,20 +12,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::survey::questions::counted;
 
-/// The load stops once a broker has shut out this many new connections since it last answered one. A
-/// single one is not enough, because a pause may end just as a new connection times out.
+/// The load stops once a broker has ignored this many new connections, while answering an old one,
+/// since it last answered a new one. One is not enough, because a pause may end just as a new
+/// connection times out.
 const SHUT_OUT_TIMES: u32 = 2;
-/// One pause must not end a load. A search waits as long before it calls one overloaded.
+/// The seconds for which a broker may be unresponsive before the load is stopped. A single shorter
+/// pause must not end a load. A capacity search waits equally long before it calls a load
+/// overloaded.
 const SILENCE_S: f64 = 5.0;
-/// Derived: it is twice what a verdict puts down to a passing stall.
+/// The replication backlog, in seconds of load, from which the load may be stopped. This is twice
+/// the backlog that a verdict attributes to a temporary stall.
 pub(super) const BACKLOG_S: f64 = 1.0;
-/// A high watermark advances by whole fetches, so its lag is compared over this time.
+/// The seconds over which the followers' lag must grow before the load is stopped. A high watermark
+/// advances by whole fetches, so the lag fluctuates over shorter times.
 const LAG_WINDOW_S: f64 = 3.0;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(crate) enum Sign {
-    /// It answered old connections, but no new one.
+    /// The broker answered on existing connections, but not on new ones.
     ShutOut {
         broker: i32,
     },
@@ -33,14 +40,16 @@ pub(crate) enum Sign {
     UnderReplicated {
         partitions: usize,
     },
-    /// The high watermarks of this leader fell ever further behind what it had acknowledged.
+    /// This leader's high watermarks fell further and further behind the offsets that it had
+    /// acknowledged.
     FollowersBehind {
         broker: i32,
         seconds: f64,
     },
-    /// A quota has decided the verdict, and others may share it.
+    /// A quota throttled the load enough to decide the verdict, and other clients may share that
+    /// quota.
     Throttled,
-    /// Someone else writes to the given topic.
+    /// Another producer wrote to the existing topic.
     ForeignRecord {
         partition: i32,
     },
@@ -53,11 +62,12 @@ pub(crate) enum Sign {
     },
     /// The topic was deleted during the load, and may have been created again.
     TopicDeleted,
-    /// These partitions of the given topic lack a leader or a member of their ISR.
+    /// This number of the existing topic's partitions lack a leader or a full ISR.
     OutOfSync {
         partitions: usize,
     },
-    /// The advertised address of `broker` leads to another one, or to one that lacks the topic.
+    /// The advertised address of `broker` leads to a different broker, or to one that does not know
+    /// the topic.
     Misrouted {
         broker: i32,
         reached: Option<i32>,
@@ -142,7 +152,7 @@ impl Sign {
         }
     }
 
-    /// Whether no later load may run either, however light it is.
+    /// Returns whether this sign also rules out every later load, however light.
     pub(crate) fn is_final(&self) -> bool {
         matches!(
             self,
@@ -153,22 +163,23 @@ impl Sign {
         )
     }
 
-    /// For how long before the stop the load may have been held up by something that passes. `None` if
-    /// the sign is itself a backlog.
+    /// Returns the seconds before the stop during which a temporary disturbance may have delayed
+    /// the load. Returns `None` if the sign is itself a backlog.
     pub(crate) fn disturbed_s(&self) -> Option<f64> {
         match self {
             Sign::FollowersBehind { .. } | Sign::Throttled => None,
-            // The last timeouts may run out after the silence has lasted long enough.
+            // Add time for the last connection attempts, which may time out after `SILENCE_S` has
+            // passed.
             _ => Some(SILENCE_S + 3.0),
         }
     }
 }
 
-/// What became of a new connection.
+/// The outcome of opening a new connection to a broker.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Knock {
     Answered,
-    /// It got no response, while an old connection did.
+    /// The new connection got no response, although an existing connection did.
     ShutOut,
     Silent,
 }
@@ -184,7 +195,8 @@ struct BrokerState {
     answered_at_s: f64,
     shut_out: u32,
     is_unanswered: bool,
-    /// The times and lags since the lag became long, but for little more than a window.
+    /// The recent readings of the lag, as pairs of time and lag, since it reached `BACKLOG_S`.
+    /// Those from before the last `LAG_WINDOW_S` are dropped, except one.
     lags: VecDeque<(f64, f64)>,
 }
 
@@ -195,7 +207,7 @@ impl Harm {
         match knock {
             Knock::Answered => (state.shut_out, state.answered_at_s) = (0, now_s),
             Knock::ShutOut => state.shut_out += 1,
-            // A pause does not show that the broker accepts connections again.
+            // Keep the count: a paused broker gives no evidence that it accepts connections again.
             Knock::Silent => {}
         }
         if state.shut_out >= SHUT_OUT_TIMES {
@@ -204,9 +216,10 @@ impl Harm {
         (now_s - state.answered_at_s > SILENCE_S).then_some(Sign::Silent { broker })
     }
 
-    /// `seconds` is how far the high watermarks of `broker` are behind its acknowledgements.
+    /// Takes a reading of the followers' lag, and returns a sign if it has kept growing. `seconds`
+    /// is how far the high watermarks of `broker` are behind its acknowledgements.
     pub(crate) fn on_lag(&mut self, now_s: f64, broker: i32, seconds: f64) -> Option<Sign> {
-        // A follower that pauses holds them up too, and has a rule of its own.
+        // A paused follower also holds back the high watermarks, but `SILENCE_S` covers that case.
         let is_one_paused = self.brokers.values().any(|state| state.is_unanswered);
         let lags = &mut self.brokers.entry(broker).or_default().lags;
         if seconds < BACKLOG_S || is_one_paused {
@@ -220,24 +233,28 @@ impl Harm {
         is_longest.then_some(Sign::FollowersBehind { broker, seconds })
     }
 
-    /// Brokers learn of a change at different times, so it takes two readings in a row.
+    /// Returns a sign once two consecutive readings show under-replicated `partitions`. One reading
+    /// is not enough, because brokers learn of a change at different times.
     pub(crate) fn on_under_replicated(&mut self, partitions: usize) -> Option<Sign> {
         let was_before = std::mem::replace(&mut self.was_under_replicated, partitions > 0);
         (was_before && partitions > 0).then_some(Sign::UnderReplicated { partitions })
     }
 }
 
-/// A quota allows a burst at first, so a client that is throttled and behind will not catch up.
+/// Returns a sign if a throttled client is more than `BACKLOG_S` behind, beyond its p99 limit. A
+/// quota is most generous at first, so such a client will not catch up.
 pub(crate) fn on_throttle(behind_s: f64, p99_limit_s: f64) -> Option<Sign> {
     (behind_s > BACKLOG_S + p99_limit_s).then_some(Sign::Throttled)
 }
 
-/// The size of each ISR of other topics when it was first seen.
+/// The ISR size of each partition of the cluster's other topics, when it was first seen.
 #[derive(Debug, Default)]
 pub(crate) struct IsrBaseline(BTreeMap<(String, i32), usize>);
 
 impl IsrBaseline {
-    /// A reassignment adds replicas that are not in sync, but takes none out of the ISR.
+    /// Returns whether a partition is under-replicated and its ISR is smaller than when it was
+    /// first seen. A reassignment does not count, because it adds replicas but removes none from
+    /// the ISR.
     pub(crate) fn has_shrunk(
         &mut self,
         topic: &str,
@@ -254,7 +271,7 @@ impl IsrBaseline {
 mod tests {
     use super::*;
 
-    /// The time of the first sign, with a reading every half second.
+    /// Returns the time of the first sign, with a reading every half second.
     fn stops_at(read: impl Fn(&mut Harm, f64) -> Option<Sign>) -> Option<f64> {
         let mut harm = Harm::default();
         (0..120).map(|tick| f64::from(tick) / 2.0).find(|now_s| read(&mut harm, *now_s).is_some())

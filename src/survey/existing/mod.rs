@@ -1,11 +1,15 @@
-//! Loads a cluster that runs elsewhere and may be in use: `ackmark drive`.
+//! Implements `ackmark drive`, which puts a load on a cluster that runs elsewhere and may be in
+//! use.
 //!
-//! [`target`] plans a run by the rules of [`topic`] or [`given`], [`space`] and [`connections`], and
-//! [`briefing`] says what was found. [`verdict`] runs one load and [`search`] a series. They reach the
-//! cluster only through [`Remote`], behind which the tests put a simulated one. In [`real`], [`guard`]
-//! watches the free space, [`watcher`] reads the signs by which [`harm`] ends a load, and [`blind`]
-//! collects what they could not see. [`deletion`] confirms that the topic is gone, and [`growth`] reads
-//! the end offsets by which shares compare their starts.
+//! [`target`] plans a run, with the rules in [`topic`] (a new topic) or [`given`] (an existing
+//! one), [`space`] and [`connections`]. [`briefing`] tells the user what was found. [`verdict`]
+//! runs one load, and [`search`] a capacity search. All of these reach the cluster only through
+//! [`Remote`], which [`real`] implements and the tests simulate.
+//!
+//! Safety checks run during a load. [`guard`] watches the brokers' free space, [`watcher`] reads
+//! the signs of harm to other clients, and [`harm`] decides from those when to stop. [`blind`]
+//! collects what could not be checked. [`deletion`] detects that someone deleted the topic, and
+//! [`growth`] reads the end offsets by which shares compare their start times.
 
 pub(crate) mod blind;
 pub(crate) mod briefing;
@@ -64,7 +68,7 @@ pub(crate) enum DriveError {
     Run(#[from] RunError),
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// What the user asked for cannot be done there.
+    /// The user's request cannot be carried out on this cluster.
     #[error("{0}")]
     Unusable(String),
     #[error("{0}")]
@@ -74,42 +78,45 @@ pub(crate) enum DriveError {
 pub(crate) struct Loaded {
     pub(crate) result: RunResult,
     pub(crate) stop: Option<Sign>,
-    /// How late a share began on the controller's clock, at least and at most.
+    /// The lower and upper bound, in milliseconds, of how late a share started by the controller's
+    /// clock.
     pub(crate) start_offset_ms: Option<[i64; 2]>,
-    /// How a share saw its topic grow, if that clock is hidden.
+    /// A share's readings of its topic's end offsets, if the controller's clock is not available.
     pub(crate) end_readings: Vec<EndReading>,
 }
 
-/// All that planning and judging ask of a running cluster.
+/// Everything that planning and judging need from a running cluster.
 pub(crate) trait Remote: TopicAdmin {
     /// The cluster as it was before any load.
     fn found(&self) -> &Inspection;
     /// The user that the brokers see, if that is known.
     fn user(&self) -> Option<&str>;
-    /// Finds out which topic the cluster would create for `workload`.
+    /// Finds out what topic the cluster would agree to create for `workload`.
     fn probe(&self, workload: &Workload, wishes: TopicWishes) -> Result<External, ClientError>;
     /// Connects to the brokers for a load that creates no topic.
     fn reach(&self) -> Result<External, ClientError>;
     /// Reads the existing topic `name` as it is now.
     fn read_topic(&self, name: &str) -> Result<TopicFacts, ClientError>;
-    /// Writes one record without a key to each of its `partitions`.
+    /// Writes one record without a key to each of the `partitions` of the topic `name`.
     fn write_keyless(
         &self,
         name: &str,
         partitions: Range<i32>,
         is_among_others: bool,
     ) -> Result<(), ClientError>;
-    /// What the guards could not see during the loads so far.
+    /// Returns what the safety checks could not observe during the loads so far.
     fn blind_spots(&self) -> Vec<BlindSpot>;
-    /// Opens `wanted` connections to each broker and closes them. Names the broker that answered the
-    /// fewest, unless all were answered.
+    /// Opens `wanted` connections to each broker, and closes them again. Returns the broker that
+    /// answered on the fewest, or `None` if every connection was answered.
     fn count_connections(&self, wanted: u32) -> Result<Option<ConnectionLimit>, ClientError>;
-    /// What is worse now than before the first load.
+    /// Returns the way in which the cluster is less healthy than before the first load, if it is.
     fn trouble(&self) -> Option<Sign>;
-    /// Runs `plan` on the given topic, on a new one, or on the last one if that could not be deleted.
+    /// Runs `plan` on the existing topic that the user named, on a new topic, or on the previous
+    /// load's topic if that could not be deleted.
     fn load(&self, plan: Plan) -> Result<Loaded, DriveError>;
-    /// Deletes the topics of the loads so far. Those that are left are tried again at the end.
+    /// Deletes the topics of the loads so far. A topic that cannot be deleted now is tried again
+    /// when the command ends.
     fn delete_topics(&self);
-    /// Set once no further load may run.
+    /// Returns the reason why no further load may run, if there is one.
     fn halted(&self) -> Option<End>;
 }

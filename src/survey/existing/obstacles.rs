@@ -1,4 +1,4 @@
-//! What decides a verdict on a running cluster before any load is sent.
+//! Detects the conditions that decide a verdict on a running cluster before any load is sent.
 
 use super::given;
 use crate::analysis::results::culprit::broker_names;
@@ -18,7 +18,7 @@ fn unreachable(brokers: &[i32]) -> Obstacle {
     (Outcome::Inconclusive, reason, advice)
 }
 
-/// Set if the start of `share` has passed.
+/// Returns an obstacle if the start time of `share` has already passed.
 pub(super) fn of_start(share: Share) -> Option<Obstacle> {
     share.time_left().is_none().then(|| not_ready(share))
 }
@@ -29,7 +29,7 @@ pub(super) fn not_ready(share: Share) -> Obstacle {
     (Outcome::Inconclusive, reason, advice.to_owned())
 }
 
-/// Set if not all partitions of `topic` are in sync and were read.
+/// Returns an obstacle unless every partition of the existing `topic` is in sync and could be read.
 pub(super) fn of_given_topic(cluster: &Cluster, topic: &TopicFacts) -> Option<Obstacle> {
     if !cluster.unreachable.is_empty() {
         return Some(unreachable(&cluster.unreachable));
@@ -42,7 +42,8 @@ pub(super) fn of_given_topic(cluster: &Cluster, topic: &TopicFacts) -> Option<Ob
     Some((Outcome::Inconclusive, reason, "repeat once the cluster is stable".to_owned()))
 }
 
-/// Set if the acknowledgements alone cannot answer what the user asked.
+/// Returns an obstacle if the user's flags need a consumer. Call this when the Read permission is
+/// missing.
 pub(super) fn without_reads(need: &Need, workload: &Workload) -> Option<Obstacle> {
     let flag = match (need.end_to_end_p99_ms, workload.load.subscriptions) {
         (Some(_), _) => "--end-to-end-p99",
@@ -53,7 +54,8 @@ pub(super) fn without_reads(need: &Need, workload: &Workload) -> Option<Obstacle
     Some((Outcome::Inconclusive, reason, format!("grant Read on the topic, or leave out {flag}")))
 }
 
-/// Set if `cluster` cannot keep a topic's replicas in sync.
+/// Returns an obstacle if `cluster` has an unreachable broker, or too few live brokers for a topic
+/// of `replicas` replicas.
 pub(super) fn of_new_topic(cluster: &Cluster, replicas: u32, min_isr: u32) -> Option<Obstacle> {
     if !cluster.unreachable.is_empty() {
         return Some(unreachable(&cluster.unreachable));
@@ -69,7 +71,8 @@ pub(super) fn of_new_topic(cluster: &Cluster, replicas: u32, min_isr: u32) -> Op
     if cluster.fenced.is_empty() {
         return Some((Outcome::Inconclusive, reason, format!("add brokers, or use {weaker}")));
     }
-    // With enough brokers for the min ISR, the existing topics may still carry the load.
+    // If enough brokers are live for the min ISR, the cluster's existing topics may still sustain
+    // the load.
     let outcome = if live < min_isr { Outcome::Fails } else { Outcome::Inconclusive };
     let names = broker_names(&cluster.fenced);
     Some((outcome, reason, format!("start {names}, or judge the rest with {weaker}")))

@@ -1,7 +1,8 @@
-//! The connection by which the watcher tells a broker that refuses new clients from one that is away.
+//! A long-lived connection, by which the watcher tells a broker that refuses new clients from one
+//! that is paused or down.
 //!
-//! The connection outlives a pause of the broker, because a broker at its connection limit would not
-//! accept a replacement.
+//! The connection is kept open even if a request times out, because a broker at its connection
+//! limit would not accept a replacement.
 
 use std::io::ErrorKind::{TimedOut, WouldBlock};
 
@@ -10,7 +11,7 @@ use crate::load::client::blocking::{Client, ClientError};
 #[derive(Debug, Default)]
 pub(super) struct OldConnection {
     client: Option<Client>,
-    /// Whether the last request timed out, so that its response comes before any other.
+    /// Whether the last request timed out, so that its late response will arrive before any other.
     is_response_due: bool,
 }
 
@@ -19,7 +20,7 @@ impl OldConnection {
         OldConnection { client: Some(client), is_response_due: false }
     }
 
-    /// Takes the connection if it is ready for any request, and closes it otherwise.
+    /// Takes the connection if no response is outstanding on it, and closes it otherwise.
     pub(super) fn take(&mut self) -> Option<Client> {
         let OldConnection { client, is_response_due } = std::mem::take(self);
         client.filter(|_| !is_response_due)

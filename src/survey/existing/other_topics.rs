@@ -1,4 +1,5 @@
-//! Lists the topics that get no load from ackmark, to see whether their ISRs shrink.
+//! Watches the cluster's other topics, which get no load from ackmark, to see whether their ISRs
+//! shrink.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -10,15 +11,18 @@ use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::endpoint::Endpoint;
 
-/// The metadata of all topics can be large, so it is read for at most 1/20 of the time.
+/// The interval between listings is at least this multiple of the time that one takes, because the
+/// metadata of all topics can be large.
 const TIME_DIVISOR: u32 = 20;
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// The user is told of a longer interval than this, which a step of a search can fit into.
+/// The user is warned if the interval between listings exceeds this, because a whole step of a
+/// capacity search could then pass unchecked.
 const INTERVAL_TOLD: Duration = Duration::from_secs(10);
-/// A listing may take this long, and three times what the first one took.
+/// The base timeout of a listing. Three times the duration of the first listing is added to it.
 const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
-/// Their baseline lasts for all loads of a search.
+/// The topics that get no load, with their initial ISR sizes. Those sizes are the baseline for all
+/// loads of a search.
 pub(super) struct OtherTopics {
     own_prefix: String,
     given: Option<String>,
@@ -44,7 +48,8 @@ impl OtherTopics {
         run_id_of(topic, &self.own_prefix).is_none() && self.given.as_deref() != Some(topic)
     }
 
-    /// The number of their partitions that have become under-replicated.
+    /// Lists the topics, and returns the number of their partitions that have become
+    /// under-replicated.
     pub(super) fn shrunken(&self, client: &mut Client) -> Result<usize, ClientError> {
         let metadata = client.metadata(None)?;
         let mut baseline = self.baseline.lock().unwrap_or_else(PoisonError::into_inner);
@@ -65,11 +70,13 @@ impl OtherTopics {
     }
 }
 
-/// The listings during one load. They have a connection of their own, so they delay no other reading.
+/// Lists the other topics periodically during one load, on a separate connection so that no other
+/// reading is delayed.
 pub(super) struct Listings {
     topics: Arc<OtherTopics>,
     access: Access,
-    /// The first is asked, until it fails. There are none once the login was refused.
+    /// The brokers to ask. The first is used until it fails. The list is emptied once a login is
+    /// refused.
     brokers: Vec<Endpoint>,
     blind: BlindSpots,
     client: Option<Client>,
@@ -88,7 +95,7 @@ impl Listings {
         Listings { topics, access, brokers, blind, client: None, due, has_last_succeeded: false }
     }
 
-    /// The shrunken partitions, if a listing was due and succeeded.
+    /// Returns the number of newly under-replicated partitions, if a listing was due and succeeded.
     pub(super) fn poll(&mut self) -> Option<usize> {
         let broker = self.brokers.first().filter(|_| self.due <= Instant::now())?;
         let connect = || broker.connect(&self.access, self.topics.timeout);
@@ -98,7 +105,8 @@ impl Listings {
         let took = asked.elapsed();
         let had_succeeded = std::mem::replace(&mut self.has_last_succeeded, listed.is_ok());
 
-        // A shrunken ISR is confirmed without the usual pause, and a first failure is retried so.
+        // Skip the usual long interval to confirm a shrunken ISR, or to retry after a first
+        // failure.
         let is_urgent = listed.as_ref().map_or(had_succeeded, |(shrunken, _)| *shrunken > 0);
         let interval = if is_urgent { INTERVAL_MIN } else { INTERVAL_MIN.max(TIME_DIVISOR * took) };
         self.due = asked + interval;

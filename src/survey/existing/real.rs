@@ -1,4 +1,4 @@
-//! A running cluster, reached over the network.
+//! Implements [`Remote`] for a running cluster that is reached over the network.
 
 use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
@@ -38,20 +38,23 @@ use crate::survey::shares::Share;
 use crate::survey::shares::timetable::{self, Timetable};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// A controller that does not show its clock must not make a share late.
+/// The timeout for reading the controller's clock. It is short, so that a controller that does not
+/// answer cannot make a share start late.
 const CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Connections are opened in waves that double up to this size. A Kafka listener queues only 50.
+/// The most test connections that are opened at once. They are opened in waves that double up to
+/// this size, because a Kafka listener's accept queue holds only 50.
 const WAVE_MAX: usize = 16;
 
-/// How the command wants its loads run and shown.
+/// The command's options for running its loads and showing their progress.
 #[derive(Clone)]
 pub(crate) struct Conduct<'a> {
     pub(crate) choice: TopicChoice,
     pub(crate) topics: RunTopics,
     pub(crate) keeps_topics: bool,
-    /// Whether a verdict's load ends at a sign that other clients suffer.
+    /// Whether the cluster may have other clients, so that a verdict's load must stop at any sign
+    /// of harm to them.
     pub(crate) is_in_use: bool,
-    /// Set if the load is a share of a larger one.
+    /// The start times, if this load is one share of a larger one.
     pub(crate) timetable: Option<Timetable>,
     pub(crate) stop: Arc<AtomicBool>,
     pub(crate) say: &'a dyn Fn(&str),
@@ -68,14 +71,16 @@ pub(crate) struct RealCluster<'a> {
     conduct: Conduct<'a>,
     access: Access,
     found: Inspection,
-    /// It ends the names of the first load's topics.
+    /// The id of the first load, with which the names of its topics end.
     pub(crate) run_id: String,
     started: Instant,
-    /// Kafka frees a deleted topic's files only after a delay, so one guard watches all loads.
+    /// The free-space check. One check spans all loads, because Kafka frees a deleted topic's files
+    /// only after a delay.
     guard: OnceCell<SpaceGuard>,
     others: Option<Arc<OtherTopics>>,
     blind: BlindSpots,
-    /// How far the last load has looked for foreign records in the given topic.
+    /// For each partition of the existing topic, the offset up to which the last load checked for
+    /// foreign records.
     read_ends: RefCell<Vec<i64>>,
     last: RefCell<Option<EarlierLoad>>,
 }
@@ -115,7 +120,8 @@ impl<'a> RealCluster<'a> {
         })
     }
 
-    /// Why the loads were ended to keep free space, if they were.
+    /// Returns the message that explains the stop, if the loads were stopped to protect the
+    /// brokers' free space.
     pub(crate) fn lack_of_space(&self) -> Option<String> {
         self.guard.get()?.reason()
     }
@@ -153,17 +159,19 @@ impl<'a> RealCluster<'a> {
         Watcher::start(&self.access, &self.found, load).map(Some).map_err(RunError::Thread)
     }
 
-    /// Waits for the other shares' turns, and sets the start of `plan`. An interrupt ends the wait.
+    /// Waits until it is this share's time to connect, and sets the start time of `plan`. An
+    /// interrupt ends the wait.
     fn line_up(&self, times: Timetable, plan: &mut Plan) {
         let connect_at = times.connection_time(SystemTime::now(), watcher::INTERVAL);
         timetable::wait_until(connect_at, &self.conduct.stop);
         let records_per_s = plan.workload.matrix.pacings[0].rate_per_s().unwrap_or(1);
         let load = &mut plan.external.load;
         load.start_at = Some(timetable::first_due(times.share, records_per_s));
-        // With one seed, all shares would turn to the same broker at the same time.
+        // With the same seed, all shares would send to the same broker at the same time.
         load.seed_offset = load.seed_offset.wrapping_add(times.share.index.into());
         load.key_seed = plan.given.is_some().then_some(times.share.start_at_ms);
-        // A share that gives up relieves the others, so it does that only for other clients' sake.
+        // A share that gave up under a backlog would ease the load for the other shares, so it
+        // gives up only to protect other clients.
         load.outlasts_backlog = !self.conduct.is_in_use;
     }
 
@@ -172,7 +180,8 @@ impl<'a> RealCluster<'a> {
         timetable::start_offset_ms(&mut client)
     }
 
-    /// Starts the readings by which shares on one topic compare their starts without that clock.
+    /// Starts reading the topic's end offsets, by which shares on one topic compare their start
+    /// times when the controller's clock is not available.
     fn watch_growth(&self, plan: &Plan) -> Result<Option<GrowthWatch>, RunError> {
         let share = self.conduct.share().filter(|share| share.count > 1);
         let Some((topic, start)) = plan.given.as_ref().zip(share.and_then(timetable::start)) else {
@@ -182,7 +191,8 @@ impl<'a> RealCluster<'a> {
         watch.map(Some).map_err(RunError::Thread)
     }
 
-    /// A run id names its topics, so the id of the last load selects the topic that it left.
+    /// Returns the run id for the next load. Topics are named after the run id, so reusing the last
+    /// id reuses a topic that could not be deleted.
     fn next_run_id(&self, external: &mut External) -> String {
         let is_left = !self.conduct.keeps_topics && !self.conduct.topics.names().is_empty();
         match self.last.take() {
@@ -205,7 +215,7 @@ impl<'a> RealCluster<'a> {
         }
     }
 
-    /// Every address at which the cluster responded, separated by commas.
+    /// Returns every address at which the cluster responded, separated by commas.
     fn servers(&self) -> String {
         let bootstrap = self.found.bootstrap.to_string();
         let mut servers = vec![bootstrap.as_str()];
@@ -299,7 +309,8 @@ impl Remote for RealCluster<'_> {
         if let Some(broker) = silent.ok()?.into_iter().flatten().next() {
             return Some(Sign::Silent { broker });
         }
-        // A broker that has just returned responds before it may lead again.
+        // A restarted broker accepts connections while it is still fenced, so check the metadata
+        // too.
         let timeout = self.others.as_ref().map_or(TIMEOUT, |others| others.timeout);
         let mut client = Client::bootstrap(access, &self.servers(), timeout).ok()?;
         let listed = client.endpoints().ok()?;
@@ -383,7 +394,8 @@ impl Remote for RealCluster<'_> {
     }
 }
 
-/// `None` if they are not watched. Adds to `blind` why they cannot be.
+/// Returns the cluster's other topics, or `None` if they are not watched. Records in `blind` if
+/// they cannot be listed or may be hidden.
 fn other_topics(
     found: &Inspection,
     conduct: &Conduct<'_>,
@@ -398,7 +410,8 @@ fn other_topics(
     };
     let others =
         OtherTopics::new(conduct.topics.prefix(), conduct.choice.given(), listed.listing_time);
-    // A cluster leaves out what a login may not describe, and does not say that it did.
+    // Kafka silently omits the topics that a user may not describe, so a restricted user who sees
+    // none may be missing some.
     let is_restricted = found.rights.lacks(Operation::DescribeConfigs)
         || found.rights.lacks(Operation::Delete)
         || found.brokers.iter().any(|broker| broker.log_dirs.is_err());
@@ -430,14 +443,15 @@ fn count_connections(
         }
         tried += wave;
     }
-    // Kafka closes a connection beyond `max.connections.per.ip` at once. It lets one beyond
-    // `max.connections` wait. Other brokers close both, so the settings count where they are shown.
+    // Kafka closes a connection beyond `max.connections.per.ip` at once, but lets one beyond
+    // `max.connections` wait. Other brokers close both kinds, so the cluster's settings decide if
+    // they are visible.
     let is_per_address =
         !open.is_empty() && !has_timed_out && defaults.limits_addresses != Some(false);
     Ok(ConnectionLimit { broker: broker.endpoint.id, answered: open.len() as u32, is_per_address })
 }
 
-/// Gives `reason` wherever `result` says that the user interrupted it.
+/// Replaces "interrupted by the user" with `reason` throughout `result`.
 fn explain_stop(result: &mut RunResult, reason: &str) {
     let mut reasons = vec![&mut result.status_reason];
     for cell in &mut result.cells {

@@ -1,8 +1,8 @@
-//! `ackmark drive --need max`: raises the load from below, on one new topic after another or on the
-//! given one.
+//! Implements `ackmark drive --need max`, which raises the load step by step, on a new topic each
+//! time or on the user's existing topic.
 //!
-//! Kafka frees a deleted topic's files only after a delay, so all loads together keep to the space that
-//! one verdict may take.
+//! Kafka frees a deleted topic's files only after a delay, so all loads together stay within the
+//! disk space that one verdict may use.
 
 use std::time::Duration;
 
@@ -20,28 +20,31 @@ use crate::survey::questions::capacity::megabytes;
 use crate::survey::run::SurveyRun;
 use crate::survey::run::existing::{PlannedVerdict, RunLength};
 
-/// Derived: the load reaches `--up-to` with its fourth doubling.
+/// The first load as a fraction of `--up-to`, which the search thus reaches after four doublings.
 const FIRST_SHARE: f64 = 1.0 / 16.0;
 const STOP_POLL: Duration = Duration::from_millis(50);
 
 pub(crate) struct ClusterSearch<'a> {
     target: &'a Target<'a>,
     question: &'a Question<'a>,
-    /// The plan for one second of a load on the same topic.
+    /// The plan for a load of one second on the same topic, from which the bytes of other loads are
+    /// estimated.
     sample: &'a PlannedVerdict,
     goal: Goal,
     given: Option<TopicFacts>,
-    /// Set once a load was stopped for something that rules out any further one.
+    /// Whether a load was stopped for a reason that rules out any further load.
     is_topic_unusable: bool,
     has_loaded: bool,
-    /// What all replicas may write, and what sets that bound.
+    /// The bytes that all replicas together may write, and the reason to report if that bound ends
+    /// the search.
     bytes_max: (f64, End),
-    /// Set if a load could not be run. The search keeps what it had found by then.
+    /// The error, if a load could not be run. The search still reports what it had found by then.
     pub(crate) error: Option<DriveError>,
 }
 
 impl<'a> ClusterSearch<'a> {
-    /// `sample` and `plan` show that the cluster takes a topic for the question.
+    /// Creates the search from the `sample` and `plan` of a one-second load, whose planning has
+    /// shown that the cluster accepts a suitable topic.
     pub(crate) fn new(
         target: &'a Target<'a>,
         question: &'a Question<'a>,
@@ -66,7 +69,7 @@ impl<'a> ClusterSearch<'a> {
         }
     }
 
-    /// The load at this share of `--up-to`.
+    /// Returns the load at the fraction `share` of `--up-to`.
     fn need_at(&self, share: f64) -> Need {
         let need = self.question.need;
         let up_to = self.goal.up_to_bytes_per_s.unwrap_or(need.bytes_per_s);
@@ -101,22 +104,24 @@ impl<'a> ClusterSearch<'a> {
         )
     }
 
-    /// What a verdict's dry run lists, for the clients of the heaviest load and the space of all loads.
+    /// Returns the details of a dry run, with the clients of the heaviest load and the disk space
+    /// of all loads together.
     pub(crate) fn details(&self, plan: &Plan) -> Vec<String> {
         let scale =
             self.in_time_bytes().min(self.bytes_max.0) * headroom(&plan.volumes) / plan.room_bytes;
         let mut lines = briefing::details(plan, scale);
-        // The first line is the cost of a single load.
+        // Skip the first line, which gives the cost of a single load.
         lines.extend(plan.announcement.iter().skip(1).cloned());
         lines
     }
 
-    /// What `--up-to` would write in the whole budget.
+    /// Returns the bytes that all replicas would write if the `--up-to` load ran for the whole
+    /// budget.
     fn in_time_bytes(&self) -> f64 {
         self.sample.written_per_s(&self.need_at(1.0)) * self.question.budget.as_secs_f64()
     }
 
-    /// `None` if no load was run.
+    /// Runs the search. Returns `None` if no load was run.
     pub(crate) fn find(&mut self, say: &dyn Fn(&str)) -> Option<SurveyRun> {
         let series = Series {
             first: self.need_at(FIRST_SHARE),
@@ -157,7 +162,8 @@ impl<'a> ClusterSearch<'a> {
         let length = RunLength::Step { seconds: attempt.run_s };
         let measured = match self.target.plan_verdict(&question, length)? {
             Prepared::Known(mut known) => {
-                // The record may lie among those of the last load, where a later run would not look.
+                // The foreign record may lie among the last load's records, where a later run would
+                // not look, so mark the topic as shared.
                 if let Some(&Sign::ForeignRecord { partition }) = known.survey.record.stop()
                     && self.has_loaded
                     && let Some(failure) = self.target.mark_as_shared(partition..partition + 1)

@@ -1,4 +1,5 @@
-//! Plans what a run stores on each of the brokers' volumes. It may take half of the free space.
+//! Plans how many bytes a run stores on each of the brokers' volumes. A run may use half of a
+//! volume's free space.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,10 +18,11 @@ pub(super) const SEGMENT_KEY: &str = "segment.bytes";
 /// Kafka's defaults of `log.retention.check.interval.ms` and `log.segment.delete.delay.ms`.
 const KAFKA_RETENTION_CHECK_MS: u64 = 300_000;
 const KAFKA_DELETE_DELAY_MS: u64 = 60_000;
-/// Readings of one volume on one host may differ by one part in so many. The value is a convention.
+/// Two readings of free space on one host may be of the same volume if they differ by at most one
+/// part in this number. The value is a convention.
 const READING_PARTS: u64 = 200;
 
-/// What one replica of each partition of a topic is sent.
+/// The load on one topic. The bytes are counted once, before replication.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TopicLoad {
     pub(super) partitions: u32,
@@ -29,7 +31,8 @@ pub(super) struct TopicLoad {
 }
 
 impl TopicLoad {
-    /// The topics of `workload` whose rate is known beforehand. All stay until the run ends.
+    /// Returns the loads of those topics of `workload` that have a fixed rate. All topics stay
+    /// until the run ends.
     pub(super) fn all(workload: &Workload) -> Vec<TopicLoad> {
         let seconds = (workload.load.warmup + workload.load.duration).as_secs_f64();
         let paced = workload.cells().into_iter().filter_map(|cell| {
@@ -46,14 +49,16 @@ impl TopicLoad {
 pub(super) struct Retention {
     limit_bytes: f64,
     limit_s: f64,
-    /// A log may keep this much beyond its limits for good, since only whole segments are deleted.
+    /// The segment size. A log may permanently exceed its limits by this much, because only whole
+    /// segments are deleted.
     segment_bytes: f64,
-    /// How long a segment may stay beyond that.
+    /// The seconds for which an expired segment may stay on disk: the retention check interval plus
+    /// the deletion delay.
     pub(super) delay_s: f64,
 }
 
 impl Retention {
-    /// That of a Kafka topic with these `settings`.
+    /// Returns the retention of a Kafka topic with these `settings`.
     pub(super) fn of(settings: &BTreeMap<String, String>, defaults: &Defaults) -> Retention {
         let number = |key: &str| settings.get(key)?.trim().parse::<u64>().ok();
         let deletes = settings.get(CLEANUP_KEY).is_none_or(|policy| policy.contains("delete"));
@@ -70,7 +75,7 @@ impl Retention {
     }
 }
 
-/// The most that one copy of `topics` takes at any time.
+/// Returns the most bytes that `topics` occupy at any time, counting one replica of each partition.
 pub(super) fn stored_bytes(topics: &[TopicLoad], retention: Retention) -> f64 {
     let written = |topic: &TopicLoad| topic.bytes_per_s * topic.seconds;
     let kept = |topic: &TopicLoad| {
@@ -83,29 +88,30 @@ pub(super) fn stored_bytes(topics: &[TopicLoad], retention: Retention) -> f64 {
     retained.min(topics.iter().fold(0.0, |sum, topic| sum + written(topic)))
 }
 
-/// Where the replicas go.
+/// How the replicas are placed on the brokers.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Placement<'a> {
-    /// A verdict's topic, with the replica lists that its partitions take in turn. If there are none,
-    /// the cluster chooses. Whatever is in doubt counts against the plan.
+    /// A verdict's topic. Its partitions cycle through the replica lists in `assignment`; if that
+    /// is empty, the cluster chooses. The plan assumes the worst case wherever it is unsure.
     Topic { partitions: usize, assignment: &'a [Vec<BrokerId>] },
-    /// A workload's topics, which are taken to spread evenly. Whatever is in doubt is left to the guard.
+    /// A workload's topics, which are assumed to spread evenly. If they do not, the free-space
+    /// check stops the run.
     Even,
 }
 
 /// A file system that holds log directories.
 #[derive(Clone, Debug)]
 pub(super) struct Volume {
-    /// Each directory's broker and path. There is at least one.
+    /// The broker id and the path of each log directory on the volume. There is at least one.
     pub(super) directories: Vec<(i32, String)>,
     pub(super) free_bytes: u64,
     pub(super) planned_bytes: f64,
-    /// The most replicas of one partition that it may hold.
+    /// The most replicas of one partition that the volume may hold.
     pub(super) copies_max: u64,
 }
 
 impl Volume {
-    /// The free space that the run leaves.
+    /// Returns the free space that the run must leave untouched.
     pub(super) fn reserved_bytes(&self) -> u64 {
         self.free_bytes / 2
     }
@@ -122,7 +128,8 @@ impl Volume {
 
 type Directory<'a> = (&'a LiveBroker, &'a [LogDir; 2]);
 
-/// The volumes that get a part of `replicas` copies of `copy_bytes`, as far as the brokers report them.
+/// Distributes `replicas` copies of `copy_bytes` over the volumes that the brokers report, and
+/// returns those that get any.
 pub(super) fn plan(
     brokers: &[LiveBroker],
     replicas: usize,
@@ -138,7 +145,7 @@ pub(super) fn plan(
             }
         }
     }
-    // The part of one copy that a broker stores in some of its directories.
+    // Computes the fraction of one copy that a broker stores in the directories `own`.
     let share = |own: &[Directory<'_>]| {
         let broker = own[0].0;
         match placement {
@@ -176,9 +183,11 @@ pub(super) fn plan(
     volumes
 }
 
-/// Kafka does not name a directory's volume, but directories on one volume have the same size, and
-/// their free space passes through the same value between the readings. On different hosts they may
-/// be containers on one disk, or new disks of one model.
+/// Guesses whether two log directories are on the same volume, which Kafka does not report.
+///
+/// Directories on one volume have the same total size, and the ranges between their two readings of
+/// free space overlap. On different hosts, such a match may be containers on one disk, but also new
+/// disks of the same model.
 fn is_one_volume(one: Directory<'_>, other: Directory<'_>, placement: Placement<'_>) -> bool {
     let [(low, high), (other_low, other_high)] = [one.1, other.1].map(|[first, last]| {
         (first.free_bytes.min(last.free_bytes), first.free_bytes.max(last.free_bytes))
@@ -193,7 +202,7 @@ fn is_one_volume(one: Directory<'_>, other: Directory<'_>, placement: Placement<
     agrees && one.1[0].total_bytes == other.1[0].total_bytes
 }
 
-/// How many times the planned bytes would fit.
+/// Returns how many times the planned bytes would fit into the usable space of the tightest volume.
 pub(super) fn headroom(volumes: &[Volume]) -> f64 {
     let each = volumes
         .iter()
@@ -201,7 +210,7 @@ pub(super) fn headroom(volumes: &[Volume]) -> f64 {
     each.fold(f64::INFINITY, f64::min)
 }
 
-/// Names the volume that lacks the most, if any is too small.
+/// Returns a message about the volume that is shortest of space, if any is too small.
 pub(super) fn shortage(volumes: &[Volume]) -> Option<String> {
     let missing = |volume: &Volume| 2.0 * volume.planned_bytes - volume.free_bytes as f64;
     let worst = volumes.iter().max_by(|a, b| missing(a).total_cmp(&missing(b)))?;
@@ -230,7 +239,7 @@ mod tests {
 
     const TOPIC: Placement<'_> = Placement::Topic { partitions: 3, assignment: &[] };
 
-    /// Each directory has two readings of its free megabytes.
+    /// Builds a broker whose `directories` each have two readings of their free megabytes.
     fn broker(id: i32, host: u8, directories: &[[u64; 2]]) -> LiveBroker {
         let reading = |free: u64| LogDir {
             path: "/d".to_owned(),
@@ -245,7 +254,7 @@ mod tests {
         }
     }
 
-    /// The megabytes on each volume, if a copy takes 100.
+    /// Returns the megabytes that are planned on each volume if one copy takes 100 MB.
     fn planned(brokers: &[LiveBroker], replicas: usize, placement: Placement<'_>) -> Vec<f64> {
         plan(brokers, replicas, 100e6, placement)
             .iter()
@@ -303,7 +312,7 @@ mod tests {
         assert_eq!(stored(&[("retention.bytes", "1"), (CLEANUP_KEY, "")], 7_200.0), 7_200e8);
     }
 
-    /// What two partitions keep of 100 MB/s.
+    /// Returns the bytes that two partitions retain of a load of 100 MB/s.
     fn stored(settings: &[(&str, &str)], seconds: f64) -> f64 {
         let settings = settings.iter().map(|&(key, value)| (key.to_owned(), value.to_owned()));
         let retention = Retention::of(&settings.collect(), &Defaults::default());

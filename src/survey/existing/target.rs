@@ -1,4 +1,4 @@
-//! A cluster that has been read, and the plan of a run on it. Planning changes nothing in the cluster.
+//! Plans a run on a cluster that has been inspected. Planning changes nothing in the cluster.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -35,23 +35,26 @@ use crate::survey::run::SurveyRun;
 use crate::survey::run::existing::{PlannedVerdict, RunLength};
 use crate::survey::shares::Share;
 
-/// The records of a topic that is left behind expire after this time, and sooner if it cannot be deleted.
+/// The `retention.ms` of a topic that the run creates, so that its records expire if it is left
+/// behind. `EARLY_EXPIRY` applies if the topic is known to be undeletable.
 const EXPIRY: Duration = Duration::from_secs(3_600);
 pub(super) const EARLY_EXPIRY: Duration = Duration::from_secs(300);
-/// No load begins on an older reading of a given topic.
+/// The maximum age of the reading of an existing topic when a load is planned. An older reading is
+/// repeated.
 const READING_AGE_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct Target<'a> {
     pub(super) remote: &'a dyn Remote,
     pub(super) found: &'a Inspection,
-    /// What a verdict stores of it.
+    /// The description of the cluster that a verdict stores.
     pub(super) cluster: Cluster,
     is_dry_run: bool,
     choice: TopicChoice,
     room: RefCell<Room>,
-    /// The terms on which the given topic was admitted, once it was.
+    /// The terms on which the existing topic was accepted, once it has been.
     terms: Cell<Option<Terms>>,
-    /// What the last load could add to the existing topic's partitions.
+    /// The bytes that the last load was allowed to add to each of the existing topic's partitions
+    /// under `retention.bytes`.
     retention_room: RefCell<Option<Arc<RetentionRoom>>>,
     has_taken_keyless_record: Cell<bool>,
 }
@@ -70,19 +73,23 @@ impl Prepared {
 
 pub(crate) struct Plan {
     pub(crate) workload: Workload,
-    /// Set for a verdict.
+    /// How the unbroken run is measured. Set for a verdict, but not for a workload file.
     pub(crate) unbroken: Option<Method>,
     pub(crate) external: External,
     pub(super) given: Option<TopicFacts>,
-    /// Only results that agree in it form a series.
+    /// The topic's name and settings, if the user chose them. Only results with the same
+    /// description form one series in a history.
     pub(super) topic_description: Option<String>,
-    /// They are planned for all shares, so that each keeps to its part of the free space.
+    /// The planned use of each volume. This covers all shares together, so that each share keeps to
+    /// its part of the free space.
     pub(super) volumes: Vec<Volume>,
-    /// What all replicas may store before a volume has lost half of its free space.
+    /// The bytes that all replicas together may store before some volume has lost half of its free
+    /// space.
     pub(super) room_bytes: f64,
-    /// What the run will cost.
+    /// The lines that tell the user how long the run takes, what it writes and which clients it
+    /// uses.
     pub(crate) announcement: Vec<String>,
-    /// Where its topic departs from the usual.
+    /// The lines that tell the user how the topic differs from the usual one.
     pub(crate) topic_notes: Vec<String>,
 }
 
@@ -133,14 +140,16 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// The same for one `share` of the load. Questions still describe the whole.
+    /// Restricts this target to one `share` of the load. A `Question` still describes the whole
+    /// load.
     pub(crate) fn for_share(mut self, share: Option<Share>) -> Target<'a> {
         self.cluster.share = share;
         self.cluster.shares_all_partitions = share.is_some() && self.choice.given().is_some();
         self
     }
 
-    /// The quotas on the producers of `need` and on its consumers; `None` if they are not shown.
+    /// Returns the quotas that apply to the producers and consumers of `need`, or `None` if the
+    /// cluster does not reveal them.
     pub(super) fn quotas(&self, need: &Need) -> Option<BTreeMap<String, Quota>> {
         let all = self.found.quotas.as_ref()?;
         let client_id = need.setup.producers.client_id.as_deref().unwrap_or(DRIVER_CLIENT_ID);
@@ -150,7 +159,8 @@ impl<'a> Target<'a> {
         Some(own)
     }
 
-    /// Plans the verdict, or for a search a sample that shows whether the cluster takes its topics.
+    /// Plans the verdict. For a capacity search, plans a one-second sample instead, which shows
+    /// whether the cluster accepts its topics.
     pub(crate) fn prepare(&self, question: &Question<'_>) -> Result<Prepared, DriveError> {
         let length = match question.options.goal {
             Some(_) => RunLength::Step { seconds: 1.0 },
@@ -215,7 +225,8 @@ impl<'a> Target<'a> {
         ))))
     }
 
-    /// The topic is read anew for each load, since others may have used or changed it meanwhile.
+    /// Plans a load on the existing topic `name`. The topic is read again for each load, because
+    /// others may have used or changed it in the meantime.
     fn plan_on_given_topic(
         &self,
         question: &Question<'_>,
@@ -249,7 +260,8 @@ impl<'a> Target<'a> {
         let obstacle = obstacles::of_given_topic(&cluster, &topic);
         let mut verdict = self.choose_clients(question, length, &mut cluster, &usual, obstacle)?;
 
-        // Finding a broker's limit takes seconds, in which a record may have arrived.
+        // Finding a broker's connection limit takes seconds, during which a foreign record may have
+        // arrived.
         if self.remote.elapsed() > read_at + READING_AGE_MAX {
             topic = read()?;
             if let Some((outcome, reason, advice)) = obstacles::of_given_topic(&cluster, &topic) {
@@ -295,7 +307,8 @@ impl<'a> Target<'a> {
     fn gauges_for(&self, topic: &TopicFacts, terms: Terms, may_hold_others: bool) -> LoadGauges {
         let (shares, is_exclusive) = (self.cluster.share_count(), terms != Terms::Mixed);
         let room = given::room(topic, shares, self.retention_room.take()).filter(|_| !is_exclusive);
-        // A share does not see the records that arrive in the other shares' partitions.
+        // A share cannot see foreign records in the other shares' partitions, so with several
+        // shares the limit is always enforced.
         if let Some(room) = room.as_ref().filter(|_| may_hold_others || shares > 1) {
             room.enforce();
         }
@@ -307,8 +320,8 @@ impl<'a> Target<'a> {
         gauges
     }
 
-    /// Writes a record that is marked as written among others to each of the topic's `partitions`.
-    /// Returns a note for the user if that failed.
+    /// Marks the topic as shared with an application, by writing a marker record to each of
+    /// `partitions`. Returns a note for the user if that failed.
     pub(super) fn mark_as_shared(&self, partitions: Range<i32>) -> Option<String> {
         let name = self.choice.given()?;
         let error = self.remote.write_keyless(name, partitions, true).err()?;
@@ -318,7 +331,8 @@ impl<'a> Target<'a> {
         ))
     }
 
-    /// Sends the first record to a given topic that hides its settings. Every other check comes before.
+    /// Writes one record without a key to an existing topic whose settings are hidden, and fails if
+    /// that shows compaction. This is the first write, so all other checks must come before it.
     pub(super) fn rule_out_compaction(&self, plan: &Plan) -> Result<(), DriveError> {
         if let Some(topic) = plan.given.as_ref().filter(|topic| given::may_be_compacted(topic))
             && !self.has_taken_keyless_record.get()
@@ -389,7 +403,8 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Notes the clients in `cluster`. The verdict continues the series of one on `usual`.
+    /// Plans the verdict with as many clients as the brokers accept, and records their numbers in
+    /// `cluster`. In a history, the verdict continues the series of a verdict on `usual`.
     fn choose_clients(
         &self,
         question: &Question<'_>,
@@ -406,7 +421,8 @@ impl<'a> Target<'a> {
             .quotas(need)
             .map(|all| all.into_iter().map(|(key, quota)| (key, quota.value)).collect());
         let unfitted = plan(cluster, need)?;
-        // A share that is late must not take connections from those that are running.
+        // A share that has missed its start must not count connections, which would take them from
+        // the running shares.
         if !self.is_dry_run {
             obstacle = obstacle.or_else(|| obstacles::of_start(cluster.share?));
         }
@@ -420,7 +436,8 @@ impl<'a> Target<'a> {
                 self.fit_clients(cluster, need, &workload, options.sizes.driver_threads.is_some())?;
         }
         let mut verdict = plan(cluster, need)?;
-        // Neither the cluster's defaults nor the room that more producers take start a new series.
+        // Neither the cluster's default replication nor the extra bytes that more producers write
+        // may start a new history series.
         let mut lone = need.clone();
         lone.setup.producers.count = Some(1);
         verdict.continue_series_of(plan(usual, &lone)?);
@@ -430,7 +447,8 @@ impl<'a> Target<'a> {
         Ok(verdict)
     }
 
-    /// Scales the consumers of `workload` to the distance, and all its clients to the brokers' limits.
+    /// Chooses the number of consumers for the round-trip time, and reduces all clients of
+    /// `workload` to fit the brokers' connection limits. Returns an obstacle if they cannot fit.
     fn fit_clients(
         &self,
         cluster: &mut Cluster,
@@ -442,7 +460,8 @@ impl<'a> Target<'a> {
         let need = &cluster.share.map_or_else(|| need.clone(), |share| share.part_of(need));
         let (read, all) = (cluster.read_partitions(), workload.matrix.partitions[0] as usize);
         let partitions = read.part_of(all) as u32;
-        // The partitions that it reads hold the records of all shares that write to the topic.
+        // The partitions that this share reads hold the records of all shares that write to the
+        // topic.
         let read_bytes_per_s =
             need.bytes_per_s * (read.count as f64 * f64::from(partitions) / all as f64);
         let leaders = partitions.min(cluster.brokers);
@@ -528,7 +547,8 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// Fails if a right is missing, or if the cluster does not know one of the user's settings.
+    /// Finds out what topic the cluster would create for `workload`. Fails if a permission is
+    /// missing, or if the cluster rejects one of the user's topic settings.
     fn probe(&self, workload: &Workload, wishes: TopicWishes) -> Result<External, DriveError> {
         let denied = |missing: &str| {
             Err(DriveError::Failed(format!(
@@ -579,13 +599,13 @@ impl<'a> Target<'a> {
         let segment_bytes = defaults.segment_bytes.unwrap_or(workload.cluster.segment_bytes);
         settings.entry(SEGMENT_KEY.to_owned()).or_insert_with(|| segment_bytes.to_string());
         let mut retention = Retention::of(&settings, defaults);
-        // ackmark's brokers delete a segment as soon as it exceeds the limit.
+        // ackmark's brokers delete a segment as soon as the log exceeds its retention limit.
         retention.delay_s = 0.0;
         retention
     }
 }
 
-/// The settings that `workload` asks of its first topic.
+/// Returns the topic settings that the first cell of `workload` requires.
 fn own_settings(workload: &Workload) -> Vec<(String, String)> {
     workload.cells().first().map(|first| cell::topic_configs(workload, first)).unwrap_or_default()
 }
@@ -594,7 +614,8 @@ fn refusal(topic: &str, problem: String) -> DriveError {
     DriveError::Unusable(format!("--topic {topic}: {problem}"))
 }
 
-/// Set if a topic that was refused with `error` leaves the verdict open, and is no failure of the command.
+/// Returns advice if `error` means that the cluster rejected the topic's settings or replication
+/// factor. Such a refusal makes the verdict INCONCLUSIVE instead of failing the command.
 pub(super) fn advice_on_refusal(error: ErrorCode) -> Option<String> {
     let is_of_its_shape =
         matches!(error, ErrorCode::PolicyViolation | ErrorCode::InvalidReplicationFactor);

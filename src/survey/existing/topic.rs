@@ -1,4 +1,5 @@
-//! What the user asks of the topic. For a new one, chooses the replication and places the replicas.
+//! Holds the user's choices for the topic. For a new topic, chooses the replication factor and the
+//! min ISR, and places the replicas.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ pub(crate) const MIN_ISR_KEY: &str = "min.insync.replicas";
 /// Which topics get the load.
 #[derive(Clone, Debug)]
 pub(crate) enum TopicChoice {
-    /// The run creates them, with these settings in place of its own.
+    /// The run creates new topics. The map has the user's topic settings, which override ackmark's.
     New(BTreeMap<String, String>),
     Given {
         name: String,
@@ -40,7 +41,7 @@ impl TopicChoice {
     }
 }
 
-/// What the user asked for.
+/// The values of `--replication-factor` and `--min-isr`, if the user gave them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Replication {
     pub(crate) replication_factor: Option<u32>,
@@ -57,7 +58,8 @@ impl Replication {
         }
     }
 
-    /// The replication factor and the min ISR on a cluster of so many `brokers`, live or not.
+    /// Chooses the replication factor and the min ISR for a cluster with `brokers` brokers,
+    /// counting those that are down.
     pub(super) fn choose(&self, brokers: u32, defaults: &Defaults) -> (u32, u32) {
         let least_isr = self.min_isr.or(defaults.min_isr).unwrap_or(1);
         let usual = brokers.clamp(1, USUAL_REPLICAS).max(defaults.replication_factor.unwrap_or(1));
@@ -67,10 +69,12 @@ impl Replication {
     }
 }
 
-/// One list of replicas for each broker, which leads it. The partitions take the lists in turn.
+/// Returns one replica list per broker, with that broker as the leader. The partitions cycle
+/// through the lists.
 ///
-/// The brokers form a ring in which each rack is spread evenly. A leader's followers are the next
-/// brokers in the least used racks, so the leaders that a slow follower delays tell which it is.
+/// The brokers are arranged in a ring in which each rack is spread evenly. A leader's followers are
+/// the next brokers in the racks that it has used least. A slow follower can then be identified
+/// from the set of leaders that it delays.
 pub(super) fn assignment(brokers: &[&Endpoint], replicas: usize) -> Vec<Vec<BrokerId>> {
     let mut racks: BTreeMap<Option<&str>, Vec<&Endpoint>> = BTreeMap::new();
     for &broker in brokers {

@@ -1,4 +1,4 @@
-//! Runs one planned load, and makes a verdict of however it ended.
+//! Runs one planned load on a running cluster, and turns it into a verdict however it ended.
 
 use std::ops::Range;
 
@@ -14,7 +14,8 @@ use crate::survey::run::SurveyRun;
 use crate::survey::run::existing::PlannedVerdict;
 use crate::survey::shares::ledger::Ledger;
 
-/// The judge counts whole seconds.
+/// The shortest measured time, in seconds, for which a stopped load is still judged. The judge
+/// works on whole seconds.
 const MEASURED_S_MIN: f64 = 1.0;
 
 pub(crate) fn run(
@@ -63,11 +64,12 @@ pub(crate) fn run(
     Ok(verdict.finish(None))
 }
 
-/// Returns the partitions that must be marked as shared after a load whose own batches were not.
+/// Returns the partitions to mark as shared, if a load whose batches did not carry that mark has
+/// met foreign records.
 ///
-/// Those batches may now hide an application's record from a later run, which looks only at the oldest
-/// and the newest. Other shares do not see that record either, so each gets a mark in a partition that it
-/// reads.
+/// A later run looks only at the oldest and the newest batches, so this load's batches could hide
+/// an application's record from it. Other shares do not see that record either, so each gets a mark
+/// in a partition that it reads.
 fn partitions_to_mark(gauges: &LoadGauges) -> Option<Range<i32>> {
     let Stripe { index, count } = gauges.read_partitions;
     let has_written = gauges.acknowledged_ends().iter().any(|end| *end > 0);

@@ -1,4 +1,5 @@
-//! Reads the signs of [`harm`] during a load, on one thread for each broker and one for each other reading.
+//! Polls the cluster for the signs of [`harm`] during a load. Each broker has its own thread, and
+//! so has each cluster-wide check.
 
 use std::io;
 use std::ops::Range;
@@ -23,20 +24,23 @@ use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;
 
 pub(in crate::survey) const INTERVAL: Duration = Duration::from_millis(500);
-/// Cited: Kafka delays a connection by up to a second for `max.connection.creation.rate`.
+/// The longest delay that a healthy broker adds to a new connection. Kafka delays one by up to a
+/// second to enforce `max.connection.creation.rate`.
 const ACCEPT_DELAY_MAX: Duration = Duration::from_millis(1_050);
-/// A leader that has acknowledged nothing is traced in these intervals of a load.
+/// The polling intervals of a load during which a leader that has acknowledged nothing has its
+/// advertised address checked.
 const TRACED_INTERVALS: Range<u32> = 3..20;
-/// A broker may learn of a new topic late, so it must deny the topic in this many traces.
+/// The number of checks in which a broker must not know the topic before its address counts as
+/// wrong. A broker may learn of a new topic late.
 const DENIALS_MIN: u32 = 10;
 
-/// How long each step of a new connection to `broker` may take.
+/// Returns how long each step of opening a connection to `broker` may take.
 pub(in crate::survey) fn answer_timeout(broker: &LiveBroker) -> Duration {
     ACCEPT_DELAY_MAX + 2 * broker.round_trip
 }
 
-/// Opens a connection that has answered a request. It does not log in, which would cost the cluster's
-/// identity service a request each time.
+/// Opens a connection and waits for the answer to one request. This does not log in, because each
+/// login would be a request to the cluster's identity service.
 pub(super) fn knock(
     broker: &Endpoint,
     access: &Access,
@@ -49,11 +53,12 @@ pub(super) struct WatchedLoad {
     pub(super) gauges: Arc<LoadGauges>,
     pub(super) records_per_s: f64,
     pub(super) partitions: u32,
-    /// How long a record may take without being behind.
+    /// The seconds that a record may wait before it counts as behind schedule.
     pub(super) allowed_s: f64,
-    /// `None` if the cluster does not list its topics.
+    /// The cluster's other topics; `None` if they are not watched or cannot be listed.
     pub(super) others: Option<Arc<OtherTopics>>,
-    /// Without other clients, only the routes and the existence of the topic are watched.
+    /// Whether the cluster may have other clients. If not, only the advertised addresses and the
+    /// existence of the topic are watched.
     pub(super) is_in_use: bool,
     pub(super) blind: BlindSpots,
 }
@@ -80,11 +85,13 @@ struct BrokerWatch {
     sight: Readings,
 }
 
-/// Traces the addresses of silent leaders, since the run's topic may be the first evidence of a route.
+/// Checks whether the advertised address of each silent leader really leads to that broker. On an
+/// empty cluster, the run's own topic may be the first way to tell.
 struct RouteWatch {
     shared: Arc<Shared>,
     bootstrap: String,
-    /// Each broker with the number of its traces that went astray.
+    /// Each broker whose address is not yet confirmed, with the number of checks that reached the
+    /// wrong broker.
     pending: Vec<(Endpoint, u32)>,
     intervals: u32,
 }
@@ -103,7 +110,8 @@ impl Watcher {
             sign: OnceLock::new(),
         });
         let mut threads = Periodic::default();
-        // The last broker comes first, since the load asks the bootstrap broker for its metadata.
+        // Ask the last broker first, because the load already asks the bootstrap broker for its
+        // metadata.
         let endpoints =
             Vec::from_iter(found.brokers.iter().rev().map(|broker| broker.endpoint.clone()));
         let mut routes = RouteWatch {
@@ -161,7 +169,7 @@ impl Watcher {
         Ok(Watcher { threads, shared })
     }
 
-    /// Why it ended the load, if it did.
+    /// Stops watching, and returns the sign for which the load was stopped, if any.
     pub(super) fn finish(self) -> Option<Sign> {
         drop(self.threads);
         let WatchedLoad { gauges, records_per_s, blind, .. } = &self.shared.load;
@@ -176,7 +184,8 @@ impl Watcher {
     }
 }
 
-/// Returns what the load has found itself that rules out its topic.
+/// Returns the reason, if the load's own producers or consumers have found one, why its topic must
+/// get no more records.
 pub(in crate::survey) fn sign_of(gauges: &LoadGauges) -> Option<Sign> {
     if gauges.is_topic_replaced() {
         return Some(Sign::TopicDeleted);
@@ -201,7 +210,8 @@ impl Shared {
         self.report(rule(&mut lock(&self.harm), self.started.elapsed().as_secs_f64()));
     }
 
-    /// How fast the topic grows, with the records of other shares and other producers.
+    /// Returns the records per second by which the topic grows, including those of other shares and
+    /// other producers.
     fn offsets_per_s(&self) -> f64 {
         let WatchedLoad { gauges, records_per_s, .. } = &self.load;
         let skipped = gauges.skipped_records.load(Relaxed) as f64 / gauges.read_fraction();
@@ -228,7 +238,7 @@ impl RouteWatch {
     fn look(&mut self) {
         let Shared { load, access, .. } = &*self.shared;
         let Some(topic) = load.gauges.topic.get() else { return };
-        // An acknowledgement confirms a route without a further request.
+        // An acknowledgement from a broker confirms its address without a further request.
         self.pending.retain(|(broker, _)| load.gauges.acknowledged_by(broker.id).is_empty());
         self.intervals += 1;
         if self.pending.is_empty() || !TRACED_INTERVALS.contains(&self.intervals) {
@@ -287,7 +297,7 @@ impl BrokerWatch {
         outcome
     }
 
-    /// Returns whether the broker showed what it was asked for.
+    /// Reads the followers' lag, and returns whether the broker revealed its high watermarks.
     fn read_replication(&mut self) -> Result<bool, ClientError> {
         let mut client = match self.standing.take() {
             Some(client) => client,

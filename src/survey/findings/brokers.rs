@@ -6,17 +6,20 @@ use serde::{Deserialize, Serialize};
 use crate::analysis::results::client_view::LeaderRecords;
 use crate::analysis::results::culprit::{GAP, LATE_SHARE_MAX, late_share};
 
-/// The leaders that stand out. A slow follower may be at fault.
+/// The leaders whose records were late far more often than the others'. The cause may also be a
+/// slow follower of theirs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct LateBrokers {
     pub(in crate::survey) brokers: Vec<i32>,
-    /// The late records among those that they acknowledged, and the same for the other brokers.
+    /// The percentage of late records among those that these brokers acknowledged.
+    /// `others_late_percent` is that of the other brokers.
     pub(in crate::survey) late_percent: f64,
     pub(in crate::survey) others_late_percent: f64,
 }
 
 impl LateBrokers {
-    /// `None` if no broker exceeded the allowed share, or all were alike.
+    /// Finds the leaders that stand out. Returns `None` if no broker had more late records than a
+    /// p99 allows, or if all were alike.
     pub(in crate::survey) fn of(leaders: &[LeaderRecords]) -> Option<LateBrokers> {
         let mut leaders =
             Vec::from_iter(leaders.iter().copied().filter(|leader| leader.records > 0));

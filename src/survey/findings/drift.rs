@@ -1,5 +1,7 @@
-//! How far the host's speed wanders over a survey. The slices of one figure cannot average that out,
-//! and the next survey meets another speed; so it widens every absolute range. In ratios it cancels.
+//! Measures how far the host's speed drifts during a survey.
+//!
+//! Averaging a metric's slices does not remove drift, and the next survey will meet a different
+//! speed. Drift therefore widens the range of every absolute value. In ratios it cancels out.
 
 use statrs::statistics::Statistics;
 
@@ -9,13 +11,17 @@ use crate::analysis::statistics::median::median;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::Part;
 
-/// A survey is cut into so many periods.
+/// The number of consecutive periods into which a cell's slices are divided to measure drift.
 const PERIODS: usize = 5;
-/// With fewer slices in a period, its median is mostly their own noise.
+/// The fewest slices per period. With fewer, the periods' medians differ mostly by noise and not by
+/// drift.
 const SLICES_PER_PERIOD_MIN: usize = 3;
 
-/// The half-width that drift adds to a range, as a natural logarithm: two standard deviations. It is
-/// taken from the lower quartile of the cells, because the others' spread has more of their own noise.
+/// Returns the half-width that drift adds to a range: two standard deviations, on the scale of
+/// natural logarithms.
+///
+/// The spread is taken from the cell at the lower quartile, because cells with a larger spread
+/// contain more of their own noise.
 pub(in crate::survey) fn of(survey: &Survey) -> f64 {
     let cells = [Part::Light, Part::Half].into_iter().flat_map(|part| survey.cells(part));
     let mut spreads = Vec::from_iter(cells.filter_map(spread));
@@ -23,7 +29,7 @@ pub(in crate::survey) fn of(survey: &Survey) -> f64 {
     spreads.get(spreads.len() / 4).map_or(0.0, |spread| 2.0 * spread)
 }
 
-/// The standard deviation of the logarithm of a cell's p50 between the periods.
+/// Returns the standard deviation, between the periods, of the logarithm of a cell's p50.
 fn spread(cell: &Cell) -> Option<f64> {
     let p50 =
         rounds(

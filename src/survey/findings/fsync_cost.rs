@@ -1,5 +1,5 @@
-//! What fsync adds to a p50, whether the measurements decide that, and whether it is mostly a wait for a
-//! CPU and so says little of the drive.
+//! Computes the latency that fsync adds to a p50, and how certain that difference is. Also detects
+//! when the added time is mostly a wait for a CPU, and so says little about the disk.
 
 use std::f64::consts::FRAC_1_SQRT_2;
 
@@ -9,12 +9,14 @@ use crate::kafka::types::Acks;
 use crate::kafka::types::DurabilityMode::{Fsync, PageCache};
 use crate::survey::estimate::Estimate;
 
-/// Derived: a record waits for half of a sync that is under way on average, and then for its own.
+/// The mean number of syncs for which a record waits: half of the sync that is under way, and then
+/// its own.
 const SYNCS_PER_RECORD: f64 = 1.5;
-/// With too few slices for a range, two p50s differ only by more than this factor. It is a convention.
+/// If there are too few slices to compute a range, two p50s count as different only beyond this
+/// factor. The value is a convention.
 const FACTOR_WITHOUT_RANGE: f64 = 2.0;
 
-/// The p50 of one writer at one load, with fsync and in the page cache.
+/// The p50 of one writer at one load, in the durability modes `fsync` and `page-cache`.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct FsyncCost {
     pub(in crate::survey) synced_ms: f64,
@@ -22,24 +24,28 @@ pub(in crate::survey) struct FsyncCost {
     pub(in crate::survey) certainty: Certainty,
 }
 
-/// What the slices show of the difference between the two p50s.
+/// How certain the difference between the two p50s is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::survey) enum Certainty {
     Measured,
-    /// fsync is slower, but another survey's difference may be a multiple or a fraction of this one.
+    /// fsync is certainly slower, but another survey may find a much larger or smaller difference.
     Rough,
     /// The difference is within the noise.
     Undecided,
-    /// There were too few slices to tell the noise, and the difference is too small to count without that.
+    /// There were too few slices to estimate the noise, and the difference is too small to be
+    /// trusted without that estimate.
     TooFewSlices,
-    /// fsync was faster beyond the noise, so something else held up the writes to the page cache.
+    /// fsync was significantly faster, so something else must have delayed the writes to the page
+    /// cache.
     Impossible,
 }
 
 impl Certainty {
-    /// Judges the `ratio` of fsync's p50 to the page cache's, of which one or both may be noisy.
+    /// Judges the `ratio` of fsync's p50 to the page cache's. `is_noisy` says whether either p50 is
+    /// too noisy.
     fn of(ratio: Estimate, is_noisy: bool) -> Certainty {
-        // A range also has the variance of the next survey, which doubles that of this one.
+        // A range predicts another survey, so it has twice this survey's variance. Narrow it to
+        // this survey's own.
         let own = |bound: f64| ratio.value * (bound / ratio.value).powf(FRAC_1_SQRT_2);
         let (low, high) = match ratio.range {
             Some((low, high)) => (own(low), own(high)),
@@ -67,18 +73,19 @@ impl FsyncCost {
     }
 }
 
-/// Times are in ms.
+/// The evidence on whether fsync's added latency is a wait for a CPU. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
 struct CpuWait {
     added: f64,
     /// What fsync adds to the same writes without brokers.
     added_to_plain: f64,
-    /// The share of fsync's slices in which some thread was queued for a CPU.
+    /// The fraction of the time in fsync's slices during which some thread was waiting for a CPU.
     queued_share: f64,
 }
 
 impl CpuWait {
-    /// The drive must explain less than half of it, and the CPUs must have had a queue most of the time.
+    /// Returns whether the disk explains less than half of the added latency, and threads were
+    /// waiting for a CPU most of the time.
     fn is_mostly_cpu_wait(self) -> bool {
         let of_drive = SYNCS_PER_RECORD * self.added_to_plain;
         of_drive < self.added / 2.0 && self.queued_share > 0.5
@@ -104,7 +111,8 @@ impl Findings {
     }
 
     fn cpu_wait(&self, load: Load) -> Option<CpuWait> {
-        // An impossible result of the plain writes does not clear the drive.
+        // If the writes without brokers were faster with fsync, they were disturbed, and cannot
+        // show that the disk is fast.
         let plain = self.fsync_cost(load, Writer::Bare)?;
         let plain = Some(plain).filter(|cost| cost.certainty != Certainty::Impossible)?;
         Some(CpuWait {

@@ -1,4 +1,5 @@
-//! The latency of each load, mode and writer: the median from slices, the tail from an unbroken run.
+//! Computes the latency for each load, durability mode and writer. The median comes from slices,
+//! and the tail from an unbroken run.
 
 use super::per_log;
 use super::{Rounds, find, has, is_marked};
@@ -16,7 +17,8 @@ use crate::survey::stored::{Method, Survey};
 use crate::survey::tail::Tail;
 use crate::survey::workloads::{MODES, PRESET_SLICES, Part};
 
-/// A percentile curve makes so many tenfold steps towards 100 %, with so many points in each.
+/// The extent of a percentile curve as a number of nines (3 is p99.9). Each nine has
+/// `POINTS_PER_DECADE` points.
 pub(in crate::survey) const CURVE_DECADES: u32 = 3;
 const POINTS_PER_DECADE: u32 = 6;
 
@@ -35,18 +37,18 @@ pub(in crate::survey) enum Writer {
     Bare,
 }
 
-/// Times are in ms.
+/// The latency of one load, durability mode and writer, in milliseconds.
 #[derive(Debug)]
 pub(in crate::survey) struct Latency {
     pub(in crate::survey) load: Load,
     pub(in crate::survey) mode: DurabilityMode,
     pub(in crate::survey) writer: Writer,
     pub(in crate::survey) p50: Option<Figure>,
-    /// The p50 over that of the page cache.
+    /// The p50 divided by the p50 of the same load and writer in `page-cache` mode.
     pub(in crate::survey) ratio: Option<Figure>,
-    /// The share of the p50 that was spent waiting for the followers' syncs.
+    /// The fraction of the p50 that was spent waiting for the followers' syncs.
     pub(in crate::survey) sync_share: Option<f64>,
-    /// The share of a typical slice in which some thread was queued for a CPU.
+    /// The fraction of a typical slice's time during which some thread was waiting for a CPU.
     pub(in crate::survey) queued_share: Option<f64>,
     pub(in crate::survey) tail: TailLatency,
 }
@@ -60,12 +62,13 @@ pub(in crate::survey) struct TailLatency {
     pub(in crate::survey) curve: Vec<(f64, f64)>,
     pub(in crate::survey) run_s: Option<f64>,
     pub(in crate::survey) rolls: Option<Rolls>,
-    /// Whether its run ended before retention deleted a segment.
+    /// Whether the run ended before retention had deleted any segment, so that it omits the cost of
+    /// deletions.
     pub(in crate::survey) misses_deletions: bool,
 }
 
 impl Load {
-    /// The loads that have every writer, and can have tails.
+    /// The loads at which every writer is measured, and which can have tail-latency runs.
     pub(in crate::survey) const MAIN: [Load; 2] = [Load::Light, Load::Half];
 
     pub(in crate::survey) fn name(self) -> &'static str {
@@ -170,8 +173,8 @@ fn queued_share(cell: &Cell) -> Option<f64> {
 fn sync_share(cell: &Cell) -> Option<f64> {
     let stages = &cell.stage_bands.iter().find(|band| band.percentile == "p50")?.mean_ns;
     let ns = |stage: Stage| stages.get(stage.name()).copied().unwrap_or(0) as f64;
-    // A record that waits for the next fetch waits for the follower's whole cycle, of which the sync
-    // is one part.
+    // A record that waits for the next fetch waits for the follower's whole fetch cycle, so count
+    // the sync's part of that wait too.
     let cycle = [
         Stage::FetchTransfer,
         Stage::FollowerAppend,
@@ -207,7 +210,7 @@ impl TailLatency {
         })
     }
 
-    /// Only a survey of an earlier release takes its tails from slices.
+    /// Computes the tail latency from slices. Only the surveys of earlier releases need this.
     fn of_slices(series: &Series, drift: f64) -> TailLatency {
         let [p90, p99] =
             [0.9, 0.99].map(|quantile| Some(series.quantile(quantile)?.widened(drift)));
@@ -215,7 +218,8 @@ impl TailLatency {
     }
 }
 
-/// The curve ends where too few batches lie beyond it.
+/// Returns the points of the percentile curve, up to the highest percentile for which there are
+/// enough batches.
 fn curve(records: &Pool) -> Vec<(f64, f64)> {
     let point = |step: u32| {
         let nines = f64::from(step) / f64::from(POINTS_PER_DECADE);
@@ -261,7 +265,8 @@ pub(super) fn p50_of(slices: &[Slice]) -> Option<Figure> {
 pub(in crate::survey) struct Presets {
     pub(in crate::survey) default: Option<Figure>,
     pub(in crate::survey) fast: Option<Figure>,
-    /// How many of the writes of `fast` went over written blocks.
+    /// The percentage of the writes under `fast` that overwrote existing blocks instead of
+    /// allocating new ones.
     pub(in crate::survey) overwritten_percent: Option<u64>,
 }
 

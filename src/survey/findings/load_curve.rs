@@ -1,4 +1,4 @@
-//! The latency of `acks=all` at each load, without the linger.
+//! Computes the latency of `acks=all` at each load, with the producer's linger subtracted.
 //!
 //! Light load has no linger and the heavier loads have one, so their latencies are comparable only
 //! without it.
@@ -27,8 +27,8 @@ impl Percentile {
     }
 }
 
-/// Returns each load at which `percentile` was measured, in MB/s and ascending, with its value in ms.
-/// Each value keeps the marks that it has in the tables.
+/// Returns each load at which `percentile` was measured, in MB/s and in ascending order, with the
+/// latency in ms. Each value keeps the uncertainty marks that it has in the tables.
 pub(in crate::survey) fn of(
     survey: &Survey,
     findings: &Findings,
@@ -51,18 +51,17 @@ pub(in crate::survey) fn of(
     [Load::Light, Load::Half, Load::Heavy].into_iter().filter_map(point).collect()
 }
 
-/// Returns `percentile` of the time from a batch's departure to its acknowledgement.
+/// Returns `percentile` of the time from sending a batch to its acknowledgement.
 fn from_send_ms(cell: &Cell, percentile: Percentile) -> Option<f64> {
     let ns = cell.latency.acknowledged_service.percentiles_ns.get(percentile.name())?;
     Some(*ns as f64 / 1e6)
 }
 
-/// Removes the linger from `total`, which runs from the time at which a record was due. The range
-/// moves with the value.
+/// Subtracts the linger from `total`, which is measured from a record's scheduled send time. The
+/// range is shifted by the same amount.
 ///
-/// The time from the departure excludes the linger, but also the wait of batches that a stall keeps
-/// from departing. No record lingers for longer than `linger_ms`, so at most that much is removed, and
-/// stalls still count.
+/// `from_send_ms` excludes the linger, but also the time for which a stall kept batches from being
+/// sent. So at most `linger_ms` is subtracted, and stalls still count.
 fn without_linger(total: Estimate, linger_ms: f64, from_send_ms: Option<f64>) -> Option<Estimate> {
     if linger_ms == 0.0 {
         return Some(total);

@@ -1,4 +1,4 @@
-//! Computes what a survey found from its stored results, once and as typed values.
+//! Computes a survey's findings from its stored results. Each is computed once, as a typed value.
 
 pub(super) mod brokers;
 pub(super) mod drift;
@@ -23,21 +23,21 @@ use crate::analysis::results::schema::{Cell, Factors, Repeat, Status};
 use crate::analysis::results::storage::Counter;
 use crate::kafka::types::{Acks, DurabilityMode};
 
-/// A figure in each round.
+/// The value of one metric in each round, with `None` where a round has none.
 type Rounds = Vec<Option<f64>>;
 
-/// What was not measured is `None` or absent.
+/// All findings of a survey. Anything that was not measured is `None` or left out.
 #[derive(Debug)]
 pub(super) struct Findings {
-    /// See [`drift::of`].
+    /// The uncertainty that drift in the host's speed adds to each range. See [`drift::of`].
     pub(super) drift: f64,
     pub(super) latencies: Vec<Latency>,
     pub(super) presets: Presets,
-    /// The number of stalls in all paced unbroken runs.
+    /// The number of stalls in all unbroken runs at a fixed rate.
     pub(super) stall_count: u64,
     pub(super) peaks: Vec<Peak>,
     pub(super) outages: Outages,
-    /// The usual number of partitions, and many.
+    /// The latency with the usual number of partitions, and with many partitions.
     pub(super) partitions: [Partitions; 2],
     pub(super) steady: Option<Steady>,
 }
@@ -84,13 +84,14 @@ pub(super) fn is_flat_out(cell: &Cell) -> bool {
     cell.factors.load_mode == "max"
 }
 
-/// The undisturbed repeats, with their positions.
+/// Yields the repeats of `cell` that were not excluded as disturbed, each with its index.
 fn counted_repeats(cell: &Cell) -> impl Iterator<Item = (usize, &Repeat)> {
     let kept = kept(cell.repeats.iter().map(|repeat| &repeat.contamination), is_flat_out(cell));
     cell.repeats.iter().enumerate().filter(move |(index, _)| kept[*index])
 }
 
-/// A figure of each undisturbed repeat; none where it did not run to its end.
+/// Applies `figure` to each undisturbed repeat of `cell`. A repeat that did not complete gives
+/// `None`.
 fn rounds(cell: Option<&Cell>, figure: impl Fn(usize, &Repeat) -> Option<f64>) -> Rounds {
     let repeats = cell.into_iter().flat_map(counted_repeats);
     repeats
@@ -106,7 +107,7 @@ pub(super) fn is_marked(cell: Option<&Cell>) -> bool {
     cell.is_some_and(|cell| !cell.marks().is_empty())
 }
 
-/// How often the brokers counted `event`, for each log and repeat.
+/// Returns the mean number of times that the brokers counted `event`, per log and repeat.
 fn per_log(cell: &Cell, event: Counter) -> f64 {
     let count = cell.storage.as_ref().and_then(|storage| storage.count(event)).unwrap_or(0);
     count as f64 / f64::from(REPLICAS * cell.factors.partitions) / cell.repeats.len().max(1) as f64

@@ -1,4 +1,5 @@
-//! What the min-ISR gate and the wait for the controller cost while followers leave and return.
+//! Computes what the min-ISR gate and the leader's wait for the controller cost while followers
+//! leave and rejoin the ISR.
 
 use super::{counted_repeats, find, has, rounds};
 use crate::analysis::results::outages::{self, ONE_FOLLOWER, TWO_FOLLOWERS};
@@ -12,34 +13,36 @@ use crate::survey::figure::Figure;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::{OUTAGE_MODES, Part};
 
-/// All times are in ms.
+/// The findings of a survey's injected outages. All times are in milliseconds.
 #[derive(Debug)]
 pub(in crate::survey) struct Outages {
-    /// One follower stops, in the page cache and under KIP-966's rules.
+    /// The delays when one follower is paused, in `page-cache` mode and under KIP-966's rules.
     pub(in crate::survey) one: Held,
-    /// Both followers stop.
+    /// The delays when both followers are paused, for each durability mode and variant of the
+    /// rules.
     pub(in crate::survey) both: Vec<BothStop>,
     pub(in crate::survey) rejoins: [Rejoin; 2],
-    /// The rejoin in the page cache across emulated zones.
+    /// The rejoin of a follower in `page-cache` mode, with an emulated distance between zones.
     pub(in crate::survey) distant_rejoin: Rejoin,
     /// What the min-ISR gate adds to reads of `acks=1` records when both followers stop.
     pub(in crate::survey) gate: Added,
-    /// What the wait for the controller adds to `acks=all` writes then.
+    /// What the wait for the controller adds to `acks=all` writes when both followers stop.
     pub(in crate::survey) controller_wait: Added,
 }
 
-/// How long an outage held clients up.
+/// How long an outage blocked each kind of client.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct Held {
-    /// Consumers of `acks=1` records.
+    /// The time for which consumers of `acks=1` records were blocked.
     pub(in crate::survey) reads: Option<Figure>,
-    /// Producers under `acks=all`.
+    /// The time for which producers with `acks=all` were blocked.
     pub(in crate::survey) writes: Option<Figure>,
     /// The part of `writes` that was spent waiting for the controller.
     pub(in crate::survey) controller: Option<Figure>,
 }
 
-/// Records become visible under `acks=1`, and are acknowledged or refused under `acks=all`.
+/// The effects of pausing both followers. The `visible` fields time when `acks=1` records reached a
+/// consumer. The `acknowledged` and `refused` fields are about `acks=all` writes.
 #[derive(Debug)]
 pub(in crate::survey) struct BothStop {
     pub(in crate::survey) mode: DurabilityMode,
@@ -55,15 +58,15 @@ pub(in crate::survey) struct BothStop {
     pub(in crate::survey) worst_acknowledged: Option<Figure>,
 }
 
-/// The expansion that ends an outage under KIP-966's rules, from the fetch with which the follower
-/// had caught up.
+/// The ISR expansion that ends an outage under KIP-966's rules. Times start at the fetch with which
+/// the follower had caught up.
 #[derive(Debug)]
 pub(in crate::survey) struct Rejoin {
     pub(in crate::survey) mode: DurabilityMode,
     pub(in crate::survey) visible: Option<Figure>,
     pub(in crate::survey) accepted: Option<Figure>,
     pub(in crate::survey) commit: Option<Figure>,
-    /// The commit's share of `visible`.
+    /// The controller's commit as a percentage of `visible`.
     pub(in crate::survey) commit_percent: Option<Figure>,
 }
 
@@ -85,7 +88,8 @@ impl Outages {
         }
     }
 
-    /// The counterpart of [`Outages::one`] when both followers stop, and the rejoin that ends it.
+    /// Returns the delays when both followers are paused, under the same conditions as
+    /// [`Outages::one`], and the rejoin that ends that outage.
     pub(in crate::survey) fn both_in_page_cache(&self) -> Option<(Held, &Rejoin)> {
         let cached = DurabilityMode::PageCache;
         let outage = self
@@ -97,7 +101,8 @@ impl Outages {
 }
 
 impl Held {
-    /// Takes the cells of `acks=1` and `acks=all`.
+    /// Computes the delays during the outages named `event`, from the cells with `acks=1` and with
+    /// `acks=all`.
     fn of([leader, all]: [Option<&Cell>; 2], event: &str) -> Held {
         let figure = |cell: Option<&Cell>, ns: fn(&outages::Outage) -> Option<u64>| {
             let outages = counted_outages(cell?, event).into_iter();
@@ -193,7 +198,8 @@ impl Expansion {
         Some(Expansion {
             visible_ms: ms(IsrInterval::ExpandStall)?,
             accepted_ms: ms(IsrInterval::ExpandWait)?,
-            // It counts from the proposal, whose sending is not known if metadata overtook the response.
+            // Time the commit from the proposal. When the request was sent is unknown if the
+            // metadata update arrived before the response.
             commit_ms: ms(IsrInterval::ExpandWait)? - ms(IsrInterval::ExpandDetect)?,
         })
     }
@@ -223,7 +229,7 @@ fn added(survey: &Survey, rule: Rule, client: Client) -> Added {
     rule_costs::events::added(client, &with, &without)
 }
 
-/// A figure of the rounds in which the ISR fell below its minimum.
+/// Estimates the metric `of` from the rounds in which the ISR fell below min ISR.
 fn under_min_isr(cell: Option<&Cell>, of: fn(&Cell, &Repeat) -> Option<f64>) -> Option<Figure> {
     let is_under = |event: &&IsrEvent| matches!(event.kind, IsrEventKind::UnderMinIsr { .. });
     Figure::of(&rounds(cell, |_, repeat| {
@@ -232,7 +238,8 @@ fn under_min_isr(cell: Option<&Cell>, of: fn(&Cell, &Repeat) -> Option<f64>) -> 
     }))
 }
 
-/// Returns the outages of `event` in the rounds that count, without those in which the machine paused.
+/// Returns the outages named `event` in the undisturbed rounds, except those during which the whole
+/// machine paused.
 fn counted_outages<'a>(cell: &'a Cell, event: &str) -> Vec<&'a outages::Outage> {
     let counted: Vec<usize> = counted_repeats(cell).map(|(_, repeat)| repeat.repeat).collect();
     let windows = cell.steady_state.iter().flat_map(|state| &state.windows);
@@ -242,7 +249,8 @@ fn counted_outages<'a>(cell: &'a Cell, event: &str) -> Vec<&'a outages::Outage> 
     outages::unpaused(&all.filter(|outage| outage.event == event).collect::<Vec<_>>())
 }
 
-/// The events that reach into the measured part; `None` if some are missing.
+/// Returns the ISR events of `repeat` that extend into its measured period, or `None` if some
+/// events were not stored.
 fn events<'a>(cell: &'a Cell, repeat: &Repeat) -> Option<Vec<&'a IsrEvent>> {
     let isr = cell.isr.as_ref()?;
     let from_ns = repeat.measured_from_ns?;
@@ -253,7 +261,8 @@ fn events<'a>(cell: &'a Cell, repeat: &Repeat) -> Option<Vec<&'a IsrEvent>> {
         .then(|| own.filter(|event| event.ended_ns() >= from_ns).collect())
 }
 
-/// An outage is a pause of each follower.
+/// Divides `total` by the number of outages in `repeat`. One outage consists of two pauses, one for
+/// each follower.
 fn per_outage(repeat: &Repeat, total: f64) -> Option<f64> {
     let outages = repeat.events.iter().filter(|event| event.kind == "pause").count() / 2;
     (outages > 0).then(|| total / outages as f64)

@@ -1,4 +1,5 @@
-//! The latency of many partitions under both log layouts, and the throughput of a long run.
+//! Computes the latency with many partitions under both log layouts, and the throughput of the long
+//! steady-state run.
 
 use super::latency::Series;
 use super::{Rounds, find};
@@ -9,7 +10,7 @@ use crate::survey::plan::REPLICAS;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::{MANY_PARTITIONS, Part};
 
-/// The latency of fsync with so many partitions.
+/// The latency in `fsync` mode with `count` partitions, under each log layout.
 #[derive(Debug)]
 pub(in crate::survey) struct Partitions {
     pub(in crate::survey) count: u32,
@@ -17,7 +18,7 @@ pub(in crate::survey) struct Partitions {
     pub(in crate::survey) journal: Percentiles,
 }
 
-/// Both are in ms, and come from slices.
+/// The p50 and the p99 in milliseconds, both computed from slices.
 #[derive(Debug)]
 pub(in crate::survey) struct Percentiles {
     pub(in crate::survey) p50: Option<Figure>,
@@ -40,13 +41,13 @@ impl Partitions {
     }
 }
 
-/// The end of the long run.
+/// The throughput in the second half of the long steady-state run.
 #[derive(Debug)]
 pub(in crate::survey) struct Steady {
     pub(in crate::survey) seconds: u64,
     pub(in crate::survey) gigabytes: f64,
     pub(in crate::survey) megabytes_per_s: Figure,
-    /// Why it is still a burst, if it is.
+    /// The reasons why the run had not reached steady state, if it had not.
     pub(in crate::survey) doubt: Option<String>,
 }
 

@@ -1,10 +1,10 @@
-//! The stalls of a survey's unbroken runs at a paced load.
+//! Counts the stalls in a survey's unbroken runs at a fixed rate.
 
 use crate::analysis::results::schema::Cell;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::Part;
 
-/// Every paced unbroken run.
+/// Yields every unbroken run at a fixed rate.
 pub(in crate::survey) fn runs(survey: &Survey) -> impl Iterator<Item = (Part, &Cell)> {
     let parts = [
         Part::Need,

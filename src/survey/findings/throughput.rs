@@ -1,4 +1,5 @@
-//! What each mode carries at full speed, against the disk alone, and what limits it.
+//! Computes each durability mode's maximum throughput, how that compares with the disk without
+//! brokers, and what limits it.
 
 use super::{Rounds, counted_repeats, find, per_log, rounds};
 use crate::analysis::results::schema::{Cell, Repeat, Status};
@@ -16,20 +17,22 @@ use crate::survey::stored::Survey;
 use crate::survey::tail::records_by_second;
 use crate::survey::workloads::Part;
 
-/// A throughput's range comes from at most so many parts of its runs.
+/// The most parts into which a throughput's runs are divided to estimate its range.
 const PARTS_MAX: usize = 10;
 
-/// One mode flat out.
+/// One durability mode at maximum throughput.
 #[derive(Debug)]
 pub(in crate::survey) struct Peak {
     pub(in crate::survey) mode: DurabilityMode,
-    /// The page cache's rate includes its write-back, where that was timed.
+    /// The throughput. In `page-cache` mode, this includes the time of the final write-back if that
+    /// was measured.
     pub(in crate::survey) megabytes_per_s: Option<Figure>,
-    /// What was acknowledged, without write-back.
+    /// The rate at which records were acknowledged, not counting the time of the final write-back.
     pub(in crate::survey) intake_megabytes_per_s: Option<Figure>,
     pub(in crate::survey) percent_of_disk: Option<Figure>,
     pub(in crate::survey) rounds: Vec<(Round, Decision)>,
-    /// The length of the average run, what its replicas wrote and how often each log rolled.
+    /// The mean length of a run in seconds. The next two fields are the mean bytes that its
+    /// replicas wrote and its mean number of rolls per log.
     pub(in crate::survey) run_s: f64,
     pub(in crate::survey) written_bytes: f64,
     pub(in crate::survey) rolls: f64,
@@ -48,7 +51,8 @@ impl Peak {
             let left_s = record.write_back_s.get(index)?;
             Some(left_s / (left_s + repeat.measured_s + cell.warmup_s().unwrap_or(0.0)))
         };
-        // The last record was due when the load ended, so its latency is the length of the drain.
+        // The last record was scheduled at the end of the load, so its latency is the time that the
+        // backlog took to drain.
         let draining = |index: usize, repeat: &Repeat| {
             let drain_s = repeat.intervals.last()?.max_ns? as f64 / 1e9;
             Some(writing_back(index, repeat)? * (drain_s / record.write_back_s[index]).min(1.0))
@@ -95,7 +99,8 @@ impl Peak {
         })
     }
 
-    /// The label of each limit with its number of rounds, the most frequent first. The disk wins a tie.
+    /// Returns the label of each limit with the number of rounds that hit it, most frequent first.
+    /// On a tie, the disk comes first.
     pub(in crate::survey) fn tally(&self) -> Vec<(&'static str, usize)> {
         let labels = || self.rounds.iter().map(|(_, decision)| decision.label);
         let mut counts =
@@ -107,26 +112,28 @@ impl Peak {
         counts
     }
 
-    /// The last of the rounds that met the most frequent limit.
+    /// Returns the last of the rounds that hit the most frequent limit.
     pub(in crate::survey) fn typical(&self) -> Option<&(Round, Decision)> {
         let (label, _) = *self.tally().first()?;
         self.rounds.iter().rfind(|(_, decision)| decision.label == label)
     }
 }
 
-/// The records that reached the disk, per second of load.
+/// Returns the records that reached the disk, per second of load.
 fn stored_per_s(cell: &Cell, repeat: &Repeat) -> f64 {
     if !cell.is_unbroken_run() || cell.factors.durability != PageCache.name() {
         return repeat.achieved_per_s;
     }
-    // The write-back's time includes the records that were acknowledged after the load's end.
+    // Count the records that were acknowledged after the load ended too, because the write-back
+    // time includes them.
     let acknowledged = repeat.counts.acknowledged_records as f64 / repeat.measured_s;
     let on_disk =
         cell.storage.as_ref().and_then(|storage| storage.device_bytes_per_replicated_byte);
     acknowledged * on_disk.filter(|share| *share > 0.0 && *share < ON_DISK_SHARE_MIN).unwrap_or(1.0)
 }
 
-/// The mean of the runs' `rates`, with a range from their seconds.
+/// Returns the mean of the runs' `rates`, with a range from how the throughput varied within the
+/// runs.
 fn mean(cell: &Cell, rates: &Rounds) -> Option<Estimate> {
     let mean = |values: &[f64]| values.iter().sum::<f64>() / values.len() as f64;
     let seconds = counted_repeats(cell).flat_map(|(_, repeat)| records_by_second(repeat));

@@ -1,4 +1,5 @@
-//! Whether each mode carries the needed load, how much more or less it carries, and why.
+//! Computes the verdict: whether each durability mode sustains the required load, the highest load
+//! that it sustains, and why.
 
 use std::collections::BTreeMap;
 
@@ -37,17 +38,17 @@ use crate::survey::stored::{Method, Record, Survey};
 use crate::survey::tail::Tail;
 use crate::survey::workloads::{Part, mode_named};
 
-/// A run that is so many times as long as the mean time between two stalls meets one in 95 % of
-/// cases. Derived from the Poisson distribution.
+/// The number of stalls that a run must expect in order to observe at least one with 95 %
+/// probability, by the Poisson distribution.
 const STALLS_EXPECTED: f64 = 3.0;
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Verdict {
     pub(in crate::survey) need: Need,
-    /// The worst among the modes that the need names.
+    /// The worst outcome among the requested durability modes.
     pub(crate) outcome: Outcome,
     pub(in crate::survey) modes: Vec<ModeVerdict>,
-    /// The same runs on ackmark's brokers, in a verdict on Kafka.
+    /// In a verdict on Kafka, the control: the same runs on ackmark's brokers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(in crate::survey) control: Vec<ModeVerdict>,
     /// After a failure, the same runs on ackmark's brokers under the preset `fast`.
@@ -61,30 +62,32 @@ pub(in crate::survey) struct ModeVerdict {
     pub(in crate::survey) outcome: Outcome,
     pub(in crate::survey) reason: String,
     pub(in crate::survey) p99_ms: Option<Estimate>,
-    /// The highest rate that was within the limit, and the lowest above it that was not.
+    /// The highest load, in bytes per second, that met the requirement. `exceeded_at_bytes_per_s`
+    /// is the lowest load above it that did not.
     pub(in crate::survey) highest_bytes_per_s: Option<f64>,
     pub(in crate::survey) exceeded_at_bytes_per_s: Option<f64>,
-    /// Whether the search ended before it had narrowed the two down.
+    /// Whether the search ended before `highest_bytes_per_s` and `exceeded_at_bytes_per_s` were
+    /// close together.
     pub(in crate::survey) is_search_unfinished: bool,
-    /// The limit in a few words: that of `explanation` if the load fell short, and otherwise that of the
-    /// highest rate.
+    /// The bottleneck in a few words. If the load was not sustained, this is the limit in
+    /// `explanation`. Otherwise it is what limits the highest rate.
     pub(in crate::survey) limited_by: Option<String>,
-    /// Null if no rebuild was measured.
+    /// The outcome while a replica was being rebuilt. Null if no rebuild was measured.
     pub(in crate::survey) during_rebuild: Option<Rebuilt>,
     /// What to try next.
     pub(in crate::survey) advice: Option<String>,
-    /// The part of that advice which is known to make a failed load hold.
+    /// The part of `advice` that is known to make a failed load hold.
     #[serde(default)]
     pub(in crate::survey) sufficient_advice: Option<String>,
-    /// The advice after a failed run, with what is known of each piece.
+    /// Each change that is advised after a failed run, with what is known of its effect.
     #[serde(skip)]
     pub(in crate::survey) changes: Vec<(Change, Effect)>,
-    /// What the screen says of the run, with what was busy and what limited it.
+    /// The summary's explanation of the run: what was busy, and what limited the load.
     #[serde(default)]
     pub(in crate::survey) explanation: Option<Explanation>,
-    /// Null if the load was not run.
+    /// The measurements of the run. Null if the load was not run.
     pub(in crate::survey) run: Option<UnbrokenRun>,
-    /// Whether its cell ran otherwise than its label says.
+    /// Whether the mode's cell did not run as its label says.
     #[serde(skip)]
     is_marked: bool,
 }
@@ -92,29 +95,33 @@ pub(in crate::survey) struct ModeVerdict {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct UnbrokenRun {
     pub(in crate::survey) measured_s: f64,
-    /// The records over the limit, with the bounds that decide.
+    /// The percentage of records that exceeded the latency limit, with the confidence bounds that
+    /// decide the verdict.
     pub(in crate::survey) late_percent: Option<Estimate>,
     #[serde(default)]
     pub(in crate::survey) p50_ms: Option<f64>,
     pub(in crate::survey) worst_ms: f64,
-    /// The cause of most late records; null if they were in no stall.
+    /// The cause of the stalls that delayed most of the late records. Null if those records were
+    /// not in stalls.
     pub(in crate::survey) cause: Option<String>,
-    /// What the records around the p99 mostly waited for.
+    /// The stage in which the records near the p99 spent the most time.
     pub(in crate::survey) slowest_stage: Option<String>,
-    /// A stall that comes less often than once in this time may have been missed.
+    /// A stall that occurs less often than once in this many seconds may have been missed.
     pub(in crate::survey) rarest_stall_s: f64,
-    /// What all replicas wrote of the acknowledged records.
+    /// The bytes that all replicas wrote for the acknowledged records.
     pub(in crate::survey) written_bytes: f64,
-    /// These three are null where other brokers than ackmark's do not show them.
+    /// The number of segment rolls per log. This field, `deletions_per_log` and `segment_bytes` are
+    /// null if the brokers are not ackmark's and do not reveal them.
     pub(in crate::survey) rolls_per_log: Option<f64>,
     pub(in crate::survey) deletions_per_log: Option<f64>,
     pub(in crate::survey) segment_bytes: Option<u64>,
     pub(in crate::survey) has_scaled_segments: bool,
-    /// The records that were never acknowledged. With any, `worst_ms` is a lower bound, and with over
-    /// 1 % so is the p99.
+    /// The percentage of records that were never acknowledged. If there are any, `worst_ms` is a
+    /// lower bound. Above 1 %, so is the p99.
     #[serde(default)]
     pub(in crate::survey) unanswered_percent: f64,
-    /// The records that rolls may make late in the long run, beyond `late_percent`.
+    /// The percentage of records that segment rolls may make late in the long run, in addition to
+    /// `late_percent`.
     #[serde(default)]
     pub(in crate::survey) unseen_late_percent: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -124,12 +131,13 @@ pub(in crate::survey) struct UnbrokenRun {
     /// Whether one or two stalls decide the p99.
     #[serde(skip)]
     has_few_stalls: bool,
-    /// From a record's due time until a consumer had it, among those that one got.
+    /// The p99, in milliseconds, of the time from a record's scheduled send until a consumer had
+    /// it. Only records that were consumed count.
     #[serde(default)]
     pub(in crate::survey) end_to_end_p99_ms: Option<f64>,
     #[serde(default)]
     pub(in crate::survey) account: Account,
-    /// Null unless a drive was seen at its limit.
+    /// The throughput that the disk sustained. Null unless a disk was observed at its limit.
     #[serde(default)]
     pub(in crate::survey) drive_sustained: Option<Sustained>,
     #[serde(skip)]
@@ -142,12 +150,12 @@ pub(in crate::survey) struct UnbrokenRun {
 pub(in crate::survey) struct Rebuilt {
     pub(in crate::survey) outcome: Outcome,
     pub(in crate::survey) p99_ms: Option<f64>,
-    /// Null unless every rebuild ended.
+    /// The seconds that the slowest rebuild took. Null unless every rebuild finished.
     pub(in crate::survey) took_s: Option<f64>,
 }
 
 impl Verdict {
-    /// Returns the modes that the need names, beginning with one whose outcome is the verdict's.
+    /// Returns the requested durability modes, beginning with one whose outcome is the verdict's.
     pub(in crate::survey) fn deciding_modes(&self) -> Vec<&ModeVerdict> {
         let mut modes: Vec<&ModeVerdict> =
             self.modes.iter().filter(|mode| self.need.is_decided_by(&mode.durability)).collect();
@@ -155,14 +163,15 @@ impl Verdict {
         modes
     }
 
-    /// Whether a run under `fast` would test a piece of advice, or tell if the machine is to blame.
+    /// Returns whether a run with the preset `fast` is worthwhile, to test a piece of advice or to
+    /// tell whether the machine is to blame.
     pub(in crate::survey) fn asks_for_fast(&self) -> bool {
         self.untested_changes().any(|change| *change == Change::Fast)
             || (self.outcome == Outcome::Fails
                 && self.control.iter().any(|control| control.outcome != Outcome::Holds))
     }
 
-    /// The lighter load that is advised without being known to hold.
+    /// Returns the lighter load that is advised, if it has not yet been shown to hold.
     pub(in crate::survey) fn untested_need(&self) -> Option<Need> {
         let rates = self.untested_changes().filter_map(|change| match change {
             Change::Need(bytes_per_s) if self.need.system.profile().has_own_brokers => {
@@ -252,7 +261,7 @@ pub(in crate::survey) fn of_step(survey: &Survey) -> ModeVerdict {
     judged(survey, &cell.factors.durability, run(survey, Part::Need, cell), Trials::default())
 }
 
-/// The run of `mode` at the needed load, and its short steps.
+/// Returns the trials of `mode`: its run at the required load, followed by its short search steps.
 pub(in crate::survey) fn trials(record: &Record, need: &Need, mode: &ModeVerdict) -> Vec<Trial> {
     let steps = record.short_steps.iter().filter(|trial| trial.durability == mode.durability);
     Trial::of(need, mode, false, 0.0).into_iter().chain(steps.cloned()).collect()
@@ -274,7 +283,8 @@ fn run<'a>(survey: &'a Survey, part: Part, cell: &'a Cell) -> Option<Run<'a>> {
     Some(Run { need, record, result, cell, repeat, planned_s })
 }
 
-/// Each rate at which `mode` was measured, in records per second and ascending, with its p50.
+/// Returns each rate at which `mode` was measured, in records per second and in ascending order,
+/// with its p50.
 pub(in crate::survey) fn p50_by_rate(survey: &Survey, mode: &str) -> Vec<(f64, Figure)> {
     let own = Slice::all(cell(survey, mode).map(|(_, cell)| cell)).into_iter().flatten();
     let trials = survey.record.trials.iter().filter(|slice| slice.durability == mode).cloned();
@@ -284,7 +294,7 @@ pub(in crate::survey) fn p50_by_rate(survey: &Survey, mode: &str) -> Vec<(f64, F
     by_rate.iter().filter_map(|(rate, slices)| Some((*rate as f64, p50_of(slices)?))).collect()
 }
 
-/// What one run shows by itself, and what the `trials` add to its advice.
+/// Judges one run. `trials` has the outcomes of the runs that tested its advice.
 fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trials) -> ModeVerdict {
     let record = &survey.record;
     let Finding { outcome, reason, advice } =
@@ -353,7 +363,8 @@ fn mode(
     } else if record.short_steps.len() < record.trials.len()
         && let Some(stored) = stored.find(|stored| stored.durability == durability)
     {
-        // An earlier release searched in slices, which no rule here can judge.
+        // An earlier release searched with slices, which the current rules cannot judge, so copy
+        // its stored answer.
         mode.highest_bytes_per_s = stored.highest_bytes_per_s;
         mode.exceeded_at_bytes_per_s = stored.exceeded_at_bytes_per_s;
         mode.is_search_unfinished = stored.is_search_unfinished;
@@ -386,7 +397,8 @@ fn described(run: Run<'_>, tail: &Tail<'_>, evidence: Evidence, decision: Decisi
     let counted = |event| cell.client_view().is_none().then(|| per_log(cell, event));
     let record_bytes =
         repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64;
-    // Far behind its load, a run is still acknowledging the records of its warm-up.
+    // A run that is far behind schedule is still acknowledging records of its warm-up, so also
+    // count by the achieved rate.
     let records =
         (repeat.counts.acknowledged_records as f64).max(repeat.achieved_per_s * repeat.measured_s);
     let late = lateness.map(|it| &it.late).map(|late| Estimate {

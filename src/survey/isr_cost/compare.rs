@@ -1,4 +1,4 @@
-//! Two answers of `isr-cost` side by side, which may be of different disks or settings.
+//! Compares two results of `isr-cost`, which may come from different disks or settings.
 
 use std::path::Path;
 
@@ -19,7 +19,7 @@ pub(crate) struct Comparison {
     costs: Vec<Pair>,
 }
 
-/// One combination that both answers have. Its flattened fields are those of the new answer.
+/// One cost that both results have. The flattened fields are those of the new result.
 #[derive(Debug, Serialize)]
 struct Pair {
     #[serde(flatten)]
@@ -28,8 +28,12 @@ struct Pair {
     changed: bool,
 }
 
-/// A value has changed if it is a cost on either side, the intervals are apart, and the difference
-/// would itself count as a cost and exceeds the fraction `same_within` of the baseline.
+/// Returns whether a value changed between two results, or `None` if either lacks a confidence
+/// interval.
+///
+/// A value has changed if it is a cost in either result and the intervals do not overlap. The
+/// difference must also be large enough to count as a cost, and exceed the fraction `same_within`
+/// of the base value.
 fn has_changed(base: &Added, new: &Cost, same_within: f64) -> Option<bool> {
     let ((base_low, base_high), (low, high)) = (base.interval_ms()?, new.added.interval_ms()?);
     let least_ms = new.statistic.cost_min_ms().max(same_within * base.added_ms?.abs());

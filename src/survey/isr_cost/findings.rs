@@ -1,4 +1,5 @@
-//! Draws the costs, the total waits and the counts of what was left out from the results.
+//! Computes the findings of `isr-cost` from its results: each rule's cost, the clients' total
+//! waits, and the number of measurements that were excluded.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ impl<'a> ModeResults<'a> {
         ModeResults { plan, mode, healthy, outages }
     }
 
-    /// Returns the usable outages that brought `situation` about in the cell of `client` and `variant`.
+    /// Returns the usable outages that produced `situation` in the cell of `client` and `variant`.
     pub(super) fn events(
         &self,
         situation: Situation,
@@ -50,7 +51,7 @@ impl<'a> ModeResults<'a> {
         all.filter(|outage| events::is_usable(outage)).filter(is_of_situation).collect()
     }
 
-    /// Returns whether every value of an outage has enough events for a finding.
+    /// Returns whether every cost during an outage is based on enough outages for a finding.
     pub(in crate::survey) fn has_enough_events(&self) -> bool {
         let costs = self.costs();
         let mut of_outages = costs.iter().filter(|cost| cost.statistic == Statistic::Held);
@@ -77,7 +78,8 @@ impl<'a> ModeResults<'a> {
         costs
     }
 
-    /// Returns `None` for a p99 that the samples do not allow.
+    /// Returns the latency that `rule` adds for `client` in `situation`. Returns `None` for a p99
+    /// with too few samples.
     fn added(
         &self,
         situation: Situation,

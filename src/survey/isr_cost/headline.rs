@@ -1,4 +1,5 @@
-//! The sentences that answer the question for the first durability mode.
+//! Writes the opening sentences of the `isr-cost` summary, which give each rule's cost in the first
+//! durability mode.
 
 use super::plan::Situation;
 use super::stored::{Cost, Record};
@@ -10,7 +11,7 @@ const ALIKE_FACTOR: f64 = 3.0;
 
 pub(super) fn of(record: &Record) -> String {
     let costs = record.findings.costs.iter().filter(|cost| cost.durability == record.first_mode());
-    // A few slow records decide a p99, so it counts here only where it shows a cost.
+    // A few slow records decide a p99, so the headline mentions a p99 only if it shows a cost.
     let costs: Vec<&Cost> = costs
         .filter(|cost| cost.statistic != Statistic::P99 || cost.added.finding == Finding::Cost)
         .collect();
@@ -28,7 +29,8 @@ pub(super) fn of(record: &Record) -> String {
     sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
-/// Returns `Cost` if any of `costs` is one, `None` if all are none, and otherwise `Undecided`.
+/// Returns `Cost` if any of `costs` is a cost, `None` if all are found to be zero, and otherwise
+/// `Undecided`.
 fn overall(costs: &[&Cost]) -> Finding {
     let findings: Vec<Finding> = costs.iter().map(|cost| cost.added.finding).collect();
     let gravest =
@@ -73,7 +75,7 @@ fn rule_sentence(rule: Rule, values: &[&Cost]) -> String {
     format!("The {name} adds {clauses}{rest}.")
 }
 
-/// Returns whether any of `values` rests on too few events or slices for a finding.
+/// Returns whether any of `values` is based on too few outages or slices for a finding.
 fn are_too_few(values: &[&Cost]) -> bool {
     values.iter().any(|cost| cost.added.events < EVENTS_MIN)
 }
@@ -105,14 +107,16 @@ fn clause(costs: &[&Cost]) -> String {
     format!("{} ms to {tail}{clients} {when}", span(costs.iter().map(|cost| added_ms(cost))))
 }
 
-/// Returns the range of `values_ms`, such as `0.9 to 1.2`, or one number if both ends read the same.
+/// Formats the range of `values_ms`, such as `0.9 to 1.2`, or one number if both ends round to the
+/// same.
 fn span(values_ms: impl Iterator<Item = f64> + Clone) -> String {
     let [low, high] =
         [f64::min, f64::max].map(|end| milliseconds(values_ms.clone().reduce(end).unwrap_or(0.0)));
     if low == high { low } else { format!("{low} to {high}") }
 }
 
-/// Says that neither rule costs `acks=1` writes or a healthy cluster anything, as far as that holds.
+/// Returns the sentences which say that neither rule slows `acks=1` writes or a healthy cluster, as
+/// far as the findings support that.
 fn unaffected(costs: &[&Cost]) -> Option<String> {
     let finding = |is_part: fn(&Cost) -> bool| {
         let own: Vec<&Cost> = costs.iter().copied().filter(|cost| is_part(cost)).collect();

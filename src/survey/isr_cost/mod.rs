@@ -1,7 +1,9 @@
-//! `ackmark isr-cost`: what the min-ISR gate and the wait for the controller add to latency.
+//! Implements `ackmark isr-cost`, which measures the latency that two replication rules add: the
+//! min-ISR gate, and the leader's wait for the controller to commit an ISR change.
 //!
-//! [`plan`] writes the workloads, and [`super::run::isr_cost`] measures them. [`findings`] turns the
-//! results into the [`stored::Record`], from which [`summary`], [`page`] and [`compare`] are made.
+//! [`plan`] writes the workloads, and [`super::run::isr_cost`] runs them. [`findings`] turns the
+//! results into the [`stored::Record`], from which [`summary`], [`page`] (the HTML report) and
+//! [`compare`] are made.
 
 pub(crate) mod compare;
 pub(super) mod findings;

@@ -1,4 +1,5 @@
-//! The HTML report of `isr-cost`: the answer, the picture of one outage, and every value.
+//! Builds the HTML report of `isr-cost`: the summary, a chart of one outage, and a table of every
+//! value.
 
 use super::findings::ModeResults;
 use super::plan::Situation;
@@ -37,7 +38,7 @@ pub(crate) fn render(answer: &IsrCost) -> String {
     let started_at = record.started_at.replace('T', " ").replace('Z', " UTC");
     let mut blocks = vec![Block::note(started_at)];
     blocks.extend(summary::blocks(record));
-    // The picture follows the headline.
+    // Insert the chart after the start time and the headline.
     blocks.splice(2..2, picture(answer));
     blocks.push(Block::section("Every value", vec![summary::every_value(record).into()]));
     let mut method = vec![Block::note(record.plan.describe())];
@@ -63,7 +64,8 @@ pub(crate) fn render(answer: &IsrCost) -> String {
     document::page(TITLE, &blocks)
 }
 
-/// Draws the gravest situation in the first mode. Returns `None` if no outage was usable.
+/// Draws one outage of the most severe situation, in the first durability mode. Returns `None` if
+/// no outage was usable.
 fn picture(answer: &IsrCost) -> Option<Block> {
     let record = &answer.record;
     let (situation, _) = *record.plan.outages().last()?;
@@ -76,7 +78,8 @@ fn picture(answer: &IsrCost) -> Option<Block> {
         });
         outages
     };
-    // The variants met different faults. Those whose shrink came at the same time look like one.
+    // Each variant had its own outages. Choose those whose ISR shrank at about the same time, so
+    // that they can be drawn as one.
     let mut candidates = drawable(Client::Acks1Reads, Variant::NoGate);
     candidates.cold_sort_by_key(|outage| shrink(outage).map(|shrink| shrink.committed_ns));
     let typical = shrink(candidates.get(candidates.len() / 2)?)?;

@@ -1,4 +1,5 @@
-//! The cluster, the faults and the workloads with which the rules' costs are measured.
+//! Plans the cluster, the injected faults and the workloads with which `isr-cost` measures the two
+//! rules.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,12 +21,14 @@ const VOTERS_KEY: &str = "controllers";
 
 /// The controller quorum and the append linger that Kafka usually has.
 const KAFKA_CONTROLLER: [(&str, &str); 2] = [(VOTERS_KEY, "3"), (LINGER_KEY, "25ms")];
-/// The records per second. At this rate no request queues for a CPU, even on two and under fsync.
+/// The load in records per second. At this rate no request waits for a CPU, even with two CPUs and
+/// fsync.
 const RATE_PER_S: i64 = 500;
-/// The pauses in one run of a cell. More would leave fewer turns between the variants.
+/// The number of follower pauses in one run of a cell. More would interleave the variants less
+/// finely.
 const PAUSES_PER_RUN: u32 = 4;
-/// The time between two pauses besides the controller's commits. It covers two of the producer's backoffs, and
-/// some records at the usual latency.
+/// The recovery time between two pauses, not counting the controller's commits. This covers two of
+/// the producer's retry backoffs, and some records at normal latency.
 const RECOVERY: Duration = Duration::from_millis(60);
 /// The measured length of a slice with all replicas in sync, which holds 75 records.
 const SLICE: Duration = Duration::from_millis(150);
@@ -47,7 +50,8 @@ pub(crate) struct Choices {
     pub(crate) settings: BTreeMap<String, String>,
 }
 
-/// The times of one small synced append, where they were probed.
+/// The duration of one small synced append on the brokers' disk and on the controller's, if it was
+/// probed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::survey) struct SyncTimes {
     pub(in crate::survey) brokers: Option<Duration>,
@@ -60,9 +64,9 @@ pub(in crate::survey) struct SyncTimes {
 pub(in crate::survey) enum Situation {
     /// All replicas are in sync.
     Healthy,
-    /// One follower is paused, and the ISR keeps min ISR members.
+    /// One follower is paused, and the ISR still has at least min ISR members.
     OneFollowerOut,
-    /// So many followers are paused that the ISR falls below min ISR.
+    /// Enough followers are paused that the ISR falls below min ISR.
     BelowMinIsr,
 }
 
@@ -77,7 +81,7 @@ impl Situation {
         }
     }
 
-    /// Returns the words that complete a sentence on a cost.
+    /// Returns the words that name this situation at the end of a sentence about a cost.
     pub(super) fn phrase(self) -> &'static str {
         match self {
             Situation::Healthy => "with all replicas in sync",
@@ -112,22 +116,23 @@ pub(in crate::survey) struct Plan {
     pub(in crate::survey) replication_factor: u32,
     /// `min.insync.replicas`.
     pub(super) min_isr: u32,
-    /// How long the followers are paused.
+    /// The milliseconds for which the followers are paused.
     pub(in crate::survey) outage_ms: u64,
     /// `replica.lag.time.max.ms`.
     pub(super) lag_limit_ms: u64,
-    /// The mean time from the start of one pause to the start of the next.
+    /// The mean time, in milliseconds, from the start of one pause to the start of the next.
     period_ms: u64,
     /// The factor by which slow syncs or distance lengthen the lag limit and the slices.
     time_scale: u32,
-    /// Whether every variant kept both rules, so that each true cost is zero.
+    /// Whether this was a null test, in which every variant keeps both rules, so that each true
+    /// cost is zero.
     pub(super) null_test: bool,
     /// The keys of `[cluster]` and `[load]` that the flags set.
     pub(super) settings: BTreeMap<String, String>,
 }
 
 impl Plan {
-    /// Fails with a message if the choices contradict each other.
+    /// Creates the plan. Fails with a message for the user if the `choices` contradict each other.
     pub(in crate::survey) fn new(choices: &Choices, syncs: SyncTimes) -> Result<Plan, String> {
         let Choices { replication_factor, min_isr, .. } = *choices;
         if min_isr > replication_factor {
@@ -140,7 +145,7 @@ impl Plan {
             settings.entry((*key).to_owned()).or_insert_with(|| (*value).to_owned());
         }
         let time = |key| settings::duration(&settings, key).unwrap_or_default();
-        // Rounding keeps the workloads of two runs on one machine the same.
+        // Round up to a power of two, so that two runs on one machine get the same workloads.
         let steps = |time: Option<Duration>| {
             let steps = time.unwrap_or_default().as_micros().div_ceil(STEP_MAX.as_micros());
             (steps as u32).next_power_of_two()
@@ -151,7 +156,8 @@ impl Plan {
         let commit = time(LINGER_KEY) + time(DELAY_KEY) + 2 * round_trip + slow_sync;
         let lag_limit = settings::duration(&settings, LAG_LIMIT_KEY);
         let lag_limit = lag_limit.unwrap_or(LAG_LIMIT * time_scale);
-        // The leader proposes a removal after up to 1.5 lag limits, and the commit follows.
+        // The leader proposes a follower's removal after up to 1.5 times the lag limit, and the
+        // pause must also outlast the commit.
         let outage = choices.outage.unwrap_or((lag_limit * 5 / 2).max(lag_limit * 2 + commit * 2));
         let [shown_outage, shown_lag] = [outage, lag_limit].map(show_duration);
         if lag_limit < 2 * STEP_MAX || lag_limit * 5 / 2 > AWAY_MAX {
@@ -167,7 +173,7 @@ impl Plan {
                 show_duration(commit)
             ));
         }
-        // A follower that returned before its removal was committed would cut both costs short.
+        // If a follower returned before its removal was committed, both costs would be understated.
         let least = (lag_limit * 2).max(lag_limit * 3 / 2 + commit);
         if outage < least {
             return Err(format!(
@@ -176,7 +182,7 @@ impl Plan {
                 show_duration(least)
             ));
         }
-        // The followers are readmitted one commit at a time, and one more commit is spare.
+        // The followers rejoin the ISR one commit at a time. One more commit is added as a margin.
         let most_paused = (replication_factor - min_isr + 1).min(replication_factor - 1);
         let gap = RECOVERY * time_scale + commit * (most_paused + 1);
         Ok(Plan {
@@ -214,7 +220,7 @@ impl Plan {
         Situation::OUTAGES.into_iter().filter_map(possible).collect()
     }
 
-    /// Returns why situations are left out.
+    /// Returns the reason for each situation that this cluster cannot produce.
     pub(in crate::survey) fn impossible(&self) -> Vec<&'static str> {
         let reasons = Situation::OUTAGES.map(|situation| self.paused_followers(situation).err());
         let mut reasons: Vec<&str> = reasons.into_iter().flatten().collect();
@@ -222,7 +228,7 @@ impl Plan {
         reasons
     }
 
-    /// Returns the events of each situation in one repeat of a cell.
+    /// Returns the number of outages per situation in one repeat of a cell.
     pub(in crate::survey) fn events_per_repeat(&self) -> usize {
         PAUSES_PER_RUN as usize / self.outages().len().max(1)
     }
@@ -276,13 +282,14 @@ impl Plan {
         set("brokers", &self.replication_factor);
         set("replication_factor", &self.replication_factor);
         set("min_isr", &self.min_isr);
-        // Every run of a cell has a new topic, whose segments the direct modes fill with zeros.
+        // Keep segments small: every run of a cell has a new topic, and the direct modes fill its
+        // segments with zeros.
         set("segment_bytes", &"4MiB");
         set("memory_bytes_max", &"16MiB");
         set("repeats", &repeats);
         set("warmup", &show_duration(WARM_UP * self.time_scale));
         set("duration", &ms(length_ms));
-        // Kafka's producer has this window, and retries in this way.
+        // Use the in-flight window of Kafka's producer and, during outages, its retries.
         set("in_flight_max", &5);
         set("batch_bytes", &"512KiB");
         if kind == Kind::Outages {
@@ -319,8 +326,9 @@ impl Plan {
         document.to_string()
     }
 
-    /// One follower is paused every time. If both situations are possible, the further followers
-    /// that take the ISR below min ISR are paused every second time.
+    /// Returns the workload's faults. One follower is paused in every outage. If both situations
+    /// are possible, every second outage also pauses enough further followers to take the ISR below
+    /// min ISR.
     fn faults(&self) -> Vec<Value> {
         let outages = self.outages();
         let pause = |follower: u32| {

@@ -1,5 +1,6 @@
-//! The answer on disk. `OUT/isr-cost/TIME` holds `isr-cost.json`, the HTML report and the workload
-//! files. The results are ordinary ones in `OUT/WORKLOAD/TIME`.
+//! Saves and loads the result of `isr-cost`. `OUT/isr-cost/TIME` holds `isr-cost.json`, the HTML
+//! report and the workload files. The workloads' results are ordinary result folders in
+//! `OUT/WORKLOAD/TIME`.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -15,11 +16,11 @@ use crate::analysis::results::rule_costs::{Added, Client, Rule, Statistic};
 use crate::analysis::results::schema::RunResult;
 use crate::runtime::measure::atomic_file;
 
-/// The folder of all answers below `OUT`, and the name of their history.
+/// The folder of all `isr-cost` results below `OUT`, which is also the name of their history.
 pub(crate) const NAME: &str = "isr-cost";
 pub(crate) const PAGE_FILE: &str = "isr-cost.html";
 const RECORD_FILE: &str = "isr-cost.json";
-/// The most bytes that are read from that file, which has about 30 kB.
+/// The most bytes that are read from `isr-cost.json`, which normally has about 30 kB.
 const RECORD_BYTES_MAX: u64 = 16 << 20;
 pub(in crate::survey) const VERSION: u32 = 1;
 
@@ -36,7 +37,7 @@ pub(crate) struct Record {
     #[serde(flatten)]
     pub(in crate::survey) findings: Findings,
     pub(in crate::survey) plan: Plan,
-    /// Sentences on what limits the answer, such as an interruption.
+    /// Notes on anything that limits the result, such as an interruption.
     pub(in crate::survey) notes: Vec<String>,
     /// The folders of the workloads' results, relative to the folder of this file.
     pub(in crate::survey) results: Vec<String>,
@@ -44,11 +45,13 @@ pub(crate) struct Record {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Findings {
-    /// One entry for each possible combination. A p99 is present where the samples allow it.
+    /// One entry for each possible combination of situation, rule, client and durability mode. A
+    /// p99 is present only if there were enough samples.
     pub(super) costs: Vec<Cost>,
-    /// How long each outage held each client up under KIP-966.
+    /// How long each kind of outage blocked each client under KIP-966's rules.
     pub(super) waits: Vec<Wait>,
-    /// The controller's commit in the first mode. It is null if no outage was usable.
+    /// The duration of the controller's commit in the first durability mode. Null if no outage was
+    /// usable.
     pub(super) commit: Option<Commit>,
     pub(super) left_out: LeftOut,
 }
@@ -66,45 +69,51 @@ pub(super) struct Cost {
     pub(super) added: Added,
 }
 
-/// The median time for which an outage held a client up, including the detection of the lag.
+/// The median time for which an outage blocked a client, including the time that the leader took to
+/// detect the lagging follower.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Wait {
     pub(super) situation: Situation,
     pub(super) client: Client,
     /// The brokers' durability mode.
     pub(super) durability: String,
-    /// The time without the producer's backoff.
+    /// The milliseconds for which the client was blocked, not counting the producer's retry
+    /// backoff.
     pub(super) held_ms: f64,
-    /// How much longer refused writes waited for the producer's retry. It is null if none was refused.
+    /// The additional milliseconds for which refused writes waited for the producer's retry. Null
+    /// if no write was refused.
     pub(super) backoff_ms: Option<f64>,
 }
 
-/// A commit of an ISR change. What these parts leave of the total is round trips and processing.
+/// The controller's commit of an ISR change. The part of `total_ms` that the other fields do not
+/// account for is round trips and processing.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Commit {
-    /// The median time from the leader's proposal until it learned of the commit.
+    /// The median milliseconds from the leader's proposal until it learned of the commit.
     pub(super) total_ms: f64,
-    /// A small synced append on the controller's disk, probed before the load. It is null if that
-    /// disk could not be probed.
+    /// The milliseconds that a small synced append takes on the controller's disk, probed before
+    /// the load. Null if that disk could not be probed.
     pub(super) sync_ms: Option<f64>,
-    /// The controller's append linger.
+    /// The controller's append linger, in milliseconds.
     pub(super) linger_ms: f64,
-    /// The delay that `commit_delay` injects.
+    /// The delay that `commit_delay` injects, in milliseconds.
     pub(super) delay_ms: f64,
 }
 
-/// The measurements that count towards no value, summed over all variants and modes.
+/// The numbers of measurements that were excluded from all values, summed over all variants and
+/// durability modes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct LeftOut {
-    /// The outages that a pause of the machine touched.
+    /// The outages during which the machine paused.
     pub(super) paused_events: usize,
-    /// The outages in which the ISR did not change as planned, or had not recovered before the next.
+    /// The outages in which the ISR changed unexpectedly, or had not recovered before the next
+    /// outage.
     pub(super) irregular_events: usize,
-    /// The slices with all replicas in sync that a pause of the machine touched.
+    /// The slices (short runs) with all replicas in sync during which the machine paused.
     pub(super) paused_slices: usize,
 }
 
-/// An answer with the results that it rests on.
+/// The findings of `isr-cost`, with the workloads' results that they were computed from.
 #[derive(Debug)]
 pub(crate) struct IsrCost {
     pub(crate) record: Record,
@@ -128,7 +137,7 @@ pub(crate) fn json_schema() -> serde_json::Value {
     SchemaSettings::draft07().into_generator().into_root_schema_for::<Record>().to_value()
 }
 
-/// Returns whether `path` is the folder of an answer, or its `isr-cost.json`.
+/// Returns whether `path` is the folder of an `isr-cost` result, or its `isr-cost.json`.
 pub(crate) fn is_isr_cost(path: &Path) -> bool {
     path.join(RECORD_FILE).exists() || (path.ends_with(RECORD_FILE) && Record::load(path).is_ok())
 }
@@ -154,7 +163,8 @@ impl Record {
         }
     }
 
-    /// Returns the folders of the workloads' results, given the `path` that it was loaded from.
+    /// Returns the folders of the workloads' results, given the `path` that this record was loaded
+    /// from.
     pub(crate) fn result_paths(&self, path: &Path) -> Vec<PathBuf> {
         let file = record_file(path);
         self.results.iter().map(|name| file.with_file_name(name)).collect()

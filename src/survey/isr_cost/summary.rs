@@ -1,4 +1,5 @@
-//! The summary of `isr-cost`: the answer, one table, and what the reader needs to apply them.
+//! Formats the terminal summary of `isr-cost`: the headline, one table, and the notes that a reader
+//! needs to apply them to another cluster.
 
 use super::headline;
 use super::plan::Situation;
@@ -9,7 +10,8 @@ use crate::analysis::results::rule_costs::{Client, EVENTS_MIN, Finding, Rule, St
 use crate::survey::questions::{counted, mode_label};
 
 const WIDTH: usize = 80;
-/// The lines of the summary. With the path of the HTML report, they fill a terminal of 25 lines.
+/// The most lines of the summary. With the line for the HTML report's path, they fill a terminal of
+/// 25 lines.
 const LINES_MAX: usize = 24;
 
 const BENEFIT: &str = "The gate lets consumers see only records that min ISR replicas hold. The wait \
@@ -26,20 +28,22 @@ const ROWS: [(Situation, Client); 7] = [
     (Situation::BelowMinIsr, Client::AcksAllWrites),
 ];
 
-/// How much of the summary gives way so that it fits, from nothing to the most.
+/// How much is dropped from the summary so that it fits. Each variant also drops what the earlier
+/// ones do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Cut {
     Nothing,
-    /// The blank line below the table goes.
+    /// The blank line below the table is dropped.
     SecondBlankLine,
     BothBlankLines,
-    /// The row of the p99 goes too. The headline names any cost in it.
+    /// The p99 row is dropped. The headline still names any cost at the p99.
     TailRow,
     /// The rows with all replicas in sync are joined into one.
     HealthyRows,
-    /// The advice to raise the budget goes too.
+    /// The advice to raise the budget is dropped.
     Advice,
-    /// The sentences that hold for every cluster go too. The HTML report has them.
+    /// The general explanations (*Scaling* and *Benefit*) are dropped. The HTML report still has
+    /// them.
     Explanations,
 }
 
@@ -182,7 +186,7 @@ fn gravest<'a>(values: impl Iterator<Item = &'a Cost>) -> Option<&'a Cost> {
     })
 }
 
-/// Says how long the clients that an outage holds up waited in all.
+/// Words the total time for which an outage blocked consumers and `acks=all` producers.
 fn total(record: &Record) -> Option<String> {
     let waits = record.findings.waits.iter().filter(|wait| {
         wait.durability == record.first_mode()
@@ -220,7 +224,7 @@ fn scaling(record: &Record) -> Option<String> {
 /// Says what the controller's commit consisted of.
 fn commit(Commit { total_ms, sync_ms, linger_ms, delay_ms }: Commit) -> String {
     let rest_ms = (total_ms - linger_ms - delay_ms).max(0.0);
-    // The sync was probed separately. If it leaves no time for round trips, the split is unknown.
+    // The sync was probed separately. If it alone exceeds the remaining time, do not show a split.
     let sync_ms = sync_ms.filter(|ms| *ms < rest_ms);
     let ms = |ms: f64| format!("{} ms", milliseconds(ms));
     let mut parts = match sync_ms {
@@ -264,7 +268,7 @@ fn tested(record: &Record) -> String {
     }
 }
 
-/// Returns the events behind the first mode's least supported value of an outage.
+/// Returns the smallest number of outages on which any of the first mode's outage costs is based.
 fn fewest_events(record: &Record) -> Option<usize> {
     let of_outages =
         record.findings.costs.iter().filter(|cost| {

@@ -1,4 +1,4 @@
-//! Plans, and whole answers from simulated results.
+//! Tests the plans of `isr-cost`, and its complete output for simulated results.
 
 use std::path::Path;
 use std::time::Duration;

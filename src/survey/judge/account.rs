@@ -1,7 +1,8 @@
-//! Balances a run after its drain: each record that was due must be acknowledged, read and stored.
+//! Checks, after a run's backlog has drained, that every scheduled record was acknowledged,
+//! consumed and stored.
 //!
-//! It counts, where the other rules infer from rates. What cannot be observed is no remainder, and
-//! neither is a retry that succeeded.
+//! This check counts records, whereas the other rules infer from rates. Records do not count as
+//! missing if they cannot be observed, or if a retry delivered them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,22 +15,24 @@ use crate::kafka::types::DurabilityMode::{Direct, PageCache};
 use crate::runtime::measure::storage_facts::ignores_syncs;
 use crate::survey::need::asked_mode;
 
-/// Logs other than the load's may be dirty by this much. The value is a convention.
+/// The dirty bytes that may remain after the final sync because they belong to logs other than the
+/// load's. The value is a convention.
 const OTHER_LOGS_BYTES: f64 = 1e6;
 
-/// Where the records of a run went that did not get through.
+/// What happened to the records of a run that were not delivered.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(in crate::survey) struct Account {
     pub(in crate::survey) due_records: u64,
-    /// Given up after an error.
+    /// The number of records that the producers gave up on after an error.
     pub(in crate::survey) refused_records: u64,
-    /// These three are zero if the load was ended without a drain.
+    /// The number of records that were never sent. This count, `unanswered_records` and
+    /// `unread_records` are zero if the load ended without waiting for its backlog to drain.
     pub(in crate::survey) unsent_records: u64,
     pub(in crate::survey) unanswered_records: u64,
     pub(in crate::survey) unread_records: u64,
     pub(in crate::survey) write_error: Option<String>,
-    /// Whether a sync returned although its bytes had not reached the drive.
+    /// Whether a sync returned although its bytes had not reached the disk.
     pub(in crate::survey) are_syncs_ignored: bool,
 }
 
@@ -58,7 +61,8 @@ impl Account {
         }
     }
 
-    /// A remainder has grown if the system caused it, and is unclear if ackmark may have.
+    /// Rates the undelivered records as a queue. The queue counts as grown if the system under test
+    /// is at fault, and as unclear if ackmark itself may be.
     pub(super) fn balance(&self, run: Run<'_>) -> Queue {
         let (remainder, is_the_systems) = if self.write_error.is_some() {
             (Remainder::WriteError, true)
@@ -73,7 +77,8 @@ impl Account {
             });
             (Remainder::Unsent, lacked_leader)
         } else if self.are_syncs_ignored {
-            // The page cache promises no sync. It is only ackmark that cannot see the drive then.
+            // `page-cache` mode promises no sync, so ignored syncs are no fault there. They only
+            // keep ackmark from observing the disk.
             (Remainder::Unsynced, asked_mode(&run.cell.factors.durability) != PageCache.name())
         } else if self.unread_records > 0 {
             (Remainder::Unread, did_consumers_keep_up(run))
@@ -84,11 +89,11 @@ impl Account {
     }
 }
 
-/// Whether the logs were seen to hold dirty records after their last sync had returned.
+/// Returns whether the logs still had dirty pages after their last sync had returned.
 fn stayed_dirty(run: Run<'_>) -> bool {
     let Some(logs) = run.cell.write_back() else { return false };
     let counts = &run.repeat.counts;
-    // Behind a journal, and ahead of the appends under zero-fill, segments are dirty by design.
+    // With a journal or with zero-fill, segments are left dirty by design.
     if run.writes_per_byte() > 1.0 || counts.acknowledged_records < counts.due_records {
         return false;
     }
@@ -102,8 +107,11 @@ fn stayed_dirty(run: Run<'_>) -> bool {
             + f64::from(run.record.replicas()) * BACKLOG_S_MIN * run.stored_bytes_per_s()
 }
 
-/// If so, the records that they lack were not there to be read. A consumer that stops for good has read
-/// nothing late either, so the run's last period must show reads.
+/// Returns whether the consumers kept up with the producers. If they did, any unread records were
+/// missing from the log.
+///
+/// A consumer that stopped for good has no late reads either, so the run's last period must also
+/// contain reads.
 fn did_consumers_keep_up(Run { cell, repeat, .. }: Run<'_>) -> bool {
     let slowest = repeat.consumed.max_ns.zip(repeat.acknowledged.max_ns);
     cell.periods.last().is_some_and(|last| !last.consumed.ns.is_empty())

@@ -1,8 +1,9 @@
-//! Judges a run of the needed load, in one direction.
+//! Judges one run of the required load, in a pipeline of steps.
 //!
-//! [`evidence`] reads what the run showed, and [`outcome`] says whether it fell short. [`shortfall`]
-//! tells where the records' time went, and the table of [`limits`] what was full there. [`decision`]
-//! joins these, and [`advice`] acts on it. Each is a pure function of those before it.
+//! [`evidence`] reads what the run showed, and [`outcome`] says whether it met the requirement.
+//! [`shortfall`] finds where the records' time went, and the table of [`limits`] finds the resource
+//! that was saturated there. [`decision`] combines these, and [`advice`] derives what to try next.
+//! Each step is a pure function of the earlier ones.
 
 pub(super) mod account;
 pub(super) mod advice;
@@ -25,24 +26,29 @@ mod write_back;
 
 pub(super) use crate::analysis::results::culprit::LATE_SHARE_MAX;
 
-/// A thread or the CPUs count as saturated from this share on. Fitted on starved processes.
+/// The utilisation from which a thread, or all CPUs together, count as saturated. Fitted on
+/// processes that were starved of CPU time.
 const SATURATED: f64 = 0.8;
-/// A drive is full from this share of its speed on. Derived: that speed is known within 10 %.
+/// The fraction of its probed speed from which a disk counts as saturated. The value allows for the
+/// 10 % error in that speed.
 const DRIVE_FULL: f64 = 1.0 - 2.0 * DRIVE_TOLERANCE;
-/// Logs also sync and write metadata, so their writes queue from this share on. It explains a shortfall
-/// only if nothing was full. Fitted on throttled disks.
+/// The fraction of its probed speed from which a disk counts as congested. Logs also sync and write
+/// metadata, so their writes queue before the disk is saturated.
+///
+/// Congestion explains a failure only if nothing was saturated. Fitted on throttled disks.
 pub(super) const DRIVE_CONGESTED: f64 = 0.65;
-/// A smaller backlog, in seconds of load, may be a passing stall. Fitted on a virtual disk.
+/// The smallest backlog, in seconds of load, that counts as overload. A smaller one may be a
+/// temporary stall. Fitted on a virtual disk.
 pub(super) const BACKLOG_S_MIN: f64 = 0.5;
-/// With fewer device bytes per byte appended, retention deleted records before they were written.
-/// The value is a convention.
+/// If the device wrote less than this fraction of the appended bytes, retention is assumed to have
+/// deleted records before they reached the disk. The value is a convention.
 pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;
-/// Advice on a latency leaves this factor as a margin, since queues grow long before a limit is reached.
-/// The value is a convention.
+/// The safety factor in advice on a latency, because queues grow long before a throughput limit is
+/// reached. The value is a convention.
 pub(super) const MARGIN: f64 = 2.0;
-/// A supposed limit that was exceeded by this factor does not bind. The value is a convention, and leaves
-/// room for the bursts that a limit allows.
+/// If a run exceeded a configured limit by this factor, that limit is not in effect. The value is a
+/// convention, and leaves room for the bursts that a limit allows.
 pub(super) const FAR_BEYOND: f64 = 2.0;
-/// A load within this share of what its drive sustains is too close to tell. Derived: it is half of
-/// the 10 % beyond which a verdict must be right.
+/// A load within this fraction of its disk's sustained speed is too close to judge. The value is
+/// half of the 10 % beyond which a verdict must be right.
 const DRIVE_TOLERANCE: f64 = 0.05;
