@@ -69,7 +69,8 @@ pub use self::api::{
 #[doc(inline)]
 pub use self::config::workload::Workload;
 
-// The rest of this file gives the modules their released paths, which the crate itself never uses.
+// The rest of this file re-exports the modules under their released paths. Code in this crate uses
+// the real paths instead.
 
 #[doc(inline)]
 pub use self::{

@@ -1,4 +1,4 @@
-//! The error type of the entry points.
+//! The error type that the library's entry points return.
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use crate::harness::runner::reason::with_sources;
 
-/// Why an entry point failed. The message includes its causes; [`source`](StdError::source) gives
-/// them as values.
+/// The error of a library entry point. The message includes the causes, and
+/// [`source`](StdError::source) returns them as values.
 #[derive(Clone, Debug)]
 pub struct Error {
     kind: ErrorKind,
     message: String,
-    /// The wrapper keeps `Error` unwind safe. That is sound because a source is only read.
+    /// The underlying error. `AssertUnwindSafe` keeps `Error` unwind safe, which is sound because
+    /// the source is only read.
     source: Option<Arc<AssertUnwindSafe<Box<dyn StdError + Send + Sync>>>>,
 }
 
@@ -31,12 +32,13 @@ pub enum ErrorKind {
     Stopped,
     /// A result is missing, damaged or from a newer release, or cannot be written.
     ResultFile,
-    /// Two results differ in a way that was not allowed.
+    /// Two results differ in a way that the caller did not allow, for example in their machine or
+    /// workload.
     NotComparable,
 }
 
 impl Error {
-    /// The error's category.
+    /// Returns the error's category.
     pub fn kind(&self) -> ErrorKind {
         self.kind
     }
@@ -45,7 +47,8 @@ impl Error {
         Error { kind, message, source: None }
     }
 
-    /// A function for `map_err` that keeps its argument as the source.
+    /// Returns a function for `map_err` that wraps its argument in an `Error` of this `kind`, as
+    /// the source.
     pub(super) fn wrap<E: StdError + Send + Sync + 'static>(
         kind: ErrorKind,
     ) -> impl Fn(E) -> Error {

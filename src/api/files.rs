@@ -13,7 +13,8 @@ use crate::config::workload::Workload;
 use crate::config::workload::input::Input;
 use crate::config::workload::overrides::Override;
 
-/// The defaults of `ackmark compare`.
+/// The relative change that still counts as no change: 3 %. This and `SEED` are the defaults of
+/// `ackmark compare`.
 const SAME_WITHIN: f64 = 0.03;
 const SEED: u64 = 1;
 
@@ -45,7 +46,7 @@ pub fn load_result(path: impl AsRef<Path>) -> Result<RunResult, Error> {
 /// Stores `result` in the new folder `OUT/NAME/TIME` and returns that folder.
 ///
 /// # Errors
-/// If it cannot be written. No partial result is left behind.
+/// If the result cannot be written. No partial result is left behind.
 pub fn save_result(result: &RunResult, out: impl AsRef<Path>) -> Result<PathBuf, Error> {
     let time = time::folder_name(SystemTime::now());
     folder::write(out.as_ref(), &time, result).map_err(Error::wrap(ErrorKind::ResultFile))

@@ -23,7 +23,7 @@ use crate::kafka::types::SystemKind;
 #[must_use]
 pub struct Runner {
     pub(super) executable: PathBuf,
-    /// Never empty.
+    /// The directories in which the nodes store their data. There is at least one.
     pub(super) data_dirs: Vec<PathBuf>,
     pub(super) stop: Arc<AtomicBool>,
     floors: bool,
@@ -31,7 +31,8 @@ pub struct Runner {
 }
 
 impl Runner {
-    /// A runner whose nodes store their data below `data_dir`, on the disk to measure.
+    /// Creates a runner whose nodes store their data below `data_dir`, which should be on the disk
+    /// to measure.
     ///
     /// `executable` is the `ackmark` program of the same version as this library. A bare name is
     /// looked up in `PATH`.
@@ -45,27 +46,29 @@ impl Runner {
         }
     }
 
-    /// Adds a data directory, like a repeated `--data`. Brokers take the directories in turn; one
-    /// more than there are brokers holds the controller.
+    /// Adds a data directory, like a repeated `--data`. The directories are assigned to the brokers
+    /// round-robin. If there is one more directory than there are brokers, the controller gets the
+    /// last.
     pub fn add_data_dir(mut self, data_dir: impl Into<PathBuf>) -> Runner {
         self.data_dirs.push(data_dir.into());
         self
     }
 
-    /// Whether [`Runner::run`] also measures the latency floors (disk and network alone). The
-    /// default is `true`.
+    /// Sets whether [`Runner::run`] also measures the latency floors, which are the latencies of
+    /// the disk and the network without a broker. The default is `true`.
     pub fn floors(mut self, floors: bool) -> Runner {
         self.floors = floors;
         self
     }
 
-    /// The directory of Apache Kafka's jars, for workloads with `system = "kafka"`.
+    /// Sets the directory of Apache Kafka's jars, which workloads with `system = "kafka"` need.
     pub fn kafka(mut self, jars: impl Into<PathBuf>) -> Runner {
         self.kafka = Some(jars.into());
         self
     }
 
-    /// Setting `stop` from another thread ends a run early. It returns what it has measured.
+    /// Installs a flag that another thread can set to end a run early. The run then returns what it
+    /// has measured so far.
     pub fn stop_flag(mut self, stop: Arc<AtomicBool>) -> Runner {
         self.stop = stop;
         self
@@ -74,7 +77,7 @@ impl Runner {
     /// Measures every cell of `workload`, as `ackmark run` does, without storing the result.
     ///
     /// A failure after the first cell yields a partial result, not an error. Check
-    /// [`RunResult::is_valid`] and [`RunResult::violations`] before using its figures.
+    /// [`RunResult::is_valid`] and [`RunResult::violations`] before using the measurements.
     ///
     /// # Errors
     /// If nothing was measured: the executable, a data directory or io_uring is unusable, or the
@@ -92,7 +95,7 @@ impl Runner {
             hosts: None,
         });
         let settings = Settings { workload, subject, run_id: uuid::Uuid::new_v4().to_string() };
-        // Without a receiver, progress updates are dropped.
+        // The receiver is dropped at once, so progress updates are discarded.
         let (updates, _) = crossbeam::channel::unbounded();
         let mut result = run::run(&settings, &self.stop, &mut Progress::new(updates, false))
             .map_err(Error::wrap(ErrorKind::Run))?;
@@ -100,8 +103,8 @@ impl Runner {
         Ok(result)
     }
 
-    /// Checks the executable and returns a warning that names its version, because a result's
-    /// `tool` describes only this library.
+    /// Checks that the executable is ackmark, and returns a warning for the result that names the
+    /// executable's version. The result's `tool` field describes only this library.
     pub(super) fn origin(&self) -> Result<String, Error> {
         let unusable = |problem: String| {
             Error::new(

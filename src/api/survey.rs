@@ -1,4 +1,4 @@
-//! Runs a survey.
+//! Runs the built-in survey from the library, and returns its results.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -13,21 +13,22 @@ use crate::survey::schedule::Step;
 use crate::survey::stored::Survey;
 use crate::survey::{questions, screen};
 
-/// Three brokers and a controller.
+/// The maximum number of data directories: one for each of the three brokers, and one for the
+/// controller.
 const DATA_DIRS_MAX: usize = 4;
 
 /// What [`Runner::survey`] measured.
 #[derive(Debug)]
 pub struct SurveyResult {
     survey: Survey,
-    /// Name and TOML of each workload.
+    /// The name and the TOML text of each workload that the survey generated.
     workloads: Vec<(&'static str, String)>,
     error: Option<Error>,
 }
 
 impl Runner {
     /// Surveys this machine within `budget` (10 s to 2 h), as `ackmark survey` does, without
-    /// storing the results. It writes as fast as the disks allow for much of that time.
+    /// storing the results. The survey writes as fast as the disks allow for much of that time.
     ///
     /// # Errors
     /// If `budget` is out of range, there are more than four data directories, or no measurement
@@ -74,22 +75,23 @@ impl Runner {
 }
 
 impl SurveyResult {
-    /// The screen that `ackmark survey` prints.
+    /// Returns the summary that `ackmark survey` prints.
     pub fn summary(&self) -> String {
         screen::render(&self.survey, &questions::answer(&self.survey))
     }
 
-    /// One result per workload; never empty.
+    /// Returns one result for each workload. There is at least one.
     pub fn results(&self) -> &[RunResult] {
         &self.survey.results
     }
 
-    /// The failure that ended the survey early, if any.
+    /// Returns the failure that ended the survey early, if there was one.
     pub fn error(&self) -> Option<&Error> {
         self.error.as_ref()
     }
 
-    /// Stores the results and the HTML page below `out`, and returns the folder `OUT/survey/TIME`.
+    /// Stores the results and the HTML report below `out`, and returns the folder
+    /// `OUT/survey/TIME`.
     ///
     /// # Errors
     /// If a file cannot be written.

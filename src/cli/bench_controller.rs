@@ -1,4 +1,5 @@
-//! `ackmark bench-controller`: the controller path against this machine's own limits.
+//! `ackmark bench-controller`: compares the controller's latency with the raw disk and loopback
+//! latency of this machine.
 
 use std::path::PathBuf;
 
@@ -8,19 +9,19 @@ use crate::harness::components::controller;
 
 use super::exit::{Exit, Failure};
 
-/// Benchmark AlterPartition and controller start-up against raw disk and loopback; ends with
-/// `controller: PASS` or `controller: SHORT (…)`
+/// Compare the time of AlterPartition and of controller start-up with the raw disk and loopback
+/// times; the last line is `controller: PASS` or `controller: SHORT (…)`
 #[derive(Debug, Args)]
 pub struct BenchControllerArguments {
     /// Directory for temporary files, on the disk to measure
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
-    /// Interleaved rounds
+    /// Number of rounds; each round measures both the controller and the raw times
     #[arg(long, value_name = "N", default_value_t = 25)]
     rounds: usize,
 }
 
-/// `ackmark bench-controller`
+/// Runs `ackmark bench-controller`.
 pub fn run(arguments: &BenchControllerArguments) -> Result<Exit, Failure> {
     let data = super::directories::prepare_data("--data", &arguments.data)?;
     super::signals::exit_without_scratch()?;

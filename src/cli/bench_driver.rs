@@ -1,4 +1,5 @@
-//! `ackmark bench-driver`, which `make bench-driver` calls.
+//! `ackmark bench-driver`: measures the load generator's CPU time per record. `make bench-driver`
+//! runs it.
 
 use clap::{Args, value_parser};
 
@@ -7,30 +8,32 @@ use crate::analysis::statistics::median::median;
 use crate::harness::components::driver::{Cost, RECORD_BYTES, Trial};
 use crate::harness::components::rounds::{Ratios, in_turns};
 
+/// The two thread counts whose CPU time per record is compared.
 const THREADS: [u64; 2] = [1, 4];
-/// The targets: payload per CPU second on one thread, and CPU per record of four against one.
+/// The target for one thread, in GB of payload per CPU second. `CPU_RATIO_MAX` is the other target:
+/// the CPU time per record with four threads, divided by that with one.
 const GB_PER_CPU_SECOND_MIN: f64 = 1.5;
 const CPU_RATIO_MAX: f64 = 1.15;
 
-/// Measure the driver's CPU time per 1 KiB record against a sink that only acknowledges
+/// Measure the load generator's CPU time per 1 KiB record, against a server that only acknowledges
 #[derive(Debug, Args)]
 pub(super) struct BenchDriverArguments {
-    /// Interleaved runs with one and with four threads; medians are reported
+    /// Number of interleaved runs with one thread and with four; their medians are reported
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u64).range(1..=100))]
     rounds: u64,
-    /// Measured time of each run
+    /// Measured time of each run, in seconds
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u64).range(1..=3600))]
     seconds: u64,
-    /// Records per second of the open loop
+    /// Rate of the open-loop runs, in records per second
     #[arg(long, default_value_t = 500_000, value_parser = value_parser!(u64).range(1..=10_000_000))]
     rate: u64,
-    /// Partitions of the topic
+    /// Number of partitions of the topic
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u64).range(4..=1_000))]
     partitions: u64,
-    /// Largest record batch
+    /// Maximum size of a record batch, in bytes
     #[arg(long, default_value_t = 65_536, value_parser = value_parser!(u64).range(2_048..=1_048_576))]
     batch_bytes: u64,
-    /// Unanswered requests per thread
+    /// Maximum number of requests in flight per thread
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u64).range(1..=1_024))]
     in_flight: u64,
 }

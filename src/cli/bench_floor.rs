@@ -1,4 +1,4 @@
-//! `ackmark bench-floor`: the log writer against fio.
+//! `ackmark bench-floor`: compares the log writer's performance with that of fio.
 
 use std::path::PathBuf;
 
@@ -8,19 +8,19 @@ use crate::harness::components::floor;
 
 use super::exit::{Exit, Failure};
 
-/// Compare the log writer with fio on the same file pattern; ends with `floor: PASS` or
+/// Compare the log writer with fio on the same write pattern; the last line is `floor: PASS` or
 /// `floor: SHORT (…)`
 #[derive(Debug, Args)]
 pub struct BenchFloorArguments {
     /// Directory for temporary files, on the disk to measure
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
-    /// Paired rounds of ackmark and fio per cell; use at least 5
+    /// Number of paired runs of ackmark and fio for each case; use at least 5
     #[arg(long, value_name = "N", default_value_t = 5)]
     pairs: usize,
 }
 
-/// `ackmark bench-floor`
+/// Runs `ackmark bench-floor`.
 pub fn run(arguments: &BenchFloorArguments) -> Result<Exit, Failure> {
     let data = super::directories::prepare_data("--data", &arguments.data)?;
     super::signals::exit_without_scratch()?;

@@ -1,4 +1,5 @@
-//! `ackmark bench-journal`: one side of `make bench-journal`.
+//! `ackmark bench-journal`: measures ackmark's journal, which `make bench-journal` compares with
+//! raft-engine.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,15 +9,15 @@ use clap::{Args, value_parser};
 use super::exit::{Exit, Failure};
 use crate::harness::components::journal;
 
-/// Print the journal's synced 1 KiB appends per second over 1,000 logs
+/// Print how many synced 1 KiB appends per second the journal completes, spread over 1,000 logs
 #[derive(Debug, Args)]
 pub(super) struct BenchJournalArguments {
-    /// Created for the run and removed afterwards
+    /// Directory for the journal, which is created for the run and removed afterwards
     directory: PathBuf,
-    /// Appends outstanding at a time
+    /// Number of appends in flight
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u64).range(1..=65_536))]
     concurrency: u64,
-    /// Measured time, after two seconds of warm-up
+    /// Measured time in seconds, after two seconds of warm-up
     #[arg(long, default_value_t = 8, value_parser = value_parser!(u64).range(1..=3600))]
     seconds: u64,
 }

@@ -1,4 +1,5 @@
-//! `ackmark bench-relay` and `ackmark bench-shard`, which `scripts/bench_request.py` calls.
+//! `ackmark bench-relay` and `ackmark bench-shard`, with which `scripts/bench_request.py` measures
+//! the cost of one request.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,28 +11,30 @@ use crate::cluster::node::broker::bench;
 use crate::harness::machine::bare::relay::{self, Load};
 use crate::harness::machine::scratch::Scratch;
 
-/// Print as JSON what a request costs a leader and two followers that only append and forward
+/// Print as JSON the cost of a request to a leader and two followers that only append and forward
+/// it
 #[derive(Debug, Args)]
 pub(super) struct BenchRelayArguments {
-    /// Holds the logs during the run
+    /// Directory for the logs during the run
     directory: PathBuf,
-    /// Size of a request
+    /// Size of a request, in bytes
     #[arg(long, default_value_t = 1_094, value_parser = value_parser!(u32).range(1..=64 << 20))]
     bytes: u32,
-    /// Requests per second; without it, 32 requests are kept in flight
+    /// Rate in requests per second; without this flag, 32 requests are kept in flight
     #[arg(long, value_parser = value_parser!(u32).range(1..=1_000_000))]
     rate: Option<u32>,
-    /// Measured time
+    /// Measured time, in milliseconds
     #[arg(long, default_value_t = 2_000, value_parser = value_parser!(u64).range(1..=3_600_000))]
     milliseconds: u64,
 }
 
-/// Replicate requests between three shards on simulated I/O, for callgrind
+/// Replicate requests between three shards on simulated I/O, so that callgrind can count
+/// instructions
 #[derive(Debug, Args)]
 pub(super) struct BenchShardArguments {
-    /// Holds the logs' empty files during the run
+    /// Directory for the log files during the run; the files stay empty
     directory: PathBuf,
-    /// Requests after the warm-up
+    /// Number of requests to send after the warm-up
     #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u64).range(1..=50_000))]
     requests: u64,
 }

@@ -1,4 +1,5 @@
-//! `ackmark bench-shards`, which `scripts/bench_shards.py` runs under valgrind.
+//! `ackmark bench-shards`: puts a fixed load on simulated brokers. `scripts/bench_shards.py` runs
+//! it under valgrind.
 
 use std::path::PathBuf;
 
@@ -8,24 +9,25 @@ use super::exit::{Exit, Failure};
 use crate::cluster::node::broker::bench::shards::{self, Case};
 use crate::harness::machine::scratch::Scratch;
 
-/// Print as JSON what each shard of three brokers does under a fixed load, on simulated I/O
+/// Print as JSON the work that each shard of three brokers does under a fixed load, on simulated
+/// I/O
 #[derive(Debug, Args)]
 pub(super) struct BenchShardsArguments {
-    /// Holds the logs' empty files during the run
+    /// Directory for the log files during the run; the files stay empty
     directory: PathBuf,
-    /// Shards of each broker
+    /// Number of shards (event loops) of each broker
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..=16))]
     shards: u16,
-    /// Producer connections to each broker
+    /// Number of producer connections to each broker
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u16).range(1..=16))]
     connections: u16,
     /// Size of a batch, in records of about 1 KiB
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u16).range(1..=256))]
     batch_kib: u16,
-    /// Counted batches for each partition, after a warm-up of as many
+    /// Number of measured batches per partition; the warm-up sends the same number first
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u16).range(1..=96))]
     partition_batches: u16,
-    /// Replicate as preset=fast does
+    /// Use the replication settings of preset=fast
     #[arg(long)]
     fast: bool,
 }

@@ -1,4 +1,5 @@
-//! `ackmark bench-stream`, which `scripts/bench_stream.py` calls.
+//! `ackmark bench-stream`: measures a minimal replication pipeline, which `scripts/bench_stream.py`
+//! compares with the brokers.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,39 +13,43 @@ use crate::harness::machine::bare::stream::rolls::{Expiry, Rolls};
 use crate::kafka::types::DurabilityMode;
 use crate::survey::workloads::ALL_MODES;
 
-/// What a broker's log holds with segments and a retention limit of 32 MiB.
+/// The number of bytes after which `--recycle` overwrites a log from its start. A broker's log
+/// holds this much when its segment size and retention limit are both 32 MiB.
 const LAP_BYTES: u64 = 64 << 20;
 
-/// Print as JSON what three replicas carry that only receive, checksum, forward and store
+/// Print as JSON the throughput and latency of three replicas that only receive, checksum, forward
+/// and store data
 #[derive(Debug, Args)]
 pub(super) struct BenchStreamArguments {
-    /// Holds the logs during the run
+    /// Directory for the logs during the run
     directory: PathBuf,
-    /// How a replica stores a frame
+    /// Durability mode in which a replica stores each frame
     #[arg(long, value_name = "MODE", default_value = "fsync", value_parser = mode)]
     durability: DurabilityMode,
-    /// Independent streams
+    /// Number of partitions, each an independent stream
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..=64))]
     partitions: u8,
-    /// MB/s over all partitions; without it, 8 MiB of each are kept in flight
+    /// Total rate of all partitions, in MB/s; without this flag, 8 MiB per partition are kept in
+    /// flight
     #[arg(long, value_parser = value_parser!(u32).range(1..=100_000))]
     rate: Option<u32>,
-    /// Measured time
+    /// Measured time, in milliseconds
     #[arg(long, default_value_t = 3_000, value_parser = value_parser!(u64).range(1..=3_600_000))]
     milliseconds: u64,
-    /// Time before that
+    /// Warm-up before the measured time, in milliseconds
     #[arg(long, default_value_t = 500, value_parser = value_parser!(u64).range(..=3_600_000))]
     warmup_ms: u64,
-    /// Write each log back as it grows, and overwrite it every 64 MiB, after a sync if buffered
+    /// Start writeback as each log grows, and overwrite the log from its start every 64 MiB; a
+    /// buffered log is synced first
     #[arg(long)]
     recycle: bool,
-    /// Roll each log at this size, and sync the full segment in the background
+    /// Start a new segment at this size in MiB, and sync the full segment in the background
     #[arg(long, conflicts_with = "recycle", value_parser = value_parser!(u64).range(1..=1_024))]
     segment_mib: Option<u64>,
-    /// What becomes of a segment once the next is full: never (the default), delete or recycle
+    /// How a segment expires once the next one is full: never (the default), delete or recycle
     #[arg(long, requires = "segment_mib", conflicts_with = "recycle", value_parser = expiry)]
     expiry: Option<Expiry>,
-    /// Write a segment back as it grows
+    /// Start writeback of a segment while it grows
     #[arg(long, requires = "segment_mib", conflicts_with = "recycle")]
     paced: bool,
 }

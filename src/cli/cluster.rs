@@ -1,4 +1,5 @@
-//! `ackmark cluster`: a cluster to operate on, in the foreground.
+//! `ackmark cluster`: runs a local cluster in the foreground, for use with clients and admin
+//! commands.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -12,7 +13,7 @@ use crate::harness::deployment::kept::{LocalCluster, LocalClusterError, Node, Pl
 use super::exit::{Exit, Failure};
 use super::signals;
 
-/// How often the nodes are polled for an exit.
+/// The interval between checks whether a node has exited.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Keep a cluster running on this machine until Ctrl-C
@@ -36,7 +37,7 @@ pub struct ClusterArguments {
     port: u16,
 }
 
-/// `ackmark cluster`
+/// Runs `ackmark cluster`.
 pub fn run(arguments: &ClusterArguments) -> Result<Exit, Failure> {
     let stop = signals::stop_flag()?;
     let plan = Plan {
@@ -80,7 +81,8 @@ fn list(nodes: &[Node]) -> String {
     nodes.iter().map(line).collect()
 }
 
-/// Said once clients are served.
+/// Returns the `ready:` line with the bootstrap address, which is printed once the brokers serve
+/// clients.
 fn invitation(nodes: &[Node]) -> String {
     let first = nodes.iter().find(|node| node.role == "broker");
     let invite =

@@ -1,4 +1,4 @@
-//! `ackmark compare`: two stored results set against each other.
+//! `ackmark compare`: compares two stored results, surveys or `isr-cost` runs.
 
 use std::path::{Path, PathBuf};
 
@@ -19,8 +19,8 @@ use super::share;
 
 /// Compare two results: the ratio of each percentile with its confidence interval
 ///
-/// Noise is estimated from the repeats of each run; use five or more. Two surveys (results/survey/TIME)
-/// are shown side by side, also of different drives or hosts.
+/// Noise is estimated from the repeats of each run, so use five or more. Two surveys
+/// (results/survey/TIME) are shown side by side, and may be of different disks or hosts.
 #[derive(Debug, Args)]
 pub struct CompareArguments {
     /// Baseline: a result folder (results/NAME/TIME) or result.json file
@@ -29,27 +29,29 @@ pub struct CompareArguments {
     /// Result to compare with the baseline
     #[arg(value_name = "NEW")]
     new: PathBuf,
-    /// Write the comparison of two surveys as an HTML page instead; - for standard output
+    /// Write the comparison of two surveys to this HTML file instead of printing it; - means
+    /// standard output
     #[arg(long, value_name = "FILE", conflicts_with = "json")]
     html: Option<PathBuf>,
     #[command(flatten)]
     common: Common,
 }
 
-/// What `compare` and `gate` share.
+/// The flags that `compare`, `gate` and `trend` have in common.
 #[derive(Debug, Args)]
 pub struct Common {
-    /// Treat smaller changes as no change
+    /// Treat a change smaller than this percentage as no change
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, default_value = "3%")]
     pub same_within: f64,
-    /// Differences to accept, separated by commas
+    /// Accept these kinds of difference between the results instead of refusing them, separated by
+    /// commas
     #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = kind_parser())]
     #[arg(ignore_case = true)]
     pub allow: Vec<Kind>,
-    /// Random seed for resampling
+    /// Random seed for the resampling that gives the confidence intervals
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
-    /// Print JSON
+    /// Print JSON instead of text
     #[arg(long)]
     pub json: bool,
 }
@@ -63,7 +65,7 @@ fn kind_parser() -> impl TypedValueParser<Value = Kind> {
     })
 }
 
-/// `ackmark compare`
+/// Runs `ackmark compare`.
 pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
     if is_isr_cost(&arguments.base) || is_isr_cost(&arguments.new) {
         let CompareArguments { base, new, html, common } = arguments;
@@ -115,9 +117,10 @@ pub fn load(path: &Path) -> Result<RunResult, Failure> {
     folder::load(path).map_err(|error| Failure::usage(&error))
 }
 
-/// Returns the obstacles to the comparison that `allow` overrides.
+/// Returns the differences between `base` and `new` that `allow` accepts, followed by any changes
+/// of the measuring method.
 ///
-/// Fails with the first obstacle of each other kind. A different environment has its own exit
+/// Fails if another difference prevents the comparison. A different environment has its own exit
 /// status.
 pub fn allowed(
     base: &RunResult,
@@ -129,7 +132,8 @@ pub fn allowed(
     Ok(allowed)
 }
 
-/// As [`allowed`], for any `obstacles`.
+/// Returns `obstacles` if `allow` accepts them all. Otherwise fails with a list of the others and
+/// the `--allow` value that would accept them.
 pub(super) fn overridden(
     obstacles: Vec<Obstacle>,
     allow: &[Kind],

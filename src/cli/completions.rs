@@ -8,12 +8,12 @@ use super::exit::{Exit, Failure};
 /// Print a shell completion script
 #[derive(Debug, Args)]
 pub struct CompletionsArguments {
-    /// Target shell
+    /// Shell to print the script for
     #[arg(value_name = "SHELL")]
     shell: Shell,
 }
 
-/// `ackmark completions`
+/// Runs `ackmark completions`.
 pub fn run(arguments: &CompletionsArguments) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     let mut command = super::Arguments::command();

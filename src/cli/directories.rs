@@ -12,8 +12,8 @@ use crate::harness::machine::scratch::require_writable;
 use crate::harness::machine::write_back;
 use crate::harness::runner::reason::with_sources;
 
-/// The directory for the temporary folders that `flag` asks for in `directory`. A Kafka log directory
-/// gives way to its parent.
+/// Returns the directory in which to create temporary data: `directory` itself or, if that is in a
+/// Kafka log directory, the log directory's parent. `flag` names the argument in messages.
 pub(super) fn for_data(flag: &str, directory: &Path) -> Result<PathBuf, Failure> {
     // A directory that does not exist is refused where it is used.
     match InLogDir::find(directory).filter(|_| directory.is_dir()) {
@@ -22,7 +22,8 @@ pub(super) fn for_data(flag: &str, directory: &Path) -> Result<PathBuf, Failure>
     }
 }
 
-/// As [`for_data`], and removes what killed runs left in either place.
+/// Returns the same directory as [`for_data`], after removing the data that killed runs left there
+/// and in `directory`.
 pub(super) fn prepare_data(flag: &str, directory: &Path) -> Result<PathBuf, Failure> {
     remove_leftovers(directory);
     let place = for_data(flag, directory)?;
@@ -32,8 +33,8 @@ pub(super) fn prepare_data(flag: &str, directory: &Path) -> Result<PathBuf, Fail
     Ok(place)
 }
 
-/// The directory for results. What would be in the Kafka log directory `NAME` goes into
-/// `ackmark-NAME` beside it.
+/// Returns the directory for results. If `out` is in the Kafka log directory `NAME`, the results go
+/// into its sibling `ackmark-NAME` instead.
 pub(super) fn for_results(out: &Path) -> Result<PathBuf, Failure> {
     let Some(found) = InLogDir::find(out) else { return Ok(out.to_owned()) };
     let name = format!("ackmark-{}", found.log_dir.file_name().unwrap_or_default().display());
@@ -54,14 +55,15 @@ fn beside(
     Ok(place)
 }
 
-/// Refuses a `path` in a Kafka log directory. The setting `key` has named it.
+/// Fails if `path`, the value of the setting `key`, is in a Kafka log directory.
 pub(super) fn check_setting(key: &str, path: Option<impl AsRef<Path>>) -> Result<(), Failure> {
     let Some(path) = path else { return Ok(()) };
     log_dirs::require_outside(path.as_ref())
         .map_err(|error| Failure::unusable(format!("{key} = {}: {error}", path.as_ref().display())))
 }
 
-/// Removes what killed runs left in `directory`, and says so.
+/// Removes the data that killed runs left in `directory`, and reports each removal on standard
+/// error.
 pub(super) fn remove_leftovers(directory: impl AsRef<Path>) {
     let directory = directory.as_ref();
     for leftover in Leftover::all_in(directory) {
@@ -75,12 +77,13 @@ pub(super) fn remove_leftovers(directory: impl AsRef<Path>) {
     }
 }
 
-/// Creates the folder for results called `name`, before anything is measured.
+/// Creates the folder `out/name` for results, so that an unwritable directory is found before
+/// anything is measured.
 pub(super) fn prepare_out(out: &Path, name: &str) -> Result<(), Failure> {
     folder::prepare(out, name).map_err(|error| unusable_out(&error))
 }
 
-/// Tells whether [`prepare_out`] would be permitted, without writing.
+/// Checks that [`prepare_out`] could create its folder, without writing anything.
 pub(super) fn check_out(out: &Path, name: &str) -> Result<(), Failure> {
     let path = out.join(name);
     let existing = path.ancestors().find(|ancestor| ancestor.symlink_metadata().is_ok());

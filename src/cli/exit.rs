@@ -5,24 +5,25 @@ use std::process::ExitCode;
 
 use crate::harness::runner::reason::with_sources;
 
-/// How a command ended.
+/// The outcome of a command, which determines the process's exit status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// 0: done.
+    /// Status 0: the command succeeded.
     Done,
-    /// 1: a target was missed, or there is a regression.
+    /// Status 1: a target was missed, or there is a regression.
     Short,
-    /// 2: arguments, a workload or a directory cannot be used.
+    /// Status 2: the arguments, a workload or a directory cannot be used.
     Usage,
-    /// 3: a node failed, records failed, or nothing was measured.
+    /// Status 3: a node failed, records failed, or nothing was measured.
     Invalid,
-    /// 4: measured in another environment, so there is nothing to compare.
+    /// Status 4: the results were measured in different environments, so they cannot be compared.
     OtherEnvironment,
-    /// 5: the result is inconclusive, and the user asked for that to fail.
+    /// Status 5: a verdict is inconclusive, or the regression gate is and `--fail-on-inconclusive`
+    /// was passed.
     Inconclusive,
-    /// 6: a record was lost, or another promise about the data was broken.
+    /// Status 6: a record was lost, or another guarantee about the data was violated.
     DataWrong,
-    /// 130: interrupted; the partial result is stored.
+    /// Status 130: a signal interrupted the command. Any partial result is stored.
     Interrupted,
     /// The exit status of the node that `ackmark keep` supervised.
     AsNode(u8),
@@ -44,32 +45,32 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// A command that gave nothing: its status and one message.
+/// The error that ends a command: an exit status and one message for standard error.
 #[derive(Debug)]
 pub struct Failure {
-    /// The status.
+    /// The exit status of the process.
     pub exit: Exit,
     /// The error message, with the cause and the allowed values.
     pub message: String,
 }
 
 impl Failure {
-    /// Something that was typed or named cannot be used.
+    /// Creates a failure with status 2, for an argument or an input file that cannot be used.
     pub fn usage(error: &dyn Error) -> Failure {
         Failure::unusable(with_sources(error))
     }
 
-    /// As [`Failure::usage`], from a message.
+    /// Creates a failure with status 2 from a message. See [`Failure::usage`].
     pub fn unusable(message: String) -> Failure {
         Failure { exit: Exit::Usage, message }
     }
 
-    /// Something failed that had begun.
+    /// Creates a failure with status 3, for an error that occurred after the work had begun.
     pub fn failed(error: &dyn Error) -> Failure {
         Failure::invalid(with_sources(error))
     }
 
-    /// As [`Failure::failed`], from a message.
+    /// Creates a failure with status 3 from a message. See [`Failure::failed`].
     pub fn invalid(message: String) -> Failure {
         Failure { exit: Exit::Invalid, message }
     }

@@ -1,4 +1,4 @@
-//! `ackmark fetch-kafka`: Apache Kafka's jars, downloaded by Maven.
+//! `ackmark fetch-kafka`: downloads Apache Kafka's jars with Maven.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -13,7 +13,8 @@ use crate::kafka::types::cold::ColdSort;
 use super::exit::{Exit, Failure};
 
 const POM: &str = include_str!("../../scripts/kafka/pom.xml");
-/// Holds the download until it is complete. The next attempt removes what an interruption left.
+/// The subfolder that holds a download until it is complete. After an interruption, the next
+/// attempt removes the subfolder.
 const SCRATCH: &str = ".ackmark-fetching";
 const ALTERNATIVE: &str = "or pass the libs directory of a Kafka 4 release as --kafka";
 
@@ -25,13 +26,13 @@ pub struct FetchKafkaArguments {
     kafka: PathBuf,
 }
 
-/// `ackmark fetch-kafka`
+/// Runs `ackmark fetch-kafka`.
 pub fn run(arguments: &FetchKafkaArguments) -> Result<Exit, Failure> {
     let folder = &arguments.kafka;
     if Jars::find(folder).is_err() {
         let scratch = folder.join(SCRATCH);
         let fetched = fetch(folder, &scratch);
-        // A leftover is not on the class path.
+        // A failed removal is harmless, because the subfolder is not on the class path.
         let _ = fs::remove_dir_all(&scratch);
         fetched?;
     }
@@ -40,7 +41,8 @@ pub fn run(arguments: &FetchKafkaArguments) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// The jars in the directory that `--kafka` names.
+/// Returns Kafka's jars in `folder`, the value of `--kafka`. The error tells the user how to
+/// download them.
 pub(super) fn jars(folder: &Path) -> Result<Jars, Failure> {
     Jars::find(folder).map_err(|_| {
         Failure::unusable(format!(
@@ -85,7 +87,8 @@ fn fetch(folder: &Path, scratch: &Path) -> Result<(), Failure> {
             folder.display()
         )));
     }
-    // `Jars::find` needs the broker's jar, so an interrupted move does not count as complete.
+    // The broker's jar is moved last. `Jars::find` requires that jar, so an interrupted move does
+    // not count as a complete download.
     names.cold_sort_by_key(|name| name.starts_with("kafka_"));
     let install = |name: &String| fs::rename(downloaded.join(name), folder.join(name));
     names.iter().try_for_each(install).map_err(unusable)

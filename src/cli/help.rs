@@ -2,6 +2,7 @@
 
 use clap::Command;
 
+/// The title of each group in `ackmark --help`, with its space-separated commands.
 const GROUPS: [(&str, &str); 6] = [
     ("Commands", "survey isr-cost run drive report compare"),
     ("Track performance in CI", "gate trend"),
@@ -24,8 +25,9 @@ const TEMPLATE: &str = "\
 {before-help}Options:
 {options}{after-help}";
 
-/// Keeps the first examples and the exit statuses of [`super::AFTER_HELP`]; each command's own help
-/// has its examples.
+/// Returns `command` with a help text that lists its subcommands in groups. Of
+/// [`super::AFTER_HELP`], the text keeps only the first examples and the exit statuses, since each
+/// subcommand's help has its own examples.
 pub(super) fn grouped(command: Command) -> Command {
     let visible = || command.get_subcommands().filter(|it| !it.is_hide_set());
     let mut sections = Vec::new();
@@ -52,7 +54,7 @@ fn section<'a>(title: &str, members: impl Iterator<Item = &'a Command>) -> Strin
         .help_template("{all-args}")
         .disable_help_flag(true);
     let text = list.render_help().to_string();
-    // The first line is clap's heading.
+    // Replace the first line, which is clap's own heading, with `title`.
     format!("{title}:\n{}", text.split_once('\n').unwrap_or_default().1.trim_end())
 }
 

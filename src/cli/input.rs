@@ -1,5 +1,5 @@
-//! What `gate` and `trend` take as a result: one run, the latency results of a survey, or the
-//! results of `isr-cost`.
+//! Loads the input of `gate` and `trend`: the result of one run, the latency results of a survey,
+//! or the results of `isr-cost`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,17 +14,20 @@ use crate::survey::{self, isr_cost, stored};
 use super::compare;
 use super::exit::Failure;
 
-/// Recorded without `--commit` outside a git checkout.
+/// The commit that is recorded outside a git checkout when `--commit` is not passed.
 const UNKNOWN_COMMIT: &str = "unknown";
 
 pub(super) struct Input {
-    /// The results with their paths; never empty.
+    /// The results, each with its path. There is at least one.
     pub(super) results: Vec<(PathBuf, RunResult)>,
-    /// Set for a survey and for `isr-cost`, whose results are paired by their workloads' names.
+    /// Whether the input is a survey or an `isr-cost` run. The results of two such inputs are
+    /// paired by workload name.
     pub(super) is_survey: bool,
-    /// The name of the history that those results share.
+    /// The name of the history in which the results of a survey or an `isr-cost` run are recorded
+    /// together.
     history: &'static str,
-    /// Set for `--need max`, whose only figure it is.
+    /// The capacity that a `--need max` search found, which is that search's only metric. `None`
+    /// for other inputs.
     pub(super) capacity: Option<CapacityFigure>,
 }
 
@@ -49,7 +52,9 @@ impl Input {
         Ok(Input { results, is_survey, history: stored::NAME, capacity })
     }
 
-    /// Keeps the cells under KIP-966's rules. The others are controls, whose changes concern no user.
+    /// Loads the results of an `isr-cost` run, keeping only the cells that ran under KIP-966's
+    /// rules. The other cells are controls with a rule switched off, so their changes do not affect
+    /// users.
     fn of_isr_cost(path: &Path) -> Result<Input, Failure> {
         let record =
             isr_cost::stored::Record::load(path).map_err(|error| Failure::usage(&error))?;
@@ -65,7 +70,8 @@ impl Input {
         Ok(Input { results, is_survey: true, history: isr_cost::stored::NAME, capacity: None })
     }
 
-    /// Builds the input's history entry. `commit` defaults to the one checked out here.
+    /// Builds the input's history entry. `commit` defaults to the commit checked out in the current
+    /// directory.
     pub(super) fn run(&self, commit: Option<&str>, allow: &[Kind]) -> Result<Run, Failure> {
         let commit = commit.map_or_else(commit_here, str::to_owned);
         let mut runs = Vec::new();
@@ -97,7 +103,8 @@ fn no_results(path: &Path, survey: &stored::Survey) -> Failure {
     Failure::unusable(format!("{}: the survey has no latency results, as {why}", path.display()))
 }
 
-/// The commit checked out here, `-dirty` if files differ from it.
+/// Returns the commit checked out in the current directory, with the suffix `-dirty` if files were
+/// modified.
 fn commit_here() -> String {
     let output = Command::new("git")
         .args(["describe", "--always", "--abbrev=40", "--dirty", "--exclude=*"])

@@ -1,4 +1,5 @@
-//! `ackmark isr-cost`: what the min-ISR gate and the wait for the controller add to latency.
+//! `ackmark isr-cost`: measures the latency that the min-ISR gate and the wait for the controller
+//! add to a write.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -23,21 +24,25 @@ use crate::survey::run::isr_cost::{self, IsrCostRun};
 use crate::survey::run::{Options, Request};
 use crate::survey::workloads::mode_named;
 
-/// The most replicas. Each is a process, and Kafka's users rarely have more than five.
+/// The maximum replication factor. Each replica is a process, and Kafka's users rarely have more
+/// than five.
 const REPLICAS_MAX: i64 = 9;
 
-/// Measure what the min-ISR gate and the wait for the controller add to acks=1 and acks=all
+/// Measure the latency that the min-ISR gate and the wait for the controller add to acks=1 and
+/// acks=all
 ///
-/// Each value compares KIP-966 with the same cluster without one rule: with all replicas in sync, with
-/// one follower paused, and with so many paused that the ISR falls below min ISR.
+/// Each cost is the difference between a cluster that follows KIP-966 and the same cluster with one
+/// rule switched off. Costs are measured with all replicas in sync, with one follower paused, and
+/// with enough followers paused for the ISR to fall below min ISR.
 #[derive(Debug, Args)]
 pub struct IsrCostArguments {
-    /// Directories on the disks to measure. The brokers take them in turn, and one more than there
-    /// are brokers is the controller's. The command removes its own files and touches no others
+    /// Directories on the disks to measure, assigned to the brokers round-robin. With one more
+    /// directory than brokers, the controller gets the last. The command removes its own files and
+    /// touches no others
     #[arg(value_name = "DIR", required_unless_present = "hosts", num_args = 1..)]
     directories: Vec<PathBuf>,
-    /// The brokers' durability modes, separated by commas; O_DIRECT means direct-dsync. The summary is
-    /// about the first [default: page-cache, then fsync if the budget allows]
+    /// Durability modes of the brokers, separated by commas; O_DIRECT means direct-dsync. The
+    /// summary reports the first mode [default: page-cache, then fsync if the budget allows]
     #[arg(long, value_name = "MODES", value_delimiter = ',', ignore_case = true)]
     #[arg(value_parser = flags::mode_parser())]
     durability: Vec<String>,
@@ -45,40 +50,44 @@ pub struct IsrCostArguments {
     /// controllers]
     #[arg(long, value_name = "TIME", value_parser = flags::outage)]
     outage: Option<Duration>,
-    /// Replicas of the partition, each on its own broker
+    /// Number of replicas of the partition, 1 to 9, each on its own broker
     #[arg(long, value_name = "N", default_value_t = 3)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=REPLICAS_MAX))]
     replication_factor: u32,
-    /// min.insync.replicas [default: 2, or 1 for a single replica]
+    /// The topic's min.insync.replicas [default: 2, or 1 for a single replica]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=REPLICAS_MAX))]
     min_isr: Option<u32>,
-    /// Give the controller Kafka's usual shape: three voters and 25 ms of append linger
+    /// Configure the controller like a typical Kafka quorum: three voters and an append linger of
+    /// 25 ms
     #[arg(long)]
     kafka_controller: bool,
-    /// Set a key of the workloads' cluster or load table, such as replica_lag_time_max=1s or
-    /// commit_delay=5ms
+    /// Set a key of the generated workloads' cluster or load table, such as
+    /// replica_lag_time_max=1s or commit_delay=5ms; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
     /// Run the nodes over ssh on the hosts in this file and measure their disks instead of DIR; the
-    /// load generator stays here
+    /// load generator stays on this machine
     #[arg(long, value_name = "HOSTS.toml")]
     hosts: Option<PathBuf>,
-    /// Total time, up to 2h. One durability mode needs a little over a minute
+    /// Time limit for the whole command, up to 2h. One durability mode needs a little over a minute
     #[arg(long, value_name = "TIME", default_value = "3m", value_parser = budget)]
     budget: Duration,
-    /// The most that all replicas together may write [default: 250GB for each device]
+    /// Limit on the bytes that all replicas together write, such as 50GB [default: 250GB for each
+    /// device]
     #[arg(long, value_name = "SIZE", value_parser = flags::size)]
     max_write: Option<u64>,
-    /// Directory for the answer (OUT/isr-cost/TIME) and the results (OUT/WORKLOAD/TIME)
+    /// Directory for the report (OUT/isr-cost/TIME) and each workload's result (OUT/WORKLOAD/TIME)
     #[arg(long, value_name = "OUT", default_value = "results")]
     out: PathBuf,
-    /// Print every value as JSON instead of the summary; `ackmark schema isr-cost` describes it
+    /// Print all measurements as JSON instead of the summary; `ackmark schema isr-cost` describes
+    /// the format
     #[arg(long)]
     json: bool,
     /// Print the plan without writing anything
     #[arg(long, conflicts_with_all = ["hosts", "json"])]
     dry_run: bool,
-    /// Keep both rules under every variant, so that each true cost is zero. The calibration uses this
+    /// Keep both rules switched on in every variant, so that each true cost is zero. The
+    /// calibration uses this to detect false costs
     #[arg(long, hide = true)]
     null_test: bool,
 }
@@ -99,7 +108,7 @@ fn setting(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// `ackmark isr-cost`
+/// Runs `ackmark isr-cost`.
 pub fn run(arguments: &IsrCostArguments) -> Result<Exit, Failure> {
     let interrupt = signals::stop_flag()?;
     let choices = choices(arguments);
@@ -207,7 +216,7 @@ fn request(arguments: &IsrCostArguments) -> Result<Request, Failure> {
     })
 }
 
-/// `ackmark report` on a stored answer.
+/// Runs `ackmark report` on the stored `isr-cost` run at `path`.
 pub(super) fn report(path: &Path, html: Option<&Path>) -> Result<Exit, Failure> {
     let answer = IsrCost::load(path).map_err(|error| Failure::usage(&error))?;
     match html {
@@ -216,7 +225,7 @@ pub(super) fn report(path: &Path, html: Option<&Path>) -> Result<Exit, Failure> 
     }
 }
 
-/// `ackmark compare` on two stored answers.
+/// Runs `ackmark compare` on two stored `isr-cost` runs.
 pub(super) fn compare(
     paths: [&Path; 2],
     html: Option<&Path>,

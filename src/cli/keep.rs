@@ -1,4 +1,5 @@
-//! `ackmark keep`: a node on another host, at the other end of an `ssh`.
+//! `ackmark keep`: supervises one node on a remote host. A run with `--hosts` starts this command
+//! over ssh.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,28 +12,30 @@ use crate::harness::deployment::embedded::Placement;
 
 use super::exit::{Exit, Failure};
 
-/// Run a node whose file standard input begins with, and end it when that falls silent
+/// Run a node whose configuration arrives on standard input, and stop it when the heartbeats on
+/// standard input cease
 #[derive(Debug, Args)]
 pub struct KeepArguments {
-    /// controller or broker
+    /// Role of the node: controller or broker
     role: String,
-    /// Names the node's file and what it writes
+    /// Name of the node, used for its configuration file and its output
     name: String,
-    /// Holds all of the run on this host; removed if the last connection is lost
+    /// The run's folder on this host, which is removed if the last connection to the host is lost
     #[arg(long, value_name = "DIR")]
     run: PathBuf,
-    /// The node's own folder in it
+    /// The node's own subfolder of the run's folder
     #[arg(long, value_name = "NAME")]
     folder: PathBuf,
-    /// How long standard input may be silent
+    /// Time without input after which the connection counts as lost; 15s unless set
     #[arg(long, value_name = "TIME", value_parser = units::duration_from_str)]
     silence: Option<Duration>,
-    /// Confine the node to its share of this host's cores
+    /// Pin the node to its part of this host's cores, given the broker's index on the host, the
+    /// number of brokers there, and the shards of each
     #[arg(long, value_names = ["RANK", "BROKERS", "SHARDS"])]
     pin: Vec<u16>,
 }
 
-/// `ackmark keep`
+/// Runs `ackmark keep`.
 pub fn run(arguments: &KeepArguments) -> Result<Exit, Failure> {
     let keeper = Keeper {
         executable: super::run::executable()?,

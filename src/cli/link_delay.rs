@@ -1,4 +1,5 @@
-//! The flag by which a run gives its child processes their distance to their peers.
+//! The hidden `--link-delay` flag, with which a run tells its child processes what network delay to
+//! emulate to each peer.
 
 use clap::Args;
 
@@ -6,7 +7,7 @@ use crate::runtime::measure::delay::{Installed, Route};
 
 #[derive(Debug, Args)]
 pub(super) struct LinkDelays {
-    /// Add a round trip to connections with this peer
+    /// Add this round-trip time and jitter, in nanoseconds, to connections with this peer
     #[arg(long, hide = true, value_name = "IP:PORT,ROUND_TRIP_NS,JITTER_NS")]
     link_delay: Vec<Route>,
 }

@@ -1,4 +1,5 @@
-//! `ackmark links`: how far a cluster's brokers are, for a run that is driven from elsewhere.
+//! `ackmark links`: measures the network links from this host to a cluster's brokers, for a run
+//! that is controlled from another host.
 
 use std::net::SocketAddr;
 
@@ -8,15 +9,15 @@ use crate::harness::runner::links::from_here;
 
 use super::exit::{Exit, Failure};
 
-/// Measure the ways from this host to the brokers of a cluster on others
+/// Measure the network links from this host to each broker of a cluster, and print them as JSON
 #[derive(Debug, Args)]
 pub struct LinksArguments {
-    /// Any broker of it
+    /// Address of any broker of the cluster
     #[arg(value_name = "IP:PORT")]
     bootstrap: SocketAddr,
 }
 
-/// `ackmark links`
+/// Runs `ackmark links`.
 pub fn run(arguments: &LinksArguments) -> Result<Exit, Failure> {
     let bootstrap = arguments.bootstrap;
     let untold =

@@ -10,25 +10,27 @@ use crate::harness::live::{Live, LiveError, Settings, terminal};
 use super::exit::Failure;
 use super::signals;
 
-/// Progress, for people and for Prometheus.
+/// The flags that choose how a run shows its progress: on the terminal, and as Prometheus metrics.
 #[derive(Debug, Args)]
 pub struct LiveArguments {
-    /// Print progress as plain lines, also on a terminal
+    /// Print progress as plain lines instead of the live view, even on a terminal
     #[arg(long)]
     plain: bool,
-    /// Serve metrics of the run at http://IP:PORT/metrics, and those of the nodes it starts on the
-    /// ports that follow: brokers by id, then the controller. Port 0 picks one, for the run alone
+    /// Serve the run's Prometheus metrics at http://IP:PORT/metrics. Nodes that the run starts
+    /// serve theirs on the following ports: the brokers in order of id, then the controller. Port 0
+    /// picks a free port, and the nodes then serve none
     #[arg(long, value_name = "IP:PORT")]
     metrics_listen: Option<SocketAddr>,
 }
 
 impl LiveArguments {
-    /// The address before those of the nodes' metrics, if they serve any.
+    /// Returns the run's metrics address, whose following ports the nodes use. Returns `None` if
+    /// the nodes serve no metrics.
     pub fn nodes_listen_after(&self) -> Option<SocketAddr> {
         self.metrics_listen.filter(|address| address.port() != 0)
     }
 
-    /// Refuses an address that leaves no room for the ports of `nodes` nodes after it.
+    /// Fails if fewer than `nodes` port numbers remain above the port of `--metrics-listen`.
     pub fn check(&self, nodes: usize) -> Result<(), Failure> {
         let Some(address) = self.nodes_listen_after() else { return Ok(()) };
         let last = usize::from(address.port()) + nodes;
@@ -43,7 +45,8 @@ impl LiveArguments {
         )))
     }
 
-    /// Begins to show a run of `workload`.
+    /// Starts the progress display for a run of `workload`, and the metrics endpoint if one was
+    /// requested.
     pub fn start(&self, workload: &Workload) -> Result<Live, Failure> {
         self.start_with(workload, Live::start)
     }

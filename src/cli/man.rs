@@ -1,4 +1,4 @@
-//! `ackmark man`: manual pages, from the same definitions as `--help`.
+//! `ackmark man`: generates manual pages from the same definitions as `--help`.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,12 +10,13 @@ use super::exit::{Exit, Failure};
 /// Print the manual page, or write one for every command
 #[derive(Debug, Args)]
 pub struct ManArguments {
-    /// Write ackmark.1, ackmark-run.1 ... into this directory instead
+    /// Write a page for each command (ackmark.1, ackmark-run.1, ...) into this directory instead of
+    /// printing
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
 
-/// `ackmark man`
+/// Runs `ackmark man`.
 pub fn run(arguments: &ManArguments) -> Result<Exit, Failure> {
     let command = super::command();
     if let Some(folder) = &arguments.out {

@@ -1,4 +1,5 @@
-//! `ackmark member`: one member of a consumer group as a process, as a child of `run`.
+//! `ackmark member`: runs one member of a consumer group in its own process. `ackmark run` starts
+//! this command.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -18,23 +19,24 @@ use super::exit::{Exit, Failure};
 use super::link_delay::LinkDelays;
 use super::signals;
 
-/// Be a member of a consumer group until SIGTERM, then leave it in order
+/// Run one member of a consumer group until SIGTERM, then leave the group cleanly
 #[derive(Debug, Args)]
 pub struct MemberArguments {
-    /// The member's TOML file
+    /// The member's configuration file, in TOML
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Shut down cleanly when standard input closes
     #[arg(long)]
     stop_with_stdin: bool,
-    /// Protocols to offer, for a rolling upgrade: eager, policy (that of group.policy) or both
+    /// Rebalance protocols that the member offers, to emulate a rolling upgrade: eager, policy (the
+    /// one that group.policy sets) or both
     #[arg(long, value_name = "WHICH", default_value = "policy", value_parser = Offers::parse)]
     offers: Offers,
     #[command(flatten)]
     link_delays: LinkDelays,
 }
 
-/// `ackmark member`
+/// Runs `ackmark member`.
 pub fn run(arguments: &MemberArguments) -> Result<Exit, Failure> {
     let config =
         MemberConfig::from_file(&arguments.config).map_err(|error| Failure::usage(&error))?;

@@ -64,8 +64,8 @@ use self::exit::Failure;
 use crate::config::files::expand_home;
 use crate::kafka::types::commit::version;
 
-/// Measures what an acknowledged write pays under Kafka's replication rules: for the page cache, fsync
-/// and O_DIRECT, for the min-ISR gate, and for the wait for the controller.
+/// Measure the latency that Kafka's replication rules add to an acknowledged write: with the page
+/// cache, fsync or O_DIRECT, from the min-ISR gate, and from waiting for the controller.
 #[derive(Debug, Parser)]
 #[command(name = "ackmark", version = version(), max_term_width = 100, after_help = AFTER_HELP)]
 struct Arguments {
@@ -73,7 +73,8 @@ struct Arguments {
     command: Command,
 }
 
-/// Examples for the manual page and for each command's help, then the exit statuses.
+/// The examples and the exit statuses at the end of the manual page. Each command's help repeats
+/// its own examples from this text.
 const AFTER_HELP: &str = "\
 Run a benchmark:
   ackmark survey /mnt/nvme
@@ -194,15 +195,17 @@ enum Command {
     Torture(torture::TortureArguments),
 }
 
-/// As many open files as this process may ask for: the soft limit is low for programs that use
-/// select(2), which none of these does. What it starts inherits that.
+/// Raises the soft limit on open files to the hard limit, for this process and its children. The
+/// soft limit is low only for the sake of select(2), which ackmark does not use.
 fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
-    // Never refused up to the hard limit; where it is all the same, the lower one is reported.
+    // The kernel allows any value up to the hard limit. If the call still fails, the old limit
+    // stays in force.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
 }
 
-/// Has every path argument expand `~/`, which a shell leaves alone in `--out=~/x` and in quotes.
+/// Makes every path argument expand a leading `~/`, which a shell does not expand in `--out=~/x` or
+/// in quotes.
 fn expanding_home(command: clap::Command) -> clap::Command {
     command.mut_subcommands(expanding_home).mut_args(|argument| {
         if argument.get_value_parser().type_id() != TypeId::of::<PathBuf>() {
@@ -216,7 +219,8 @@ fn command() -> clap::Command {
     Arguments::command().mut_subcommands(examples::add_to)
 }
 
-/// Runs the command line; the exit status is the process's.
+/// Parses the process's arguments, runs the subcommand, and returns the exit status for the
+/// process.
 pub fn main() -> ExitCode {
     raise_open_files();
     let command = help::grouped(expanding_home(command()));
@@ -276,14 +280,14 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// A line on standard error.
+/// Prints `text` as a line on standard error.
 fn say(text: &str) {
-    // Nobody reads it then.
+    // If standard error cannot be written, there is nowhere to report that.
     let _ = writeln!(io::stderr(), "{text}");
 }
 
-/// Text on standard output. A reader that went away (`| head`) or a terminal that hung up is no
-/// failure.
+/// Prints `text` on standard output. A closed pipe (`| head`) or a terminal that hung up is not an
+/// error.
 fn print(text: &str) -> Result<(), Failure> {
     match print_all(text) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe && !signals::is_hung_up() => {
@@ -293,14 +297,14 @@ fn print(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Text on standard output, where a reader that went away is one.
+/// Prints `text` on standard output and returns any error, including that of a closed pipe.
 fn print_all(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush())
 }
 
-/// Whether standard output is kept or read by anybody. One that was closed is the null device by
-/// now: the standard library puts it there before `main`, and writing to it succeeds.
+/// Returns whether standard output goes anywhere but `/dev/null`. That also detects a closed
+/// standard output, which the standard library replaces with `/dev/null` before `main`.
 fn is_output_read() -> bool {
     let null = rustix::fs::stat("/dev/null").map(|null| null.st_rdev);
     rustix::fs::fstat(io::stdout()).is_ok_and(|out| {

@@ -1,4 +1,4 @@
-//! `ackmark model`: what a load costs at settings that were not measured.
+//! `ackmark model`: predicts the CPU time of a load at settings that were not measured.
 
 use std::path::PathBuf;
 
@@ -15,9 +15,10 @@ use super::exit::{Exit, Failure};
 
 /// Experimental: predict CPU time and saturation at settings that were not measured
 ///
-/// Fits a cost model to the CPU time of measured cells. Where a key (rate, partitions, ...) has three
-/// or more values, cells with the largest are held out to test the model. Exit status 1 if one is more
-/// than 25 % off. Predicted saturation can be several times too high.
+/// Fits a cost model to the CPU time of the measured cells. If a key (rate, partitions, ...) has
+/// three or more values, the cells with its largest value are held out to test the model. The exit
+/// status is 1 if a held-out cell's prediction is more than 25 % off. The predicted saturation rate
+/// can be several times too high.
 #[derive(Debug, Args)]
 pub struct ModelArguments {
     /// Result folders or result.json files, all from one machine
@@ -30,7 +31,7 @@ pub struct ModelArguments {
     at: Vec<(usize, f64)>,
 }
 
-/// `ackmark model`
+/// Runs `ackmark model`.
 pub fn run(arguments: &ModelArguments) -> Result<Exit, Failure> {
     let load = |path: &PathBuf| folder::load(path).map_err(|error| Failure::usage(&error));
     let results: Vec<RunResult> =
@@ -58,6 +59,7 @@ pub fn run(arguments: &ModelArguments) -> Result<Exit, Failure> {
         parts.push(part);
     }
     super::print(&parts.join("\n"))?;
-    // A refusal is reported last, after the other results have been printed.
+    // If the model could not be fitted to a group, report that only now, after the other groups
+    // have been printed.
     refused.map_or(Ok(exit), |refusal| Err(Failure::unusable(refusal)))
 }

@@ -1,4 +1,5 @@
-//! `ackmark monitor`: the devices of a remote host, at the other end of an `ssh`.
+//! `ackmark monitor`: measures the disks of a remote host. A run with `--hosts` starts this command
+//! over ssh.
 
 use std::path::PathBuf;
 
@@ -6,7 +7,7 @@ use clap::Args;
 
 use super::exit::{Exit, Failure};
 
-/// Probe and sample this host's devices for a run that is driven from another
+/// Probe and sample this host's disks for a run that is controlled from another host
 #[derive(Debug, Args)]
 pub struct MonitorArguments {
     /// The run's folder in each data directory
@@ -14,9 +15,10 @@ pub struct MonitorArguments {
     folders: Vec<PathBuf>,
 }
 
-/// `ackmark monitor`
+/// Runs `ackmark monitor`.
 pub fn run(arguments: &MonitorArguments) -> Result<Exit, Failure> {
-    // They are removed if the driver is lost.
+    // Accept only a run's own folders, because they are deleted if the connection to the run is
+    // lost.
     let is_foreign = |folder: &&PathBuf| {
         !folder.file_name().unwrap_or_default().to_string_lossy().starts_with("ackmark-run-")
     };

@@ -1,4 +1,5 @@
-//! `ackmark controller` and `ackmark broker`: one node, by hand or as a child of `run`.
+//! `ackmark controller` and `ackmark broker`: run one node, started either by a user or by `ackmark
+//! run`.
 
 use std::path::PathBuf;
 
@@ -15,7 +16,7 @@ use super::link_delay::LinkDelays;
 /// Run a controller until SIGTERM; prints {"listening":"ip:port"} once it accepts connections
 #[derive(Debug, Args)]
 pub struct NodeArguments {
-    /// The node's TOML file
+    /// The controller's configuration file, in TOML
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Shut down cleanly when standard input closes
@@ -28,7 +29,7 @@ pub struct NodeArguments {
 /// Run a broker until SIGTERM; prints {"listening":"ip:port"} once it accepts connections
 #[derive(Debug, Args)]
 pub struct BrokerArguments {
-    /// The node's TOML file
+    /// The broker's configuration file, in TOML
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Shut down cleanly when standard input closes
@@ -38,7 +39,7 @@ pub struct BrokerArguments {
     link_delays: LinkDelays,
 }
 
-/// `ackmark controller`
+/// Runs `ackmark controller`.
 pub fn run_controller(arguments: &NodeArguments) -> Result<Exit, Failure> {
     let config =
         ControllerConfig::from_file(&arguments.config).map_err(|error| Failure::usage(&error))?;
@@ -49,7 +50,7 @@ pub fn run_controller(arguments: &NodeArguments) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// `ackmark broker`
+/// Runs `ackmark broker`.
 pub fn run_broker(arguments: &BrokerArguments) -> Result<Exit, Failure> {
     let config =
         BrokerConfig::from_file(&arguments.config).map_err(|error| Failure::usage(&error))?;

@@ -1,4 +1,4 @@
-//! `ackmark pack`: stored results made small enough to be committed.
+//! `ackmark pack`: compresses stored results, so that they are small enough for version control.
 
 use std::path::PathBuf;
 
@@ -8,10 +8,10 @@ use crate::analysis::results::packed;
 
 use super::exit::{Exit, Failure};
 
-/// Compress stored results in place, to be committed: result.json becomes result.json.gz
+/// Compress stored results in place for version control: result.json becomes result.json.gz
 ///
-/// Every command reads either. The .hgrm files of a result are removed: `ackmark report --hgrm DIR`
-/// makes them again.
+/// Every command reads both forms. The .hgrm files of a result are removed, and `ackmark report
+/// --hgrm DIR` recreates them.
 #[derive(Debug, Args)]
 pub struct PackArguments {
     /// Result folders (results/NAME/TIME) or result.json files
@@ -19,7 +19,7 @@ pub struct PackArguments {
     results: Vec<PathBuf>,
 }
 
-/// `ackmark pack`
+/// Runs `ackmark pack`.
 pub fn run(arguments: &PackArguments) -> Result<Exit, Failure> {
     for path in &arguments.results {
         match packed::pack(path).map_err(|error| Failure::usage(&error))? {

@@ -1,4 +1,4 @@
-//! `ackmark peer`: a cluster of Apache Kafka's own nodes, in the foreground.
+//! `ackmark peer`: runs a local Apache Kafka cluster in the foreground.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -16,9 +16,9 @@ use crate::harness::runner::subject::RunFolder;
 use super::exit::{Exit, Failure};
 use super::signals;
 
-/// How often is looked whether a node has ended.
+/// The interval between checks whether a node has exited.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// Settings of the cluster: a workload's defaults.
+/// The workload that configures the cluster. It sets only a name, so every setting has its default.
 const SETTINGS: &str = "name = \"peer\"";
 
 /// Run a local Apache Kafka cluster until Ctrl-C: a controller and three brokers, with eligible
@@ -27,7 +27,7 @@ const SETTINGS: &str = "name = \"peer\"";
 /// Its data is deleted on exit. Needs Java 17 or newer, and `ackmark fetch-kafka` first.
 #[derive(Debug, Args)]
 pub struct PeerArguments {
-    /// Directory for node data
+    /// Directory for the nodes' data
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
     /// Directory of Apache Kafka's jars and their dependencies
@@ -35,7 +35,7 @@ pub struct PeerArguments {
     kafka: PathBuf,
 }
 
-/// `ackmark peer`
+/// Runs `ackmark peer`.
 pub fn run(arguments: &PeerArguments) -> Result<Exit, Failure> {
     let data = super::directories::prepare_data("--data", &arguments.data)?;
     let stop = signals::stop_flag()?;

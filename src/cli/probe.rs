@@ -1,4 +1,5 @@
-//! `ackmark probe`: what a directory is, what it allows, and the least a durable write takes on it.
+//! `ackmark probe`: describes the disk behind a directory, and measures the lowest latency of a
+//! durable write on it.
 
 use std::io::{self, IsTerminal};
 use std::ops::RangeInclusive;
@@ -12,7 +13,9 @@ use crate::harness::machine::probe::{self, Settings};
 
 use super::exit::{Exit, Failure};
 
+/// The allowed range of `--size`, in bytes.
 const WRITE_BYTES: RangeInclusive<u64> = 1..=1 << 20;
+/// The allowed range of `--duration`.
 const ROW_DURATIONS: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(3600);
 
@@ -26,20 +29,21 @@ pub struct ProbeArguments {
     /// and 64KiB]
     #[arg(long, value_name = "SIZE", value_parser = write_bytes)]
     size: Option<usize>,
-    /// Measure each row of appends and overwrites for this long, 100ms to 1h, or until it has a million
-    /// writes [default: until it has the 1,000 writes that a p99 needs, but at most 10s, or 30s for the
-    /// first row]
+    /// Time for which each write pattern (one row of the output) is measured, 100ms to 1h; a row
+    /// ends early at a million writes [default: until the row has the 1,000 writes that a p99
+    /// needs, but at most 10s, or 30s for the first row]
     #[arg(long, value_name = "TIME", value_parser = row_duration)]
     duration: Option<Duration>,
-    /// Print one JSON object
+    /// Print one JSON object instead of text
     #[arg(long)]
     json: bool,
-    /// Interleave the same patterns through fio, and print the ratios
+    /// Also run each write pattern through fio, interleaved, and print the ratio of the two
+    /// latencies; needs fio
     #[arg(long)]
     with_fio: bool,
 }
 
-/// `ackmark probe`
+/// Runs `ackmark probe`.
 pub fn run(arguments: &ProbeArguments) -> Result<Exit, Failure> {
     let directory = super::directories::prepare_data("DIR", &arguments.directory)?;
     super::signals::exit_without_scratch()?;

@@ -1,4 +1,5 @@
-//! `ackmark read-log`: a broker's log read back on its own host, for an audit elsewhere.
+//! `ackmark read-log`: reads a broker's log on the broker's host, so that a run on another host can
+//! check it for data loss.
 
 use std::path::PathBuf;
 
@@ -8,7 +9,7 @@ use crate::harness::runner::replica_log;
 
 use super::exit::{Exit, Failure};
 
-/// Read a log of a stopped or idle broker for an audit on another host
+/// Read a log of a stopped or idle broker, for the data-loss check of a run on another host
 #[derive(Debug, Args)]
 pub struct ReadLogArguments {
     /// The broker's data directory
@@ -16,7 +17,7 @@ pub struct ReadLogArguments {
     data_dir: PathBuf,
 }
 
-/// `ackmark read-log`
+/// Runs `ackmark read-log`.
 pub fn run(arguments: &ReadLogArguments) -> Result<Exit, Failure> {
     replica_log::answer(&arguments.data_dir).map_err(|error| Failure::failed(&error))?;
     Ok(Exit::Done)

@@ -2,7 +2,8 @@
 
 use clap::Command;
 
-/// The help of `command` and of the commands below it.
+/// Returns a Markdown section with the help of `command`, followed by one for each visible
+/// subcommand.
 fn sections(name: &str, command: &Command) -> String {
     let help = command.clone().term_width(100).render_long_help().to_string();
     let help = Vec::from_iter(help.trim_end().lines().map(str::trim_end)).join("\n");

@@ -1,4 +1,4 @@
-//! `ackmark report`: stored runs as tables on the terminal, or as one HTML file.
+//! `ackmark report`: shows stored results as tables on the terminal, or as one HTML file.
 
 use std::path::{Path, PathBuf};
 
@@ -24,8 +24,9 @@ use super::exit::{Exit, Failure};
 /// Show results as tables or as a self-contained HTML report
 #[derive(Debug, Args)]
 pub struct ReportArguments {
-    /// Result folders (results/NAME/TIME) or result.json files. The survey folders of all shares of a load
-    /// (drive --share) give the verdict on the whole: exit status 1 if it fails, 5 if it is inconclusive
+    /// Result folders (results/NAME/TIME) or result.json files. Given the survey folders of all
+    /// shares of one load (drive --share), the report has the verdict on the total load: exit
+    /// status 1 if it fails, 5 if it is inconclusive
     #[arg(value_name = "RESULT", required = true)]
     results: Vec<PathBuf>,
 
@@ -33,12 +34,13 @@ pub struct ReportArguments {
     #[arg(long, conflicts_with_all = ["html", "hgrm", "omb", "bars"])]
     details: bool,
 
-    /// Write one self-contained HTML file instead; - is standard output
+    /// Write a self-contained HTML report to this file instead of printing tables; - means standard
+    /// output
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 
-    /// Write every latency distribution of one result instead, as DIR/cell-NNN-KIND.hgrm:
-    /// HdrHistogram's percentile format, in microseconds
+    /// Export each latency distribution of one result as DIR/cell-NNN-KIND.hgrm, in HdrHistogram's
+    /// percentile format and in microseconds
     #[arg(long, value_name = "DIR", conflicts_with = "html")]
     hgrm: Option<PathBuf>,
 
@@ -46,12 +48,13 @@ pub struct ReportArguments {
     #[arg(long, value_name = "DIR", conflicts_with_all = ["html", "hgrm"])]
     omb: Option<PathBuf>,
 
-    /// Check the results against the ackmark project's own targets instead
+    /// Check the results against the ackmark project's own performance targets instead of printing
+    /// tables
     #[arg(long, conflicts_with_all = ["html", "hgrm", "omb"])]
     bars: bool,
 }
 
-/// `ackmark report`
+/// Runs `ackmark report`.
 pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
     if let ReportArguments { hgrm: None, omb: None, bars: false, results, html, .. } = arguments {
         if let [path] = &results[..]
@@ -91,7 +94,7 @@ pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
     deliver(file, &page_of(&arguments.results, &results))
 }
 
-/// The page of the `results` that are stored at `paths`.
+/// Returns the HTML report of `results`, each labelled with its path from `paths`.
 pub(super) fn page_of(paths: &[PathBuf], results: &[RunResult]) -> String {
     let names: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
     let sources: Vec<Source<'_>> =
@@ -111,7 +114,8 @@ fn report_survey(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failu
     super::print(&parts.join("\n")).map(|()| Exit::Done)
 }
 
-/// Returns the tables of each workload of `survey`, or else a line that says how to get them.
+/// Returns the tables of each workload of `survey` if `has_details` is set, and otherwise a line
+/// that suggests `--details`.
 fn workload_reports(survey: &Survey, has_details: bool) -> Vec<String> {
     if has_details || survey.results.is_empty() {
         return survey.results.iter().map(on_terminal).collect();
@@ -123,7 +127,8 @@ fn is_share(path: &Path) -> bool {
     is_survey(path) && Record::load(path).is_ok_and(|record| record.share().is_some())
 }
 
-/// The verdict on the whole load. A lone share's own figures follow it.
+/// Reports the verdict on the total load of all `--share` processes. If only one share is stored,
+/// its own measurements follow the verdict.
 fn report_shares(arguments: &ReportArguments) -> Result<Exit, Failure> {
     let shares = load_shares(&arguments.results)?;
     let whole = whole::join(&shares)
@@ -150,7 +155,8 @@ fn report_shares(arguments: &ReportArguments) -> Result<Exit, Failure> {
     })
 }
 
-/// A share that was killed has stored nothing, so its folder is absent or empty. It counts as missing.
+/// Loads the shares stored at `paths`. An absent or empty folder, which a killed share leaves, is
+/// reported and skipped.
 fn load_shares(paths: &[PathBuf]) -> Result<Vec<StoredShare>, Failure> {
     let mut shares = Vec::new();
     for path in paths {
@@ -176,7 +182,8 @@ pub(super) fn deliver(file: &Path, page: &str) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Files are named by cell, so that those of two results would be one another's.
+/// Exports one result into `folder` with `write`. Several results are refused, because the files
+/// are named by cell number and would overwrite each other.
 fn write_cells(
     flag: &str,
     what: &str,
@@ -192,10 +199,10 @@ fn write_cells(
     Ok(Exit::Done)
 }
 
-/// The bootstrap seed for comparisons within a run.
+/// The seed of the bootstrap resampling for comparisons between the cells of one run.
 const SEED: u64 = 1;
 
-/// Every target of a run, with its workload.
+/// Returns each performance target that applies to `result`, labelled with the workload's name.
 fn bars_of(result: &RunResult) -> Vec<Bar> {
     let bars = rebalance::bars(&result.cells).into_iter().chain(replication::bars(result, SEED));
     let bars = bars
@@ -206,7 +213,7 @@ fn bars_of(result: &RunResult) -> Vec<Bar> {
     bars.map(named).collect()
 }
 
-/// The tables, systems side by side, and the bounds of null results.
+/// Returns the terminal report of `result`: its tables, the comparison of systems, and upper bounds on the differences between paired cells.
 pub fn on_terminal(result: &RunResult) -> String {
     let mut text = terminal::render(result);
     for part in [systems::text(result, SEED), within::text(result, SEED)] {
@@ -217,7 +224,8 @@ pub fn on_terminal(result: &RunResult) -> String {
     text
 }
 
-/// The extension is checked so that a mistyped command cannot overwrite a result.
+/// Writes the HTML report `page` to `file`. The name must end in `.html` or `.htm`, so that a
+/// mistyped command cannot overwrite a result.
 fn write(file: &Path, page: &[u8]) -> Result<(), Failure> {
     let extension = file.extension().map(|extension| extension.to_string_lossy().to_lowercase());
     if !matches!(extension.as_deref(), Some("html" | "htm")) {

@@ -1,4 +1,4 @@
-//! `ackmark run`: the whole experiment on this machine.
+//! `ackmark run`: starts a cluster, measures a workload on it, and stores and prints the result.
 
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -27,23 +27,23 @@ use super::live::LiveArguments;
 use super::workloads::Overrides;
 use super::{directories, fetch_kafka, share, signals};
 
-/// The HTML report in a result's folder.
+/// The file name of the HTML report in a result's folder.
 const REPORT_FILE: &str = "report.html";
 
-/// Start a cluster on this machine, drive the workload, store the result and print the table
+/// Start a cluster on this machine, run a workload on it, and store and print the result
 #[derive(Debug, Args)]
 pub struct RunArguments {
     /// A workload file, a shipped workload (see `ackmark workloads`) or an OpenMessaging Benchmark
-    /// file as omb:FILE.yaml; by default acks 1 and all under each durability mode. isr-events runs
-    /// all isr-events-* and prints one table
+    /// file as omb:FILE.yaml. The default workload measures acks=1 and acks=all in each durability
+    /// mode. The name isr-events runs all isr-events-* workloads and prints one table
     #[arg(value_name = "WORKLOAD")]
     workload: Option<PathBuf>,
-    /// Directory for the nodes' data, which is removed afterwards. Repeat it for a device per broker;
-    /// one more than there are brokers holds the controller
+    /// Directory for the nodes' data, which is removed afterwards. Repeat the flag to give each
+    /// broker its own disk; with one more directory than brokers, the controller gets the last
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: Vec<PathBuf>,
-    /// Fill the brokers' file systems and write twice their size first, or only a file of SIZE twice.
-    /// This wears the drives
+    /// Precondition the disks before measuring: fill each broker's file system and write twice its
+    /// size. With SIZE, such as 100GB, write only a file of that size twice. This wears the disks
     #[arg(long, value_name = "SIZE", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "all", value_parser = ballast_limit)]
     precondition: Option<u64>,
@@ -52,22 +52,24 @@ pub struct RunArguments {
     out: PathBuf,
     #[command(flatten)]
     overrides: Overrides,
-    /// Run each cell once for about a second, longer with faults; applied after --set
+    /// Run each cell (one combination of the workload's matrix) once for about a second, or longer
+    /// if it has faults; applied after --set
     #[arg(long)]
     quick: bool,
-    /// Run every cell on this engine
+    /// Use this I/O engine in every cell instead of the workload's
     #[arg(long, value_parser = engine_parser(), ignore_case = true)]
     engine: Option<Engine>,
-    /// Hold every acknowledgement back by this share of its latency, to test a gate
+    /// Delay every acknowledgement by this percentage of its latency, to test the regression gate
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, hide = true)]
     inject_slowdown: Option<f64>,
     /// Directory of Apache Kafka's jars, for workloads with system = "kafka"
     #[arg(long, value_name = "DIR", default_value = "target/kafka")]
     kafka: PathBuf,
-    /// Run the nodes over ssh on the hosts in this file; the load generator stays here
+    /// Run the nodes over ssh on the hosts in this file; the load generator stays on this machine
     #[arg(long, value_name = "HOSTS.toml")]
     hosts: Option<PathBuf>,
-    /// Skip measuring the latency floors (disk and network alone)
+    /// Do not measure the latency floors, which are the latencies of the disk and the network
+    /// without a broker
     #[arg(long)]
     no_floors: bool,
     #[command(flatten)]
@@ -91,7 +93,7 @@ fn ballast_limit(text: &str) -> Result<u64, String> {
     }
 }
 
-/// `ackmark run`
+/// Runs `ackmark run`.
 pub fn run(mut arguments: RunArguments) -> Result<Exit, Failure> {
     let stop = signals::stop_flag()?;
     for directory in &mut arguments.data {
@@ -109,7 +111,8 @@ pub fn run(mut arguments: RunArguments) -> Result<Exit, Failure> {
     finish(&arguments.out, &folder_name, &result)
 }
 
-/// Runs the workloads of [`EVENTS`] in turn. Each has its own result; they share a table and a page.
+/// Runs the workloads of the set [`EVENTS`] one after another. Each stores its own result, and one
+/// table and one HTML report cover them all.
 fn run_events(
     arguments: &RunArguments,
     members: &[Shipped],
@@ -150,7 +153,8 @@ fn expected_duration<'a>(
     ExpectedDuration::of(workloads, !arguments.no_floors && arguments.hosts.is_none())
 }
 
-/// Measures the editions of one workload in turn, into one result.
+/// Measures each edition of one workload and merges them into one result. The editions after the
+/// first repeat the cells at the rate of an earlier release.
 fn measure_editions(
     arguments: &RunArguments,
     mut editions: Vec<Workload>,
@@ -165,7 +169,8 @@ fn measure_editions(
         super::say("measuring the cells again at the rate of an earlier release");
         match measure(arguments, earlier, total, stop) {
             Ok((_, measured)) => result.add_edition(measured),
-            // The cells that were measured are still stored.
+            // Mark the result as partial instead of failing, so that the cells already measured are
+            // stored.
             Err(failure) => {
                 result.status = Status::Partial;
                 result.status_reason.get_or_insert(failure.message);
@@ -175,9 +180,10 @@ fn measure_editions(
     Ok((folder_name, result))
 }
 
-/// Returns the name of the result's folder, and the result of `workload`.
+/// Measures `workload`, and returns the name for the result's folder together with the result.
 ///
-/// The command's first workload takes and prints the `total` duration, once the flags are accepted.
+/// `total` is the expected duration of the whole command. The first call prints it, after the flags
+/// have been checked, and leaves `None`.
 fn measure(
     arguments: &RunArguments,
     mut workload: Workload,
@@ -224,11 +230,13 @@ fn measure(
     Ok((time::folder_name(started), outcome.map_err(failure)?))
 }
 
-/// Stores and prints a result. One that cannot be stored where it was asked for is kept elsewhere
-/// and printed whole: a measurement is never lost to a full disk.
+/// Stores and prints `result`, and returns the exit status. If `out` cannot be written, the result
+/// goes to standard output or the temporary directory, so that a full disk never loses a
+/// measurement.
 pub fn finish(out: &Path, folder_name: &str, result: &RunResult) -> Result<Exit, Failure> {
     let folder = store(out, folder_name, result)?;
-    // What was stored is said even if nobody takes the report.
+    // A printing error is returned only later, so that the result's location is reported in any
+    // case.
     let printed = super::print(&match io::stdout().is_terminal() {
         true => format!(
             "{}\nThe whole report: ackmark report {}\n",
@@ -238,14 +246,14 @@ pub fn finish(out: &Path, folder_name: &str, result: &RunResult) -> Result<Exit,
         false => super::report::on_terminal(result),
     });
     write_page(&folder, result);
-    // Scripts find the result's folder in the last line.
+    // Scripts read the result's folder from the last line on standard error.
     super::say(&format!("stored in {}", folder.display()));
     printed?;
     Ok(conclude(std::slice::from_ref(result)))
 }
 
-/// Writes the HTML report beside the result. A failure leaves the exit status as it is, since the report
-/// can be made from the stored result.
+/// Writes the HTML report into the result's `folder`. A failure does not change the exit status,
+/// since `ackmark report` can recreate the report.
 fn write_page(folder: &Path, result: &RunResult) {
     let page = super::report::page_of(&[folder.to_owned()], std::slice::from_ref(result));
     if let Err(failure) = super::report::deliver(&folder.join(REPORT_FILE), &page) {
@@ -257,7 +265,7 @@ fn write_page(folder: &Path, result: &RunResult) {
     }
 }
 
-/// Writes `path` as one word of a shell command.
+/// Returns `path` as one shell word, in quotes if necessary.
 fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "/._-".contains(letter));
@@ -269,7 +277,7 @@ fn store(out: &Path, folder_name: &str, result: &RunResult) -> Result<PathBuf, F
         .map_err(|error| keep_elsewhere(folder_name, result, with_sources(&error)))
 }
 
-/// Prints the guarantees that were broken, and returns the exit status.
+/// Prints each violated guarantee about the data, and returns the exit status for `results`.
 fn conclude(results: &[RunResult]) -> Exit {
     let violations = Vec::from_iter(results.iter().flat_map(RunResult::violations));
     violations.iter().for_each(|sentence| super::say(&format!("data is wrong: {sentence}")));
@@ -281,7 +289,9 @@ fn conclude(results: &[RunResult]) -> Exit {
     }
 }
 
-/// On standard output if somebody reads it, else in the temporary directory, else among the errors.
+/// Saves a result that could not be stored in `--out`, and returns the failure that says where it
+/// is. The places tried are standard output, the temporary directory and standard error, in that
+/// order.
 fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Failure {
     let json = match serde_json::to_string(result) {
         Ok(json) => json,
@@ -290,7 +300,7 @@ fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
         }
     };
     if super::is_output_read() && super::print_all(&format!("{json}\n")).is_ok() {
-        // The result is out; a report that does not follow it loses nothing.
+        // The JSON has been printed, so nothing is lost if printing the tables fails.
         let _ = super::print(&super::report::on_terminal(result));
         let place = "the result is on standard output, in its first line";
         return Failure::invalid(format!("{reason}; {place}"));
@@ -306,7 +316,8 @@ fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
     Failure::invalid(format!("{reason}; standard output is not writable; {place}"))
 }
 
-/// The workload `name`, followed by its earlier editions if it is a shipped one.
+/// Loads the workload `name` and applies the flags. A shipped workload is followed by its editions
+/// from earlier releases.
 fn editions(arguments: &RunArguments, name: Option<&Path>) -> Result<Vec<Workload>, Failure> {
     let input = name.map_or_else(|| Input::shipped("default"), Input::open);
     let editions = input.and_then(|input| input.editions(&arguments.overrides.set));
@@ -325,13 +336,14 @@ fn with_flags(arguments: &RunArguments, mut workload: Workload) -> Workload {
     if arguments.quick { workload.quick() } else { workload }
 }
 
-/// This program's own file.
+/// Returns the path of the running executable.
 pub(super) fn executable() -> Result<PathBuf, Failure> {
     std::env::current_exe()
         .map_err(|error| Failure::invalid(format!("cannot find this program's own file: {error}")))
 }
 
-/// Whose fault it is that a run gave nothing.
+/// Converts a run's error into a failure: status 2 if the user's directory or settings are
+/// unusable, and status 3 otherwise.
 pub fn failure(error: RunError) -> Failure {
     match error {
         RunError::DataDirectory { ref directory, .. } if directory == Path::new(".") => {

@@ -8,10 +8,11 @@ use crate::survey::{isr_cost, stored};
 
 use super::exit::{Exit, Failure};
 
-/// Print the JSON Schema of workload files, results, surveys or answers of isr-cost
+/// Print the JSON Schema of workload files, results, surveys or isr-cost's output
 ///
 /// An editor with a TOML language server (taplo, Even Better TOML) checks and completes a workload
-/// whose first line is "#:schema PATH", PATH being where the printed schema was saved.
+/// whose first line is "#:schema PATH", where PATH is the file in which you saved the printed
+/// schema.
 #[derive(Debug, Args)]
 pub struct SchemaArguments {
     /// Schema to print
@@ -23,15 +24,15 @@ pub struct SchemaArguments {
 enum Subject {
     /// A workload file
     Workload,
-    /// result.json
+    /// result.json, the result of one workload
     Result,
-    /// survey.json, which has the answer of a survey, a verdict or a search
+    /// survey.json, the outcome of a survey, a verdict or a capacity search
     Survey,
     /// isr-cost.json, and the output of isr-cost --json
     IsrCost,
 }
 
-/// `ackmark schema`
+/// Runs `ackmark schema`.
 pub fn run(arguments: &SchemaArguments) -> Result<Exit, Failure> {
     let schema = match arguments.what {
         Subject::Workload => workload::json_schema(),

@@ -1,8 +1,9 @@
-//! A share as typed: `10%`. A bare number is refused: it might mean 10 % or ten times.
+//! Parses a percentage such as `10%`. A bare number is refused, because `10` might mean 10 % or ten
+//! times.
 
 const ALLOWED: &str = "must be a percentage such as \"10%\" or \"2.5%\", from 0% to 1000%";
 
-/// `10%` → 0.1
+/// Parses a percentage into a fraction: `10%` becomes 0.1.
 pub fn parse(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok());
     match number {

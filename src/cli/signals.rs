@@ -1,6 +1,8 @@
-//! SIGINT, SIGTERM and SIGHUP: the first asks the run to stop and keep what it has, and one that
-//! comes over a second later ends the process at once. Signals are taken on a thread of their own,
-//! so that it can give a terminal back.
+//! Handles SIGINT, SIGTERM and SIGHUP.
+//!
+//! The first signal asks the run to stop and store what it has measured. A signal that arrives more
+//! than a second later ends the process at once. Signals are handled on a dedicated thread, which
+//! can restore the terminal before the process exits.
 
 use std::cell::OnceCell;
 use std::io;
@@ -18,25 +20,26 @@ use crate::runtime::measure::threads;
 
 use super::exit::Failure;
 
+/// The exit status after a signal: 128 plus SIGINT, as shells report it.
 const INTERRUPTED_STATUS: i32 = 130;
 /// Signals within this time of the first count as one. A closed terminal sends SIGHUP twice, from
 /// the shell and from the kernel, and systemd may follow SIGTERM with SIGHUP.
 const SAME_REQUEST: Duration = Duration::from_secs(1);
 
-/// SIGHUP came: what was a terminal takes no text any more.
+/// Whether SIGHUP has arrived, after which writes to the terminal fail.
 static HUNG_UP: AtomicBool = AtomicBool::new(false);
 
-/// Whether the terminal this process was started from is gone.
+/// Returns whether the terminal from which this process was started has hung up.
 pub fn is_hung_up() -> bool {
     HUNG_UP.load(Ordering::Relaxed)
 }
 
-/// A flag that the first signal sets.
+/// Installs the signal handlers, and returns a flag that the first SIGINT, SIGTERM or SIGHUP sets.
 pub fn stop_flag() -> Result<Arc<AtomicBool>, Failure> {
     stop_flag_with(|| {})
 }
 
-/// As [`stop_flag`]; `before_exit` runs if a later signal ends the process.
+/// Works like [`stop_flag`], and calls `before_exit` if a later signal ends the process.
 pub fn stop_flag_with(before_exit: impl Fn() + Send + 'static) -> Result<Arc<AtomicBool>, Failure> {
     let stop = Arc::new(AtomicBool::new(false));
     let flag = stop.clone();
@@ -53,8 +56,8 @@ pub fn stop_flag_with(before_exit: impl Fn() + Send + 'static) -> Result<Arc<Ato
     Ok(stop)
 }
 
-/// Makes the first signal remove this process's scratch folders and end it. This suits the commands
-/// that have no partial result to store.
+/// Makes the first signal remove this process's scratch folders and exit. Commands that have no
+/// partial result to store use this instead of a stop flag.
 pub(super) fn exit_without_scratch() -> Result<(), Failure> {
     on_each(&stopping_signals(), |_| {
         scratch::remove_all_before_exit().iter().for_each(|failure| super::say(failure));
@@ -65,22 +68,23 @@ pub(super) fn exit_without_scratch() -> Result<(), Failure> {
 
 fn stopping_signals() -> Vec<i32> {
     let mut signals = vec![SIGINT, SIGTERM];
-    // nohup(1) ignores SIGHUP for good.
+    // Under nohup(1), SIGHUP is ignored and must stay ignored.
     if !is_ignored(SIGHUP) {
         signals.push(SIGHUP);
     }
     signals
 }
 
-/// Hears of every SIGTERM and SIGINT.
+/// Returns a channel that receives a message for every SIGTERM and SIGINT.
 pub fn stopped() -> Result<crossbeam::channel::Receiver<()>, Failure> {
     let (tells, told) = crossbeam::channel::unbounded();
-    // Nobody listens any more once the first was heard.
+    // The receiver may be dropped after the first signal, so a failed send is ignored.
     on_each(&[SIGINT, SIGTERM], move |_| tells.send(()).unwrap_or(()))?;
     Ok(told)
 }
 
-/// Whether this process was started with the signal ignored, as its own status says.
+/// Returns whether this process ignores `signal`, according to the `SigIgn` mask in
+/// `/proc/self/status`.
 fn is_ignored(signal: i32) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
@@ -88,11 +92,11 @@ fn is_ignored(signal: i32) -> bool {
     mask.is_some_and(|mask| mask & (1 << (signal - 1)) != 0)
 }
 
-/// A signal that ends the process by default still does, but gives the terminal back first.
+/// Makes SIGQUIT restore the terminal before its default action ends the process.
 pub fn restore_terminal() -> Result<(), Failure> {
     on_each(&[SIGQUIT], |signal| {
         terminal::restore();
-        // It fails for numbers that are no signals only.
+        // The call fails only for an invalid signal number.
         let _ = emulate_default_handler(signal);
     })
 }

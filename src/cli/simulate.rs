@@ -1,4 +1,5 @@
-//! `ackmark simulate`: the replication rules under seeded faults, on virtual time.
+//! `ackmark simulate`: checks the replication rules in deterministic simulations with random faults
+//! and virtual time.
 
 use std::time::Instant;
 
@@ -12,25 +13,26 @@ use super::exit::{Exit, Failure};
 /// The number of seeds between progress lines.
 const PROGRESS_SEEDS: u64 = 1000;
 
-/// Run deterministic simulations with faults, checking the replication invariants after every step;
-/// prints the seed of a failure
+/// Run deterministic simulations with faults, check the replication invariants after every step,
+/// and print the seed of any failure
 ///
-/// From 300 seeds on, a run also fails if it never reaches one of the profile's rare scenarios.
+/// With 300 seeds or more, the command also fails if one of the profile's rare scenarios is never
+/// reached.
 #[derive(Debug, Args)]
 pub struct SimulateArguments {
-    /// Number of seeds to run
+    /// Number of simulations to run, each with the next seed
     #[arg(long, value_name = "N", default_value_t = 1000, conflicts_with = "seed")]
     seeds: u64,
-    /// Begin at this seed
+    /// Seed of the first simulation
     #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "seed")]
     first_seed: u64,
-    /// Run this seed alone and print everything that happens in it
+    /// Run only the simulation with this seed, and print a trace of its events
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Profile from which settings and faults are drawn
+    /// Profile from which each simulation draws its settings and faults
     #[arg(long, default_value = "kip966", value_parser = profile_names())]
     profile: String,
-    /// Check only this property; needs --seed
+    /// Check only this invariant; needs --seed
     #[arg(long, value_name = "PROPERTY", requires = "seed", value_parser = property_names())]
     only: Option<String>,
 }
@@ -43,7 +45,7 @@ fn property_names() -> PossibleValuesParser {
     PossibleValuesParser::new(invariants::ALL.map(|invariant| invariant.name))
 }
 
-/// `ackmark simulate`
+/// Runs `ackmark simulate`.
 pub fn run(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let profile = Simulation::all().find(|it| it.name() == arguments.profile);
     let profile = profile.unwrap_or(Profile::Kip966.into());

@@ -1,8 +1,9 @@
-//! Accepts the spaces that people type inside a value: after a comma, and before a rate's unit.
+//! Accepts spaces that users type inside a flag's value: after a comma, and before a rate's unit.
 
 use std::ffi::OsString;
 
-/// Rewrites a command line so that `--only light, half` means `--only light,half`, quoted or not.
+/// Returns the arguments with split values joined again, so that `--only light, half` means `--only
+/// light,half`, with or without quotes.
 pub(super) fn closed_up(
     command: &clap::Command,
     words: impl Iterator<Item = OsString>,
@@ -39,7 +40,8 @@ pub(super) fn closed_up(
     closed
 }
 
-/// Whether the shell has split `next` off `value`.
+/// Returns whether `next` belongs to the argument `value`: as a list item after a comma, or as the
+/// unit of a rate.
 fn continues(value: &str, next: &str) -> bool {
     let number = value.strip_prefix("--need=").unwrap_or(value).trim_end_matches(['k', 'K', 'M']);
     let is_unit = next.strip_suffix("/s").is_some_and(|unit| unit.chars().all(char::is_alphabetic));

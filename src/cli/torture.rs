@@ -1,4 +1,4 @@
-//! `ackmark torture`: random faults, again and again, until something breaks or time is up.
+//! `ackmark torture`: runs rounds of load with random faults until a check fails or the time is up.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -21,46 +21,49 @@ use crate::kafka::types::LogLayout;
 use super::exit::{Exit, Failure};
 use super::signals;
 
-/// Load and faults of one round.
+/// The duration of the load and the faults in one round.
 const ROUND: Duration = Duration::from_secs(30);
-/// Under `--quick`, where there is one round.
+/// The duration of the single round that `--quick` runs.
 const QUICK_ROUND: Duration = Duration::from_secs(5);
 
 /// Inject random faults under acks=all, and check for data loss
 ///
-/// Rounds take the durability modes, log layouts and segment preparations in turn, each with only
-/// such faults as it promises to withstand.
-/// Each round is a workload on a fresh cluster; it is printed, so that it can be run by itself.
+/// Successive rounds cycle through the durability modes, log layouts and ways of preparing
+/// segments. A round has only the faults that its configuration guarantees to survive. Each round
+/// is a workload on a fresh cluster, and is printed so that you can run it again by itself.
 #[derive(Debug, Args)]
 pub struct TortureArguments {
     /// Duration in minutes; the last round runs to its end
     #[arg(long, value_name = "N", default_value_t = 10)]
     minutes: u64,
-    /// Random seed
+    /// Random seed from which the rounds' faults are drawn
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
-    /// Partitions of the topic
+    /// Number of partitions of the topic, 1 to 10,000
     #[arg(long, value_name = "N", default_value_t = 3,
           value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: u32,
-    /// Event loops per broker
+    /// Number of event loops (shards) per broker
     #[arg(long, value_name = "N", default_value_t = 1,
           value_parser = clap::value_parser!(u64).range(1..=defaults::SHARDS_MAX))]
     shards: u64,
-    /// One round of a few seconds
+    /// Run a single round of 5 seconds
     #[arg(long)]
     quick: bool,
-    /// Directory for broker data
+    /// Directory for the brokers' data
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
-    /// Layout of every round; the journal is small, so that it wraps in every round
+    /// Use this log layout in every round instead of varying it. The journal is then 4 MiB, so that
+    /// it wraps around in every round
     #[arg(long, value_name = "LAYOUT", value_parser = LogLayout::ALL.map(|(name, _)| name))]
     log_layout: Option<String>,
-    /// retention.bytes of the topic, such as 1MiB; segments are then 1 MiB, so that some expire
+    /// The topic's retention.bytes, from 1MiB. Segments are then 1 MiB, so that some expire during
+    /// a round
     #[arg(long, value_name = "SIZE", value_parser = retention_bytes)]
     retention_bytes: Option<u64>,
-    /// cluster.preset of every round. Under fast, rounds do not vary its keys, and every other one
-    /// has a retention limit, so that segments are recycled
+    /// The cluster.preset of every round: default or fast. With fast, the rounds do not vary the
+    /// keys that the preset sets, and half of them have a retention limit, so that segments are
+    /// recycled
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = preset)]
     preset: Preset,
 }
@@ -74,7 +77,7 @@ fn preset(text: &str) -> Result<Preset, String> {
 }
 
 impl TortureArguments {
-    /// The workload file of `round` with the preset and the storage options.
+    /// Returns the workload file of `round`, with the preset and the storage flags applied.
     fn workload(&self, round: &Round) -> String {
         let mut keys = Vec::new();
         if let Some(layout) = &self.log_layout {
@@ -82,7 +85,8 @@ impl TortureArguments {
         }
         let has_preset = self.preset != Preset::Default;
         keys.extend(has_preset.then(|| (PRESET, self.preset.name().to_owned())));
-        // The six modes take turns, so the alternation shifts with each pass over them.
+        // The rounds cycle through six durability modes. Adding `number / 6` flips the parity in
+        // each cycle, so that every mode also runs with recycling.
         let recycles = has_preset && (round.number + round.number / 6).is_multiple_of(2);
         if let Some(bytes) = self.retention_bytes.or(recycles.then_some(1 << 20)) {
             keys.extend([
@@ -106,7 +110,7 @@ impl TortureArguments {
     }
 }
 
-/// `ackmark torture`
+/// Runs `ackmark torture`.
 pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
     let data = super::directories::prepare_data("--data", &arguments.data)?;
     let stop = signals::stop_flag()?;
@@ -145,7 +149,7 @@ pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
             }),
             run_id: uuid::Uuid::new_v4().to_string(),
         };
-        // A round tells what happened once it is over; nobody listens before.
+        // Progress updates are discarded, because a round is reported only when it is over.
         let mut progress = Progress::new(unbounded().0, false);
         let result = run::run(&settings, &stop, &mut progress).map_err(super::run::failure)?;
         super::print(&campaign.take_in(number, &result))?;
@@ -163,20 +167,21 @@ pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
     })
 }
 
-/// What the rounds so far add up to.
+/// The totals of all rounds so far.
 #[derive(Default)]
 struct Campaign {
     rounds: u64,
     faults: u64,
     skipped: u64,
     violations: usize,
-    /// Rounds that could not be run or checked to their end.
+    /// The number of rounds that did not run to their end, or could not be checked for data loss.
     unfinished: u64,
     total: Check,
 }
 
 impl Campaign {
-    /// Adds a round; gives its lines.
+    /// Adds the result of round `number` to the totals, and returns the lines to print for the
+    /// round.
     fn take_in(&mut self, number: u64, result: &RunResult) -> String {
         let mut text = String::new();
         self.rounds += 1;
@@ -205,7 +210,8 @@ impl Campaign {
             self.add(check);
             text.push_str(&format!("  promised: {}\n", check.promised.join(", ")));
             text.push_str(&format!("  {}\n", line(check)));
-            // Without the promise a loss would not be a violation, and the round would pass.
+            // If the round does not guarantee that acknowledged records survive, a loss is no
+            // violation and the round would pass unchecked.
             if !check.promised.iter().any(|promise| promise == "acknowledged") {
                 self.unfinished += 1;
                 text.push_str(&format!(

@@ -1,4 +1,5 @@
-//! `ackmark trend`: the history of a workload.
+//! `ackmark trend`: adds results to a workload's history, and shows how its metrics changed over
+//! time.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,30 +15,33 @@ use super::compare::{self, Common};
 use super::exit::{Exit, Failure};
 use super::input::Input;
 
-/// Add results to a history and detect steps and drift
+/// Add results to a history, and detect step changes and drift in their metrics
 ///
 /// Each result is appended once to HISTORY/NAME.jsonl. Different hardware, clusters and settings
-/// form separate series; a new kernel, firmware or mount option is marked on the same series.
+/// form separate series. A new kernel, firmware or mount option is marked on the same series.
 #[derive(Debug, Args)]
 #[command(mut_arg("seed", |seed| seed.help("Has no effect: trends are found without resampling")))]
 pub struct TrendArguments {
-    /// Results to add: run folders (results/NAME/TIME), result.json files, or folders of survey or isr-cost
+    /// Results to add: run folders (results/NAME/TIME), result.json files, or the folders of a
+    /// survey or an isr-cost run
     #[arg(value_name = "RESULT")]
     results: Vec<PathBuf>,
     /// Directory of the history files
     #[arg(long, value_name = "DIR", default_value = "results/history")]
     history: PathBuf,
-    /// The workload to show; needed if there are several and no result is named
+    /// Workload whose history is shown; needed if the directory has several histories and no RESULT
+    /// is given
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
-    /// Commit to record; by default the one checked out in the current directory
+    /// Commit to record with the results; by default the one checked out in the current directory
     #[arg(long, value_name = "COMMIT")]
     commit: Option<String>,
-    /// Write a page with all charts
+    /// Write an HTML report with a chart of each metric to this file
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Write figures for another tool: github-smaller, github-bigger, bencher, bencher-v1,
-    /// prometheus (RESULT, or else the newest run) or csv (all runs); may be given several times
+    /// Export the metrics to FILE for another tool; may be repeated. The formats github-smaller,
+    /// github-bigger, bencher, bencher-v1 and prometheus export RESULT, or else the newest run; csv
+    /// exports all runs
     #[arg(long, value_name = "FORMAT=FILE", value_parser = parse_export)]
     export: Vec<(Export, PathBuf)>,
     #[command(flatten)]
@@ -54,7 +58,7 @@ fn parse_export(text: &str) -> Result<(Export, PathBuf), String> {
     Ok((format.ok_or_else(|| format!("{name}: must be one of {names}"))?, expand_home(file)))
 }
 
-/// `ackmark trend`
+/// Runs `ackmark trend`.
 pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     let added = add_results(arguments)?;
     let workload = workload(arguments, added.last().map(|entry| entry.workload.clone()))?;
@@ -67,7 +71,8 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     }
     let trends = trend::of(&runs, arguments.common.same_within);
     let entries = Vec::from_iter(runs.into_iter().map(|run| run.entry));
-    // Not the history's newest run: a job that began later may have been recorded first.
+    // Export the run that this command added. It need not be the history's newest, since a job that
+    // began later may have been recorded first.
     let own = entries.iter().rposition(|entry| added.iter().any(|it| it.run_id == entry.run_id));
     for (format, target) in &arguments.export {
         let has_all_runs = *format == Export::Released(Format::Csv);

@@ -12,10 +12,11 @@ use crate::config::workload::shipped::Shipped;
 
 use super::exit::{Exit, Failure};
 
-/// The workloads that most users need.
+/// The workloads that most users need, which are listed first.
 const FIRST: [&str; 5] = ["default", "throughput", "isr-gate", "failover", "ci"];
 
-/// The title of each group of the others, and how their names begin. The first match counts.
+/// The groups in which the other workloads are listed: each title with the name prefixes of its
+/// members. A workload belongs to the first group that matches.
 const GROUPS: [(&str, &[&str]); 10] = [
     ("Durability and storage", &["durability", "floor", "storage/", "backlog"]),
     ("Replication and the ISR", &["isr-", "hwm-", "fetch-", "heartbeat-", "premature-"]),
@@ -35,7 +36,8 @@ const GROUPS: [(&str, &[&str]); 10] = [
 /// List the shipped workloads, or validate one workload and print it as TOML
 #[derive(Debug, Args)]
 pub struct WorkloadsArguments {
-    /// A shipped workload, a workload file or omb:FILE.yaml
+    /// A shipped workload, a workload file or omb:FILE.yaml (OpenMessaging Benchmark); without one,
+    /// the shipped workloads are listed
     #[arg(value_name = "WORKLOAD")]
     workload: Option<PathBuf>,
     #[command(flatten)]
@@ -45,18 +47,20 @@ pub struct WorkloadsArguments {
 #[derive(Debug, Args)]
 pub(super) struct Overrides {
     /// Override a workload key, such as load.duration=30s or rate=1k/s,5k/s; an empty value removes
-    /// it; may be repeated
+    /// the key; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     pub(super) set: Vec<Override>,
 }
 
 impl Overrides {
-    /// The workload `name` with these overrides, and its TOML.
+    /// Loads the workload `name`, applies the overrides, and returns the workload with its TOML
+    /// text.
     pub(super) fn read(&self, name: &Path) -> Result<(Workload, String), Failure> {
         self.apply(Input::open(name))
     }
 
-    /// As [`Overrides::read`], or the shipped workload `default` if none is named.
+    /// Works like [`Overrides::read`], but loads the shipped workload `default` if `name` is
+    /// `None`.
     pub(super) fn read_or(
         &self,
         name: Option<&Path>,
@@ -70,7 +74,7 @@ impl Overrides {
     }
 }
 
-/// `ackmark workloads`
+/// Runs `ackmark workloads`.
 pub fn run(arguments: &WorkloadsArguments) -> Result<Exit, Failure> {
     match &arguments.workload {
         Some(name) => match Shipped::set_named(name) {
@@ -92,7 +96,8 @@ fn validated(name: &Path, overrides: &Overrides) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// Prints the workloads that `run` measures for the set `name`, each below a line with its own name.
+/// Prints the TOML of each workload in the set `name`, below a comment line with the workload's own
+/// name.
 fn print_set(name: &Path, members: &[Shipped], overrides: &Overrides) -> Result<(), Failure> {
     let mut texts = Vec::new();
     for member in members {
@@ -108,7 +113,8 @@ fn print_set(name: &Path, members: &[Shipped], overrides: &Overrides) -> Result<
     Ok(())
 }
 
-/// Without titles, every line begins with a workload's name, as scripts expect.
+/// Returns the list of shipped workloads. Without `has_titles`, every line begins with a workload's
+/// name, as scripts expect.
 fn list(has_titles: bool) -> String {
     let width = Shipped::all().map(|one| one.name.len()).max().unwrap_or(0);
     let mut groups =
@@ -126,7 +132,7 @@ fn list(has_titles: bool) -> String {
             members.iter().map(|one| format!("{indent}{:width$}  {}\n", one.name, one.summary())),
         );
     }
-    // The list is longer than a screen, so its beginning has scrolled away.
+    // The list is taller than a terminal, so repeat its first group, which will have scrolled away.
     lines.extend(has_titles.then(|| format!("\nStart with one of: {}.\n", FIRST.join(", "))));
     lines.concat().trim_start().to_owned()
 }

@@ -1,21 +1,22 @@
-//! Java's JKS keystore format, version 2.
+//! Reads keystores in Java's JKS format, version 2.
 
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN, digest};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::keystore::{Keystore, Passwords};
 
-/// The magic number and the version.
+/// The first bytes of a JKS file: the magic number and the format version.
 pub(super) const MAGIC: [u8; 8] = [0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2];
-/// The format hashes this text between the password and the content.
+/// The fixed text that a JKS checksum hashes between the password and the file's content.
 const INTEGRITY_SALT: &[u8] = b"Mighty Aphrodite";
 const KEY_ENTRY: usize = 1;
 const DAMAGED: &str = "the JKS file is truncated or damaged";
 
 type Parsed<T> = Result<T, &'static str>;
 
-/// With a key password, the private key and its chain; without, every certificate. As in Java,
-/// integrity is checked if there is a store password.
+/// Parses a JKS file. With a key password, returns the private key and its certificate chain;
+/// otherwise returns the certificate of every entry. As in Java, the checksum is verified only if
+/// there is a store password.
 pub(super) fn parse(bytes: &[u8], passwords: &Passwords) -> Parsed<Keystore> {
     let (content, checksum) = bytes.split_last_chunk::<SHA1_OUTPUT_LEN>().ok_or(DAMAGED)?;
     if let Some(password) = &passwords.store
@@ -47,8 +48,8 @@ pub(super) fn parse(bytes: &[u8], passwords: &Passwords) -> Parsed<Keystore> {
     Ok(identity.unwrap_or(all))
 }
 
-/// `protected` is an EncryptedPrivateKeyInfo whose data is a salt, the key XORed with a chain of
-/// hashes, and a checksum.
+/// Decrypts a private key. `protected` is an `EncryptedPrivateKeyInfo` whose data consists of a
+/// salt, the key XORed with a chain of SHA-1 hashes, and a checksum.
 fn decrypt(protected: &[u8], password: &str) -> Parsed<PrivateKeyDer<'static>> {
     let mut info = Reader(Reader(protected).der()?);
     let _algorithm = info.der()?;
@@ -83,7 +84,7 @@ impl<'a> Reader<'a> {
         Ok(self.take(width)?.iter().fold(0, |number, byte| (number << 8) | usize::from(*byte)))
     }
 
-    /// Bytes preceded by their length in `width` bytes.
+    /// Reads a big-endian length of `width` bytes, and returns that many following bytes.
     fn sized(&mut self, width: usize) -> Parsed<&'a [u8]> {
         let length = self.number(width)?;
         self.take(length)
@@ -94,7 +95,7 @@ impl<'a> Reader<'a> {
         Ok(self.sized(4)?.to_vec().into())
     }
 
-    /// The content of one DER element.
+    /// Reads one DER element, and returns its content without the tag and the length.
     fn der(&mut self) -> Parsed<&'a [u8]> {
         let _tag = self.take(1)?;
         match self.number(1)? {

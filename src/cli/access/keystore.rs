@@ -1,5 +1,7 @@
-//! Certificates and keys in PEM, JKS or PKCS #12. PKCS #12 and encrypted PEM keys are decrypted by
-//! the `openssl` command, through pipes: no secret reaches a file or a command line.
+//! Reads certificates and private keys in PEM, JKS or PKCS #12 format.
+//!
+//! The `openssl` command decrypts PKCS #12 files and encrypted PEM keys. The data passes through
+//! pipes, so no secret reaches a file or a command line.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -10,13 +12,14 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use super::jks;
 use crate::runtime::measure::threads;
 
-/// The first byte of a PKCS #12 file.
+/// The DER tag of a sequence, which is the first byte of a PKCS #12 file.
 const DER_SEQUENCE: u8 = 0x30;
-/// 1.2.840.10045.2.1 in DER.
+/// The object identifier of an elliptic-curve key, 1.2.840.10045.2.1, in DER.
 const EC_KEY_OID: &[u8] = &[0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
-/// An EC key in PKCS #8 that includes its public half is longer.
+/// The maximum size in bytes of a PKCS #8 EC key that lacks its public key. A key that includes the
+/// public key is longer.
 const BARE_EC_KEY_BYTES_MAX: usize = 120;
-/// Passes the password to `openssl`.
+/// The environment variable in which the password is passed to `openssl`.
 const PASSWORD_VARIABLE: &str = "ACKMARK_STORE_PASSWORD";
 
 pub(super) struct Passwords {
@@ -26,7 +29,7 @@ pub(super) struct Passwords {
 
 #[derive(Default)]
 pub(super) struct Keystore {
-    /// The key's chain first.
+    /// The certificates. If there is a private key, its chain comes first.
     pub(super) certificates: Vec<CertificateDer<'static>>,
     pub(super) key: Option<PrivateKeyDer<'static>>,
 }
@@ -39,7 +42,8 @@ impl Keystore {
         if !is_ec || key.len() > BARE_EC_KEY_BYTES_MAX {
             return Ok(store);
         }
-        // Java stores EC keys without their public half, which ring requires.
+        // Java stores an EC key without its public key, which the `ring` crate requires, so have
+        // `openssl` add it.
         let key = Keystore::from_pem(&openssl(&["ec", "-inform", "DER"], key, None)?)?.key;
         Ok(Keystore { certificates: store.certificates, key })
     }
@@ -51,7 +55,8 @@ impl Keystore {
         if bytes.starts_with(&[DER_SEQUENCE]) && str::from_utf8(bytes).is_err() {
             let password = passwords.store.as_deref();
             let pem = openssl(&["pkcs12", "-nodes"], bytes, password).or_else(|error| {
-                // Older Java versions encrypt with RC2, which OpenSSL 3 has only on request.
+                // Older Java versions encrypt with RC2, which OpenSSL 3 supports only with
+                // `-legacy`.
                 openssl(&["pkcs12", "-nodes", "-legacy"], bytes, password).map_err(|_| error)
             })?;
             return Keystore::from_pem(&pem);
@@ -75,7 +80,8 @@ impl Keystore {
     }
 }
 
-/// PEM text in a properties file loses its line breaks to line continuation.
+/// Restores the line breaks of PEM text that was written in a properties file, where continued
+/// lines are joined into one.
 fn with_line_breaks(pem: &str) -> String {
     if pem.trim().contains('\n') {
         return pem.to_owned();
@@ -99,7 +105,8 @@ fn openssl(arguments: &[&str], input: &[u8], password: Option<&str>) -> Result<V
         .spawn()
         .map_err(failed)?;
     let (stdin, input) = (child.stdin.take(), input.to_vec());
-    // If openssl stops reading early, its exit status says why.
+    // A write error is ignored: if openssl stops reading early, its exit status reports the
+    // failure.
     let feed = move || drop(stdin.map(|mut stdin| stdin.write_all(&input)));
     let feeding = threads::start("openssl-input", feed);
     let output = feeding.and(child.wait_with_output()).map_err(failed)?;

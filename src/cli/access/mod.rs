@@ -29,7 +29,7 @@ use self::tls::TlsArguments;
 use crate::config::workload::Client;
 use crate::load::client::access::Access;
 
-/// Values of `security.protocol`, with whether they use TLS and SASL.
+/// Each value of `security.protocol`, with whether it uses TLS and whether it uses SASL.
 const PROTOCOLS: [(&str, (bool, bool)); 4] = [
     ("PLAINTEXT", (false, false)),
     ("SSL", (true, false)),
@@ -37,10 +37,10 @@ const PROTOCOLS: [(&str, (bool, bool)); 4] = [
     ("SASL_SSL", (true, true)),
 ];
 
-/// Bootstrap servers, encryption and login.
+/// The flags that say where a cluster is, and how to encrypt and log in.
 #[derive(Debug, Args)]
 pub struct AccessArguments {
-    /// Brokers of the cluster, separated by commas; the first that responds is used
+    /// Addresses of the cluster's brokers, separated by commas; the first that responds is used
     #[arg(long, visible_alias = "bootstrap-server", value_name = "HOST:PORT")]
     #[arg(required_unless_present = "command_config")]
     bootstrap: Option<String>,
@@ -54,16 +54,17 @@ pub struct AccessArguments {
 }
 
 impl AccessArguments {
-    /// The bootstrap servers as `host:port,host:port`, and how to connect to them. Properties
-    /// without effect are named on standard error.
+    /// Returns the bootstrap servers as `host:port,host:port`, and the TLS and login settings. The
+    /// file's unused properties are listed on standard error.
     ///
     /// # Errors
-    /// The setting that is missing or unusable.
+    /// A message that names the missing or unusable setting.
     pub fn resolve(&self) -> Result<(String, Access), String> {
         self.resolve_taking(|_| false, None, &mut ClientFile::default())
     }
 
-    /// As [`AccessArguments::resolve`], and moves the file's wanted settings to `taken`.
+    /// Works like [`AccessArguments::resolve`], and also moves the file's settings whose keys
+    /// satisfy `is_wanted` into `taken`.
     pub(super) fn resolve_taking(
         &self,
         is_wanted: fn(&str) -> bool,
@@ -109,7 +110,8 @@ impl AccessArguments {
     }
 }
 
-/// Drops spaces, empty entries and listener names such as `SSL://`.
+/// Splits a list of bootstrap servers, dropping spaces, empty entries and listener names such as
+/// `SSL://`. Fails if no server remains.
 fn servers(list: &str) -> Result<Vec<&str>, String> {
     let servers = list.split([',', ' ']).filter(|server| !server.is_empty());
     let servers: Vec<&str> = servers.filter_map(|server| server.rsplit("://").next()).collect();
@@ -121,8 +123,9 @@ fn servers(list: &str) -> Result<Vec<&str>, String> {
     Ok(servers)
 }
 
-/// The servers of a file. They are shown and stored, so an entry that is no address is left out: it may
-/// hold a login, or the next line.
+/// Returns the valid `HOST:PORT` entries of a file's `bootstrap.servers`, joined by commas. The
+/// list is printed and stored, so other entries are dropped: they may contain credentials or a part
+/// of the next line.
 fn addresses(setting: &Setting) -> Result<String, String> {
     let is_host = |host: &str| host.chars().all(|c| c.is_alphanumeric() || ".-_:[]%".contains(c));
     let (good, bad): (Vec<&str>, Vec<&str>) =

@@ -1,6 +1,7 @@
-//! The OAUTHBEARER settings of Kafka's Java client, librdkafka and Strimzi.
+//! Reads the OAUTHBEARER settings of Kafka's Java client, librdkafka and Strimzi.
 //!
-//! A setting that would change the token or the request for it is honoured or refused by name.
+//! A setting that would change the token or the token request is either applied or refused with an
+//! error that names it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,24 +19,27 @@ use crate::runtime::engine::tls::Tls;
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const ALTERNATIVE: &str =
     "have another tool write the token to a file, and set the URL to file:PATH";
+/// The lifetime of an unsecured token in seconds, unless the JAAS options set one.
 const UNSECURED_LIFETIME_S: u32 = 3_600;
 
 /// Prefixes of the keys that may affect the login.
 const LOGIN_KEYS: [&str; 4] = ["sasl.oauthbearer.", "sasl.login.", "https.", JAAS];
 
-/// Parts of the keys that only brokers read, or that concern a client's own handling of a token.
-/// They are reported as unused.
+/// Space-separated fragments of the keys that do not affect the login: only brokers read them, or
+/// they concern how a client handles its token. Such keys are reported as unused.
 const WITHOUT_EFFECT: &str = "login.refresh. .jwks. .expected. .clock.skew. .claim.name \
     .jwt.validator. username.claim username.prefix .token.is.jwt .token.expiry. .metrics \
     .config.id .accept.header oauth.http.retr ssl.protocol ssl.enabled.protocols .secure.random. \
     ClaimName serviceName";
 
-/// Values of methods, grant types and Java classes that select what this client does anyway.
+/// Space-separated methods, grant types and Java class names that select what ackmark's client does
+/// anyway. Settings with these values are accepted and ignored.
 const BUILT_IN: &str = "default oidc none client_credentials OAuthBearerLoginCallbackHandler \
     OAuthBearerUnsecuredLoginCallbackHandler JaasClientOauthLoginCallbackHandler \
     OAuthBearerRefreshingLogin DefaultJwtRetriever ClientCredentialsJwtRetriever";
 
-/// Fetches the first token.
+/// Takes the OAUTHBEARER settings from `file`, fetches the first token, and returns the login.
+/// `tls` is the TLS configuration for the brokers.
 pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login, String> {
     if let Some(Setting { origin, value, .. }) = file.take("sasl.oauthbearer.config") {
         file.add_options(&origin, pairs(value.split_whitespace()));
@@ -59,7 +63,7 @@ pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login,
     }
     let (candidates, address) = match url.value.split_once("://") {
         Some(("http", address)) => {
-            // Without TLS they have no effect.
+            // Discard the endpoint's TLS settings, which have no effect over plain HTTP.
             take_tls_settings(file);
             (vec![None], address)
         }
@@ -99,7 +103,8 @@ fn take_built_in(file: &mut Properties) {
     }
 }
 
-/// The value is not shown, since it may be a secret.
+/// Fails if `file` still has a setting that affects the login. The error omits the value, which may
+/// be a secret.
 fn refuse_remaining(file: &Properties) -> Result<(), String> {
     match file.remaining().find(|(key, setting)| affects_login(key) && !setting.value.is_empty()) {
         Some((_, Setting { origin, .. })) => Err(format!(
@@ -110,7 +115,8 @@ fn refuse_remaining(file: &Properties) -> Result<(), String> {
     }
 }
 
-/// `address` is the URL without its scheme.
+/// Takes the token endpoint's client credentials, parameters and timeouts from `file`. `address` is
+/// the endpoint's URL without its scheme.
 fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
     let id = file.take_any(
         &["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"],
@@ -128,7 +134,8 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
     let is_encoded =
         file.take("sasl.oauthbearer.header.urlencode").map_or(Ok(false), |it| it.flag())?;
     let timing = timing(file)?;
-    // The endpoint overrides them, as in Kafka's Java client.
+    // Discard the options for an unsecured token: a token endpoint overrides them, as in Kafka's
+    // Java client.
     file.take_options("unsecuredLogin");
     refuse_remaining(file)?;
     let (id, secret) = id.zip(secret).ok_or_else(|| {
@@ -167,12 +174,14 @@ fn timing(file: &mut Properties) -> Result<Timing, String> {
     })
 }
 
-/// The endpoint's own TLS settings, under the keys that they have for brokers.
+/// Takes the token endpoint's TLS settings from `file`, and returns them under the `ssl.*` keys
+/// that a broker connection uses.
 fn take_tls_settings(file: &mut Properties) -> Properties {
     let mut settings = file.take_options("ssl.");
     settings.extend(file.take_options("oauth.ssl."));
     for key in ["ca.location", "ca.pem"] {
-        // `probe` asks librdkafka for the system's authorities.
+        // In librdkafka, the value `probe` selects the system's certificate authorities, which are
+        // the default here.
         let setting = file.take(&format!("https.{key}")).filter(|it| it.value != "probe");
         settings.extend(setting.map(|setting| (key.to_owned(), setting)));
     }
@@ -183,7 +192,9 @@ fn take_tls_settings(file: &mut Properties) -> Properties {
     own
 }
 
-/// The configurations to try in turn.
+/// Returns the TLS configurations to try for the token endpoint, in order. These are the endpoint's
+/// own settings if it has any, and otherwise the brokers' configuration and the system's trust
+/// store.
 fn endpoint_tls(file: &mut Properties, of_brokers: Option<&Tls>) -> Result<Vec<Tls>, String> {
     let mut own = take_tls_settings(file);
     let is_configured = own.remaining().any(|(key, _)| affects_login(&format!("{JAAS}{key}")));
@@ -206,7 +217,8 @@ fn pairs<'a>(items: impl Iterator<Item = &'a str>) -> Vec<(String, String)> {
     pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-/// `None` if the options name no claim.
+/// Builds the source of an unsecured token from the claims among the JAAS options. Returns `None`
+/// if the options name no claim.
 fn unsecured(file: &mut Properties) -> Result<Option<Source>, String> {
     file.take("enable.sasl.oauthbearer.unsecure.jwt");
     let mut claims: BTreeMap<String, Value> = BTreeMap::new();
@@ -218,7 +230,7 @@ fn unsecured(file: &mut Properties) -> Result<Option<Source>, String> {
         claims.insert(claim, number.into());
     }
     for (claim, Setting { value, .. }) in file.take_options("unsecuredLoginListClaim_") {
-        // Its first character is the separator.
+        // The first character of a list claim's value is the separator of its items.
         let items = value.chars().next().into_iter().flat_map(|it| value.split(it).skip(1));
         claims.insert(claim, items.collect());
     }

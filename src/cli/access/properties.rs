@@ -1,4 +1,4 @@
-//! Java properties files, as Kafka's tools and kcat read them.
+//! Reads Java properties files, by the rules of Kafka's tools or those of kcat.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,34 +10,40 @@ use crate::config::files;
 use crate::config::secrets::{self, NO_KEY};
 use crate::config::workload::Client;
 
-/// Prefixes of the keys that can have an effect.
+/// The prefixes of the keys that configure the connection: addresses, TLS and the login.
 const CONNECTION_KEYS: [&str; 5] = ["bootstrap.", "https.", "security.", "ssl.", "sasl."];
 
-/// Endings of the keys whose values may have any character.
+/// The suffixes of the keys that hold credentials, whose values may contain any character,
+/// including a backslash.
 const CREDENTIALS: [&str; 5] = [".username", ".password", ".passphrase", ".client.id", ".secret"];
 
-/// In YAML, a key includes those above it.
+/// The maximum length of a key, in bytes. The limit is generous because a flattened YAML key
+/// includes all its parent keys.
 const KEY_BYTES_MAX: usize = 16 << 10;
-/// A note names so many unused keys, and counts the rest.
+/// The maximum number of unused keys that a note lists by name. Any others are only counted.
 const UNUSED_SHOWN: usize = 60;
 
-/// Precedes the name of each option of `sasl.jaas.config` among the keys.
+/// The prefix under which each option of `sasl.jaas.config` is stored as a key of its own.
 pub(super) const JAAS: &str = "sasl.jaas.config ";
 
-/// The settings of a file that have not been used yet.
+/// The settings of a client's file that have not been used yet. Using a setting removes it, so the
+/// unused ones can be listed at the end.
 #[derive(Default)]
 pub(super) struct Properties {
     file: String,
     client: Option<Client>,
     settings: BTreeMap<String, Setting>,
-    /// A message for each setting of the connection that is in doubt, and therefore left out.
+    /// A message, by key, for each connection setting that was left out because its value cannot be
+    /// determined.
     pub(super) doubts: BTreeMap<String, String>,
     application: Option<Application>,
     is_log: bool,
 }
 
 impl Properties {
-    /// Placeholders are resolved. Outside the connection settings, one that cannot be stays as it is.
+    /// Creates the properties from the parsed file `read`, and resolves `config.providers`
+    /// placeholders. An unresolvable placeholder is an error in a connection setting, and is left
+    /// unchanged in any other.
     pub(super) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
         let is_log = read.is_log();
         let ClientFile { client, mut settings, application } = read;
@@ -59,7 +65,8 @@ impl Properties {
         Ok(properties)
     }
 
-    /// Takes the settings that can bear on a verdict's producers.
+    /// Removes the settings whose keys satisfy `is_wanted`, and returns them as the configuration
+    /// of a verdict's producers.
     pub(super) fn take_for_producers(&mut self, is_wanted: fn(&str) -> bool) -> ClientFile {
         let (settings, rest) =
             std::mem::take(&mut self.settings).into_iter().partition(|(key, _)| is_wanted(key));
@@ -75,14 +82,16 @@ impl Properties {
         self.settings.remove(key)
     }
 
-    /// Takes the first of `keys` that is set, or else of the JAAS `options`. It overrides the others.
+    /// Removes all of `keys` and the JAAS `options`, and returns the first that was set. `keys`
+    /// take precedence over `options`.
     pub(super) fn take_any(&mut self, keys: &[&str], options: &[&str]) -> Option<Setting> {
         let keys = keys.iter().map(|key| (*key).to_owned());
         let keys = keys.chain(options.iter().map(|option| format!("{JAAS}{option}")));
         keys.fold(None, |first, key| first.or(self.take(&key)))
     }
 
-    /// Takes the JAAS options that begin with `prefix`, each with the rest of its name.
+    /// Removes the JAAS options whose names begin with `prefix`, and returns each with the
+    /// remainder of its name.
     pub(super) fn take_options(&mut self, prefix: &str) -> Vec<(String, Setting)> {
         let prefix = format!("{JAAS}{prefix}");
         let rests = self.settings.keys().filter_map(|key| key.strip_prefix(&prefix));
@@ -103,12 +112,13 @@ impl Properties {
         }
     }
 
-    /// The settings that were not taken, with their keys.
+    /// Returns the settings that have not been taken, with their keys.
     pub(super) fn remaining(&self) -> impl Iterator<Item = (&str, &Setting)> {
         self.settings.iter().map(|(key, setting)| (key.as_str(), setting))
     }
 
-    /// A note that names the keys that were not taken. Nobody wrote those of a log.
+    /// Returns a note that lists the keys that were not taken. A log gets no note, because it lists
+    /// every key of the client and not only those that the user set.
     pub(super) fn unused(&self) -> Option<String> {
         unused(&self.file, self.settings.iter()).filter(|_| !self.is_log)
     }
@@ -118,8 +128,8 @@ pub(super) fn is_of_connection(key: &str) -> bool {
     CONNECTION_KEYS.iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// The settings of the file that `flag` named, by their keys as written. A placeholder that cannot be
-/// resolved stays as it is.
+/// Reads the properties `file`, which the user passed as `flag`, and returns its settings by their
+/// keys as written. A placeholder that cannot be resolved is left unchanged.
 pub(in crate::cli) fn read_properties(
     flag: &str,
     file: &Path,
@@ -131,7 +141,8 @@ pub(in crate::cli) fn read_properties(
     Ok(settings)
 }
 
-/// The same for a producer's file, which must be empty or have a key that is known or `bears_on_load`.
+/// Reads a producer's configuration file or log, which the user passed as `flag`. The file must be
+/// empty, or have a key that a Kafka client knows or that `bears_on_load` accepts.
 pub(in crate::cli) fn read_client_file(
     flag: &str,
     file: &Path,
@@ -154,12 +165,14 @@ fn resolve_placeholders(name: String, settings: &mut BTreeMap<String, Setting>) 
         ..Properties::default()
     });
     for setting in settings.values_mut() {
-        // Whoever uses the setting reports a placeholder that remains.
+        // The error is ignored here. The code that uses the setting reports any placeholder that
+        // remains.
         let _ = providers.fill(setting);
     }
 }
 
-/// A note that names the `settings` of `file` that have no effect.
+/// Returns a note that lists the keys of `settings` as unused in `file`, or `None` if there are
+/// none. A framework's defaults are not listed.
 pub(in crate::cli) fn unused<'a>(
     file: &str,
     settings: impl Iterator<Item = (&'a String, &'a Setting)>,
@@ -185,7 +198,7 @@ pub(super) fn text_of(file: &Path) -> std::io::Result<String> {
 }
 
 pub(super) fn as_text(bytes: Vec<u8>) -> String {
-    // Java's own encoding for these files is Latin-1.
+    // Text that is not UTF-8 is read as Latin-1, which is Java's encoding for properties files.
     String::from_utf8(bytes)
         .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect())
 }
@@ -200,12 +213,13 @@ pub(super) fn check_key(place: &str, key: &str) -> Result<(), String> {
     }
 }
 
-/// Keys and values in the order of the file, as Java reads them.
+/// Parses `text` by Java's rules for properties, and returns the keys and values in file order.
 pub(super) fn entries(file: &str, text: &str) -> Result<Vec<(String, Setting)>, String> {
     entries_from(file, text, 1)
 }
 
-/// The same for the part of a file that begins at `first_line`.
+/// Works like `entries` for a part of a file. `first_line` is the line number at which `text`
+/// begins.
 pub(super) fn entries_from(
     file: &str,
     text: &str,
@@ -220,8 +234,9 @@ pub(super) fn entries_from(
     joined_entries(file, text, first_line, |_, _| true)?.into_iter().map(unescaped).collect()
 }
 
-/// The same for librdkafka, whose tools know no escapes. A backslash stands for itself in a credential,
-/// and wherever Java's reading would fail or swallow a setting.
+/// Parses `text` as properties for librdkafka, whose tools have no escapes. Java's escapes and line
+/// continuations still apply, except in a credential and where they would fail or join a known
+/// key's line to the previous one.
 pub(super) fn librdkafka_entries(file: &str, text: &str) -> Result<Vec<(String, Setting)>, String> {
     let is_credential = |key: &str| {
         let end = |bytes: usize| &key.as_bytes()[key.len().saturating_sub(bytes)..];
@@ -237,7 +252,8 @@ pub(super) fn librdkafka_entries(file: &str, text: &str) -> Result<Vec<(String, 
     Ok(all)
 }
 
-/// A line that ends in a backslash takes the next one in, if `continues` says so of their keys.
+/// Splits `text` into keys and values without unescaping them. A line that ends in a backslash is
+/// joined with the next if `continues` returns true for the keys of the two lines.
 fn joined_entries(
     file: &str,
     text: &str,

@@ -1,5 +1,7 @@
-//! Kafka's `config.providers` (KIP-421): `${provider:path:key}` in a value stands for a secret that is
-//! kept elsewhere. Messages never contain a resolved value.
+//! Resolves the placeholders of Kafka's `config.providers` (KIP-421).
+//!
+//! In a value, `${provider:path:key}` stands for a secret that is kept in another file or in the
+//! environment. Messages never contain a resolved value.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,7 +9,7 @@ use std::path::Path;
 use super::properties::{self, Properties};
 use super::setting::Setting;
 
-/// The class of each provider, by name.
+/// The `config.providers.NAME.class` setting of each declared provider, by the provider's name.
 pub(super) struct Providers(BTreeMap<String, Setting>);
 
 impl Providers {
@@ -20,7 +22,8 @@ impl Providers {
         Providers(names.split(',').map(str::trim).filter_map(provider).collect())
     }
 
-    /// Replaces the placeholders of `setting`. After an error it is unchanged.
+    /// Replaces the placeholders in the value of `setting`. On an error, the setting is left
+    /// unchanged.
     pub(super) fn fill(&self, setting: &mut Setting) -> Result<(), String> {
         let resolved = self.resolve(&setting.value)?;
         setting.is_assembled |= resolved != setting.value;
@@ -28,8 +31,9 @@ impl Providers {
         Ok(())
     }
 
-    /// `text` with every placeholder replaced. Replacements are not searched again. The result is
-    /// trimmed, as in Kafka's Java client.
+    /// Returns `original` with every placeholder replaced. Replacements are not searched for
+    /// further placeholders. If anything was replaced, the result is trimmed, as in Kafka's Java
+    /// client.
     fn resolve(&self, original: &str) -> Result<String, String> {
         let (mut resolved, mut text) = (String::new(), original);
         while let Some((before, rest)) = text.split_once("${")
@@ -38,7 +42,8 @@ impl Providers {
             resolved.push_str(before);
             match inside.split_once(':') {
                 Some((name, reference)) => {
-                    // Inside sasl.jaas.config, trimming the whole would keep a file's last newline.
+                    // Drop a secret file's final newline here. Trimming the whole value would miss
+                    // it in the middle of `sasl.jaas.config`.
                     resolved
                         .push_str(self.look_up(name, reference)?.trim_end_matches(['\r', '\n']));
                 }
@@ -51,7 +56,7 @@ impl Providers {
     }
 
     fn look_up(&self, name: &str, reference: &str) -> Result<String, String> {
-        // It may be a password that only looks like a placeholder, so it is not shown.
+        // The error omits the text, which may be a password that only looks like a placeholder.
         let class = self.0.get(name).ok_or(
             "has a ${provider:...} placeholder, but its provider is not declared: list it in \
              config.providers and set config.providers.NAME.class, or use --password-file",
@@ -71,7 +76,8 @@ impl Providers {
                 class.shown_value().unwrap_or("its class")
             )),
         };
-        // The reference may end in a default, as in `${env:PASSWORD:-secret}`.
+        // The error omits the reference, which may end in a secret default, as in
+        // `${env:PASSWORD:-secret}`.
         value.map_err(|error| format!("cannot resolve ${{{name}:...}}: {error}"))
     }
 }

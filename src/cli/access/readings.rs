@@ -1,7 +1,9 @@
-//! Chooses between the two readings of a `--command-config`: its application's, and that of Kafka's tools.
+//! Chooses how to interpret a `--command-config` file: as its application would, or as plain Java
+//! properties like Kafka's tools.
 //!
-//! They seldom differ. Where they do, as for `sasl.password=a\\b` among librdkafka's keys, the text does
-//! not tell which is meant, so the cluster decides.
+//! The two interpretations seldom differ. Where they do, as for `sasl.password=a\\b` among
+//! librdkafka's keys, the text does not show which is meant, so a trial connection to the cluster
+//! decides.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,26 +15,30 @@ use crate::config::workload::Client;
 use crate::load::client::access::Access;
 use crate::load::client::blocking;
 
-/// A cluster that takes longer to respond does not confirm a reading.
+/// The timeout of a trial connection. An interpretation that gets no response within this time
+/// counts as failed.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// What the flags and one reading of the file come to.
+/// The connection settings that result from the flags and one interpretation of the file.
 pub(super) struct Resolved {
     pub(super) servers: String,
     pub(super) access: Access,
-    /// The settings that the connection did not take.
+    /// The file's settings that were not used for the connection.
     pub(super) rest: Properties,
 }
 
 impl Resolved {
-    /// It asks for metadata, since a broker lists its API versions without a login too.
+    /// Checks that these settings can connect and log in. The check requests metadata, because a
+    /// broker answers ApiVersions even without a login.
     fn try_out(&self) -> Result<(), String> {
         let client = blocking::Client::bootstrap(&self.access, &self.servers, ANSWER_TIME_MAX);
         client.and_then(|mut it| it.endpoints()).map(drop).map_err(|error| error.to_string())
     }
 }
 
-/// The application's reading, unless only the plain one connects. `combine` adds the flags to either.
+/// Returns the connection settings of the file at `path` as its application would read them, unless
+/// those fail and the plain Java interpretation connects. `combine` applies the flags to an
+/// interpretation.
 pub(super) fn resolve(
     path: &Path,
     client: Option<Client>,

@@ -1,4 +1,4 @@
-//! The SASL login, from flags and properties.
+//! Builds the SASL login from the flags and the client's properties.
 
 use std::path::{Path, PathBuf};
 
@@ -11,19 +11,21 @@ use crate::config::files;
 use crate::load::client::sasl::{Login, Mechanism};
 use crate::runtime::engine::tls::Tls;
 
-/// Holds the password where no file does.
+/// The environment variable that supplies the password if neither `--password-file` nor the
+/// properties do.
 const PASSWORD: &str = "ACKMARK_PASSWORD";
 
 #[derive(Debug, Args)]
 pub(super) struct SaslArguments {
-    /// Log in as this user (SASL)
+    /// Log in with SASL as this user
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     #[arg(help = "SASL mechanism; PLAIN without --tls sends the password in clear text \
                   [default: SCRAM-SHA-512]")]
     #[arg(long, value_name = "MECHANISM", value_parser = mechanism_parser(), ignore_case = true)]
     sasl: Option<Mechanism>,
-    /// Read the password from this file's first line instead of ACKMARK_PASSWORD
+    /// Read the SASL password from this file's first line instead of the environment variable
+    /// ACKMARK_PASSWORD
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 }
@@ -83,7 +85,8 @@ impl SaslArguments {
             Some(file) => first_line(file)
                 .map_err(|error| format!("--password-file {}: {error}", file.display()))?,
             None => password.or_else(|| std::env::var(PASSWORD).ok()).ok_or_else(|| {
-                // A malformed line may have joined the password to the name in the file.
+                // A user name from the file is not shown, because a malformed line may have joined
+                // the password to it.
                 let who = match &self.user {
                     Some(user) => format!("--user {user}"),
                     None => format!("{}: the user", file.name()),
@@ -100,7 +103,8 @@ fn first_line(file: &Path) -> std::io::Result<String> {
     Ok(text.split(['\r', '\n']).next().unwrap_or_default().to_owned())
 }
 
-/// The options of `Module required key="value" key='value' key=value;`. `None` if a quote is open.
+/// Parses the options of a JAAS line such as `Module required key="value" key='value' key=value;`.
+/// Returns `None` if the line is malformed, for example by an unclosed quote.
 fn jaas_options(mut rest: &str) -> Option<Vec<(String, String)>> {
     let mut options = Vec::new();
     while let Some((before, after)) = rest.split_once('=') {

@@ -1,24 +1,30 @@
-//! One value of a client's or a broker's file, and what a message may say of it.
+//! One setting from a client's or a broker's file, and the rules for showing it in messages without
+//! revealing a secret.
 
 use crate::config::secrets::{self, HIDDEN, NO_KEY};
 use crate::config::units::{self, Scalar};
 
-/// It is not `Debug`, since it may be a password.
+/// A value from a configuration file, with the place that it came from. The type does not implement
+/// `Debug`, because the value may be a password.
 #[derive(Clone)]
 pub(in crate::cli) struct Setting {
-    /// File, line and key, for messages. A malformed line has [`NO_KEY`] for its key.
+    /// The file, line and key, for use in messages. [`NO_KEY`] replaces the key of a malformed
+    /// line.
     pub(in crate::cli) origin: String,
     pub(in crate::cli) value: String,
-    /// Whether further lines or a provider gave a part of the value. Either may have added a secret.
+    /// Whether a part of the value came from continuation lines, a placeholder or the environment.
+    /// Such a value may contain a secret, so it is never shown.
     pub(super) is_assembled: bool,
-    /// Why the application may have another value. Such a setting is never applied.
+    /// The reason why the application's real value may differ from this one. A setting with a doubt
+    /// is never applied.
     pub(in crate::cli) doubt: Option<String>,
-    /// The framework that gives this value where the file has none.
+    /// The name of the framework, if this value is the framework's default and not from the file.
     pub(in crate::cli) default_of: Option<&'static str>,
 }
 
 impl Setting {
-    /// `key` is `None` if the text in its place may be a secret.
+    /// Creates a setting that was found at `place`. Pass `None` as `key` if the text in the key's
+    /// position may be a secret.
     pub(in crate::cli) fn new(place: &str, key: Option<&str>, value: String) -> Setting {
         Setting {
             origin: format!("{place}: {}", key.unwrap_or(NO_KEY)),
@@ -33,24 +39,27 @@ impl Setting {
         self.default_of.is_some()
     }
 
-    /// The key as it was written, if a message may repeat it.
+    /// Returns the key as it was written, or `None` if it is not safe to show.
     pub(in crate::cli) fn shown_key(&self) -> Option<&str> {
         self.origin.rsplit(": ").next().filter(|key| *key != NO_KEY)
     }
 
-    /// Lets messages repeat `key`, which a table has confirmed.
+    /// Allows messages to show `key`. The caller has established that it is a real key and not a
+    /// secret.
     pub(in crate::cli) fn confirm_key(&mut self, key: &str) {
         if let Some(place) = self.origin.strip_suffix(NO_KEY) {
             self.origin = format!("{place}{key}");
         }
     }
 
-    /// The value, if a message may repeat it. The key must be known and no secret.
+    /// Returns the value if it is safe to show. Call this only for a known key that does not hold a
+    /// secret.
     pub(in crate::cli) fn shown_value(&self) -> Option<&str> {
         (!self.is_assembled && secrets::is_word(&self.value)).then_some(&self.value)
     }
 
-    /// The beginning of a message about the value. The key must be known and no secret.
+    /// Returns `file:line: key = value` as the start of a message, with the value hidden if it is
+    /// not safe to show. Call this only for a known key that does not hold a secret.
     pub(in crate::cli) fn quoted(&self) -> String {
         format!("{} = {}", self.origin, self.shown_value().unwrap_or(HIDDEN))
     }

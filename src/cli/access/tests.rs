@@ -18,7 +18,8 @@ struct Command {
     access: AccessArguments,
 }
 
-/// Resolves `flags` followed by the path of a file with this content.
+/// Writes `content` to a temporary file, appends its path to `flags`, and resolves the connection
+/// settings.
 fn resolve(flags: &str, content: impl AsRef<[u8]>) -> Result<(String, Access), String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, content).unwrap();
@@ -165,7 +166,8 @@ fn placeholders_are_resolved_or_refused_but_never_sent() {
     }
 }
 
-/// The first message after an OAUTHBEARER handshake with these properties.
+/// Returns the first message that a client with these `properties` sends after an OAUTHBEARER
+/// handshake.
 fn bearer_message(properties: &str) -> Result<String, String> {
     let text =
         format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n{properties}");

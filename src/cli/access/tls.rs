@@ -1,4 +1,5 @@
-//! Trusted authorities and the client certificate, from flags and properties.
+//! Builds the TLS configuration (trusted authorities and the client certificate) from the flags and
+//! the client's properties.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +11,8 @@ use super::properties::Properties;
 use crate::config::files;
 use crate::runtime::engine::tls::{ALGORITHM_HINT, Identity, Tls, Trust};
 
-// Java's keys, then librdkafka's. A `location` is a file; the others hold PEM text.
+// Each list has the Java client's keys first, then librdkafka's. A key that ends in `location`
+// names a file, and the others hold PEM text.
 const AUTHORITIES: &[&str] =
     &["ssl.truststore.location", "ssl.truststore.certificates", "ssl.ca.location", "ssl.ca.pem"];
 const CHAIN: &[&str] = &[
@@ -49,7 +51,7 @@ impl TlsArguments {
         if !(is_required || self.tls || self.tls_ca.is_some() || self.tls_cert.is_some()) {
             return Ok(None);
         }
-        // The format of a store is recognised by its content.
+        // The store types are ignored, because a store's format is detected from its content.
         file.take("ssl.truststore.type");
         file.take("ssl.keystore.type");
         let verifies_names = match file.take("ssl.endpoint.identification.algorithm") {
@@ -107,7 +109,8 @@ impl TlsArguments {
     }
 }
 
-/// The store that the flag names, else the first of `keys` that is set; with its origin.
+/// Loads the keystore at the flag's `path`, or else the one that the first set key of `keys` gives.
+/// Returns the store with its origin for messages, or `None` if neither names one.
 fn load(
     (flag, path): (&str, Option<&Path>),
     file: &mut Properties,

@@ -1,4 +1,4 @@
-//! `ackmark brokers`
+//! `ackmark brokers`: lists a cluster's brokers, and shows or changes its default settings.
 
 use std::collections::BTreeMap;
 
@@ -23,11 +23,11 @@ pub struct BrokersArguments {
 #[derive(Debug, Serialize)]
 pub(super) struct Described {
     pub(super) brokers: Vec<Counted>,
-    /// Values that hold for every topic without its own.
+    /// The cluster's default settings, which apply to every topic that does not override them.
     pub(super) configs: BTreeMap<String, String>,
 }
 
-/// A broker and its part in the partitions.
+/// A broker, with the numbers of partitions that it leads, is in the ISR of, and has a replica of.
 #[derive(Debug, Serialize)]
 pub(super) struct Counted {
     #[serde(flatten)]
@@ -37,7 +37,7 @@ pub(super) struct Counted {
     pub(super) replicas: usize,
 }
 
-/// `ackmark brokers`
+/// Runs `ackmark brokers`.
 pub fn run(arguments: &BrokersArguments) -> Result<Exit, Failure> {
     let text = answer(arguments)?;
     crate::cli::print(&text)?;

@@ -1,4 +1,5 @@
-//! `ackmark elect-leaders`: asks for elections, and waits until their outcome shows.
+//! `ackmark elect-leaders`: requests leader elections, and waits until the partitions' metadata
+//! shows the new leaders.
 
 use std::io;
 use std::thread;
@@ -16,9 +17,10 @@ use crate::load::client::describe::Partition;
 
 /// The ElectLeaders version that KIP-966 defines.
 const VERSION: i16 = 3;
-/// How often the partitions are polled.
+/// The interval at which the partitions' metadata is polled for the new leaders.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// Time for an election at the last moment to be committed and to reach the broker.
+/// The time to wait beyond `--timeout`, so that an election decided at the last moment can be
+/// committed and reach the broker.
 const PROPAGATION_TIME: Duration = Duration::from_secs(1);
 
 /// Elect leaders of partitions
@@ -30,23 +32,23 @@ const PROPAGATION_TIME: Duration = Duration::from_secs(1);
 pub struct ElectLeadersArguments {
     #[command(flatten)]
     cluster: ClusterArguments,
-    /// Type of election
+    /// How the new leader is chosen
     #[arg(long, value_enum, ignore_case = true)]
     election_type: ElectionType,
-    /// Topic name
+    /// Topic of the partitions to elect a leader for
     #[arg(long, value_name = "NAME", requires = "partition")]
     topic: Option<String>,
     /// Partition number; may be repeated
     #[arg(long, value_name = "NUMBER", requires = "topic")]
     partition: Vec<i32>,
-    /// Every partition of the cluster
+    /// Elect a leader for every partition of the cluster
     #[arg(
         long,
         conflicts_with_all = ["topic", "leader"],
         required_unless_present = "topic"
     )]
     all_topic_partitions: bool,
-    /// Broker to elect, with --election-type designated
+    /// Id of the broker to elect, with --election-type designated
     #[arg(
         long,
         value_name = "BROKER",
@@ -54,24 +56,26 @@ pub struct ElectLeadersArguments {
         required_if_eq("election_type", "designated")
     )]
     leader: Option<i32>,
-    /// Timeout in seconds; a longest-log election without a leader by then is cancelled
+    /// Time to wait for the new leaders, in seconds; a longest-log election that has no leader by
+    /// then is cancelled
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u64,
 }
 
-/// Kinds of election, by the numbers they have on the wire.
+/// The types of election, in the order of their codes in an ElectLeaders request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum ElectionType {
     /// The first replica, if it is in the ISR
     Preferred,
     /// Any live replica
     Unclean,
-    /// The most complete log, after all replicas that may have acknowledged records respond
+    /// The replica with the most complete log, once all replicas that may have acknowledged records
+    /// have responded
     LongestLogBalanced,
-    /// The most complete log among replicas that respond within 5 seconds
+    /// The replica with the most complete log among those that respond within 5 seconds
     #[value(alias = "longest-log-aggressive")]
     LongestLogProactive,
-    /// The one named by --leader
+    /// The broker that --leader names
     Designated,
 }
 
@@ -92,10 +96,10 @@ impl ElectionType {
 pub(super) struct Outcome {
     pub(super) topic: String,
     pub(super) partition: i32,
-    /// Kafka's name of the code: `NONE`, `ELECTION_NOT_NEEDED` and so on.
+    /// Kafka's name for the error code, such as `NONE` or `ELECTION_NOT_NEEDED`.
     pub(super) error: &'static str,
     pub(super) message: Option<String>,
-    /// The leader seen last.
+    /// The partition's leader at the last poll of its metadata.
     pub(super) leader: Option<i32>,
     pub(super) leader_epoch: Option<i32>,
 }
@@ -115,7 +119,7 @@ struct Outcomes {
     elections: Vec<Outcome>,
 }
 
-/// `ackmark elect-leaders`
+/// Runs `ackmark elect-leaders`.
 pub fn run(arguments: &ElectLeadersArguments) -> Result<Exit, Failure> {
     let (text, exit) = answer(arguments)?;
     crate::cli::print(&text)?;
@@ -129,7 +133,8 @@ pub(super) fn answer(arguments: &ElectLeadersArguments) -> Result<(String, Exit)
     }
     let mut client = arguments.cluster.connect()?;
     let response = ask(arguments, &mut client)?;
-    // Counted from the response, so that the controller's timeout ends first.
+    // The deadline is counted from the response, so that the controller's own timeout expires
+    // first.
     let timeout = Duration::from_millis(timeout_ms(arguments).unsigned_abs().into());
     let deadline = Instant::now() + timeout + PROPAGATION_TIME;
     accepted("elect leaders", response.error.code(), None)?;
@@ -170,7 +175,8 @@ fn ask(
     Ok(client.request(VERSION, request).map_err(outcome_unknown)?)
 }
 
-/// Without a connection the command cannot see an election that the controller has received.
+/// Adds a note to the error of a broken connection that the election may still happen, since the
+/// controller may have received the request.
 fn outcome_unknown(error: ClientError) -> ClientError {
     let ClientError::Broken { address, api, source } = error else { return error };
     let text = format!("{source}; the election may still take place: check with topics --describe");
@@ -192,8 +198,9 @@ fn outcomes(response: ElectLeadersResponse) -> Vec<Outcome> {
     of_topic.collect()
 }
 
-/// The controller answers once it has decided: a recovery from logs goes on after that, and brokers
-/// learn of any election a moment later.
+/// Polls the partitions until each shows its elected leader or `deadline` passes, and updates
+/// `elections`. The controller's response comes too early for that: a recovery from the replicas'
+/// logs continues after it, and brokers learn of any election a moment later.
 fn await_leaders(
     arguments: &ElectLeadersArguments,
     client: &mut Client,
@@ -238,7 +245,7 @@ fn timed_out(arguments: &ElectLeadersArguments) -> String {
     }
 }
 
-/// Whether the partition's metadata reflects the election.
+/// Returns whether the partition's metadata has the leader that the election should produce.
 fn shows(arguments: &ElectLeadersArguments, partition: &Partition) -> bool {
     match arguments.election_type {
         ElectionType::Preferred => partition.leader == partition.replicas.first().copied(),

@@ -1,4 +1,4 @@
-//! `ackmark features`
+//! `ackmark features`: shows or changes a cluster's feature levels.
 
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::UpdateFeaturesRequest;
@@ -12,10 +12,12 @@ use crate::kafka::wire::{ApiKey, Response};
 use crate::load::client::blocking::{Client, accepted};
 use crate::load::client::versions;
 
-/// The first version that lists features whose range begins at level 0.
+/// The ApiVersions version to request. Version 4 is the first that lists features whose range
+/// begins at level 0.
 const API_VERSIONS_VERSION: i16 = 4;
 const UPDATE_FEATURES_VERSION: i16 = 2;
-/// Upgrade types of UpdateFeatures.
+/// The code of an upgrade in an UpdateFeatures request. `SAFE_DOWNGRADE` is the code of a lossless
+/// downgrade.
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 
@@ -24,10 +26,10 @@ const SAFE_DOWNGRADE: i8 = 2;
 #[command(after_help = "Levels of eligible.leader.replicas.version: 0 no ELR, 1 ELR as in Kafka \
                         4, 2 ELR and unclean recovery from the replicas' logs.")]
 pub struct FeaturesArguments {
-    /// What to do
+    /// Whether to show, raise or lower the feature levels
     #[arg(value_enum, default_value = "describe")]
     action: Action,
-    /// Feature and its new level; may be repeated
+    /// A feature and its new level, such as eligible.leader.replicas.version=1; may be repeated
     #[arg(
         long = "feature",
         value_name = "NAME=LEVEL",
@@ -41,11 +43,11 @@ pub struct FeaturesArguments {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Action {
-    /// Every feature with its supported and finalized levels
+    /// Show every feature with its supported and finalized levels
     Describe,
-    /// Raise levels
+    /// Raise each --feature to its new level
     Upgrade,
-    /// Lower levels
+    /// Lower each --feature to its new level
     Downgrade,
 }
 
@@ -83,7 +85,7 @@ struct Feature {
     supported_max: i16,
 }
 
-/// `ackmark features`
+/// Runs `ackmark features`.
 pub fn run(arguments: &FeaturesArguments) -> Result<Exit, Failure> {
     crate::cli::print(&answer(arguments)?)?;
     Ok(Exit::Done)
@@ -129,7 +131,7 @@ fn change(
         UpdateFeaturesRequest::default().with_feature_updates(updates.iter().map(key).collect());
     let response = client.request(UPDATE_FEATURES_VERSION, request)?;
     accepted(action, response.error_code, response.error_message.as_deref())?;
-    // Before version 2, each feature has its own outcome.
+    // Before version 2 of UpdateFeatures, the response has a separate error code for each feature.
     for result in &response.results {
         accepted(action, result.error_code, result.error_message.as_deref())?;
     }

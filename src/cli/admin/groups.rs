@@ -1,4 +1,4 @@
-//! `ackmark groups`
+//! `ackmark groups`: lists, describes or deletes consumer groups.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::load::client::groups::{Brokers, Group, ListedGroup};
 /// List, describe or delete consumer groups
 #[derive(Debug, Args)]
 pub struct GroupsArguments {
-    /// What to do
+    /// Whether to list, describe or delete groups
     #[arg(value_enum)]
     action: Action,
     /// Group ids, for describe and delete
@@ -24,9 +24,9 @@ pub struct GroupsArguments {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Action {
-    /// Every group with its state and coordinator
+    /// List every group with its state and coordinator
     List,
-    /// Members, what each is assigned, and committed offsets
+    /// Show the groups' members, their assigned partitions, and the committed offsets
     Describe,
     /// Delete empty groups and their offsets
     Delete,
@@ -42,14 +42,14 @@ struct Described {
     groups: Vec<Group>,
 }
 
-/// The command's JSON output.
+/// The JSON output of `groups delete`.
 #[derive(Debug, Serialize)]
 struct Done<'a> {
     action: &'static str,
     groups: &'a [String],
 }
 
-/// `ackmark groups`
+/// Runs `ackmark groups`.
 pub fn run(arguments: &GroupsArguments) -> Result<Exit, Failure> {
     let text = answer(arguments)?;
     crate::cli::print(&text)?;
@@ -99,7 +99,7 @@ fn list(groups: &[ListedGroup]) -> String {
     table::render(&["group", "state", "type", "coordinator"], rows)
 }
 
-/// A line about the group, a row for each member, and one for each topic with offsets.
+/// Formats `group` as a heading line, a table of its members, and a table of its committed offsets.
 fn describe(group: &Group) -> String {
     let ListedGroup { group: name, state, protocol_type, coordinator } = &group.listed;
     let (kind, protocol) = (or_none(protocol_type), or_none(&group.protocol));
@@ -125,7 +125,7 @@ fn describe(group: &Group) -> String {
     text
 }
 
-/// `orders: 0,1  clicks: 4`, or `-` for none.
+/// Formats a member's assigned partitions as `orders: 0,1  clicks: 4`, or as `-` if there are none.
 fn partitions(topics: &BTreeMap<String, Vec<i32>>) -> String {
     let topics = topics.iter().map(|(topic, ids)| format!("{topic}: {}", table::ids(ids)));
     or_none(&topics.collect::<Vec<_>>().join("  "))

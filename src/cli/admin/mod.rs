@@ -31,10 +31,10 @@ use super::access::AccessArguments;
 use super::exit::Failure;
 use crate::load::client::blocking::{Client, ClientError};
 
-/// Wait for a connection, and for each answer.
+/// The timeout for connecting to a broker, and for each response.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Which cluster, and how to answer.
+/// The flags that all admin commands have: the connection to the cluster, and the output format.
 #[derive(Debug, Args)]
 pub struct ClusterArguments {
     /// Print JSON instead of a table
@@ -44,7 +44,7 @@ pub struct ClusterArguments {
     access: AccessArguments,
 }
 
-/// Why a command gave nothing.
+/// The error of an admin command.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
     /// The broker is unreachable or rejected the request.
@@ -74,7 +74,7 @@ impl ClusterArguments {
     fn render<T: Serialize>(&self, answer: &T, for_people: impl FnOnce(&T) -> String) -> String {
         match (self.json, serde_json::to_string_pretty(answer)) {
             (true, Ok(json)) => json + "\n",
-            // Plain values always have a JSON form.
+            // Serialising these plain types cannot fail.
             (true, Err(_)) | (false, _) => for_people(answer),
         }
     }

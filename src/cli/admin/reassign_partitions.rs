@@ -1,4 +1,4 @@
-//! `ackmark reassign-partitions`
+//! `ackmark reassign-partitions`: starts, cancels or lists reassignments of a partition's replicas.
 
 use clap::{ArgGroup, Args};
 use kafka_protocol::messages::alter_partition_reassignments_request::{
@@ -14,6 +14,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::kafka::wire::ApiKey;
 use crate::load::client::blocking::{Client, accepted};
 
+/// The version of the requests that alter and list reassignments.
 const VERSION: i16 = 0;
 
 /// Move a partition's replicas to other brokers
@@ -23,7 +24,8 @@ const VERSION: i16 = 0;
 pub struct ReassignPartitionsArguments {
     #[command(flatten)]
     cluster: ClusterArguments,
-    /// Start a reassignment to these brokers, the preferred leader first: 2,3,4
+    /// Start a reassignment to the brokers with these ids, the preferred leader first, such as
+    /// 2,3,4
     #[arg(long, value_name = "BROKERS", group = "action", value_parser = replicas)]
     replicas: Option<Replicas>,
     /// Cancel a reassignment and restore the old replicas
@@ -32,10 +34,10 @@ pub struct ReassignPartitionsArguments {
     /// Show the reassignments in progress
     #[arg(long, group = "action", conflicts_with_all = ["topic", "partition"])]
     list: bool,
-    /// Topic name
+    /// Topic of the partition to reassign
     #[arg(long, value_name = "NAME", required_unless_present = "list")]
     topic: Option<String>,
-    /// Partition number
+    /// Index of the partition within its topic
     #[arg(long, value_name = "NUMBER", required_unless_present = "list")]
     partition: Option<i32>,
 }
@@ -43,7 +45,8 @@ pub struct ReassignPartitionsArguments {
 #[derive(Clone, Debug)]
 struct Replicas(Vec<i32>);
 
-/// Also takes the colons of `topics --replica-assignment`, but not both: that names several partitions.
+/// Parses broker ids that are separated by commas, or by colons as in `topics
+/// --replica-assignment`. A mix of both is refused, because it would describe several partitions.
 fn replicas(text: &str) -> Result<Replicas, String> {
     let separator = if text.contains(':') { ':' } else { ',' };
     let ids = text.split(separator).map(|id| id.trim().parse().ok().filter(|&id: &i32| id >= 0));
@@ -73,7 +76,7 @@ struct Reassignment {
     removing: Vec<i32>,
 }
 
-/// `ackmark reassign-partitions`
+/// Runs `ackmark reassign-partitions`.
 pub fn run(arguments: &ReassignPartitionsArguments) -> Result<Exit, Failure> {
     crate::cli::print(&answer(arguments)?)?;
     Ok(Exit::Done)

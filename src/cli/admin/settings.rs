@@ -1,4 +1,5 @@
-//! Settings as typed, and their change in the cluster.
+//! The `--config` and `--delete-config` flags, which change the settings of a topic or the
+//! cluster's defaults.
 
 use clap::Args;
 
@@ -6,10 +7,10 @@ use super::{AdminError, strategy};
 use crate::load::client::blocking::Client;
 use crate::load::client::settings::Whose;
 
-/// Settings to change.
+/// The settings to set or to reset.
 #[derive(Debug, Args)]
 pub struct SettingsArguments {
-    /// Set a value; may be repeated
+    /// Give a setting a value, such as min.insync.replicas=2; may be repeated
     #[arg(long = "config", id = "config", value_name = "KEY=VALUE", value_parser = key_value)]
     set: Vec<(String, String)>,
     /// Reset a setting to its default; may be repeated
@@ -29,7 +30,8 @@ impl SettingsArguments {
         self.set.is_empty() && self.delete.is_empty()
     }
 
-    /// The values to set on a new resource, for which deletions are an error.
+    /// Returns the settings for a new topic. Fails if `--delete-config` was passed, since a new
+    /// topic has nothing to reset.
     pub(super) fn only_values(&self) -> Result<&[(String, String)], AdminError> {
         match self.delete.first() {
             None => Ok(&self.set),
@@ -39,7 +41,8 @@ impl SettingsArguments {
         }
     }
 
-    /// Makes all changes, or none.
+    /// Applies all changes to the topic or the cluster defaults that `whose` names. If the cluster
+    /// rejects one change, none is applied.
     pub(super) fn apply(&self, client: &mut Client, whose: Whose<'_>) -> Result<(), AdminError> {
         client.alter_settings(whose, &self.set, &self.delete)?;
         strategy::warn_of_settings(client, whose, &self.set);

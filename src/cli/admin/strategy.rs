@@ -1,5 +1,7 @@
-//! Warns of a change that leaves an unclean recovery strategy without effect. Only the controller
-//! knows whether its recovery manager is on, and says so in its own log.
+//! Warns when an admin command leaves an unclean recovery strategy configured that has no effect.
+//!
+//! A disabled recovery manager is not detected here. Only the controller knows that setting, and it
+//! warns in its own log.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +14,21 @@ use crate::load::client::settings::Whose;
 
 type Values = BTreeMap<String, String>;
 
-/// After the values `set` were accepted. The broker may not have read them yet.
+/// Warns if the settings `set`, which the cluster has just accepted, leave a recovery strategy
+/// without effect. The values are passed in because the broker may not have applied them yet.
 pub(super) fn warn_of_settings(client: &mut Client, whose: Whose<'_>, set: &[(String, String)]) {
     if set.iter().any(|(key, _)| key == UNCLEAN_RECOVERY || key == COMPAT) {
         report(features::elr_level(client).and_then(|level| check(client, level, whose, set)));
     }
 }
 
-/// After the ELR level was set.
+/// Warns of each recovery strategy that has no effect at the ELR feature `level` that was just set.
 pub(super) fn warn_of_level(client: &mut Client, level: i16) {
     report(check(client, level, Whose::Cluster, &[]));
 }
 
-/// The change itself has succeeded, so a failed check does not fail the command.
+/// Prints a warning if the check itself failed. The command still succeeds, since its change has
+/// been applied.
 fn report(checked: Result<(), AdminError>) {
     if let Err(error) = checked {
         say(&format!("warning: cannot tell whether {UNCLEAN_RECOVERY} has an effect: {error}"));

@@ -5,12 +5,12 @@ use crate::analysis::report::table::laid_out;
 /// The placeholder for an empty value.
 pub(super) const NONE: &str = "-";
 
-/// The rows under their headings, lines ended with `\n`.
+/// Formats `rows` as a table below `header`. Every line ends with a newline.
 pub(super) fn render(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     laid_out(header, rows, |_| false)
 }
 
-/// `1,2,3`, or `-` for none.
+/// Formats `ids` as `1,2,3`, or as `-` if there are none.
 pub(super) fn ids(ids: &[i32]) -> String {
     if ids.is_empty() {
         return NONE.to_owned();

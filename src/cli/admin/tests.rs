@@ -53,7 +53,8 @@ struct Elect {
     arguments: ElectLeadersArguments,
 }
 
-/// A broker of one connection that answers with what `answer` gives, in turn.
+/// Starts a fake broker that accepts one connection and responds to requests with `answer`. Returns
+/// the broker's address.
 pub(super) fn broker(mut answer: impl FnMut(Request) -> Response + Send + 'static) -> String {
     let socket = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = socket.local_addr().unwrap().to_string();
@@ -120,7 +121,8 @@ fn page(
     )
 }
 
-/// What was set for a topic (source 1) or for the cluster (3), beside a default.
+/// Returns a DescribeConfigs response with `values` and one default. `source` is 1 for a topic's
+/// own settings and 3 for the cluster's.
 fn configs(source: i8, values: &[(&str, &str)]) -> Response {
     let config = |source, key: &str, value: &str| {
         DescribeConfigsResourceResult::default()
@@ -134,7 +136,7 @@ fn configs(source: i8, values: &[(&str, &str)]) -> Response {
     Response::DescribeConfigs(DescribeConfigsResponse::default().with_results(vec![result]))
 }
 
-/// Two topics over two pages, cut inside the first.
+/// Responds with two topics in two pages, with the page break inside the first topic.
 fn two_topics(request: Request) -> Response {
     match request {
         Request::DescribeTopicPartitions(asked) if asked.cursor.is_none() => {

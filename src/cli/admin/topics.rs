@@ -1,4 +1,4 @@
-//! `ackmark topics`
+//! `ackmark topics`: creates, describes, alters or deletes topics.
 
 use clap::{ArgGroup, Args};
 use kafka_protocol::messages::TopicName;
@@ -14,7 +14,8 @@ use crate::load::client::blocking::{Client, accepted};
 use crate::load::client::describe::Topic;
 use crate::load::client::settings::Whose;
 
-/// The cluster decides.
+/// The partition count or replication factor with which a CreateTopics request asks for the
+/// cluster's default.
 const UNSET: i16 = -1;
 
 /// Create, describe, alter or delete topics
@@ -30,10 +31,10 @@ pub struct TopicsArguments {
     /// Create a topic
     #[arg(long, group = "action", requires = "topics")]
     create: bool,
-    /// Show leaders, replicas, ISR, ELR and last known ELR of topics, or of all
+    /// Show the leaders, replicas, ISR, ELR and last known ELR of each --topic, or of all topics
     #[arg(long, group = "action")]
     describe: bool,
-    /// Change settings of topics
+    /// Change the settings of each --topic, with --config and --delete-config
     #[arg(long, group = "action", requires = "topics")]
     alter: bool,
     /// Delete topics
@@ -45,10 +46,11 @@ pub struct TopicsArguments {
     /// Number of partitions of a new topic (default: 1)
     #[arg(long, value_name = "COUNT", requires = "create")]
     partitions: Option<i32>,
-    /// Replicas of each partition of a new topic (default: 1)
+    /// Number of replicas of each partition of a new topic (default: 1)
     #[arg(long, value_name = "COUNT", requires = "create")]
     replication_factor: Option<i16>,
-    /// Replicas of a new topic's partitions one by one, the preferred leader first: 1:2:3,2:3:1
+    /// Broker ids for each partition of a new topic, such as 1:2:3,2:3:1. Commas separate
+    /// partitions, and the preferred leader comes first
     #[arg(
         long,
         value_name = "REPLICAS",
@@ -61,7 +63,7 @@ pub struct TopicsArguments {
     settings: SettingsArguments,
 }
 
-/// Replicas of each partition.
+/// The broker ids of each partition's replicas, in partition order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Assignment(pub(super) Vec<Vec<i32>>);
 
@@ -72,7 +74,7 @@ pub(super) fn assignment(text: &str) -> Result<Assignment, String> {
     partitions.map(Assignment).ok_or_else(|| "must be broker ids such as 1:2:3,2:3:1".to_owned())
 }
 
-/// The command's JSON output.
+/// The JSON output of `--create`, `--alter` and `--delete`.
 #[derive(Debug, Serialize)]
 struct Done<'a> {
     action: &'static str,
@@ -84,7 +86,7 @@ struct Described {
     topics: Vec<Topic>,
 }
 
-/// `ackmark topics`
+/// Runs `ackmark topics`.
 pub fn run(arguments: &TopicsArguments) -> Result<Exit, Failure> {
     let text = answer(arguments)?;
     crate::cli::print(&text)?;
@@ -169,7 +171,7 @@ fn delete(topics: &[String], client: &mut Client) -> Result<(), AdminError> {
     })
 }
 
-/// A line about each topic, and a row for each of its partitions.
+/// Formats each topic as a heading line and a table of its partitions.
 pub(super) fn render(topics: &[Topic]) -> String {
     const HEADER: [&str; 8] = [
         "partition",

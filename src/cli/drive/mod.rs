@@ -1,5 +1,5 @@
-//! `ackmark drive`: the load alone, against a cluster that runs elsewhere.
-//! [`crate::survey::existing`] plans, runs and watches it.
+//! `ackmark drive`: sends a load to a cluster that is already running. [`crate::survey::existing`]
+//! plans, runs and monitors the load.
 
 mod help;
 mod sharing;
@@ -42,20 +42,25 @@ use super::survey::producers::Inherited;
 use super::workloads::Overrides;
 use super::{signals, survey};
 
-/// A share that must wait longer than this for its turn first checks its flags against the cluster.
+/// The longest wait before a `--share` process's turn that needs no early check. Before a longer
+/// wait, the process checks its flags against the cluster, so that mistakes are reported at once.
 const UNCHECKED_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Judge an existing Kafka cluster with --need, or run a workload against it
+/// Test whether a running Kafka cluster sustains a load (--need), or run a workload against it
 ///
-/// With --need, one topic gets that load, and the verdict is that of `ackmark survey`.
-/// A workload must name one engine and one durability mode: those ackmark's brokers run with.
-/// Kafka's topics get the mode as flush.messages and flush.ms. Every cell gets a new topic.
-/// The topics that a run creates are deleted when it ends or is interrupted. A run takes at most half
-/// of the free space that the brokers report.
+/// With --need, the load goes to one topic, and the verdict follows the rules of `ackmark survey`.
+///
+/// A workload must name exactly one engine and one durability mode. For ackmark's brokers, name
+/// those that they run with. On Apache Kafka, the mode is applied through the topic's
+/// flush.messages and flush.ms. Each cell of the workload gets a new topic.
+///
+/// The topics that a run creates are deleted when it ends or is interrupted. A run uses at most
+/// half of the free disk space that the brokers report.
 #[derive(Debug, Args)]
 #[command(mut_arg("durability", help::durability), mut_arg("partitions", help::partitions))]
 pub struct DriveArguments {
-    /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
+    /// A workload file, a shipped workload or omb:FILE.yaml (OpenMessaging Benchmark); no nodes are
+    /// started
     #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
     #[arg(conflicts_with_all = ["NeedFlags", "ProducerFlags", "TopicFlags", "ShareFlags", "budget", "max_write", "driver_threads", "not_in_use"])]
     workload: Option<PathBuf>,
@@ -64,20 +69,20 @@ pub struct DriveArguments {
     /// Directory for results, stored as OUT/NAME/TIME
     #[arg(long, value_name = "DIR", default_value = "results")]
     out: PathBuf,
-    /// Prefix of the topics that the run creates
+    /// Prefix of the names of the topics that the run creates
     #[arg(long, value_name = "PREFIX", default_value = "ackmark-", value_parser = topic::prefix)]
     topic_prefix: String,
     /// A setting of the topics that the run creates, such as retention.ms=86400000; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = topic::setting)]
     topic_config: Vec<(String, String)>,
-    /// List the run's topics at the end instead of deleting them
+    /// Keep the topics that the run creates, and list them at the end, instead of deleting them
     #[arg(long)]
     keep_topics: bool,
-    /// The cluster has no other clients: go on when it answers no new connection, falls behind in
-    /// replication or throttles the load
+    /// Declare that the cluster has no other clients. The load then continues even if the cluster
+    /// stops accepting connections, falls behind in replication or throttles the load
     #[arg(long)]
     not_in_use: bool,
-    /// Print what was found in the cluster and what is planned, and create and write nothing
+    /// Print the cluster's details and the plan, without creating or writing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -88,22 +93,22 @@ pub struct DriveArguments {
     need: NeedFlags,
     #[command(flatten)]
     topic: TopicFlags,
-    /// Total time, 10s to 2h. With --need max the default is 10m
+    /// Time limit for a verdict or a search, 10s to 2h. With --need max the default is 10m
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = survey::budget)]
     #[arg(default_value_if("need", "max", survey::SEARCH_BUDGET))]
     budget: Duration,
-    /// The most that all replicas together may write [default: 250GB]
+    /// Limit on the bytes that all replicas together write, such as 50GB [default: 250GB]
     #[arg(long, value_name = "SIZE", value_parser = flags::size)]
     max_write: Option<u64>,
-    /// Threads that the producers share; without --producers, each is one producer. Unless it is given, the load
-    /// gets as many of the usable cores as its rate and codec need [default: by the cores]
+    /// Number of load generator threads, which the producers share; without --producers, each
+    /// thread is one producer [default: as many of the usable cores as the rate and the codec need]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
     #[command(flatten)]
     sharing: ShareFlags,
 }
 
-/// A list in which no server resolves is a usage error.
+/// Fails with a usage error if none of the comma-separated `servers` resolves to an address.
 fn check_resolvable(servers: &str) -> Result<(), Failure> {
     let errors = servers.split(',').map(|server| server.to_socket_addrs().err());
     match errors.collect::<Option<Vec<_>>>().as_deref() {
@@ -114,7 +119,7 @@ fn check_resolvable(servers: &str) -> Result<(), Failure> {
     }
 }
 
-/// `ackmark drive`
+/// Runs `ackmark drive`.
 pub fn run(mut arguments: DriveArguments) -> Result<Exit, Failure> {
     arguments.out = super::directories::for_results(&arguments.out)?;
     let arguments = &arguments;
@@ -161,7 +166,7 @@ pub fn run(mut arguments: DriveArguments) -> Result<Exit, Failure> {
 struct DriveCommand<'a> {
     arguments: &'a DriveArguments,
     conduct: Conduct<'a>,
-    /// It names the folder of the results.
+    /// The `TIME` part of the results' folder, `OUT/NAME/TIME`.
     time: String,
 }
 
@@ -186,7 +191,8 @@ impl DriveCommand<'_> {
         topic::check_need(&self.conduct.choice, need).map_err(Failure::unusable)?;
         check_resolvable(&servers)?;
         self.prepare_out(stored::NAME)?;
-        // The dry run of a search shows the clients of its heaviest load.
+        // The dry run of a capacity search shows the clients that its highest load, `--up-to`,
+        // would use.
         let shown = options.goal.and_then(|goal| goal.up_to_bytes_per_s).filter(|_| *dry_run);
         let need = &Need { bytes_per_s: shown.unwrap_or(need.bytes_per_s), ..need.clone() };
         let question = Question { need, options, replication, budget: *budget };
@@ -223,7 +229,9 @@ impl DriveCommand<'_> {
         })
     }
 
-    /// Nothing is created or kept open meanwhile. A wrong login or topic shows before a long wait.
+    /// Waits until this share's turn in the timetable, with no topic created and no connection
+    /// open. Before a long wait, the plan is checked against the cluster, so that a wrong login or
+    /// topic is reported early.
     fn await_turn(
         &self,
         times: Timetable,
@@ -288,7 +296,8 @@ impl DriveCommand<'_> {
         )
     }
 
-    /// The brokers are not the run's, so only the producers can be set.
+    /// Returns the options for a verdict. `--set` may change only the producers, since the run does
+    /// not start the brokers.
     fn verdict_options(&self, inherited: Inherited) -> Result<Options, Failure> {
         let DriveArguments { overrides, need, max_write, driver_threads, .. } = self.arguments;
         let setting = |text: String| match flags::setting(&text) {
@@ -352,7 +361,8 @@ impl DriveCommand<'_> {
         }
     }
 
-    /// These lines are the output of a dry run, and messages in any other.
+    /// Prints `lines` on standard output in a dry run, whose output they are, and otherwise on
+    /// standard error.
     fn tell(&self, lines: impl IntoIterator<Item = String>) -> Result<(), Failure> {
         for line in lines {
             if self.arguments.dry_run {
@@ -374,8 +384,9 @@ impl DriveCommand<'_> {
             .for_share(self.conduct.share())
     }
 
-    /// Reads the cluster, does `work` on it, and deletes the topics whatever happened. `work` stores its
-    /// result first, since the clean-up may be slow, or be interrupted.
+    /// Reads the cluster's metadata, calls `work`, and then cleans up the run's topics, even if
+    /// `work` failed. `work` must store its result itself, because the clean-up may be slow or
+    /// interrupted.
     fn on_cluster(
         &self,
         servers: String,
@@ -394,7 +405,7 @@ impl DriveCommand<'_> {
         exit
     }
 
-    /// States the plan, or refuses it if it does not fit.
+    /// Prints the plan, or fails if the brokers have too little free space for it.
     fn announce(&self, cluster: &RealCluster<'_>, plan: &Plan) -> Result<(), Failure> {
         if self.arguments.dry_run {
             self.tell(briefing::details(plan, 1.0))?;

@@ -1,4 +1,5 @@
-//! The flags that make `ackmark drive` one of several processes with a common load.
+//! The flags with which several `ackmark drive` processes, usually on different machines, each send
+//! a share of one load.
 
 use chrono::DateTime;
 use clap::Args;
@@ -8,13 +9,14 @@ use crate::survey::shares::{SHARES_MAX, Share};
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Several machines")]
 pub(super) struct ShareFlags {
-    /// Run share I of N, from 0: one Nth of a fixed --need, of the producers and of --max-write. Give all
-    /// shares the same other flags, and their folders to `ackmark report`
+    /// Send share I of a load that N processes send together, counting from 0. Each share gets 1/N
+    /// of the fixed --need, of the producers and of --max-write. Give all shares the same other
+    /// flags, and pass their result folders to `ackmark report`
     #[arg(long, value_name = "I/N", value_parser = position, allow_hyphen_values = true)]
     #[arg(requires_all = ["need", "start_at"])]
     share: Option<(u32, u32)>,
-    /// When all shares begin their warm-up, in RFC 3339, such as 2030-01-31T12:00:00Z. A share that is
-    /// not ready by then sends nothing
+    /// Time at which all shares begin their warm-up, in RFC 3339 format, such as
+    /// 2030-01-31T12:00:00Z. A share that is not ready by then sends nothing
     #[arg(long, value_name = "TIME", value_parser = unix_ms, requires = "share")]
     start_at: Option<u64>,
 }

@@ -1,4 +1,5 @@
-//! The flags that name the topic of `ackmark drive`, or describe the ones that it creates.
+//! The flags of `ackmark drive` that name an existing topic, or configure the topics that it
+//! creates.
 
 use std::collections::BTreeMap;
 
@@ -10,35 +11,38 @@ use crate::kafka::types::DurabilityMode::Fsync;
 use crate::survey::existing::topic::{CLEANUP_KEY, MIN_ISR_KEY, Replication, TopicChoice};
 use crate::survey::need::Need;
 
-/// Cited: Kafka's limit.
+/// The maximum length of a topic's name in characters, which is Kafka's limit.
 const NAME_LENGTH_MAX: usize = 249;
-/// Leaves room for the rest of a name.
+/// The maximum length of `--topic-prefix` in characters. The limit leaves room for the part of the
+/// name that the run appends.
 const PREFIX_LENGTH_MAX: usize = 150;
 
 #[derive(Debug, Args)]
 pub(super) struct TopicFlags {
-    /// Load this existing topic, which needs only Write, Read and Describe. It is never created,
-    /// altered or deleted, and the records stay in it. It must hold no records but ackmark's
+    /// Send the load to this existing topic, which requires only the Write, Read and Describe
+    /// permissions. The topic is never created, altered or deleted, and the generated records stay
+    /// in it. It must contain no records other than ackmark's
     #[arg(long, value_name = "NAME", value_parser = name)]
     #[arg(conflicts_with_all = ["topic_prefix", "topic_config", "keep_topics"])]
     topic: Option<String>,
-    /// Write to --topic even if it has other records or cannot be read. Its consumers will get
-    /// generated records, which cannot be taken back
+    /// Write to --topic even if it contains other records or cannot be read. Its consumers will
+    /// receive the generated records, and that cannot be undone
     #[arg(long, requires = "topic")]
     #[arg(conflicts_with_all = ["topic_prefix", "topic_config", "keep_topics"])]
     mix_records: bool,
-    /// Replicas of each partition [default: one for each broker up to 3, or the cluster's default if
-    /// that is higher]
+    /// Number of replicas of each partition [default: one for each broker up to 3, or the cluster's
+    /// default if that is higher]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     replication_factor: Option<u32>,
-    /// The topic's min.insync.replicas [default: 2 from three replicas on, or the cluster's default
-    /// if that is higher]
+    /// The topic's min.insync.replicas [default: 2 with three or more replicas, or the cluster's
+    /// default if that is higher]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     min_isr: Option<u32>,
 }
 
 impl TopicFlags {
-    /// `typed` are the values of `--topic-config`.
+    /// Returns the topic to use: the existing one that `--topic` names, or a new one with the
+    /// `--topic-config` settings in `typed`.
     pub(super) fn choice(&self, typed: &[(String, String)]) -> Result<TopicChoice, String> {
         if let Some(name) = self.topic.clone() {
             return Ok(TopicChoice::Given { name, mixes_records: self.mix_records });
@@ -56,7 +60,8 @@ impl TopicFlags {
         Ok(TopicChoice::New(settings))
     }
 
-    /// A `min.insync.replicas` among the settings of `choice` counts as `--min-isr`.
+    /// Returns the requested replication factor and min ISR. A `min.insync.replicas` among the
+    /// settings of `choice` counts as `--min-isr`, and must agree with that flag.
     pub(super) fn replication(&self, choice: &TopicChoice) -> Result<Replication, String> {
         let mut min_isr = self.min_isr;
         if let Some(value) = choice.settings().get(MIN_ISR_KEY) {
@@ -93,7 +98,9 @@ pub(super) fn check_workload(choice: &TopicChoice, workload: &Workload) -> Resul
     )
 }
 
-/// A result must not be labelled with a `cause` whose setting the user has replaced.
+/// Fails if `--topic-config` gives `key` a value other than `wanted`, which the flag or workload
+/// key `cause` requires. The result would otherwise be labelled with a setting that was not in
+/// effect.
 fn check_setting(choice: &TopicChoice, key: &str, wanted: &str, cause: &str) -> Result<(), String> {
     match choice.settings().get(key) {
         Some(value) if value != wanted => {

@@ -1,5 +1,7 @@
-//! Runs two programs alternately (A B, B A, A B, …), each through its own `ackmark run`. They share
-//! the workload file, data directory and machine, so drift affects both alike.
+//! `ackmark gate --against`: runs two builds interleaved (A B, B A, A B, …), each through its own
+//! `ackmark run`.
+//!
+//! Both use the same workload file, data directory and machine, so drift affects them equally.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -26,48 +28,48 @@ use super::super::exit::{Exit, Failure};
 use super::super::workloads::Overrides;
 use super::super::{directories, run, say, share};
 
-/// How often a running child is polled.
+/// The interval between checks whether a running child has exited.
 const POLL: Duration = Duration::from_millis(50);
 
-/// The number of lines quoted from a failed run's error output.
+/// The number of lines that an error quotes from the end of a failed run's standard error.
 const LAST_WORDS: usize = 5;
 
-/// Only with --against
+/// The flags that apply only with --against
 #[derive(Debug, Args)]
 #[command(next_help_heading = "With --against")]
 pub struct Arguments {
-    /// Runs of each program
+    /// Number of runs of each executable, 2 to 1000
     #[arg(long, value_name = "N", default_value_t = 10,
           value_parser = clap::value_parser!(u16).range(2..=1000))]
     rounds: u16,
     #[command(flatten)]
     overrides: Overrides,
-    /// Directory for broker data
+    /// Directory for the brokers' data, on the disk to measure
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
     /// Directory for results, stored as OUT/gate-TIME/ROUND-SIDE
     #[arg(long, value_name = "DIR", default_value = "results")]
     out: PathBuf,
-    /// Run each cell once per round, for about a second
+    /// Run each cell of the workload once per round, for about a second
     #[arg(long)]
     quick: bool,
-    /// Run every cell on this engine
+    /// Use this I/O engine in every cell instead of the workload's
     #[arg(long, value_parser = run::engine_parser())]
     engine: Option<Engine>,
-    /// Slow this program's runs down, to test the gate
+    /// Slow this build's runs down by this percentage, to test the regression gate
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, hide = true)]
     inject_slowdown: Option<f64>,
 }
 
-/// The runs of both programs.
+/// The results of all rounds of both executables.
 pub struct Session {
     /// The folder that holds all runs.
     pub folder: PathBuf,
-    /// The results, (other program, this program).
+    /// The two results of each round: first that of the baseline executable, then that of this one.
     pub rounds: Vec<(RunResult, RunResult)>,
 }
 
-/// Which of the two programs.
+/// One of the two executables: the baseline from `--against`, or this one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {
     Base,
@@ -84,12 +86,12 @@ impl Side {
 }
 
 impl Arguments {
-    /// Whether this program's runs are slowed down on purpose.
+    /// Returns whether `--inject-slowdown` slows this executable's runs down.
     pub fn injects_slowdown(&self) -> bool {
         self.inject_slowdown.is_some()
     }
 
-    /// Runs `program` and this one in turns until all rounds are done or `stop` is set.
+    /// Runs `program` and this executable interleaved, until all rounds are done or `stop` is set.
     pub fn run(
         &self,
         program: &Path,
@@ -101,7 +103,8 @@ impl Arguments {
         let own = run::executable()?;
         for round in 0..self.rounds {
             say(&format!("round {} of {}", round + 1, self.rounds));
-            // A B, B A, A B, …: whatever the first of a pair finds, each is first equally often.
+            // Alternate the order (A B, B A, A B, …), so that any effect of running first applies
+            // to both sides equally.
             let order = match round % 2 {
                 0 => [Side::Base, Side::New],
                 _ => [Side::New, Side::Base],
@@ -121,7 +124,8 @@ impl Arguments {
         Ok(session)
     }
 
-    /// The other program may be a release that would make its folders in a Kafka log directory.
+    /// Moves `--data` and `--out` out of any Kafka log directory. This is done here because the
+    /// baseline executable may be an older release that lacks the check.
     pub(super) fn choose_directories(&mut self) -> Result<(), Failure> {
         self.data = directories::for_data("--data", &self.data)?;
         self.out = directories::for_results(&self.out)?;
@@ -134,7 +138,8 @@ impl Arguments {
         folder::claim(&self.out, &name).map_err(|error| Failure::usage(&error))
     }
 
-    /// Checks the workload once and puts a copy beside the results: what both programs ran.
+    /// Validates the workload, writes it with its overrides into `folder`, and returns that copy's
+    /// path. Both executables run the copy.
     fn workload(&self, file: Option<&Path>, folder: &Path) -> Result<PathBuf, Failure> {
         let (workload, text) = self.overrides.read_or(file, "gate")?;
         workload.notes.iter().for_each(|note| say(note));
@@ -145,7 +150,8 @@ impl Arguments {
         Ok(copy)
     }
 
-    /// `None` if it was stopped.
+    /// Runs `program` once on `workload`, with its results in `place`. Returns the result, or
+    /// `None` if `stop` was set.
     fn run_once(
         &self,
         program: &Path,
@@ -170,8 +176,8 @@ impl Arguments {
         if let Some(share) = self.inject_slowdown.filter(|_| side == Side::New) {
             command.args(["--inject-slowdown", &format!("{}%", 100.0 * share)]);
         }
-        // In its own process group, the child gets a terminal interrupt only once, forwarded from
-        // here.
+        // In its own process group, the child does not get the terminal's Ctrl-C directly. This
+        // process forwards the signal once.
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr);
         // If this process is killed, the child saves its partial result and exits.
         end_with_parent(&mut command, SIGTERM);
@@ -193,7 +199,7 @@ impl Arguments {
 }
 
 impl Session {
-    /// Puts the judgement beside the results.
+    /// Writes `judgement` to `gate.json` in the folder of the runs.
     pub fn keep(&self, judgement: &Judgement) -> Result<(), Failure> {
         let file = self.folder.join("gate.json");
         let json = serde_json::to_vec_pretty(judgement)
@@ -218,7 +224,7 @@ fn wait(mut child: Child, stop: &AtomicBool) -> std::io::Result<ExitStatus> {
     }
 }
 
-/// The one folder in `folder`; `None` if there is not exactly one.
+/// Returns the only subfolder of `folder`, or `None` if there is not exactly one.
 fn only_folder(folder: &Path) -> Option<PathBuf> {
     let entries = fs::read_dir(folder).ok()?.filter_map(Result::ok).map(|entry| entry.path());
     let mut folders = entries.filter(|path| path.is_dir());

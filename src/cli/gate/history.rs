@@ -1,4 +1,4 @@
-//! `ackmark gate --history`: a result against the accepted level of its history.
+//! `ackmark gate --history`: checks a result against the baseline of its workload's history.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use super::super::input::Input;
 use super::super::{compare, print, say};
 use super::GateArguments;
 
-/// Only with --history
+/// The flags that apply only with --history
 #[derive(Debug, Args)]
 #[group(id = "recording", conflicts_with_all = ["baseline", "against"])]
 #[command(next_help_heading = "With --history")]
@@ -21,10 +21,10 @@ pub struct Arguments {
     /// Add the result to the history, as `trend` does; a regression does not become the baseline
     #[arg(long)]
     record: bool,
-    /// Record the result as the baseline of the figures that changed, and pass
+    /// Accept a change: record the result as the new baseline of the metrics that changed, and pass
     #[arg(long)]
     accept: bool,
-    /// Commit to record; by default the one checked out in the current directory
+    /// Commit to record with the result; by default the one checked out in the current directory
     #[arg(long, value_name = "COMMIT")]
     commit: Option<String>,
 }
@@ -56,7 +56,7 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
         allow: &common.allow,
     };
     let judgement = gate::judge(&earlier, &run, &options);
-    // The text has the warning already.
+    // Print the warning separately only with `--json`, since the text output already includes it.
     if common.json
         && let Some(warning) = &judgement.warning
     {

@@ -1,4 +1,5 @@
-//! `ackmark gate`: fails on a regression (spec/measurement.md M50).
+//! `ackmark gate`: the regression gate, which fails if a result is worse than its baseline
+//! (spec/measurement.md M50).
 
 mod against;
 mod history;
@@ -36,17 +37,18 @@ A metric fails if it is worse than the limit by its estimate, and worse than noi
 --history knows the noise between runs, --baseline only that within them, and --against cancels it
 by alternating runs. With --history, a slowdown that lasts fails whatever the noise.";
 
-/// Fail on a regression against a history, a result or another build
+/// Fail if performance has regressed, compared with a history, a stored result or another build
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_STATUS_HELP)]
 pub struct GateArguments {
-    /// The new result, survey or isr-cost folder. With --against: a workload, by default `gate`
+    /// The new result, survey or isr-cost folder to check. With --against, the workload to run
+    /// instead; by default the shipped workload `gate`
     #[arg(value_name = "NEW|WORKLOAD", required_unless_present = "against")]
     input: Option<PathBuf>,
-    /// Directory of the history files, whose accepted level is the baseline
+    /// Compare with the baseline of the history in this directory
     #[arg(long, value_name = "DIR", conflicts_with_all = ["baseline", "against", "set"])]
     history: Option<PathBuf>,
-    /// Baseline result, survey or isr-cost folder
+    /// Compare with this stored result, survey or isr-cost folder
     #[arg(
         long,
         value_name = "RESULT",
@@ -54,20 +56,21 @@ pub struct GateArguments {
         conflicts_with = "set"
     )]
     baseline: Option<PathBuf>,
-    /// Baseline ackmark executable, run alternately with this one
+    /// Compare with this ackmark executable, whose runs are interleaved with those of this build
     #[arg(long, value_name = "PROGRAM", conflicts_with = "baseline")]
     against: Option<PathBuf>,
-    /// Largest regression of a median, of p90 or of a rate
+    /// Largest accepted regression of a median, a p90 or a rate, as a percentage of the baseline
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, default_value = "10%")]
     max_regression: f64,
-    /// Largest regression of p95 and beyond
+    /// Largest accepted regression of p95 and higher percentiles, as a percentage of the baseline
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, default_value = "25%")]
     max_tail_regression: f64,
-    /// Percentiles to check, separated by commas
+    /// Latency percentiles to check, separated by commas
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "p50,p99",
           value_parser = percentile_parser(), ignore_case = true)]
     percentiles: Vec<&'static Percentile>,
-    /// Fail, with status 5, if noise, a missing metric or a changed load leaves a regression possible
+    /// Exit with status 5 if a regression cannot be ruled out because of noise, a missing metric or
+    /// a changed load
     #[arg(long)]
     fail_on_inconclusive: bool,
     /// List every metric, and not only those that failed
@@ -88,7 +91,7 @@ fn percentile_parser() -> impl TypedValueParser<Value = &'static Percentile> {
     })
 }
 
-/// `ackmark gate`
+/// Runs `ackmark gate`.
 pub fn run(mut arguments: GateArguments) -> Result<Exit, Failure> {
     if arguments.against.is_some() {
         arguments.rounds.choose_directories()?;
@@ -148,7 +151,8 @@ fn judge_stored(arguments: &GateArguments, base: &Path, new: &Path) -> Result<Ju
     Ok(gate::judge(report, limits(arguments)))
 }
 
-/// The stored runs have different loads, so they tell only whether machine and build are alike.
+/// Compares the capacities that two `--need max` searches found. Their stored runs have different
+/// loads, so `base` and `new` serve only to check that the machine and the build are comparable.
 fn judge_capacities(
     arguments: &GateArguments,
     figures: [&CapacityFigure; 2],
@@ -181,7 +185,8 @@ fn compare_stored(
     Ok(Report { allowed, ..done(report::compare(base, new, &options(arguments)))? })
 }
 
-/// Pairs results by workload name. One without a cell in common is reported as missing.
+/// Compares two surveys, pairing their results by workload name. The cells of a baseline result are
+/// reported as missing if no new result shares a cell with it.
 fn compare_surveys(
     arguments: &GateArguments,
     base: &Input,

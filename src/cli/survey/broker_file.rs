@@ -1,4 +1,5 @@
-//! A deployment's `server.properties`: what a verdict on Kafka takes from it, and what its control does.
+//! Applies a deployment's `server.properties` to a verdict on Apache Kafka, and to the control,
+//! which is the same load on ackmark's brokers.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +13,8 @@ use crate::kafka::types::DurabilityMode::Fsync;
 use crate::kafka::types::cold::ColdCollect;
 use crate::survey::need::Need;
 
-/// Only these families are taken from a file. The others hold a deployment's addresses, plug-ins and
-/// secrets, which a local cluster must not use and a result must not store.
+/// The prefixes of the keys that are taken from the file. Other keys hold a deployment's addresses,
+/// plug-ins and secrets, which a local cluster must not use and a result must not store.
 const TUNING: [&str; 9] = [
     "background.",
     "compression.",
@@ -25,7 +26,8 @@ const TUNING: [&str; 9] = [
     "replica.",
     "socket.",
 ];
-/// The members of those families that the run sets itself, or that its topic cannot have.
+/// The prefixes within `TUNING` that are not taken either, because the run sets them itself or they
+/// do not suit its topic.
 const NOT_TUNING: [&str; 8] = [
     "log.dir",
     "log.retention.",
@@ -33,14 +35,14 @@ const NOT_TUNING: [&str; 8] = [
     "log.initial.",
     "log.cleaner.",
     "log.cleanup.",
-    // These limits have exceptions by address, which would not match the local ones.
+    // Connection limits have per-address exceptions, which would not match the local addresses.
     "max.connection",
     "replica.selector.",
 ];
 const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
 const FLUSH_INTERVAL: &str = "log.flush.interval.ms";
 const FLUSH_SCHEDULER: &str = "log.flush.scheduler.interval.ms";
-/// A number under a key with such an ending is a quantity, and no secret.
+/// The suffixes of keys whose numeric value is a quantity, and therefore not a secret.
 const QUANTITIES: [&str; 9] = [
     ".bytes",
     ".count",
@@ -52,21 +54,24 @@ const QUANTITIES: [&str; 9] = [
     ".threads",
     ".version",
 ];
-/// The screen names so many faulty keys, and counts the rest.
+/// The maximum number of faulty keys that the summary lists by name. Any others are only counted.
 const NAMED_MAX: usize = 3;
 
 #[derive(Default)]
 pub(super) struct BrokerFile {
     tuning: BTreeMap<String, String>,
-    /// Tuning that may hold a secret, as a plug-in's key can.
+    /// Tuning properties that Kafka gets but no result stores, because they may hold a secret, as a
+    /// plug-in's key can.
     unstored: BTreeMap<String, Setting>,
-    /// The keys that were meant to tune the brokers, but are misspelt or have no value.
+    /// The keys that were meant to tune the brokers, but are misspelt or have an unresolved
+    /// placeholder.
     faulty: Vec<String>,
     notes: Vec<String>,
 }
 
 impl BrokerFile {
-    /// Fails only at a value that Kafka would refuse too.
+    /// Sorts the properties `all` of the file `name` into those that are applied and those that are
+    /// not. Fails only for a value that Kafka would refuse too.
     pub(super) fn read(
         name: &str,
         all: BTreeMap<String, Setting>,
@@ -117,7 +122,8 @@ impl BrokerFile {
         Ok(file)
     }
 
-    /// Takes the properties that Kafka gets and no result may hold, except those that `settings` override.
+    /// Removes and returns the properties that Kafka gets but no result may store. Those that
+    /// `settings` override are dropped.
     pub(super) fn take_unstored(
         &mut self,
         settings: &BTreeMap<String, String>,
@@ -132,8 +138,8 @@ impl BrokerFile {
         UnstoredProperties(all.into_iter().map(|(key, setting)| (key, setting.value)).collect())
     }
 
-    /// Adds the properties to `settings`, whose own values override them, and their flushing to `need`.
-    /// Returns what the user is told.
+    /// Adds the file's properties to `settings`, whose own values take precedence, and its flush
+    /// policy to `need`. Returns the notes to print for the user.
     pub(super) fn apply(
         mut self,
         settings: &mut BTreeMap<String, String>,
@@ -148,7 +154,8 @@ impl BrokerFile {
         self.follow_flushes(need, has_modes);
         let mut followed = Vec::new();
         for (property, key, unit) in SHARED {
-            // A negative number, or a time beyond any run, is Kafka's alone.
+            // A negative number, or one above `i32::MAX`, is passed only to Kafka and not to the
+            // control.
             let is_beyond = |text: &String| {
                 text.parse::<i64>().is_ok_and(|number| !(0..=i32::MAX.into()).contains(&number))
             };
@@ -189,8 +196,11 @@ impl BrokerFile {
         self.notes
     }
 
-    /// Kafka syncs a log after so many records, or when its scheduler finds the last sync too old. By
-    /// default that scheduler never runs again after the start.
+    /// Translates the `log.flush.*` properties into the durability mode and flush limits of `need`.
+    ///
+    /// Kafka syncs a log after `log.flush.interval.messages` records, or when its scheduler finds
+    /// that the last sync is older than `log.flush.interval.ms`. By default that scheduler never
+    /// runs again after start-up.
     fn follow_flushes(&mut self, need: &mut Need, has_modes: bool) {
         let number = |key: &str| self.tuning.get(key)?.parse::<u64>().ok();
         let messages = number(FLUSH_MESSAGES).filter(|count| (1..i64::MAX as u64).contains(count));
@@ -228,7 +238,8 @@ impl BrokerFile {
     }
 }
 
-/// Whether a setting may be stored although Kafka does not list its key.
+/// Returns whether a setting is safe to store even if Kafka does not document its key: a tuning key
+/// whose value is a quantity, a boolean or a codec.
 fn is_harmless(key: &str, value: &str, known: &BrokerKeys) -> bool {
     let pair = format!("{key}={value}");
     let is_quantity = |number: f64| {

@@ -1,4 +1,5 @@
-//! The broker properties that a release of Kafka documents, read from its own jars.
+//! Checks broker properties against those that a Kafka release documents, which are read from its
+//! own jars.
 
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
@@ -6,10 +7,11 @@ use std::process::{Command, Stdio};
 use crate::cli::say;
 use crate::harness::deployment::kafka::{Jars, TOOL_OPTIONS};
 
-/// A known key at most so many edits away is suggested.
+/// The maximum edit distance at which a known key is suggested for a misspelt one.
 const EDITS_MAX: usize = 3;
 
-/// The type and the valid values of each key. It is empty if Kafka did not list them.
+/// The type and the valid values of each broker property, by key. The map is empty if Kafka did not
+/// list its properties.
 #[derive(Default)]
 pub(super) struct BrokerKeys(BTreeMap<String, (String, String)>);
 
@@ -30,7 +32,7 @@ impl BrokerKeys {
         keys
     }
 
-    /// Reads the HTML of Kafka's manual.
+    /// Parses the HTML reference of broker properties that `kafka.server.KafkaConfig` prints.
     pub(super) fn parse(page: &str) -> BrokerKeys {
         let entry = |section: &str| {
             let (_, key) = section.split_once("</a></h4>")?.0.rsplit_once('>')?;
@@ -43,7 +45,7 @@ impl BrokerKeys {
         BrokerKeys(page.split("<h4>").filter_map(entry).collect())
     }
 
-    /// Whether Kafka lists `key`, and not as a password.
+    /// Returns whether Kafka documents `key` with a type other than `password`.
     pub(super) fn is_public(&self, key: &str) -> bool {
         self.0.get(key).is_some_and(|(kind, _)| kind != "password")
     }
@@ -52,7 +54,7 @@ impl BrokerKeys {
         !self.0.is_empty() && !self.0.contains_key(key)
     }
 
-    /// The key that `typed` may be a slip for.
+    /// Returns the known key that is closest to the misspelt key `typed`, if one is close enough.
     pub(super) fn nearest(&self, typed: &str) -> Option<&str> {
         let typed = typed.to_ascii_lowercase().replace(['_', '-'], ".");
         let near = self.0.keys().filter(|key| key.len().abs_diff(typed.len()) <= EDITS_MAX);
@@ -60,7 +62,8 @@ impl BrokerKeys {
         (count <= EDITS_MAX).then_some(key)
     }
 
-    /// What `key` allows, if Kafka would refuse `value`.
+    /// Returns a message that says what `key` allows if Kafka would refuse `value`, and otherwise
+    /// `None`.
     pub(super) fn refusal(&self, key: &str, value: &str) -> Option<String> {
         let (kind, valid) = self.0.get(key)?;
         match kind.as_str() {
@@ -87,7 +90,8 @@ fn not_among(list: &str, value: &str, is_same: fn(&str, &str) -> bool) -> Option
     (!is_listed).then(|| format!("must be one of {list}"))
 }
 
-/// `valid` is empty, or a range such as `[1,...]` or `[1,...,9] or -1`.
+/// Returns a message with the allowed range unless `value` is a whole number within it. `valid` is
+/// empty, or a range in Kafka's notation such as `[1,...]` or `[1,...,9] or -1`.
 fn not_whole(valid: &str, value: &str, type_max: i64) -> Option<String> {
     let (range, exception) = valid.split_at(valid.find(" or ").unwrap_or(valid.len()));
     let (least, most) = bracketed(range).and_then(|it| it.split_once(",...")).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! The flags of `ackmark survey` that state a need, and those that override its own choices.
+//! The flags that describe the load to give a verdict on (`--need`), and those that override the
+//! sizes that a survey chooses.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -21,35 +22,37 @@ use crate::survey::settings;
 use crate::survey::system::System;
 use crate::survey::workloads::ALL_MODES;
 
-/// From this size on, `drive` takes one record a second, since ten may be more than a cluster should get.
+/// The record size in bytes from which `drive` accepts a load as low as one record per second. The
+/// usual minimum of ten may be too much for a running cluster with such records.
 const LARGE_RECORD_BYTES: f64 = 100_000.0;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Verdict on one load")]
 #[group(args = ["need", "up_to", "p99", "end_to_end_p99", "durability", "partitions", "record_bytes"])]
 pub(in crate::cli) struct NeedFlags {
-    /// Spend the budget on this load, such as 50MB/s, 400Mbit/s or 20k/s (records), and say whether
-    /// --durability carries it. Exit status 1 if it fails, 5 if that is inconclusive. With max, search for
-    /// the highest load that is carried
+    /// Test whether this load is sustained in each --durability mode: bytes, bits or records per
+    /// second, such as 50MB/s, 400Mbit/s or 20k/s. The exit status is 1 if the load fails, and 5 if
+    /// the test is inconclusive. With max, search for the highest load that is sustained
     #[arg(long, value_name = "RATE", value_parser = wanted)]
     need: Option<Wanted>,
-    /// The highest load that --need max may try; required on a running cluster
+    /// Highest load that --need max may try, in the units of --need; required on a running cluster
     #[arg(long, value_name = "RATE", value_parser = rate, requires = "need")]
     up_to: Option<Rate>,
-    /// The highest p99 latency at which the load counts as carried
+    /// Limit on the p99 latency of acknowledgements, 10us to 4s; a load that exceeds it fails
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     p99: Option<Duration>,
-    /// The same for the time from a record's due time until a consumer has read it
+    /// Limit on the p99 latency from a record's intended send time until a consumer has read it,
+    /// 10us to 4s
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     end_to_end_p99: Option<Duration>,
-    /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync. Kafka has only
-    /// page-cache and fsync [default: fsync] [default for Kafka: page-cache]
+    /// Durability modes to give a verdict on, separated by commas; O_DIRECT means direct-dsync.
+    /// Kafka has only page-cache and fsync [default: fsync] [default for Kafka: page-cache]
     #[arg(long, value_name = "MODES", value_delimiter = ',')]
     #[arg(ignore_case = true, requires = "need")]
     #[arg(value_parser = mode_parser())]
     durability: Vec<String>,
-    /// Partitions that the load is spread over. The three brokers have --shards each [default: one for
-    /// each shard]
+    /// Number of partitions that the load is spread over. Each of the three brokers has --shards
+    /// shards [default: one for each shard]
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: Option<u32>,
@@ -64,21 +67,24 @@ pub(in crate::cli) struct NeedFlags {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Sizes and limits")]
 pub(super) struct TuningFlags {
-    /// The most that all replicas together may write [default: 250GB for each device]
+    /// Limit on the bytes that all replicas together write, such as 50GB [default: 250GB for each
+    /// device]
     #[arg(long, value_name = "SIZE", value_parser = size)]
     max_write: Option<u64>,
-    /// Event loops of each broker, except at light load [default: by the cores]
+    /// Number of event loops (shards) of each broker, except in the measurement at light load
+    /// [default: chosen from the number of cores]
     #[arg(long, value_name = "N", conflicts_with = "rates_from")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..))]
     shards: Option<u8>,
-    /// Producer threads of the load generator [default: by the cores]
+    /// Number of producer threads of the load generator [default: chosen from the number of cores]
     #[arg(long, value_name = "N", conflicts_with = "rates_from")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
-    /// How long the followers are paused, 200ms to 5s [default: 200ms]
+    /// How long the followers are paused in the ISR measurement, 200ms to 5s [default: 200ms]
     #[arg(long, value_name = "TIME", value_parser = outage, conflicts_with = "need")]
     outage: Option<Duration>,
-    /// Set a key of the workloads' cluster or load table, such as zone_rtt=2ms or linger=5ms
+    /// Set a key of the generated workloads' cluster or load table, such as zone_rtt=2ms
+    /// or linger=5ms; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
 }
@@ -94,12 +100,14 @@ enum Rate {
     Bytes(u64),
     Bits(u64),
     Records(u64),
-    /// Records that were written as `50M/s`, which may be a slip for `50MB/s`.
+    /// A rate in records per second that was written like `50M/s`, which may be a typo for
+    /// `50MB/s`.
     Millions(u64),
 }
 
 impl Rate {
-    /// `flag` names it in messages.
+    /// Converts the rate into bytes per second for records of `record_bytes`, and checks its range.
+    /// `flag` names the rate in messages.
     fn bytes_per_s(self, flag: &str, record_bytes: f64, system: System) -> Result<f64, Failure> {
         let bytes_per_s = match self {
             Rate::Bytes(bytes) => bytes as f64,
@@ -122,7 +130,8 @@ impl Rate {
         if records_per_s >= RECORDS_PER_S_MIN || records_per_s.fract() == 0.0 {
             return Ok(bytes_per_s);
         }
-        // The driver sends whole records a second. A need must not shrink by that, nor a bound grow.
+        // The load generator sends a whole number of records per second. Round `--need` up so that
+        // the test is not easier, and `--up-to` down so that the limit is not exceeded.
         let whole = if flag == "--need" { records_per_s.ceil() } else { records_per_s.floor() };
         say(&format!("{flag}: {shown} records/s are rounded to {whole}."));
         Ok(whole * record_bytes)
@@ -130,7 +139,8 @@ impl Rate {
 }
 
 impl NeedFlags {
-    /// The need on `system`, with the user's `settings` and those that these flags stand for.
+    /// Returns the options for a verdict on `system`. They combine these flags with `settings`, the
+    /// user's `--set` values.
     pub(in crate::cli) fn options(
         &self,
         system: System,
@@ -145,7 +155,8 @@ impl NeedFlags {
         Ok(Options { need, goal, settings, question, ..Options::default() })
     }
 
-    /// `--client` is about `--command-config` unless the producers have a file of their own.
+    /// Returns the `--client` library if it describes `--command-config`. With `--producer-config`,
+    /// the flag describes that file instead.
     pub(in crate::cli) fn client_of_command_config(&self) -> Option<Client> {
         self.producers.client.filter(|_| self.producers.producer_config.is_none())
     }
@@ -158,7 +169,8 @@ impl NeedFlags {
                 "--need max: needs --up-to RATE, the highest load that this cluster may get"
                     .to_owned()
             }
-            // A slip here would be a thousand times the load that was meant.
+            // Refuse the ambiguous `50M/s`: as a typo for `50MB/s`, it would allow a thousand times
+            // the intended load.
             (true, Some(Rate::Millions(records))) => {
                 let count = records as f64 / 1e6;
                 format!(
@@ -180,7 +192,8 @@ impl NeedFlags {
         Err(Failure::unusable(problem))
     }
 
-    /// Asks whether a rate of records was meant as one of bytes, if it looks like one.
+    /// Returns a "did you mean" note if `--need` was written like `50M/s`, which means records but
+    /// looks like bytes.
     fn question(&self) -> Option<String> {
         let Wanted::Load(Rate::Millions(records)) = self.need? else { return None };
         let count = records as f64 / 1e6;
@@ -213,7 +226,7 @@ impl NeedFlags {
         self.need == Some(Wanted::Max)
     }
 
-    /// Whether the user chose the modes.
+    /// Returns whether the user passed `--durability`.
     pub(super) fn has_durability(&self) -> bool {
         !self.durability.is_empty()
     }
@@ -234,7 +247,8 @@ impl NeedFlags {
         let bytes_per_s = match self.need {
             None => return Ok(None),
             Some(Wanted::Load(rate)) => rate.bytes_per_s("--need", record_bytes, system)?,
-            // The plan is checked with a light load.
+            // A capacity search has no fixed rate, so its plan is checked with the lowest allowed
+            // load.
             Some(Wanted::Max) => RECORDS_PER_S_MIN * record_bytes,
         };
         let [p99_ms, end_to_end_p99_ms] =
@@ -271,7 +285,8 @@ fn scalar(text: &str) -> Scalar {
     Scalar::Text(text.to_owned())
 }
 
-/// Accepts the names that the screen uses too.
+/// Returns a parser of durability modes that also accepts the names used in the summary, such as
+/// `O_DIRECT`.
 pub(in crate::cli) fn mode_parser() -> impl TypedValueParser<Value = String> {
     let values = ALL_MODES.map(|mode| {
         let aliases: &[&str] = match mode {
@@ -289,7 +304,8 @@ pub(in crate::cli) fn mode_parser() -> impl TypedValueParser<Value = String> {
     })
 }
 
-/// An amount of data. Unlike in the size of a block, KB can safely mean 1,000 bytes.
+/// Parses an amount of data, such as `500MB`, `64GiB` or `1TB`, into bytes. KB means 1,000 bytes
+/// here, which would be ambiguous only in a block size.
 pub(in crate::cli) fn size(text: &str) -> Result<u64, String> {
     let text = text.to_ascii_lowercase();
     let factor = match (text.contains('t'), text.contains('i')) {
@@ -309,7 +325,8 @@ fn wanted(text: &str) -> Result<Wanted, String> {
     }
 }
 
-/// A bare number could mean bytes or records, and `mb/s` bits or bytes.
+/// Parses a rate in bytes, bits or records per second. A bare number is refused because it could
+/// mean bytes or records, and `mb/s` because it could mean bits or bytes.
 fn rate(text: &str) -> Result<Rate, String> {
     let text = text.trim().replace("bps", "bit/s").replace("Bps", "B/s");
     let text = ["K", "M", "G"]
@@ -332,7 +349,8 @@ fn rate(text: &str) -> Result<Rate, String> {
 
 fn p99(text: &str) -> Result<Duration, String> {
     let limit = duration_from_str(text)?;
-    // The driver waits 5 s for the last responses.
+    // The upper bound stays below the 5 s for which the load generator waits for the last
+    // responses.
     let allowed = Duration::from_micros(10)..=Duration::from_secs(4);
     allowed.contains(&limit).then_some(limit).ok_or_else(|| "must be 10us to 4s".to_owned())
 }

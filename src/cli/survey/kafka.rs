@@ -1,4 +1,5 @@
-//! The flags of `ackmark survey` that put its verdict on Apache Kafka.
+//! The flags with which `ackmark survey` gives its verdict on Apache Kafka instead of ackmark's own
+//! brokers.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -13,25 +14,28 @@ use crate::survey::run::Options;
 use crate::survey::settings::OF_KAFKA;
 use crate::survey::system::System;
 
-/// The brokers of Kafka 4 need this version.
+/// The oldest major version of Java on which Kafka 4 brokers run.
 const JAVA_MIN: u32 = 17;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Verdict on Apache Kafka")]
 pub(super) struct KafkaFlags {
-    /// Whose brokers decide the verdict. With kafka, ackmark's are the control
+    /// Brokers to give the verdict on. With kafka, the same load also runs on ackmark's brokers as
+    /// a control
     #[arg(long, default_value = "ackmark", ignore_case = true, requires = "need")]
     pub(super) system: System,
     /// Directory of Apache Kafka's jars; `ackmark fetch-kafka` downloads them
     #[arg(long, value_name = "DIR", default_value = "target/kafka", requires = "system")]
     kafka: PathBuf,
-    /// Your brokers' server.properties. Its tuning is applied, and the rest is listed as not used
+    /// Your brokers' server.properties. Its tuning keys are applied, and the others are listed as
+    /// not used
     #[arg(long, visible_alias = "broker-properties", value_name = "FILE")]
     kafka_properties: Option<PathBuf>,
 }
 
 impl KafkaFlags {
-    /// Adds Kafka's jars and properties to `options`. Unless the user `has_modes`, the properties choose them.
+    /// Adds Kafka's jars and broker properties to `options`. `has_modes` says whether the user
+    /// passed `--durability`; if not, the flush properties choose the mode.
     pub(super) fn apply(&self, options: &mut Options, has_modes: bool) -> Result<(), Failure> {
         let settings = &mut options.settings;
         if self.system != System::Kafka {
@@ -79,7 +83,8 @@ fn require_java() -> Result<(), Failure> {
     )))
 }
 
-/// Reads `openjdk version "17.0.15"`, and `"1.8.0_452"` as 8.
+/// Returns Java's major version from the output of `java -version`: 17 for `openjdk version
+/// "17.0.15"`, and 8 for `"1.8.0_452"`.
 fn major_version(banner: &str) -> Option<u32> {
     let (_, version) = banner.split_once("version \"")?;
     version.strip_prefix("1.").unwrap_or(version).split(['.', '-', '"']).next()?.parse().ok()

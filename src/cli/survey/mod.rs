@@ -1,4 +1,5 @@
-//! `ackmark survey`: what this machine does, on one screen and one page.
+//! `ackmark survey`: measures this machine within a time budget, prints a summary and writes an
+//! HTML report.
 
 mod broker_file;
 mod broker_keys;
@@ -31,28 +32,31 @@ use crate::survey::stored::{self, Record};
 use crate::survey::system::System;
 use crate::survey::{self, questions, screen};
 
+/// The default of `--budget` with `--need max`.
 pub(super) const SEARCH_BUDGET: &str = "10m";
 
 /// Start here: measure what durability and replication cost on this machine, and what limits it
 #[derive(Debug, Args)]
 pub struct SurveyArguments {
-    /// Directories on the disks to measure. The three brokers take them in turn; a fourth is the
-    /// controller's. The survey removes its own files and touches no others
+    /// Directories on the disks to measure, assigned to the three brokers round-robin; a fourth is
+    /// the controller's. The survey removes its own files and touches no others
     #[arg(value_name = "DIR", required_unless_present = "hosts", num_args = 1..=4)]
     directories: Vec<PathBuf>,
     /// Run the nodes over ssh on the hosts in this file and measure their disks instead of DIR; the
-    /// load generator stays here
+    /// load generator stays on this machine
     #[arg(long, value_name = "HOSTS.toml")]
     hosts: Option<PathBuf>,
-    /// Total time, 10s to 2h. From 10m on, many partitions and steady state are included. With --need max
-    /// the default is 10m
+    /// Time limit for the whole survey, 10s to 2h. With 10m or more, the survey also measures many
+    /// partitions and the steady state. With --need max the default is 10m
     #[arg(long, value_name = "TIME", default_value = "3m", value_parser = budget)]
     #[arg(default_value_if("need", "max", SEARCH_BUDGET))]
     budget: Duration,
-    /// Directory for the page (OUT/survey/TIME) and the results (OUT/WORKLOAD/TIME)
+    /// Directory for the HTML report (OUT/survey/TIME) and each workload's result
+    /// (OUT/WORKLOAD/TIME)
     #[arg(long, value_name = "OUT", default_value = "results")]
     out: PathBuf,
-    /// Use the latency loads of an earlier survey, so that the results can be compared
+    /// Measure latency at the same rates as the earlier survey in this folder, so that the two can
+    /// be compared
     #[arg(long, value_name = "SURVEY")]
     rates_from: Option<PathBuf>,
     /// Spend the budget on these measurements only, separated by commas
@@ -75,7 +79,7 @@ pub(super) fn budget(text: &str) -> Result<Duration, String> {
     BUDGETS.contains(&budget).then_some(budget).ok_or_else(|| "must be 10s to 2h".to_owned())
 }
 
-/// `ackmark survey`
+/// Runs `ackmark survey`.
 pub fn run(mut arguments: SurveyArguments) -> Result<Exit, Failure> {
     let interrupt = signals::stop_flag()?;
     let mut request = request(&arguments)?;
@@ -98,7 +102,7 @@ pub fn run(mut arguments: SurveyArguments) -> Result<Exit, Failure> {
     conclude(measured, &arguments.out, &time, request.budget, interrupt.load(Ordering::Relaxed))
 }
 
-/// Prints and stores what was measured, and returns the exit status.
+/// Prints the summary of `measured`, stores its results below `out`, and returns the exit status.
 pub(super) fn conclude(
     measured: SurveyRun,
     out: &Path,
@@ -131,7 +135,8 @@ pub(super) fn conclude(
         _ if is_interrupted => Ok(Exit::Interrupted),
         Some(error) => Err(Failure::failed(&error)),
         None if !is_saved => Ok(Exit::Invalid),
-        // Records that fail under the needed load are part of the verdict.
+        // With `--need`, failed records do not make the run invalid, because the verdict accounts
+        // for them.
         None if verdict == Some(need::Outcome::Fails) => Ok(Exit::Short),
         None if verdict == Some(need::Outcome::Inconclusive) => Ok(Exit::Inconclusive),
         None if verdict.is_some() || survey.results.iter().all(RunResult::is_valid) => {
@@ -141,8 +146,9 @@ pub(super) fn conclude(
     }
 }
 
-/// Ends the screen. Scripts read the page's path from standard error, so that gets it too, unless both
-/// streams go to the same place.
+/// Prints the last lines of the summary, which say where the details are. Scripts read the HTML
+/// report's path from standard error, so the path is printed there too, unless both streams go to
+/// the same file.
 fn name_details(folder: &Path) -> Result<(), Failure> {
     let page = format!("Details: {}", folder.join(stored::PAGE_FILE).display());
     let place = |stream| rustix::fs::fstat(stream).ok().map(|file| (file.st_dev, file.st_ino));
@@ -165,7 +171,8 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
         say("DIR is not measured: with --hosts, the disks are those under `data` in its file.");
     }
     let mut steps = Step::within(*budget);
-    // The distance between hosts is real, and one that the user sets is in every figure.
+    // Skip the step that emulates network distance if there already is some: between real hosts, or
+    // from a `zone_rtt` that applies to every measurement.
     let has_distance = hosts.is_some() || options.settings.contains_key("zone_rtt");
     steps.retain(|step| !has_distance || *step != Step::Distance);
     steps.retain(|step| !options.settings.contains_key("preset") || *step != Step::Preset);

@@ -1,7 +1,9 @@
-//! A producer's properties file, by the names of the Java client or of librdkafka.
+//! Applies a producer's configuration, with the keys of the Java client or librdkafka, to the
+//! producers of a verdict.
 //!
-//! A value that cannot be applied is named, and is no error, since the file may be given only for its
-//! login. Only an application's file that does not tell a value is refused.
+//! A value that cannot be applied is reported but is not an error, since the file may have been
+//! passed only for its login. The exception is an application's file from which a value cannot be
+//! determined, which is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -16,12 +18,15 @@ use crate::config::setup::producers::{
 use crate::config::units::{self, Scalar};
 use crate::config::workload::{Client, Codec, STICKY_MS_MAX};
 
+/// The range of `batch.size` in bytes that a verdict's producers support.
 pub(super) const BATCH_BYTES: RangeInclusive<u64> = 128..=1 << 20;
 const LINGER_MS_MAX: f64 = i32::MAX as f64;
-/// So many characters of a value are shown.
+/// The maximum length in bytes of a value that the summary shows beside an unapplied key. A longer
+/// value is left out.
 const SHOWN_MAX: usize = 24;
 
-/// Derived: a load that waits this long is abandoned and fails anyway.
+/// The producer timeout in milliseconds from which the setting cannot change a verdict. A load that
+/// waits this long is abandoned and fails anyway.
 const HARMLESS_TIMEOUT_MS: u64 = 30_000;
 const INT_MAX: u64 = i32::MAX as u64;
 
@@ -41,11 +46,13 @@ const FLAGS: [(&str, &str); 4] = [
     (LINGER, "--linger"),
 ];
 
-/// With these, Kafka Streams and Kafka Connect write in transactions unless the value is the one given here.
+/// The keys that make Kafka Streams and Kafka Connect write in transactions, each with the one
+/// value that does not.
 const GUARANTEES: [(&str, &str); 2] =
     [("processing.guarantee", "at_least_once"), ("exactly.once.source.support", "disabled")];
 
-/// Whether the key of this name is applied, or may have to be named.
+/// Returns whether the key `name` can affect the load, so that it must be either applied or
+/// reported as not applied.
 pub(in crate::cli) fn bears_on_load(name: &str) -> bool {
     match keys::find(name) {
         Some(key) => !matches!(key.role, Role::Harmless | Role::Connection),
@@ -53,7 +60,8 @@ pub(in crate::cli) fn bears_on_load(name: &str) -> bool {
     }
 }
 
-/// The applied key that an unknown one may stand for: misspelt, or under a prefix that is not read.
+/// Returns the supported producer key that the unknown key `name` probably means, being misspelt or
+/// under a prefix that ackmark does not read.
 fn resembled(name: &str) -> Option<&'static str> {
     let words = format!(".{}.", dotted(name));
     if [".consumer.", ".admin.", ".listener.", ".topic.", ".jaas."]
@@ -73,7 +81,8 @@ fn resembled(name: &str) -> Option<&'static str> {
     })
 }
 
-/// What flags or a file have said of the producers.
+/// The producer settings that the flags or a file have requested. `None` means that neither has set
+/// the value.
 #[derive(Debug, Default)]
 pub(super) struct Wishes {
     pub(super) acks: Option<&'static str>,
@@ -85,26 +94,30 @@ pub(super) struct Wishes {
 #[derive(Default)]
 pub(super) struct ProducerFile {
     pub(super) settings: BTreeMap<String, Setting>,
-    /// What was not applied, for the screen, and the same with its line and the reason.
+    /// The settings that were not applied, in the short form for the summary. `notes` gives each
+    /// with its line and the reason.
     pub(super) unapplied: Vec<String>,
     pub(super) notes: Vec<String>,
-    /// Whether the settings are those of a log or of a framework.
+    /// Whether the settings come from an application's log or a framework's file.
     pub(super) is_of_application: bool,
-    /// Whether the producers' own file sets a key that a verdict applies.
+    /// Whether the producers' own file sets at least one key that a verdict applies.
     pub(super) has_own_tuning: bool,
-    /// Whether that file is a log, which no message may then ask for.
+    /// Whether the producers' file is a log. If so, messages must not advise passing a log instead.
     is_log: bool,
-    /// The settings that come from a plain login's file, to which no framework's rules apply.
+    /// The keys inherited from a plain `--command-config` file, to which a framework's rules do not
+    /// apply.
     plain_keys: BTreeSet<String>,
-    /// Whether its file has keys like a producer's that the framework does not pass on.
+    /// Whether the file has keys that look like a producer's, but that the framework does not pass
+    /// to its producers.
     has_foreign_keys: bool,
-    /// Why the load cannot be told.
+    /// The error to report if the producers' settings cannot be determined.
     pub(super) refusal: Option<String>,
 }
 
 impl ProducerFile {
-    /// `own` overrides the settings of the `login`'s file. A log takes none of those, since it
-    /// has every setting that is in effect.
+    /// Merges the producers' `own` file over the settings of the `login` file from
+    /// `--command-config`. A log inherits nothing from `login`, since it lists every setting in
+    /// effect.
     pub(super) fn new(login: ClientFile, own: ClientFile) -> ProducerFile {
         let is_log = own.is_log();
         let has_own_tuning = own.settings.iter().any(|(name, setting)| {
@@ -139,7 +152,8 @@ impl ProducerFile {
         }
     }
 
-    /// Adds what the flags left open, and then the defaults of a client that are not a verdict's own.
+    /// Fills the values that the flags left unset in `wishes` from the file, and then from the
+    /// client library's defaults where those differ from a verdict's.
     pub(super) fn complete(&mut self, wishes: &mut Wishes) {
         let Wishes { acks, linger, codec, producers } = wishes;
         if acks.is_none() && self.is(ACKS, "0") {
@@ -158,7 +172,7 @@ impl ProducerFile {
         });
         let mut retries = None;
         self.read("retries", &mut retries, |text| whole(text, 0..=INT_MAX));
-        // As in Java, idempotence gives way to the settings that exclude it.
+        // As in the Java client, idempotence is switched off by any setting that conflicts with it.
         let is_excluded = retries == Some(0)
             || *acks == Some("1")
             || (has_window && producers.in_flight > Some(JAVA_IN_FLIGHT));
@@ -227,7 +241,7 @@ impl ProducerFile {
         });
     }
 
-    /// Names every key that was not applied and can change the verdict.
+    /// Reports every remaining key that was not applied and could change the verdict.
     fn name_the_rest(&mut self, producers: &Producers) {
         let client = producers.client;
         for (name, Setting { value, .. }) in self.settings.clone() {
@@ -275,7 +289,8 @@ impl ProducerFile {
         }
     }
 
-    /// The smallest batch holds one record, as under `batch.size=0`.
+    /// Clamps the file's `batch.size` to the supported range, and reports a value above it. The
+    /// smallest batch holds one record, as under `batch.size=0`.
     fn limit_batch(&mut self, batch_bytes: &mut Option<u64>) {
         if !self.settings.contains_key(BATCH_SIZE) {
             return;
@@ -297,7 +312,8 @@ impl ProducerFile {
             .is_some_and(|setting| setting.value == value && setting.doubt.is_none())
     }
 
-    /// Sets `wish` from the file unless a flag has. Returns whether it did.
+    /// Sets `wish` from the file's key `name`, unless a flag has already set it. Returns whether
+    /// the file's value was applied.
     fn read<T>(
         &mut self,
         name: &str,
@@ -306,7 +322,8 @@ impl ProducerFile {
     ) -> bool {
         let (None, Some(setting)) = (&wish, self.settings.get(name)) else { return false };
         let Setting { origin, value, doubt, default_of, .. } = setting;
-        // Providers, Spring's expressions, Maven and templates each have their own placeholders.
+        // These are the placeholder marks of config providers, Spring expressions, Maven and
+        // template engines.
         let is_unresolved = self.has_from_application(name)
             && ["${", "#{", "@", "{{"].iter().any(|it| value.contains(it));
         if let Some(doubt) = doubt.as_deref().or(is_unresolved.then_some(UNRESOLVED)) {
@@ -331,7 +348,8 @@ impl ProducerFile {
         wish.is_some()
     }
 
-    /// The value is repeated only if a table has the key, since any other may hold a secret.
+    /// Records that the setting `name` was not applied, and why. The value is shown only for a
+    /// known key outside the connection settings, since any other may hold a secret.
     fn refuse(&mut self, name: &str, reason: &str) {
         let Some(setting) = self.settings.get(name) else { return };
         let is_public = keys::find(name).is_some_and(|key| key.role != Role::Connection)
@@ -364,7 +382,7 @@ pub(super) fn read_codec(text: &str) -> Result<Codec, String> {
 pub(super) mod tests {
     use super::*;
 
-    /// A file `f` with a line for each word of `text`.
+    /// Returns the settings of a file named `f` that has one line for each word of `text`.
     pub(in crate::cli::survey) fn settings(text: &str) -> BTreeMap<String, Setting> {
         let entry = |(pair, line): (&str, u32)| {
             let (key, value) = pair.split_once('=').unwrap();

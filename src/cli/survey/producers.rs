@@ -18,53 +18,57 @@ use crate::survey::settings;
 
 #[derive(Debug, Args)]
 pub(super) struct ProducerFlags {
-    /// Independent producers, each with its own connections and batches [default for Kafka: one for
-    /// each of --driver-threads, or else enough for the load]
+    /// Number of independent producers, each with its own connections and batches [default for
+    /// Kafka: one for each of --driver-threads, or else enough for the load]
     #[arg(long, value_name = "N", requires = "need")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PRODUCERS_MAX)))]
     producers: Option<u32>,
-    /// Your application's log, or its producers' properties or YAML file; flags override it [default for
-    /// drive: --command-config]
+    /// Take the producers' settings from your application's log, or from its properties or YAML
+    /// file; flags override them [default for drive: --command-config]
     #[arg(long, value_name = "FILE", requires = "need")]
     pub(super) producer_config: Option<PathBuf>,
-    /// Which producer of that log to take, if they differ
+    /// Client id of the producer to use, if the log in --producer-config has producers with
+    /// different settings
     #[arg(long, value_name = "CLIENT_ID", requires = "need")]
     logged_producer: Option<String>,
-    /// Whose batching and defaults the producers have: java or librdkafka [default: by the file's keys, or
-    /// else java]
+    /// Client library whose batching and defaults the producers imitate: java or librdkafka
+    /// [default: detected from the file's keys, or else java]
     #[arg(long, value_name = "LIBRARY", value_parser = client, requires = "need")]
     pub(super) client: Option<Client>,
-    /// What producers wait for: 1 or all [default: all]
+    /// The producers' acks: 1 or all [default: all]
     #[arg(long, value_parser = read_acks, requires = "need", allow_negative_numbers = true)]
     acks: Option<&'static str>,
-    /// The producers' batch.size [default for Kafka: 16KiB]
+    /// The producers' batch.size, 128B to 1MiB [default for Kafka: 16KiB]
     #[arg(long, visible_alias = "batch-bytes", value_name = "SIZE", value_parser = batch_bytes, requires = "need")]
     batch_size: Option<u64>,
     /// The producers' linger.ms, such as 10ms [default for Kafka: 5ms]
     #[arg(long, value_name = "TIME", value_parser = duration_from_str, requires = "need")]
     linger: Option<Duration>,
-    /// The producers' compression.type: none, gzip, snappy, lz4 or zstd. --need counts bytes before it
+    /// The producers' compression.type: none, gzip, snappy, lz4 or zstd. --need counts uncompressed
+    /// bytes
     #[arg(long, value_name = "CODEC", value_parser = read_codec, requires = "need")]
     compression: Option<Codec>,
-    /// Sample records to draw from: lines or JSON documents, plain or in gzip, or a directory with a file
-    /// for each
+    /// Draw the records' values from these samples: a file of lines or JSON documents, plain or
+    /// gzipped, or a directory with one file per record
     #[arg(long, value_name = "FILE", requires = "need", conflicts_with = "record_bytes")]
     payload_file: Option<String>,
-    /// The producers' client.id. The load shares that id's quota, so it is never read from a file
+    /// The producers' client.id. The load counts against that id's quota, so the id is never taken
+    /// from a file
     #[arg(long, value_name = "ID", value_parser = client_id, requires = "need")]
     client_id: Option<String>,
 }
 
-/// What a command knows of the producers beside these flags.
+/// What a command knows about the producers from flags other than `ProducerFlags`.
 #[derive(Default)]
 pub(in crate::cli) struct Inherited {
-    /// `--driver-threads`, where it also gives their number.
+    /// The value of `--driver-threads`, for the commands in which it also sets the number of
+    /// producers.
     pub(in crate::cli) threads: Option<u8>,
-    /// Their settings in `--command-config`.
+    /// The producer settings that were found in `--command-config`.
     pub(in crate::cli) properties: ClientFile,
 }
 
-/// The producers' part of a need.
+/// The description of a verdict's producers, after the flags and the files have been merged.
 pub(super) struct Described {
     pub(super) acks: &'static str,
     pub(super) linger: Option<Duration>,
@@ -72,7 +76,9 @@ pub(super) struct Described {
 }
 
 impl ProducerFlags {
-    /// Adds the flags that apply to all workloads of a survey to its `settings`.
+    /// Merges the flags, `settings` and the files into a description of the producers.
+    /// `--batch-size` and `--linger` are also added to `settings`, since they apply to all
+    /// workloads of a survey.
     pub(super) fn describe(
         &self,
         settings: &mut BTreeMap<String, String>,
@@ -101,7 +107,8 @@ impl ProducerFlags {
             client_id: self.client_id.clone(),
             ..Producers::default()
         };
-        // Only the workloads with independent producers may have this key.
+        // Remove the key from the common settings, because only workloads with independent
+        // producers accept it.
         if producers.buffer_bytes.is_some() {
             settings.remove("buffer_bytes");
         }
@@ -132,7 +139,9 @@ impl ProducerFlags {
         Ok(Described { acks: wishes.acks.unwrap_or("all"), linger: wishes.linger, setup })
     }
 
-    /// The producers' client and settings. The `login` may be that of another tool than the producers.
+    /// Returns the producers' client library and settings, from `--producer-config` or else from
+    /// `login`. `login` is the `--command-config` file, which may belong to another tool than the
+    /// producers.
     fn file(&self, mut login: ClientFile) -> Result<(Option<Client>, ProducerFile), String> {
         let mut own = match &self.producer_config {
             Some(path) => access::read_client_file(
@@ -154,7 +163,8 @@ impl ProducerFlags {
     }
 }
 
-/// Only the run shows how full the batches get, and its screen says so again if they were.
+/// Returns a warning if the samples would repeat within a full batch, which overstates compression.
+/// Only the run shows how full the batches get, so the summary repeats the warning if it applied.
 fn few_samples(producers: &Producers) -> Option<String> {
     producers.is_ratio_flattered(producers.batch_bytes.unwrap_or(JAVA_BATCH_BYTES)).then(|| {
         "--payload-file: records will repeat within a full batch, which flatters compression"

@@ -1,4 +1,5 @@
-//! The producers of an application, and how a framework's keys add up to their settings.
+//! Describes an application's producers, and builds their settings from the layers of a framework's
+//! keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,23 +8,28 @@ use crate::cli::access::Setting;
 use crate::config::setup::keys::{self, Role};
 use crate::config::workload::Client;
 
-/// This ends every message about a file that cannot tell.
+/// The advice that ends each message about a file from which the producers' settings cannot be
+/// determined.
 pub(in crate::cli) const SEE_LOG: &str =
     "give the application's log, with its `ProducerConfig values:`, as --producer-config";
-/// A file may describe so many bindings or connectors. Each takes a pass over all its keys.
+/// The maximum number of output bindings or connectors in one file. The limit bounds the parsing
+/// time, since each one takes a pass over all keys.
 pub(super) const PRODUCERS_MAX: usize = 256;
 
-/// Keys as they were written, in the order in which they override each other.
+/// Settings with their keys as written. A later entry overrides an earlier one.
 pub(super) type Entries = Vec<(String, Setting)>;
 
-/// What a log or a framework's file says beside its settings.
+/// The information that a log or a framework's file provides in addition to its settings.
 #[derive(Default)]
 pub(in crate::cli) struct Application {
-    /// The message if the file cannot tell the load at all. It may still give a login.
+    /// The error to report if the producers' settings cannot be determined from the file. The file
+    /// may still supply a login.
     pub(in crate::cli) refusal: Option<String>,
-    /// These have the name of a producer's key, but the framework does not pass them on.
+    /// Settings that are named like a producer's key, but that the framework does not pass to its
+    /// producers.
     pub(in crate::cli) ignored: Vec<Setting>,
-    /// These say which profiles and files were read, so they concern the connection too.
+    /// Notes on which profiles and files were read. Unlike `notes`, these also matter when the file
+    /// is used only for the connection.
     pub(in crate::cli) source_notes: Vec<String>,
     pub(in crate::cli) notes: Vec<String>,
     pub(super) logged: Vec<super::logged_block::Block>,
@@ -39,7 +45,7 @@ impl Application {
     }
 }
 
-/// One Java producer's settings by their names.
+/// The settings of one Java producer, by their Kafka names.
 #[derive(Clone, Default)]
 pub(super) struct Producer {
     pub(super) settings: BTreeMap<String, Setting>,
@@ -58,7 +64,8 @@ impl Producer {
         Producer::with_defaults("Kafka Streams", &[("linger.ms", "100")])
     }
 
-    /// What the producer runs with, in one spelling.
+    /// Returns the effective value of the key `name`, or the Java client's default. The value is
+    /// normalised for comparison: lower case, with `acks=-1` as `all`.
     pub(super) fn value(&self, name: &str) -> String {
         match self.settings.get(name) {
             Some(setting) if name == "acks" && setting.value == "-1" => "all".to_owned(),
@@ -68,7 +75,8 @@ impl Producer {
     }
 }
 
-/// The settings of all `producers`. One in which they differ is in doubt.
+/// Returns the union of the settings of all `producers`. A setting whose value differs between them
+/// is marked with a doubt.
 pub(super) fn merged(producers: &[&Producer]) -> BTreeMap<String, Setting> {
     let mut all = BTreeMap::new();
     for (name, setting) in producers.iter().flat_map(|producer| &producer.settings) {
@@ -86,7 +94,7 @@ pub(super) fn merged(producers: &[&Producer]) -> BTreeMap<String, Setting> {
     all
 }
 
-/// The entries of a framework's file, and which of them have reached a producer.
+/// The entries of a framework's file, with a record of which ones have been applied to a producer.
 pub(super) struct Layers<'a> {
     entries: &'a Entries,
     used: BTreeSet<usize>,
@@ -97,13 +105,14 @@ impl<'a> Layers<'a> {
         Layers { entries, used: BTreeSet::new() }
     }
 
-    /// The entries under `prefix`, each with the rest of its key.
+    /// Returns the entries whose keys begin with `prefix`, each with the remainder of its key.
     pub(super) fn under(&self, prefix: &str) -> Vec<(&'a str, &'a Setting)> {
         let all = self.entries.iter();
         all.filter_map(|(key, setting)| Some((below(key, prefix)?, setting))).collect()
     }
 
-    /// Overrides the settings of `producer` by Kafka's own keys under `prefix`.
+    /// Applies the entries that consist of `prefix` and a Kafka producer key to `producer`,
+    /// overriding its earlier values. Connection keys are skipped.
     pub(super) fn add_map(&mut self, producer: &mut Producer, prefix: &str) {
         for (index, (key, setting)) in self.entries.iter().enumerate() {
             if let Some(known) = below(key, prefix).and_then(|name| Client::Java.key(name))
@@ -115,7 +124,8 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The same for the framework's own `fields`, each with the key that it sets.
+    /// Applies the framework's own fields under `prefix` to `producer`. `fields` pairs each field's
+    /// name with the Kafka key that it sets.
     pub(super) fn add_fields(
         &mut self,
         producer: &mut Producer,
@@ -135,7 +145,8 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// Joins the settings of the `producers` with the connection and the unknown keys.
+    /// Returns the parsed file: the merged settings of `producers`, together with the connection
+    /// settings and the unknown keys.
     pub(super) fn finish(
         self,
         file: &str,
@@ -164,7 +175,8 @@ impl<'a> Layers<'a> {
     }
 }
 
-/// The rest of `key` after `prefix`. As in Spring Boot, only the prefix's letters and digits count.
+/// Returns the remainder of `key` after `prefix`, or `None` if the key does not begin with it. As
+/// in Spring Boot, the match ignores case and punctuation.
 pub(super) fn below<'a>(key: &'a str, prefix: &str) -> Option<&'a str> {
     let mut letters = key.bytes().enumerate().filter(|(_, letter)| letter.is_ascii_alphanumeric());
     let mut end = 0;
@@ -182,12 +194,12 @@ pub(super) fn is_same_key(key: &str, name: &str) -> bool {
     below(key, name) == Some("")
 }
 
-/// The setting that applies under the key `name`.
+/// Returns the last setting with the key `name`, which is the one in effect.
 pub(super) fn find<'a>(entries: &'a Entries, name: &str) -> Option<&'a Setting> {
     entries.iter().rfind(|(key, _)| is_same_key(key, name)).map(|(_, setting)| setting)
 }
 
-/// Spring's units are powers of 1,024.
+/// Parses a Spring data size such as `16KB` into bytes. Spring's units are powers of 1,024.
 fn data_size(value: &str) -> Option<u64> {
     [("KB", 10), ("MB", 20), ("GB", 30), ("B", 0)].into_iter().find_map(|(unit, bits)| {
         value.strip_suffix(unit)?.trim().parse::<u64>().ok()?.checked_mul(1 << bits)

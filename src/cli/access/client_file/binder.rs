@@ -1,4 +1,5 @@
-//! The producers of Spring Cloud Stream's Kafka binder, which has one for each output binding.
+//! Derives the producers' settings for Spring Cloud Stream's Kafka binder, which creates one
+//! producer for each output binding.
 
 use std::collections::BTreeSet;
 
@@ -10,21 +11,25 @@ pub(super) const STREAM: &str = "spring.cloud.stream";
 const KAFKA: &str = "spring.cloud.stream.kafka";
 const BINDER: &str = "spring.cloud.stream.kafka.binder";
 
+/// The binder's own producer defaults, which replace those of Kafka's client.
 const DEFAULTS: [(&str, &str); 2] = [("acks", "1"), ("linger.ms", "0")];
-/// A binding's fields apply only where no map of Kafka's keys sets the same.
+/// A binding's own fields, each with the Kafka key that it sets. The same Kafka key in any
+/// `configuration` or `properties` map overrides the field.
 const FIELDS: [(&str, &str); 3] = [
     ("batch-timeout", "linger.ms"),
     ("buffer-size", "batch.size"),
     ("compression-type", "compression.type"),
 ];
-/// The parts of `spring.cloud.stream` that configure producers by other rules.
+/// The parts of `spring.cloud.stream` that configure producers by rules that ackmark does not
+/// implement, each with the reason for refusing the file.
 const UNREAD: [(&str, &str); 3] = [
     ("binders", "binders with settings of their own are not read"),
     ("kafka.binder.transaction", "a transactional binder is not read"),
     ("kafka.streams", "the binder for Kafka Streams is not read"),
 ];
 
-/// Turns the binder's `brokers`, whose ports are optional, into the servers that override Spring Boot's.
+/// Replaces the binder's `brokers` entry with a `bootstrap.servers` entry that overrides Spring
+/// Boot's. A broker without a port gets the binder's default port.
 pub(super) fn rename_brokers(all: &mut Entries) {
     let key = format!("{BINDER}.brokers");
     let Some(mut brokers) = find(all, &key).cloned() else { return };
@@ -37,7 +42,8 @@ pub(super) fn rename_brokers(all: &mut Entries) {
     });
     brokers.value = Vec::from_iter(servers).join(",");
     all.retain(|(other, _)| !is_same_key(other, &key));
-    // The binder takes its own default for no setting at all.
+    // The binder treats its default, `localhost:9092`, as unset, so that value gets the lowest
+    // precedence.
     if brokers.value == "localhost:9092" {
         all.insert(0, ("spring.kafka.bootstrap-servers".to_owned(), brokers));
     } else if !brokers.value.is_empty() {
@@ -45,8 +51,8 @@ pub(super) fn rename_brokers(all: &mut Entries) {
     }
 }
 
-/// `template` has Spring Boot's settings. The result is empty if the application does not send through
-/// this binder.
+/// Returns the producer of each Kafka output binding, or none if the application does not send
+/// through this binder. `template` holds the producer settings from `spring.kafka`.
 pub(super) fn producers(
     file: &str,
     layers: &mut Layers<'_>,
@@ -78,14 +84,14 @@ pub(super) fn producers(
         if only_reads && !layers.under("spring.kafka.producer").is_empty() {
             return Vec::new();
         }
-        // `StreamBridge` creates bindings that no file names.
+        // Assume one unnamed output, since `StreamBridge` creates bindings that no file names.
         outputs.insert("");
     }
     outputs.retain(|binding| is_on_kafka(layers, binding));
     outputs.into_iter().map(|binding| of_binding(layers, template, binding)).collect()
 }
 
-/// Whether `binding` has no binder of another system.
+/// Returns whether `binding` uses a Kafka binder, as opposed to that of another messaging system.
 fn is_on_kafka(layers: &Layers<'_>, binding: &str) -> bool {
     let value =
         |key: &str| layers.under(&format!("{STREAM}.{key}")).pop().map(|(_, it)| it.value.as_str());
@@ -99,7 +105,7 @@ fn is_on_kafka(layers: &Layers<'_>, binding: &str) -> bool {
     }
 }
 
-/// The names of the input and the output bindings.
+/// Returns the names of the input bindings and those of the output bindings.
 fn bindings<'a>(layers: &Layers<'a>) -> (BTreeSet<&'a str>, BTreeSet<&'a str>) {
     let (mut inputs, mut all) = (BTreeSet::new(), BTreeSet::new());
     for (key, _) in

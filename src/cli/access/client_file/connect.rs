@@ -1,5 +1,5 @@
-//! The producers of Kafka Connect's source tasks: from a worker's or a connector's properties, a
-//! connector's JSON, or Strimzi's resources.
+//! Derives the producer settings of Kafka Connect's source tasks from a worker's or a connector's
+//! properties, a connector's JSON, or Strimzi's resources.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::ClientFile;
 use super::application::{Application, Entries, Layers, PRODUCERS_MAX, Producer, SEE_LOG, find};
 
 const FRAMEWORK: &str = "Kafka Connect";
-/// Only a worker has these keys.
+/// Keys that identify a worker's configuration, because a connector never has them.
 const OF_WORKER: [&str; 5] = [
     "config.storage.topic",
     "offset.storage.file.filename",
@@ -48,7 +48,8 @@ impl Roots {
     }
 }
 
-/// `None` if the file is not Connect's.
+/// Returns the producers' settings if the entries `all` configure Kafka Connect, and otherwise
+/// `None`.
 pub(super) fn read(file: &str, all: &Entries) -> Option<ClientFile> {
     let Roots { workers, connectors } = Roots::of(all);
     if workers.is_empty() && connectors.is_empty() {
@@ -94,7 +95,8 @@ fn of_task(is_exactly_once: bool) -> Producer {
     )
 }
 
-/// A sink that has settings for the producer of its dead letters counts as a source.
+/// Returns whether the connector under `root` is a sink, which produces no load. A sink with
+/// `producer.override` settings, for its dead letter queue, is treated as a source.
 fn is_sink(all: &Entries, root: &str) -> bool {
     let of_strimzi = format!("{}class", root.trim_end_matches("config."));
     let class = find(all, &format!("{root}connector.class")).or(find(all, &of_strimzi));

@@ -1,7 +1,7 @@
-//! Tells a producer's configuration from other text, by whether it has a known key.
+//! Distinguishes a producer's configuration from other text, by whether it has a known key.
 //!
-//! Any text is a valid properties file, in which the first word of each line is a key. A log without a
-//! producer's settings would therefore be read as a producer that has the defaults.
+//! Any text is a valid properties file, in which the first word of each line is a key. Without this
+//! check, a log that lacks a producer's settings would be read as a producer with default settings.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +10,16 @@ use crate::cli::access::Setting;
 use crate::cli::access::properties::is_of_connection;
 use crate::config::setup::keys;
 
-/// What librdkafka's key `debug` can list. Any other text after that word is a line of a log.
+/// The valid values of librdkafka's `debug` key. A line with any other text after the word `debug`
+/// is taken for a log line.
 const DEBUG_CONTEXTS: &str = "admin all assignor broker cgrp conf consumer eos feature fetch generic \
     interceptor metadata mock msg plugin protocol queue security telemetry topic";
-/// A consumer or an admin client has none of these keys.
+/// Keys that identify a producer's settings, because neither a consumer nor an admin client has
+/// them.
 const ONLY_OF_PRODUCERS: [&str; 4] = ["acks", "batch.size", "compression.type", "linger.ms"];
 
-/// Refuses a `text` that has content but no known key. `read` is what was parsed from it, and
-/// `bears_on_load` accepts the further keys that a verdict names, such as misspelt ones.
+/// Fails if `text` has content but no known key. `read` is the result of parsing `text`. A key that
+/// `bears_on_load` accepts, such as a misspelt producer key, also counts as known.
 pub(in crate::cli::access) fn require_known_key(
     file: &str,
     text: &str,
@@ -37,8 +39,8 @@ pub(in crate::cli::access) fn require_known_key(
     }
     let assigned = text.lines().filter_map(|line| Some(line.split_once('=')?.0.trim())).collect();
     let is_known = |key: &str, setting: &Setting| is_known(key, setting, &assigned, bears_on_load);
-    // A framework's defaults and other files appear only in the result, and the keys of an inactive
-    // profile only in the text.
+    // Search both the parsed settings and the text. Only the former have a framework's defaults and
+    // the keys of other files, and only the latter has the keys of inactive profiles.
     let has_known_key = read.settings.iter().any(|(key, setting)| is_known(key, setting))
         || documents(file, text)?.iter().flatten().any(|(key, setting)| is_known(key, setting));
     if has_known_key || !has_content(text) {
@@ -51,16 +53,18 @@ pub(in crate::cli::access) fn require_known_key(
     ))
 }
 
-/// Whether `text` has more than blank lines, comments and empty documents of YAML or JSON.
+/// Returns whether `text` has more than blank lines, comments and empty YAML or JSON documents.
 fn has_content(text: &str) -> bool {
     text.lines().map(str::trim).any(|line| {
         !line.starts_with(['#', '!']) && !["", "---", "...", "{", "}", "{}"].contains(&line)
     })
 }
 
-/// A dotted name from the clients' tables always counts. A key that only looks like Kafka's can also be a
-/// field of a logged object, so it counts only outside an array, and if one value follows it.
-/// `assigned` has the keys that an equals sign follows.
+/// Returns whether the entry `key` shows that the text is a client's configuration.
+///
+/// A client's own key with a dot in it always does. A key that only resembles Kafka's may be a
+/// field of a logged object, so it counts only outside an array and with a single value. `assigned`
+/// holds the keys that are followed by an equals sign in the text.
 fn is_known(
     key: &str,
     setting: &Setting,
@@ -73,7 +77,8 @@ fn is_known(
     let has_words = value.replace(", ", ",").contains(char::is_whitespace);
     let is_one_value = !value.is_empty() && !has_words && !value.ends_with(',');
     if keys::find(&name).is_some() {
-        // A word such as `DEBUG` or `Retries` can also begin a line of a log.
+        // A key without a dot, such as `DEBUG` or `Retries`, can also begin a log line, so check
+        // its value.
         let is_valid = match name.as_str() {
             "acks" | "retries" => {
                 value.parse::<i64>().is_ok() || value == "all" || value.starts_with("${")
@@ -90,8 +95,9 @@ fn is_known(
     spring::is_kafka_key(key) || (is_like_kafkas && is_setting)
 }
 
-/// Whether `key` is a client's under a prefix that is not read, as Quarkus' `kafka.bootstrap.servers` is.
-/// A client id does not count, since many programs have one.
+/// Returns whether `key` is a client's key under a prefix that ackmark does not read, such as
+/// Quarkus' `kafka.bootstrap.servers`. `client.id` does not count, since many other programs have
+/// such a key.
 fn ends_in_known_key(key: &str) -> bool {
     let name = format!(".{}", dotted(key));
     let mut endings = name.match_indices('.').map(|(dot, _)| &name[dot + 1..]);

@@ -1,8 +1,8 @@
 //! Finds the settings that Java producers log when they start.
 //!
-//! Each writes `ProducerConfig values:`, and then a tab and `key = value` on a line for each key. The
-//! keys are in alphabetical order, except in some clients before Kafka 0.11. Collectors put a prefix before
-//! each line, or escape the block into one line.
+//! Each producer logs a *block*: the heading `ProducerConfig values:`, then one line per key with a
+//! tab and `key = value`. The keys are in alphabetical order, except in some clients before Kafka
+//! 0.11. Log collectors may put a prefix before each line, or escape the block into one line.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -23,25 +23,32 @@ use crate::config::secrets;
 use crate::config::setup::keys::{Key, Role};
 use crate::config::workload::Client;
 
+/// The size in bytes from which a log is refused. The whole log is read into memory.
 const BYTES_MAX: u64 = 256 << 20;
-/// A block on one line takes about 5 KiB, so a longer line than this is something else.
+/// The length in bytes above which a log line is skipped. A whole block that is escaped into one
+/// line takes only about 5 KiB.
 const LINE_BYTES_MAX: usize = 64 << 10;
+/// The maximum number of producers' blocks in one log.
 const BLOCKS_MAX: usize = 10_000;
-/// So many lines of other threads or processes may stand between two keys of a block.
+/// The maximum number of lines from other threads or processes between two keys of one block.
 const GAP_LINES_MAX: usize = 100;
-/// The number of producers that other threads may create between a block and the overrides of its client.
+/// The number of most recent blocks that an `Overriding the default` line is matched against. Other
+/// threads may log blocks between a producer's block and that line.
 const CONCURRENT_BLOCKS_MAX: usize = 32;
-/// A message lists so many kinds of producers, and so many producers of each.
+/// The maximum number of distinct producer configurations that a message lists. `NAMES_SHOWN`
+/// limits the producers named for each.
 const KINDS_SHOWN: usize = 20;
 const NAMES_SHOWN: usize = 8;
 
-/// The heading of any client's block ends so.
+/// The end of the heading above the logged settings of any Kafka client, such as a producer or a
+/// consumer.
 const HEADING: &str = "Config values:";
-/// Tells the user of a log without a block where to find one.
+/// Explains when a producer logs its settings, for errors about a log that lacks them.
 pub(super) const WHEN_LOGGED: &str = "A Java producer logs that block at level INFO of org.apache.kafka \
     when it is created, which may be at its first record; a rotated log has lost it until the next restart";
 
-/// It matches colours, and what JSON at any depth and syslog make of control characters and of `=`.
+/// Matches ANSI colour codes, and the escapes that syslog and JSON (nested to any depth) write for
+/// control characters, quotes and `=`.
 static ESCAPE: LazyLock<Regex> = LazyLock::new(|| {
     let colour = r"(?:\x1b|\\+u001[bB])\[[0-9;]*m";
     let pattern = format!(
@@ -49,18 +56,20 @@ static ESCAPE: LazyLock<Regex> = LazyLock::new(|| {
     );
     Regex::new(&pattern).expect("a valid pattern")
 });
-/// Matches the underscores that a filter against log forging puts in the place of a block's line ends and
-/// tabs. Those within a value are followed by neither a key nor the end of the message.
+/// Matches the underscores with which a filter against log forging replaces a block's line ends and
+/// tabs. Underscores inside a value do not match, because neither a key nor the end of the message
+/// follows them.
 static UNDERSCORES: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"_+(?<next>[a-z][a-z0-9.]* =|[\t\x22]|\s*$)").expect("a valid pattern")
 });
-/// It matches a line that begins with a time and goes on with a level.
+/// Matches a typical log line: a time of day near the start, followed by a log level.
 static EVENT: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r"^([^\s=][^=]{0,60})?\d\d:\d\d:\d\d[^=]*\b(DEBUG|INFO|WARN|ERROR)\b";
     Regex::new(pattern).expect("a valid pattern")
 });
 
-/// The text of a client's file. Only a log may be larger than other configuration files.
+/// Reads a client's configuration file or log as text. Only a log may exceed the size limit of
+/// configuration files.
 pub(in crate::cli::access) fn text_or_log(file: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     let length = File::open(file)?.take(BYTES_MAX).read_to_end(&mut bytes)? as u64;
@@ -84,25 +93,29 @@ pub(super) fn is_log(text: &str) -> bool {
         || lines().take(50).any(|line| line.len() < 1_000 && EVENT.is_match(line))
 }
 
-/// Whether `text` has a producer's block without its heading, as a log has that was rotated within it.
+/// Returns whether `text` has a producer's block without its heading, as happens when a log is
+/// rotated in the middle of a block.
 fn is_bare_block(text: &str) -> bool {
     text.contains(".serializer = class ") && !text.contains(HEADING) && is_unedited(text)
 }
 
-/// Whether `text` has one of the last lines of any client's block.
+/// Returns whether `text` has the logged `ssl.truststore.password` line, which is near the end of
+/// any client's block.
 pub(super) fn has_end_of_block(text: &str) -> bool {
     let lines = ["ssl.truststore.password = null", "ssl.truststore.password = [hidden]"];
     lines.iter().any(|line| text.contains(line)) && is_unedited(text)
 }
 
-/// Whether nobody has added a setting or a login to logged lines, which would make them a properties file.
+/// Returns whether `text` looks like unedited log lines. Once a user has added a setting or filled
+/// in a password, the text is treated as a properties file.
 fn is_unedited(text: &str) -> bool {
     text.lines().all(|line| match (line.split_once(" ="), line.split_once('=')) {
         (Some((key, value)), _) if key.ends_with(".password") || key.ends_with(".jaas.config") => {
             ["null", "[hidden]"].contains(&value.trim())
         }
         (None, Some((key, value))) => {
-            // An event of the log has words before its first `=`, or several pairs.
+            // Unlike a property, a log line has several words before its first `=`, or several
+            // `key=value` pairs.
             let has_several_pairs = value.split_whitespace().skip(1).any(|word| word.contains('='));
             let key = key.trim_start();
             let is_comment = key.starts_with(['#', '!']);
@@ -112,12 +125,13 @@ fn is_unedited(text: &str) -> bool {
     })
 }
 
-/// Returns the refusal of a log that has no producer's block.
+/// Returns the error message for a log that has no producer's block.
 pub(super) fn without_block(file: &str) -> String {
     format!("{file}: this log has no `ProducerConfig values:`. {WHEN_LOGGED}")
 }
 
-/// The result has only the connection until a producer is chosen.
+/// Parses the producers' blocks in a log. The result holds only the connection settings until
+/// `choose_producer` selects a producer.
 pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
     let logged = blocks(file, text)?;
     if logged.is_empty() {
@@ -137,7 +151,7 @@ pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
 fn blocks(file: &str, text: &str) -> Result<Vec<Block>, String> {
     let is_bare = is_bare_block(text);
     let mut all = if is_bare { vec![Block::new(file, 1)] } else { Vec::new() };
-    // The last block takes keys up to this line.
+    // Keys are added to the most recent block up to this line number.
     let mut open_until = if is_bare { GAP_LINES_MAX } else { 0 };
     for (line, number) in text.lines().zip(1..) {
         if line.len() > LINE_BYTES_MAX {
@@ -167,7 +181,8 @@ fn blocks(file: &str, text: &str) -> Result<Vec<Block>, String> {
                 open_until = match (block.has_last_key, block.knows_idempotence) {
                     (false, _) if found.is_some() => number + GAP_LINES_MAX,
                     (true, true) => 0,
-                    // The keys may be in any order, so the block ends at the first line without one.
+                    // Clients before Kafka 0.11 log their keys in any order, so the block stays
+                    // open until a line has no key.
                     (true, false) if piece.contains(" =") => number + 1,
                     _ => open_until,
                 };
@@ -201,14 +216,16 @@ fn unescaped(line: &str) -> Cow<'_, str> {
     }
 }
 
-/// Reads `PREFIX key = value`.
+/// Parses `PREFIX key = value` into the key and the value. Returns `None` unless the key is one of
+/// the Java producer's.
 fn entry(piece: &str) -> Option<(&'static Key, &str)> {
     let (before, value) = piece.split_once(" =")?;
     let name = before.rsplit([' ', '\u{a0}', '|', ':', ']', '>', '-']).next()?;
     Some((Client::Java.key(name)?, value.trim()))
 }
 
-/// The settings of the load, from the producer that is `wanted` or from all if they are of one kind.
+/// Returns the settings, except those of the connection, of the logged producer named `wanted`.
+/// Without a name, all logged producers must have the same configuration.
 pub(super) fn choose(
     application: &mut Application,
     wanted: Option<&str>,
@@ -236,7 +253,8 @@ pub(super) fn choose(
     let (place, missing) = (format!("{file}:{}", block.line), block.missing().join(", "));
     block.check()?;
     let mut settings = block.producer.settings.clone();
-    // Kafka and the frameworks make up such ids as `producer-1`.
+    // Drop a client id such as `producer-1`, which Kafka or a framework generated, and one that the
+    // user has just selected.
     settings.retain(|name, setting| match name.as_str() {
         CLIENT_ID => wanted.is_none() && !setting.value.contains("producer"),
         _ => Client::Java.key(name).is_some_and(|key| key.role != Role::Connection),
@@ -249,7 +267,8 @@ pub(super) fn choose(
     Ok(settings)
 }
 
-/// A line for each kind of producer, with their names and what sets them apart.
+/// Returns a line for each distinct configuration among `blocks`, with the producers' names and the
+/// settings that distinguish it.
 fn listing(blocks: &[&Block]) -> String {
     let mut kinds = BTreeMap::<Vec<String>, BTreeMap<&str, &Block>>::new();
     for block in blocks {

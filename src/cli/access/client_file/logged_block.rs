@@ -1,7 +1,8 @@
-//! The settings that one Java producer logged, and those that it really ran with.
+//! The settings that one Java producer logged, corrected to those that it really ran with.
 //!
-//! The two differ in old clients. Before Kafka 0.11 a block has no `enable.idempotence`. Up to Kafka 2.4
-//! a client logs its block first, and only then changes the defaults that idempotence excludes.
+//! The two differ in old clients. Before Kafka 0.11 a logged block has no `enable.idempotence`. Up
+//! to Kafka 2.4 a client logs its block first, and only then overrides the defaults that conflict
+//! with idempotence.
 
 use super::application::Producer;
 use crate::cli::access::Setting;
@@ -14,29 +15,32 @@ pub(super) const CLIENT_ID: &str = "client.id";
 const ACKS: &str = "acks";
 const IDEMPOTENCE: &str = "enable.idempotence";
 const TRANSACTIONAL_ID: &str = "transactional.id";
-/// Nobody who shortens a block by hand keeps these keys.
+/// Keys whose presence shows that a block was copied whole. A user who shortens a block by hand
+/// would remove them.
 const OF_VERBATIM_BLOCK: [&str; 2] = ["connections.max.idle.ms", "metrics.sample.window.ms"];
-/// Kafka 0.11 added these keys together.
+/// The keys that Kafka 0.11 added together with idempotence.
 const SINCE_IDEMPOTENCE: [&str; 3] = [IDEMPOTENCE, "transaction.timeout.ms", TRANSACTIONAL_ID];
 
-/// A default that an old client replaces for the sake of idempotence, after it has logged its block.
+/// A default that an old client replaces to enable idempotence, after it has logged its block.
 pub(super) struct Override {
     key: &'static str,
     logged: &'static str,
     effective: &'static str,
 }
 
-/// An old client refuses to start if its user sets either of these logged values beside idempotence.
+/// The overrides that every old idempotent producer applies. A block with one of these logged
+/// values shows the default, because the client refuses to start if a user sets that value together
+/// with idempotence.
 const REQUIRED_OVERRIDES: [Override; 2] = [
     Override { key: ACKS, logged: "1", effective: "all" },
     Override { key: "retries", logged: "0", effective: "2147483647" },
 ];
-/// Only Kafka 0.11 does this.
+/// The override of the number of requests in flight, which only Kafka 0.11 applies.
 const IN_FLIGHT_OVERRIDE: Override =
     Override { key: "max.in.flight.requests.per.connection", logged: "5", effective: "1" };
 
 impl Override {
-    /// A client announces each override with these words and the key.
+    /// The words with which a client logs an override. The key follows them.
     const ANNOUNCEMENT: &'static str = "Overriding the default ";
 
     /// Returns the override that a line of the log announces.
@@ -46,19 +50,21 @@ impl Override {
     }
 }
 
-/// One producer's block.
+/// The settings that one producer logged under `ProducerConfig values:`.
 #[derive(Default)]
 pub(super) struct Block {
     pub(super) file: String,
     pub(super) line: usize,
-    /// Every applied key of the block, and the other keys unless they are at their default.
+    /// The logged settings: every key that a verdict applies, and the other relevant keys unless
+    /// they have their default value.
     pub(super) producer: Producer,
     /// Whether the block has a key of [`OF_VERBATIM_BLOCK`].
     is_verbatim: bool,
     /// Whether the block has a key of [`SINCE_IDEMPOTENCE`].
     pub(super) knows_idempotence: bool,
     pub(super) has_last_key: bool,
-    /// Whether the block has two values for one key.
+    /// Whether the block has two different values for one key, as when the lines of two producers
+    /// are interleaved.
     is_mixed: bool,
 }
 
@@ -86,7 +92,7 @@ impl Block {
         }
     }
 
-    /// Returns the setting that the new one replaces.
+    /// Sets the key `name` to `value`, and returns the setting that it replaces.
     fn set(&mut self, line: usize, name: &str, value: &str) -> Option<Setting> {
         let setting = Setting::new(&format!("{}:{line}", self.file), Some(name), value.to_owned());
         self.producer.settings.insert(name.to_owned(), setting)
@@ -100,7 +106,8 @@ impl Block {
         self.producer.settings.contains_key(TRANSACTIONAL_ID)
     }
 
-    /// Applies `change` if it can be about this producer, and returns whether it did.
+    /// Applies `change` if this producer is idempotent and logged the value that `change` replaces.
+    /// Returns whether it was applied.
     pub(super) fn apply(&mut self, line: usize, change: &Override) -> bool {
         let is_idempotent = self.is_transactional() || self.has(IDEMPOTENCE, "true");
         let is_affected = is_idempotent && self.has(change.key, change.logged);
@@ -110,7 +117,8 @@ impl Block {
         is_affected
     }
 
-    /// Adds what an old client does without logging it in the block. Call it after the whole log is read.
+    /// Adds the settings that an old client uses without logging them in the block. Call this after
+    /// the whole log has been read.
     pub(super) fn finish(&mut self) {
         if self.is_transactional() {
             self.set(self.line, IDEMPOTENCE, "true");
@@ -134,7 +142,7 @@ impl Block {
         self.producer.settings.get(CLIENT_ID).map_or("", |setting| &setting.value)
     }
 
-    /// Returns a name that tells producers with the same client id apart.
+    /// Returns `CLIENT_ID@LINE`, which distinguishes producers that have the same client id.
     pub(super) fn long_name(&self) -> String {
         format!("{}@{}", self.client_id(), self.line)
     }
@@ -143,7 +151,8 @@ impl Block {
         names(Role::Applied).filter(|name| !self.producer.settings.contains_key(*name)).collect()
     }
 
-    /// Returns the refusal if the block does not tell the producer's settings.
+    /// Fails if the producer's settings cannot be determined from the block, because it is
+    /// incomplete, mixed with another block, or has an invalid value.
     pub(super) fn check(&self) -> Result<(), String> {
         let missing = self.missing();
         let problem = if self.is_mixed {
@@ -159,7 +168,8 @@ impl Block {
         ))
     }
 
-    /// A client logs a value only after parsing it, so anything else was appended by a collector.
+    /// Fails if a value has the wrong type. A client logs only values that it has parsed, so any
+    /// extra text was appended by a log collector.
     fn check_values(&self) -> Result<(), String> {
         for name in names(Role::Applied) {
             let Some(setting) = self.producer.settings.get(name) else { continue };
@@ -181,7 +191,8 @@ impl Block {
         Ok(())
     }
 
-    /// Returns all that can change the load, in words. Producers of one kind have the same words.
+    /// Returns the settings that can change the load, each as `key=value` or, if the value is not
+    /// shown, as the key alone. Producers with equal lists count as having the same configuration.
     pub(super) fn kind(&self) -> Vec<String> {
         let keys =
             names(Role::Applied).chain(names(Role::Unmodelled)).filter(|name| *name != CLIENT_ID);

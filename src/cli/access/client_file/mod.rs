@@ -1,7 +1,9 @@
-//! Reads a client's configuration as its application has it: in a log, or in properties, YAML or JSON.
+//! Reads a Kafka client's configuration in the form that its application has: a log, or a
+//! properties, YAML or JSON file.
 //!
-//! `log`, `spring` and `connect` each find the producers of an [`Application`]. What they leave, and all of
-//! a client's own file, is ranked here.
+//! `log`, `spring` and `connect` each find the producers of an [`Application`]. This module handles
+//! the remaining keys and plain client files: it strips the frameworks' prefixes, and decides which
+//! of several values for one key applies.
 
 mod application;
 mod binder;
@@ -29,7 +31,7 @@ use super::setting::Setting;
 use crate::config::setup::keys::{self, Role};
 use crate::config::workload::Client;
 
-/// A key under a later prefix overrides the same under an earlier one.
+/// The prefixes under which frameworks pass keys to a producer, in ascending order of precedence.
 const PREFIXES: [&str; 15] = [
     "",
     "spring.kafka.",
@@ -48,13 +50,15 @@ const PREFIXES: [&str; 15] = [
     "spec.config.producer.override.",
 ];
 
-/// A client's settings by their plain, lower-case names. Unknown keys keep their prefixes.
+/// A client's settings by their lower-case Kafka names, without framework prefixes. Unknown keys
+/// keep their prefixes.
 #[derive(Default)]
 pub(in crate::cli) struct ClientFile {
-    /// The client that the user named, or that its keys point to.
+    /// The client library that the user named, or that the file's keys indicate.
     pub(in crate::cli) client: Option<Client>,
     pub(in crate::cli) settings: BTreeMap<String, Setting>,
-    /// It is set for a log, and for a file of Spring Boot or Kafka Connect.
+    /// Further information about the application. Present only for a log and for a Spring Boot or
+    /// Kafka Connect file.
     pub(in crate::cli) application: Option<Application>,
 }
 
@@ -88,7 +92,8 @@ impl ClientFile {
         }
         let mut all = numbered(documents);
         let client = named.or_else(|| client_of(&all));
-        // A JAAS line needs Java's rules, whatever else the file has.
+        // A file with `sasl.jaas.config` is parsed by Java's rules, even if its other keys are
+        // librdkafka's.
         if !yaml::is_yaml(file, text)
             && (client != Some(Client::Librdkafka) || text.contains("sasl.jaas.config"))
         {
@@ -97,8 +102,9 @@ impl ClientFile {
         Ok(ClientFile::of_entries(file, client, all))
     }
 
-    /// Reads the connection of any file as Kafka's tools do: by Java's rules, and without prefixes. `None`
-    /// if that could take the cluster of a profile or of a log's other client.
+    /// Reads a file's connection settings as Kafka's tools would: by Java's rules, ignoring keys
+    /// with framework prefixes. Returns `None` for a log or a file with several documents, where
+    /// this could pick the cluster of another client or profile.
     pub(super) fn parse_plainly(
         file: &str,
         text: &str,
@@ -125,7 +131,7 @@ impl ClientFile {
         Some(read)
     }
 
-    /// The values that decide where and how it connects.
+    /// Returns the values of the connection settings (addresses, TLS and the login) by key.
     pub(super) fn connection(&self) -> BTreeMap<String, String> {
         let settings = self.settings.iter().filter(|(key, _)| is_of_connection(key));
         settings.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
@@ -139,7 +145,9 @@ impl ClientFile {
         self.application.as_ref().is_some_and(Application::is_log)
     }
 
-    /// Gives a log the settings of the producer that is `wanted`, or of all if they agree.
+    /// For a log, adopts the settings of the producer whose client id is `wanted`. Without
+    /// `wanted`, all producers in the log must have the same settings. For another file, `wanted`
+    /// is an error.
     pub(in crate::cli) fn choose_producer(&mut self, wanted: Option<&str>) -> Result<(), String> {
         match self.application.as_mut().filter(|application| application.is_log()) {
             Some(application) => self.settings = log::choose(application, wanted)?,
@@ -175,7 +183,8 @@ fn documents(file: &str, text: &str) -> Result<Vec<Entries>, String> {
     }
 }
 
-/// Puts the keys of each further document under its number, so that they override nothing.
+/// Merges `documents` into one list. Keys of the second and later documents get the prefix
+/// `document-N.`, so that they override nothing.
 fn numbered(documents: Vec<Entries>) -> Entries {
     let each = documents.into_iter().zip(1..).flat_map(|(entries, number)| {
         let root = if number == 1 { String::new() } else { format!("document-{number}.") };
@@ -188,7 +197,7 @@ fn ranked(client: Option<Client>, all: Entries) -> BTreeMap<String, Setting> {
     let has_servers = all.iter().any(|(key, _)| key.eq_ignore_ascii_case("bootstrap.servers"));
     let mut ranked = BTreeMap::<String, (isize, Setting)>::new();
     for (key, setting) in all {
-        // kcat takes a topic's keys under this prefix too.
+        // kcat also accepts topic-level keys with the prefix `topic.`.
         let of_topic = key
             .strip_prefix("topic.")
             .filter(|name| client == Some(Client::Librdkafka) && keys::find(name).is_some());
@@ -200,7 +209,8 @@ fn ranked(client: Option<Client>, all: Entries) -> BTreeMap<String, Setting> {
                 } else if name == "metadata.broker.list" && !has_servers {
                     name = known.names[0].to_owned();
                 }
-                // The application's own login comes first, since its producers' may not create topics.
+                // A connection key without a prefix takes precedence, because the producers' own
+                // login may lack the permission to create topics.
                 rank = if rank == 0 { isize::MAX } else { rank };
             }
             Some(known) => name = known.names[0].to_owned(),
@@ -217,12 +227,13 @@ fn client_of(all: &[(String, Setting)]) -> Option<Client> {
     Client::of_keys(&Vec::from_iter(all.iter().map(|(key, _)| plain(key).1)))
 }
 
-/// Whether a client has this key, with or without a framework's prefix.
+/// Returns whether a Kafka client knows `key`, with or without a framework's prefix.
 pub(super) fn is_known(key: &str) -> bool {
     keys::find(&plain(key).1).is_some()
 }
 
-/// The rank of the prefix of `key`, and the client's own name for it.
+/// Returns the precedence of the framework prefix of `key`, and the key without that prefix. An
+/// unknown key is returned whole, in lower case, with precedence 0.
 fn plain(key: &str) -> (isize, String) {
     let lower = key.to_ascii_lowercase();
     let name = if lower.starts_with("spring") { dotted(key) } else { lower.clone() };
@@ -234,7 +245,8 @@ fn plain(key: &str) -> (isize, String) {
     found.unwrap_or((0, lower))
 }
 
-/// Spring Boot takes `batch-size`, `batchSize`, `BATCH_SIZE` and `[batch.size]` alike.
+/// Returns `key` as lower-case words joined by dots. Spring Boot treats `batch-size`, `batchSize`,
+/// `BATCH_SIZE` and `[batch.size]` as the same key.
 pub(in crate::cli) fn dotted(key: &str) -> String {
     let mut spaced = String::new();
     for letter in key.chars() {

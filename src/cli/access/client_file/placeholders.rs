@@ -1,4 +1,5 @@
-//! Spring's `${name:default}`: a variable of the environment, else another key, else the default.
+//! Resolves Spring's `${name:default}` placeholders from an environment variable, or else from
+//! another key, or else to the default.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,9 +7,11 @@ use super::application::Entries;
 use crate::cli::access::Setting;
 use crate::config::secrets;
 
-/// Placeholders may refer to each other so many times over.
+/// The maximum depth of placeholders that refer to other placeholders. The limit also ends circular
+/// references.
 const DEPTH_MAX: usize = 32;
-/// So much text is searched for placeholders in all, since each may double it.
+/// The maximum total number of bytes that are searched for placeholders. Without a limit, each
+/// level of nesting could double the text.
 const BYTES_MAX: usize = 4 << 20;
 
 pub(super) type Environment = BTreeMap<String, String>;
@@ -20,17 +23,17 @@ pub(super) fn environment() -> Environment {
 
 enum Unresolved {
     Unset(String),
-    /// It refers to a setting with this doubt.
+    /// The placeholder refers to a setting whose own value cannot be determined, for this reason.
     Doubted(String),
     Endless,
 }
 
 pub(super) struct Placeholders<'a> {
     environment: &'a Environment,
-    /// Each is here under its key as written, and under its [`relaxed`] key.
+    /// The file's settings, each under both its key as written and its [`relaxed`] key.
     settings: BTreeMap<String, &'a Setting>,
     searched_bytes: usize,
-    /// The origins of the settings that a placeholder has taken.
+    /// The origins of the settings that a placeholder has referred to.
     pub(super) taken: BTreeSet<&'a str>,
 }
 
@@ -43,9 +46,11 @@ impl<'a> Placeholders<'a> {
         Placeholders { environment, settings, searched_bytes: 0, taken: BTreeSet::new() }
     }
 
-    /// `setting` with its placeholders replaced, or else in doubt.
+    /// Returns `setting` with its placeholders replaced. If one cannot be resolved, the setting is
+    /// returned with a doubt that says why.
     pub(super) fn filled(&mut self, setting: &Setting) -> Setting {
-        // A password may only look like a placeholder.
+        // The message must not name the placeholder if it may be a password that only looks like
+        // one.
         let may_be_secret = setting.shown_key().is_none_or(|key| {
             ["sasl", "ssl", "password"].iter().any(|word| relaxed(key).contains(word))
         });
@@ -100,7 +105,8 @@ impl<'a> Placeholders<'a> {
         if let Some(value) = spellings.iter().find_map(|name| self.environment.get(name)) {
             return Ok(Some(value));
         }
-        // Only a name in lower case finds other spellings, so `a.b: ${A_B:1}` does not refer to itself.
+        // Only a lower-case name without underscores matches other spellings of a key, so `a.b:
+        // ${A_B:1}` does not refer to itself.
         let is_relaxed =
             !name.contains(|letter: char| letter.is_ascii_uppercase() || letter == '_');
         let key = if is_relaxed { relaxed(name) } else { name.to_owned() };

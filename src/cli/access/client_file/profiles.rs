@@ -11,19 +11,23 @@ use super::{dotted, with_line_feeds, yaml};
 use crate::cli::access::Setting;
 use crate::cli::access::properties::{entries_from, text_of};
 
-/// The origin of a variable begins with this.
+/// The text that replaces the file and line in the origin of a setting from an environment
+/// variable.
 pub(super) const ENVIRONMENT: &str = "the environment";
 const ACTIVE: &str = "spring.profiles.active";
-/// The second is the key before Spring Boot 2.4.
+/// The keys that restrict a document to certain profiles. The second was used before Spring Boot
+/// 2.4.
 const CONDITIONS: [&str; 2] = ["spring.config.activate.on-profile", "spring.profiles"];
 const PLATFORM: &str = "spring.config.activate.on-cloud-platform";
 const STEM: &str = "application";
-/// A file with a later ending overrides one with an earlier.
+/// The extensions of Spring Boot's configuration files, in ascending order of precedence.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "properties"];
+/// The maximum number of active profiles, including those that profile groups add.
 const PROFILES_MAX: usize = 100;
+/// The maximum length in bytes of a profile expression, which bounds the parser's recursion.
 const CONDITION_BYTES_MAX: usize = 1_000;
 
-/// Whether `text` may have a second document.
+/// Returns whether `text` may contain more than one YAML or properties document.
 pub(super) fn may_have_several(text: &str) -> bool {
     let lines =
         text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
@@ -31,7 +35,8 @@ pub(super) fn may_have_several(text: &str) -> bool {
         || (text.contains("spring.") && text.lines().any(is_separator))
 }
 
-/// The entries that apply, from `file`, its profiles' files beside it, and the environment.
+/// Returns the entries in effect under the active profiles. They come from `file`, from the profile
+/// files in the same directory, and from the environment.
 pub(super) fn active_entries(
     environment: &Environment,
     file: &str,
@@ -95,7 +100,8 @@ pub(super) fn active_entries(
     Ok(entries)
 }
 
-/// What a document would change is in doubt if it may or may not apply.
+/// Returns the entries of the documents that apply under `profiles`. If it is unknown whether a
+/// document applies, each value that it would change is marked with a doubt.
 fn applying(documents: Vec<Entries>, profiles: &Result<Vec<String>, String>) -> Entries {
     let mut entries = Entries::new();
     let mut values = BTreeMap::new();
@@ -114,7 +120,7 @@ fn applying(documents: Vec<Entries>, profiles: &Result<Vec<String>, String>) -> 
     entries
 }
 
-/// The variables that override a key about Kafka or the profiles.
+/// Returns the environment variables that override Spring's Kafka or profile keys, as entries.
 fn variables(environment: &Environment) -> Entries {
     const PREFIXES: [&str; 3] = ["SPRING_CLOUD_STREAM_", "SPRING_KAFKA_", "SPRING_PROFILES_"];
     let own = environment.iter().filter(|(name, _)| PREFIXES.iter().any(|it| name.starts_with(it)));
@@ -158,7 +164,8 @@ fn is_separator(line: &str) -> bool {
     ["#---", "!---"].contains(&line.trim_end())
 }
 
-/// A separator next to a comment is a part of that comment.
+/// Splits a properties file into documents at the lines `#---` and `!---`. Such a line next to a
+/// comment is a part of the comment and separates nothing.
 fn property_documents(file: &str, text: &str) -> Result<Vec<Entries>, String> {
     let lines = Vec::from_iter(text.lines());
     let is_comment = |line: &&str| line.trim_start().starts_with(['#', '!']) && !is_separator(line);
@@ -179,7 +186,8 @@ fn property_documents(file: &str, text: &str) -> Result<Vec<Entries>, String> {
     .collect()
 }
 
-/// Turns the names of variables into keys, and `key[0]`, `key[1]` into one list with commas.
+/// Turns the names of environment variables into keys, and merges `key[0]`, `key[1]` and so on into
+/// one comma-separated value.
 fn normalised(document: Entries) -> Entries {
     let mut all = Entries::new();
     for (mut key, setting) in document {
@@ -198,8 +206,8 @@ fn normalised(document: Entries) -> Entries {
     all
 }
 
-/// The active profiles in the order in which they override each other, or why they are unknown. The
-/// profile whose file the user gave is active whatever the others say.
+/// Returns the active profiles in ascending order of precedence, or the reason why they are
+/// unknown. `own` is the profile whose file the user passed, which is always active.
 fn active(
     environment: &Environment,
     common: &Entries,
@@ -249,7 +257,8 @@ fn condition(document: &Entries) -> Option<&Setting> {
     CONDITIONS.iter().find_map(|key| find(document, key))
 }
 
-/// The error says why that cannot be told.
+/// Returns whether `document` applies under the active `profiles`. The error is the reason why that
+/// cannot be determined.
 fn applies(document: &Entries, profiles: &Result<Vec<String>, String>) -> Result<bool, String> {
     if let Some(Setting { origin, value, .. }) = condition(document) {
         if find(document, ACTIVE).is_some() {
@@ -269,7 +278,8 @@ fn applies(document: &Entries, profiles: &Result<Vec<String>, String>) -> Result
     }
 }
 
-/// Evaluates such a condition as `prod & !(eu | us), test`.
+/// Evaluates a profile expression such as `prod & !(eu | us), test` against the `active` profiles.
+/// Returns `None` if the expression is malformed or too long.
 fn is_met(condition: &str, active: &[String]) -> Option<bool> {
     if condition.len() > CONDITION_BYTES_MAX {
         return None;

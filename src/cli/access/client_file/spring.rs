@@ -1,5 +1,5 @@
-//! The producers of a Spring Boot application: those of `KafkaTemplate`, of Kafka Streams and of
-//! Spring Cloud Stream's bindings.
+//! Derives the settings of a Spring Boot application's producers: those of `KafkaTemplate`, of
+//! Kafka Streams and of Spring Cloud Stream's bindings.
 
 use std::path::Path;
 
@@ -10,8 +10,8 @@ use super::placeholders::{Environment, Placeholders};
 use super::{ClientFile, binder, dotted, is_known, profiles};
 use crate::config::workload::Client;
 
-/// The fields of `spring.kafka.producer` that bear on the load. Spring Boot ignores any other, such
-/// as `linger-ms`.
+/// The fields of `spring.kafka.producer` that affect the load, each with the Kafka key that it
+/// sets. Spring Boot ignores a field that it does not define, such as `linger-ms`.
 const FIELDS: [(&str, &str); 7] = [
     ("acks", "acks"),
     ("batch-size", "batch.size"),
@@ -22,10 +22,12 @@ const FIELDS: [(&str, &str); 7] = [
     ("transaction-id-prefix", "transactional.id"),
 ];
 const CLIENT_ID: (&str, &str) = ("client-id", "client.id");
-/// Spring's serialisers take keys with these prefixes from a client's own properties.
+/// The prefixes of keys that Spring's serialisers read from a plain client's properties. Such keys
+/// do not make a file a Spring Boot file.
 const OF_SERIALISERS: [&str; 4] =
     ["spring.deserializer", "spring.json", "spring.kafka.serialization", "spring.message"];
-/// Unlike `retries` or `batch.size`, these can only be meant for Kafka.
+/// Keys that show that a file configures a Kafka client directly. Names such as `retries` or
+/// `batch.size` are not listed, since other libraries use them too.
 const OF_KAFKA: [&str; 4] = ["acks", "bootstrap.servers", "key.serializer", "linger.ms"];
 
 pub(super) fn is_its_file(documents: &[Entries]) -> bool {
@@ -39,7 +41,8 @@ fn is_about_kafka(key: &str) -> bool {
     below(key, "spring.kafka").or(below(key, binder::STREAM)).is_some()
 }
 
-/// Whether `key` configures Spring's Kafka clients, as a property or as an environment variable.
+/// Returns whether `key` configures Spring's Kafka clients, as a property or as an environment
+/// variable.
 pub(super) fn is_kafka_key(key: &str) -> bool {
     let rest = below(key, "spring.kafka").or(below(key, binder::STREAM));
     rest.is_some_and(|rest| !rest.is_empty())
@@ -107,7 +110,8 @@ fn producers(file: &str, layers: &mut Layers<'_>, application: &mut Application)
     all
 }
 
-/// What is imported overrides the file, and is not read.
+/// Checks each `spring.config.import`. Imported files override this one and are not read, so an
+/// import makes the producers' settings unknown unless it is optional and absent.
 fn check_imports(file: &str, all: &Entries, application: &mut Application) {
     let is_absent = |location: &str| {
         let Some(path) = location.trim().strip_prefix("optional:") else { return false };

@@ -4,7 +4,8 @@ use serde_json::json;
 
 use super::*;
 
-/// The known settings in a line, with `?` for a value in doubt, or else the refusal.
+/// Returns the known settings on one line, with `?` for a value that cannot be determined, or else
+/// the error message.
 fn shown(read: Result<ClientFile, String>) -> String {
     match read {
         Err(refusal) => refusal,
@@ -245,7 +246,8 @@ fn every_file_of_connect_gives_the_producer_of_a_task() {
     assert!(read(&connector("Sink", "")).contains("a sink connector"));
 }
 
-/// What a client logs that has these two settings, and otherwise a producer's defaults.
+/// Returns the block that a `client` logs with this `client_id` and `linger_ms`, and otherwise a
+/// producer's defaults.
 fn block(client: &str, client_id: &str, linger_ms: &str) -> String {
     let mut values = BTreeMap::from_iter(
         Client::Java

@@ -1,4 +1,5 @@
-//! Flattens an application's YAML or JSON into keys with dots, within limits far above real files.
+//! Flattens an application's YAML or JSON into dotted keys. The limits on size and depth are far
+//! above those of real files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -12,12 +13,14 @@ use crate::cli::access::Setting;
 use crate::cli::access::properties::check_key;
 use crate::config::secrets;
 
-/// These three count every alias as a copy of what it refers to.
+/// The maximum nesting depth. This limit and the two below, on nodes and on bytes, count every
+/// alias as a copy of the node that it refers to.
 const DEPTH_MAX: usize = 100;
 const NODES_MAX: usize = 200_000;
 const BYTES_MAX: usize = 16 << 20;
 
-/// A value such as `@project.version@` is not YAML until Maven has replaced it.
+/// Matches a value such as `@project.version@`, which is not valid YAML until Maven has replaced
+/// it.
 static BUILD_TOKEN: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"^(\s*(?:[\w.-]+:|-) +)(@[\w.-]+@[^'#]*)").expect("a valid pattern")
 });
@@ -48,7 +51,8 @@ pub(super) fn documents(file: &str, text: &str) -> Result<Vec<Entries>, String> 
     check_size(file, &text).map_err(or_see_log)?;
     let documents = MarkedYaml::load_from_str(&text).map_err(|error| {
         let problem = format!("{file}:{}: not YAML: {}", error.marker().line(), error.info());
-        // Only its shape suggested YAML, and a log with JSON or a stack trace has that shape too.
+        // Without a YAML extension, only the text's shape suggested YAML, and a log with JSON or a
+        // stack trace has that shape too.
         match has_ending(file) {
             true => or_see_log(problem),
             false => format!("{problem}; if it is a log, it has no `ProducerConfig values:`"),
@@ -77,8 +81,9 @@ impl Size {
     }
 }
 
-/// The loader recurses into collections, and copies a node for its anchor and for each alias. Syntax
-/// errors are left to it.
+/// Checks the depth and the expanded size of `text` before it is loaded, because the loader
+/// recurses into collections and copies a node for its anchor and for each alias. Syntax errors are
+/// left for the loader to report.
 fn check_size(file: &str, text: &str) -> Result<(), String> {
     const ONE: Size = Size { nodes: 1, bytes: 0, depth: 0 };
     let mut open: Vec<(usize, Size)> = Vec::new();
@@ -128,7 +133,8 @@ fn check_size(file: &str, text: &str) -> Result<(), String> {
 struct Flat<'a> {
     file: &'a str,
     entries: Entries,
-    /// Each key repeats those above it, so they can far exceed the file.
+    /// The total length of all flattened keys so far, in bytes. Each key repeats its parent keys,
+    /// so the total can far exceed the file's size.
     key_bytes: usize,
 }
 
@@ -161,7 +167,8 @@ impl Flat<'_> {
         Ok(())
     }
 
-    /// Adds a mapping's own members, and then those of the mappings under `<<` that it has not `seen`.
+    /// Adds a mapping's own members, and then those that it merges in with `<<`. `seen` holds the
+    /// names already added, which a merged mapping does not override.
     fn add_members(
         &mut self,
         key: &str,

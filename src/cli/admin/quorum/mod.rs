@@ -1,4 +1,5 @@
-//! `ackmark quorum`
+//! `ackmark quorum`: shows the members of the metadata quorum and how far each lags behind the
+//! leader.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -8,14 +9,14 @@ use super::{AdminError, ClusterArguments, table};
 use crate::cli::exit::{Exit, Failure};
 use crate::load::client::quorum::{Member, Quorum};
 
-/// Show metadata quorum voters and their lag; connect to any broker or controller
+/// Show the metadata quorum's voters and their lag; --bootstrap may be any broker or controller
 #[derive(Debug, Args)]
 pub struct QuorumArguments {
     #[command(flatten)]
     cluster: ClusterArguments,
 }
 
-/// `ackmark quorum`
+/// Runs `ackmark quorum`.
 pub fn run(arguments: &QuorumArguments) -> Result<Exit, Failure> {
     let text = answer(arguments)?;
     crate::cli::print(&text)?;
