@@ -5,17 +5,17 @@
 DATA ?= .
 # Where results go: OUT/NAME/TIME.
 OUT ?= results
-# How long a survey takes.
+# The time limit of a survey.
 BUDGET ?= 3m
 
-# The seed of everything random in `make torture` and `make calibrate`.
+# The random seed of `make torture` and `make calibrate`.
 SEED ?= 1
 # The browser that `make report-check` and `make results` start.
 CHROMIUM ?= chromium
-# What `make experiments` runs, each alone by `make experiment-NAME`; QUICK=1 runs each shortly.
+# The experiments that `make experiments` runs. `make experiment-NAME` runs one; QUICK=1 shortens each.
 EXPERIMENTS ?= durability isr-events isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
 	quick-return premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
-# Those on consumer groups, each alone by `make experiment-NAME` too; `rebalance` is the one to begin with.
+# The experiments on consumer groups, which `make experiment-NAME` also runs. Begin with `rebalance`.
 GROUP_EXPERIMENTS ?= rebalance group-bounce group-rolling group-defaults group-scale group-drain group-leader \
 	group-coordinator group-durability group-heartbeat group-size group-policies group-upgrade
 # Maps the names of merged workloads to their successors.
@@ -27,23 +27,23 @@ successors = $(foreach name,$1,$(or \
 QUICK ?=
 # Which of fixtures/workloads/vs-kafka `make compare-kafka` runs.
 COMPARE ?= latency linger throughput failover
-# How many seeds `make sim` runs of each profile.
+# The number of seeds that `make sim` runs for each profile.
 SEEDS ?= 10000
 
-# What `make test-nvme` boots: series of Debian's kernels (cloud, unless -generic), or .deb files.
+# The kernels that `make test-nvme` boots: .deb files, or Debian series (the cloud build, unless -generic).
 KERNELS ?= 6.1 6.12-generic
-# Its parts, such as `machine` or `multipath reboot`, or those of another target; all if empty.
+# The parts of a target to run, such as `machine` or `multipath reboot` for `make test-nvme`; all if empty.
 PARTS ?=
-# The presets that `make bench-shards` counts; fast if empty.
+# The presets that `make bench-shards` measures; fast if empty.
 PRESETS ?=
 
-# Holds Apache Kafka's jars, which `make kafka` fetches.
+# The directory of Apache Kafka's jars, which `make kafka` fetches.
 KAFKA ?= target/kafka
 
-# What `make image` builds, and with what. BASE_IMAGE replaces the Dockerfile's base.
+# The name of the image that `make image` builds, and the build tool. BASE_IMAGE replaces the Dockerfile's base.
 IMAGE ?= ackmark:0.1.0
 CONTAINER_TOOL ?= $(shell command -v podman >/dev/null && ! docker info >/dev/null 2>&1 && echo podman || echo docker)
-# Holds etcd, kube-apiserver, kube-controller-manager and kubectl for `make image-check`.
+# The directory of etcd, kube-apiserver, kube-controller-manager and kubectl for `make image-check`.
 KUBERNETES ?= target/kubernetes/bin
 
 CARGO ?= cargo
@@ -55,7 +55,7 @@ CALIBRATE = scripts/calibrate/calibrate.py --ackmark $(ACKMARK) --data "$(DATA)"
 # Read by src/main.rs. Sources unpacked inside another repository must not take its commit.
 STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
 
-# What `make help` lists.
+# The targets that `make help` lists.
 FIRST_TARGETS = run quick build unit test-quick test help-all probe compare-kafka ci-demo experiments check clean
 # Prints the help texts of the targets in $1, or of all under their headings.
 list_targets = awk -v only='$1' \
@@ -69,14 +69,14 @@ list_targets = awk -v only='$1' \
 ## Start here
 .PHONY: run quick build build-unoptimised unit test-quick test help help-all
 
-# store the default workload's result (under two minutes), survey this machine (BUDGET=3m), then run isr-cost (3m)
+# run the default workload (under two minutes), survey this machine (BUDGET=3m), then run isr-cost (3m)
 run: build
 	@echo "First the default workload, in under two minutes; then a survey of $(BUDGET); then isr-cost, in three minutes."
 	$(ACKMARK) run --data "$(DATA)" --out "$(OUT)"
 	$(ACKMARK) survey "$(DATA)" --budget "$(BUDGET)" --out "$(OUT)"
 	$(ACKMARK) isr-cost "$(DATA)" --out "$(OUT)"
 
-# run the default workload's cells, about a second each
+# run each cell of the default workload for about a second
 quick: build
 	$(ACKMARK) run --quick --data "$(DATA)" --out "$(OUT)"
 
@@ -101,7 +101,7 @@ test-quick: check-sources
 test: check-sources
 	CARGO="$(CARGO)" scripts/test.sh
 
-# list the targets to begin with
+# list the most useful targets
 help:
 	@$(call list_targets,$(FIRST_TARGETS))
 
@@ -112,15 +112,15 @@ help-all:
 ## Measure this machine
 .PHONY: probe throughput compare-kafka kafka peer ci-demo
 
-# show what this machine and directory are, and the directory's own speed
+# describe this machine and the disk behind DATA, and measure the disk's write latency
 probe: build
 	$(ACKMARK) probe "$(DATA)"
 
-# fill every window: bytes per second over all replicas, and the memory it takes
+# measure the maximum replicated throughput, and the memory that it takes
 throughput: build
 	$(ACKMARK) run fixtures/workloads/throughput.toml --data "$(DATA)" --out "$(OUT)"
 
-# measure ackmark and Apache Kafka in turns on this disk into results/vs-kafka; QUICK=1 for a look
+# compare ackmark with Apache Kafka in interleaved runs, into results/vs-kafka; QUICK=1 for a short run
 compare-kafka: build kafka
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" QUICK=$(QUICK) scripts/compare_kafka.sh $(COMPARE)
 
@@ -133,22 +133,22 @@ $(KAFKA)/fetched: scripts/kafka/pom.xml
 	mvn --quiet --batch-mode --file scripts/kafka/pom.xml dependency:copy-dependencies "-DoutputDirectory=$(abspath $(KAFKA))"
 	touch "$@"
 
-# run a real Apache Kafka cluster, a controller and three brokers, until Ctrl-C; nothing of it stays
+# run a real Apache Kafka cluster, a controller and three brokers, until Ctrl-C; its data is then deleted
 peer: build kafka
 	$(ACKMARK) peer --data "$(DATA)" --kafka "$(KAFKA)"
 
-# go through a CI job on a small workload: baseline, run, gate, trend, exports
+# demonstrate a CI job on a small workload: baseline, run, gate, trend, exports
 ci-demo: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/ci_demo.sh
 
 ## Experiments
 .PHONY: experiments group-experiments experiment-s3 model-check results results-plan doc-tables
 
-# run all experiments of docs/findings/experiments.md into results/experiments; QUICK=1 for a look
+# run all experiments of docs/findings/experiments.md into results/experiments; QUICK=1 for a short run
 experiments: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(EXPERIMENTS))
 
-# run the experiments on consumer groups: about 35 minutes; QUICK=1 for a look
+# run the experiments on consumer groups: about 35 minutes; QUICK=1 for a short run
 group-experiments: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(GROUP_EXPERIMENTS))
 
@@ -163,11 +163,11 @@ target/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "installing SeaweedFS needs micromamba; or set WEED=/path/to/weed" >&2; exit 1; }
 	micromamba create --yes --prefix "$(CURDIR)/target/seaweedfs" --override-channels --channel conda-forge seaweedfs=4.18
 
-# predict CPU time at other settings from measured ones, and see how wrong that is (two minutes)
+# predict CPU time at unmeasured settings, and show the prediction's error (two minutes)
 model-check: experiment-model
 	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
 
-# measure and replace the published figures, in about 100 minutes; resumes; ONLY="NAME...", QUICK=1
+# measure the published results again (about 100 minutes); resumes if interrupted; ONLY="NAME...", QUICK=1
 results: build kafka $(WEED)
 	$(MEASURE) $(ONLY)
 
@@ -175,7 +175,7 @@ results: build kafka $(WEED)
 results-plan:
 	@$(MEASURE) --list $(ONLY)
 
-# generate the tables and screens of the docs from the published results and the golden files
+# generate the manual's tables and sample output from the published results and the golden files
 doc-tables: build
 	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
 	scripts/calibrate/published.py
@@ -183,7 +183,7 @@ doc-tables: build
 ## Component benchmarks
 .PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-clients bench-request bench-stream bench-instructions bench-shards bench-engines soak-driver
 
-# time the hot code alone: batch and CRC, append, high watermark, fetch from memory
+# run microbenchmarks of the hot path: batch and CRC, append, high watermark, fetch from memory
 bench:
 	$(CARGO) bench
 
@@ -195,11 +195,11 @@ bench-floor: build
 bench-storage: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" KAFKA="$(KAFKA)" scripts/bench_storage.py
 
-# drain a backlog from cold disk under load, against fio; six minutes
+# measure how fast a backlog is read from disk under load, compared with fio; six minutes
 bench-backlog: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_backlog.py
 
-# compare the journal alone with raft-engine, which is built for this
+# build raft-engine, and compare the journal's append rate with it
 bench-journal: build
 	ACKMARK="$(abspath $(ACKMARK))" DATA="$(abspath $(DATA))" $(CARGO) bench \
 		--manifest-path benches/raft_engine/Cargo.toml --target-dir target/raft-engine
@@ -208,11 +208,11 @@ bench-journal: build
 bench-controller: build
 	$(ACKMARK) bench-controller --data "$(DATA)"
 
-# measure the driver's CPU time per record against a sink that only acknowledges
+# measure the load generator's CPU time per record against a server that only acknowledges
 bench-driver: build
 	$(ACKMARK) bench-driver
 
-# compare the driver's CPU time with franz-go's and Java's; fifteen minutes; PARTS; needs Go, kcat and openssl
+# compare the load generator's CPU time with franz-go's and Java's; fifteen minutes; PARTS; needs Go, kcat and openssl
 bench-clients: build kafka
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" scripts/bench_clients.py $(if $(PARTS),--only $(PARTS))
 
@@ -228,7 +228,7 @@ bench-stream: build
 bench-instructions: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
 
-# count a batch's cost with 1 to 16 shards on simulated I/O, and project cores; seven minutes; PRESETS; needs valgrind
+# count a batch's cost with 1 to 16 shards on simulated I/O, and project the scaling with cores; seven minutes; PRESETS; needs valgrind
 bench-shards: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_shards.py $(if $(PRESETS),--presets $(PRESETS))
 
@@ -236,7 +236,7 @@ bench-shards: build
 bench-engines: build
 	$(ACKMARK) run fixtures/workloads/engines.toml --data "$(DATA)" --out "$(OUT)"
 
-# check the driver's memory and schedule lag over 30 minutes at 50k records/s
+# check the load generator's memory and schedule lag over 30 minutes at 50k records/s
 soak-driver: build
 	scripts/soak_driver.py --ackmark $(ACKMARK) --data "$(DATA)"
 
@@ -310,7 +310,7 @@ dist: build
 install-check:
 	CARGO="$(CARGO)" DATA="$(DATA)" scripts/install_check.sh
 
-# remove what was built; results stay
+# remove the build output; results are kept
 clean:
 	$(CARGO) clean
 
@@ -327,7 +327,7 @@ sim: build
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile remote-wal
 
 .PHONY: sim-verdicts sim-capacities sim-clusters
-# judge simulated machines and count the wrong verdicts: WORLDS=5000, SEED=n; results/calibration/README.md
+# give verdicts on simulated machines and count the wrong verdicts: WORLDS=5000, SEED=n; results/calibration/README.md
 sim-verdicts:
 	SEED=$(SEED) WORLDS=$(or $(WORLDS),5000) $(CARGO) test --lib many_worlds -- --ignored --nocapture
 
@@ -339,7 +339,7 @@ sim-capacities:
 sim-clusters:
 	SEED=$(SEED) WORLDS=$(or $(WORLDS),1000) $(CARGO) test --lib many_clusters -- --ignored --nocapture
 
-# search the exhaustive model in wider bounds than `make test` has time for
+# run the exhaustive model check with wider bounds than `make test` has time for
 model:
 	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966
 
@@ -357,15 +357,15 @@ event-check: build
 	$(CALIBRATE) events --kafka "$(KAFKA)" --trials $(PARTS)
 
 .PHONY: calibrate stall-check
-# print reported figures beside the truth on drives of known behaviour; needs root; SEED=n, PARTS: results/calibration/README.md
+# compare reported measurements with the true values on disks of known behaviour; needs root; SEED=n, PARTS: results/calibration/README.md
 calibrate: build
 	$(CALIBRATE) $(PARTS)
 
-# compare the named causes of stalls with injected ones (three minutes); needs root; SEED=n, TRIALS: results/calibration/README.md
+# compare the reported causes of stalls with injected ones (three minutes); needs root; SEED=n, TRIALS: results/calibration/README.md
 stall-check: build
 	$(CALIBRATE) stalls --trials $(TRIALS)
 
-# random faults for ten minutes: nothing acknowledged may be lost; SEED=n, PRESET=fast
+# inject random faults for ten minutes, and check that no acknowledged record is lost; SEED=n, PRESET=fast
 torture: build
 	$(ACKMARK) torture --minutes 10 --seed $(SEED) $(if $(PRESET),--preset $(PRESET)) --data "$(DATA)"
 
@@ -386,7 +386,7 @@ test-nvme: build
 test-cores: build
 	python3 -B scripts/nvme/cores.py $(ACKMARK) $(firstword $(KERNELS)) --parts $(PARTS)
 
-# read the HTML report back in headless Chromium: numbers, speed, widths, colours
+# check the HTML report in headless Chromium: numbers, speed, widths, colours
 report-check:
 	@command -v "$(CHROMIUM)" >/dev/null || { echo "report-check needs Chromium: apt-get install chromium, or make report-check CHROMIUM=/path/to/it" >&2; exit 1; }
 	CHROMIUM="$(CHROMIUM)" $(CARGO) test --test report_check -- --nocapture --test-threads=1
@@ -408,11 +408,11 @@ history-replay: build
 survey-agreement: build
 	$(CALIBRATE) agreement --out "$(OUT)" --budget "$(BUDGET)"
 
-# check that a survey names a throttled disk, a starved broker and a starved driver; needs root
+# check that a survey names a throttled disk, a starved broker and a starved load generator as limits; needs root
 survey-limits: build
 	$(CALIBRATE) cgroups
 
-# check a survey's disk figure, noise report and verdicts under known conditions; needs root
+# check a survey's disk measurement, noise report and verdicts under known conditions; needs root
 survey-answers: build
 	$(CALIBRATE) answers verdicts
 
@@ -425,7 +425,7 @@ survey-long-run: build
 survey-hosts: build
 	$(CALIBRATE) hosts
 
-# show how often the gate is wrong: 40 pairs of equals, 20 with one side slowed down (20 minutes)
+# show how often the regression gate is wrong: 40 pairs of identical runs, 20 with one side slowed down (20 minutes)
 gate-calibration: build
 	rm -f target/gate-calibration.csv
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/gate_calibration.sh aa 40 target/gate-calibration.csv

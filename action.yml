@@ -3,10 +3,10 @@ description: Run a replication benchmark, fail on a regression, and keep a histo
 
 inputs:
   workload:
-    description: A shipped workload or a workload file
+    description: The workload to run, as the name of a shipped workload or the path of a workload file
     default: ci
   set:
-    description: Overrides of workload keys, one KEY=VALUE per line; name=NAME gives a job of a matrix its own history
+    description: Overrides of workload keys, one KEY=VALUE per line; in a job matrix, name=NAME gives each job its own history
     default: ""
   data:
     description: Directory on the disk to measure
@@ -15,33 +15,33 @@ inputs:
     description: HOST:PORT of a running Kafka cluster to measure instead of starting brokers
     default: ""
   program:
-    description: An ackmark executable or the archive of `make dist`; without it the action's version is built with cargo, once, and kept for later jobs
+    description: Path of an ackmark executable or of the archive from `make dist`; by default, the action builds its own version with cargo and caches it for later jobs
     default: ""
   against:
-    description: Another ackmark build to run alternately with, instead of judging against the history
+    description: Path of another ackmark executable to compare with in interleaved runs, instead of comparing with the history
     default: ""
   gate-flags:
     description: Flags for `ackmark gate`, separated by spaces, such as --max-regression 20%
     default: ""
   allow:
-    description: Differences to accept, as for `ackmark gate --allow`
+    description: Kinds of difference from the baseline to accept, such as environment, as for `ackmark gate --allow`
     default: ""
   history-branch:
     description: Branch of `origin` for the history and trend pages; created if missing
     default: ackmark-history
   record:
-    description: Whether the run joins the history (true, false, or auto for pushed, scheduled and dispatched jobs of the default branch)
+    description: Whether to add the run to the history (true, false or auto); auto adds the runs of push, schedule and workflow_dispatch events on the default branch
     default: auto
   accept:
-    description: Pass, and if this run is recorded, make it the baseline of the figures that changed (true or false)
+    description: Whether to accept a change (true or false); the job then passes, and a recorded run becomes the baseline of the metrics that changed
     default: "false"
 
 outputs:
   verdict:
-    description: no-regression, regression, inconclusive (fails only with --fail-on-inconclusive), accepted or not-compared
+    description: The regression gate's verdict, which is no-regression, regression, inconclusive (fails only with --fail-on-inconclusive), accepted or not-compared
     value: ${{ steps.judge.outputs.verdict }}
   directory:
-    description: Contains the result, summary.md, report.html, trend.html and the exports
+    description: The directory that contains the result, summary.md, report.html, trend.html and the exports
     value: ${{ steps.install.outputs.work }}/out
 
 runs:
@@ -52,8 +52,8 @@ runs:
       run: '"$GITHUB_ACTION_PATH/scripts/action/locate.sh"'
       env:
         PROGRAM: ${{ inputs.program }}
-    # A runner that keeps its disk has the program already. Any other gets it from GitHub's cache.
-    # The commit is named, since an organisation may refuse actions that are named by a tag.
+    # A runner with a persistent disk already has the program. Others restore it from GitHub's cache.
+    # The action is pinned to a commit, since an organisation may forbid references by tag.
     - id: restore
       if: steps.locate.outputs.missing == 'true'
       uses: actions/cache/restore@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
@@ -66,7 +66,7 @@ runs:
       run: '"$GITHUB_ACTION_PATH/scripts/action/install.sh"'
       env:
         PROGRAM: ${{ inputs.program }}
-    # Saved at once, because a job that ends with a regression would save nothing at its end.
+    # Save the cache now, because a job that fails on a regression would not save it at its end.
     - id: save
       if: steps.install.outputs.built == 'true'
       uses: actions/cache/save@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
@@ -107,7 +107,7 @@ runs:
         ACCEPT: ${{ inputs.accept }}
         DEFAULT_BRANCH: ${{ github.event.repository.default_branch }}
         ALLOW: ${{ inputs.allow }}
-    # Last, so that a regression is recorded too.
+    # The job fails only in this last step, so that a run with a regression is recorded too.
     - id: conclude
       shell: bash
       run: exit "$STATUS"
