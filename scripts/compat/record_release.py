@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Has a release's binary write the fixtures that tests/suite/releases.rs opens. Needs kcat and Java.
+"""Records the fixtures of tests/suite/releases.rs with a release's binary. Needs kcat and Java.
 
 To record a release, run this at its commit, then add it to the lists of releases in that test:
 
@@ -33,7 +33,7 @@ from pathlib import Path
 from program import RELEASES, ROOT, TIMEOUT_S, Program, wait_until
 
 DURABILITY = {1: "page-cache", 2: "fsync", 3: "direct-dsync"}
-# Replica assignment and record count. 300 records fill more than one segment.
+# Each topic's replica assignment and record count. 300 records fill more than one segment.
 TOPICS = {
     "only-1": ("1", 300),
     "only-2": ("2", 300),
@@ -57,10 +57,11 @@ FAST = {
     2: f'"fsync"\n{FAST_LOG}',
     3: f'"direct-dsync"\n{FAST_LOG}',
 }
-# Records of their topics: retention deletes some, and the last arrive just before the stop.
+# The record counts of those fixtures' topics: retention deletes some, and the last few records
+# arrive just before the brokers stop.
 RETAINED_RECORDS = 1800
 LAST_RECORDS = 5
-# Written at a time, so that retention frees a segment before the next one is needed.
+# The records written in one step, so that retention frees a segment before the next one is needed.
 STEP_RECORDS = 300
 KAFKA_NEED = "--need=300/s --p99=2s"
 VERDICT = "survey . --budget=35s --need=500/s --p99=500ms"
@@ -79,7 +80,7 @@ SHARED_LOADS = {
     "existing-topic-share": "--topic=shared",
 }
 APPLICATION_LOG = "ProducerConfig values:\n\tacks = -1\n\tbatch.size = 8192\n\tlinger.ms = 10\n"
-# The records that both replicas of the `superseded` fixture have, and those of broker 1.
+# In the `superseded` fixture, the number of records on both replicas, and the number on broker 1.
 COMMON_RECORDS = 20
 LONGEST_RECORDS = 25
 
@@ -88,7 +89,7 @@ Recording = Callable[[Path], None]
 
 
 def configure(folder: Path, logs: dict[int, str]) -> None:
-    """Small segments, frequent snapshots, short sessions and log settings per broker."""
+    """Configures small segments, frequent snapshots, short sessions and each broker's log."""
     for file in folder.glob("controller-*.toml"):
         file.write_text(f'session_timeout = "3s"\nsnapshot_interval_entries = 8\n{file.read_text()}')
     for broker, settings in logs.items():
@@ -165,7 +166,7 @@ def expire_some(program: Program, bootstrap: str, topic: str, replicas: str) -> 
 
 
 def record_storage(program: Program, stop: str, out: Path) -> None:
-    """Journals, recycled segments and log start offsets. `log-starts.json` lists the last."""
+    """Records journals, recycled segments and, in `log-starts.json`, the log start offsets."""
     name = f"storage-{stop}"
     folder = program.directory / name
     with program.cluster(name):
@@ -278,7 +279,7 @@ def require_stale_records(folder: Path, broker: int, starts: dict[str, int]) -> 
 
 
 def record_survey(program: Program, name: str, command: str, out: Path) -> None:
-    """Keeps what a survey is read from. Its own folder becomes `survey/stored`."""
+    """Keeps the files needed to load a survey, with its own folder renamed `survey/stored`."""
     ended = program.run(*command.split(), "--out", name)
     folder = program.directory / name
     record = next(folder.glob("*/*/survey.json"), None)
@@ -329,7 +330,7 @@ def record_workloads(program: Program, out: Path) -> None:
 
 
 def stages(program: Program) -> list[dict[str, Recording]]:
-    """The recordings by the name of their fixture. Those of one stage mostly wait, and run side by side."""
+    """Returns each stage's recordings by fixture name. They mostly wait, so they run in parallel."""
     clusters: dict[str, Recording] = {"fast-killed.tar.gz": partial(record_fast, program)}
     for stop in ("killed", "stopped"):
         clusters[f"storage-{stop}.tar.gz"] = partial(record_storage, program, stop)

@@ -17,7 +17,7 @@ from pathlib import Path
 from program import RELEASES
 from rust_listing import Crate
 
-# A path, and one way in which it differs.
+# An item's path, and one way in which the item differs from a release.
 Break = tuple[str, str]
 
 
@@ -30,7 +30,7 @@ def by_path(lines: Iterable[str]) -> dict[str, set[str]]:
 
 
 def breaks(old: Iterable[str], new: Iterable[str]) -> Iterator[Break]:
-    """Members of a removed item are not reported again."""
+    """Lists the breaking changes. The members of a removed item are not reported again."""
     current = by_path(new)
     for path, facts in sorted(by_path(old).items()):
         parent = path.rpartition("::")[0]
@@ -43,7 +43,7 @@ def breaks(old: Iterable[str], new: Iterable[str]) -> Iterator[Break]:
 
 
 def differences(fact: str, current: set[str]) -> Iterator[str]:
-    """What breaks a program that relies on `fact`, which is not among the `current` ones."""
+    """Describes the breaking changes, given that the released `fact` is missing from `current`."""
     kind = re.split(r"[ <(]", fact)[0]
     now = next((other for other in sorted(current) if other.startswith(kind)), None)
     if now is None or kind == "impl":
@@ -51,7 +51,7 @@ def differences(fact: str, current: set[str]) -> Iterator[str]:
     elif kind in ("exhaustive", "requires"):
         before, after = fact.split(), now.split()
         yield from (f"members +{name}" for name in after if name not in before)
-        # A trait may require less.
+        # A trait that requires fewer items than before breaks no implementation.
         if kind == "exhaustive":
             yield from (f"members -{name}" for name in before if name not in after)
             if [it for it in before if it in after] != [it for it in after if it in before]:

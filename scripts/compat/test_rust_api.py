@@ -1,4 +1,4 @@
-"""Runs the API check on small crates, so that a toolchain update cannot blind it."""
+"""Runs the API check on small crates, so that a toolchain update cannot disable it unnoticed."""
 
 import gzip
 import json

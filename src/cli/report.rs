@@ -213,7 +213,8 @@ fn bars_of(result: &RunResult) -> Vec<Bar> {
     bars.map(named).collect()
 }
 
-/// Returns the terminal report of `result`: its tables, the comparison of systems, and upper bounds on the differences between paired cells.
+/// Returns the terminal report of `result`: its tables, the comparison of systems, and the bounds on
+/// the min-ISR gate's cost while every ISR is full.
 pub fn on_terminal(result: &RunResult) -> String {
     let mut text = terminal::render(result);
     for part in [systems::text(result, SEED), within::text(result, SEED)] {
